@@ -80,22 +80,22 @@ type Speaker struct {
 // what otherwise says. Nil stays nil, an *Error is worded already, and the error of a visit is
 // the caller's own. To an audit JSON that is nested too deep is a defect with a reason of its
 // own; for LoopX such a store is merely unreadable.
-func (s Speaker) Answer(verb string, err error, otherwise Error) error {
+func (s Speaker) Answer(verb string, err error, fallback Error) error {
 	if err == nil {
 		return nil
 	}
-	answer := otherwise
+	answer := fallback
 	answer.Err = err
-	var visitors *VisitError
+	var visitErr *VisitError
 	var d *Draft
-	var said *Error
+	var finished *Error
 	switch {
-	case errors.As(err, &visitors):
-		return visitors.Err
+	case errors.As(err, &visitErr):
+		return visitErr.Err
 	case errors.As(err, &d):
 		answer = d.Made
-	case errors.As(err, &said):
-		return said
+	case errors.As(err, &finished):
+		return finished
 	}
 	var depth *canonical.DepthError
 	if verb == "audit" && d != nil && errors.As(err, &depth) {

@@ -17,36 +17,36 @@ type NoKVDocument struct {
 	// Full is the cursor of the first transaction that had no room, 0 for none.
 	Full Cursor
 
-	rows, newest, head int
-	end                Cursor
+	rowsLength, lastRowLength, headLength int
+	end                                   Cursor
 }
 
 // Add takes the next transaction.
 func (d *NoKVDocument) Add(t Transaction) {
 	const frame = len(`{"cursor":"","events":,"operation_id":,"projection":,"provider_revision":"","receipts":},`)
-	d.end, d.head = t.Cursor, len(t.Projection)
-	d.newest = frame + len(t.Cursor.String()) + len(t.Events) + quotedLength(t.OperationID) + d.head + d.revision() + len(t.Receipts)
-	d.rows += d.newest
+	d.end, d.headLength = t.Cursor, len(t.Projection)
+	d.lastRowLength = frame + len(t.Cursor.String()) + len(t.Events) + quotedLength(t.OperationID) + d.headLength + d.revisionLength() + len(t.Receipts)
+	d.rowsLength += d.lastRowLength
 	if d.Full == 0 && d.Length() > NoKVLimit {
 		d.Full = t.Cursor
 	}
 }
 
-func (d *NoKVDocument) revision() int { return len("nokv::") + len(d.end.String()) + 24 }
+func (d *NoKVDocument) revisionLength() int { return len("nokv::") + len(d.end.String()) + 24 }
 
 // Length is that of the document with all that was added, in bytes.
 func (d *NoKVDocument) Length() int {
 	const frame = len(`{"committed":[],"cursor":"","goal_id":,"head":,"provider_revision":"","schema_version":"","storage_generation":,"store_identity":,"tenant_id":}`)
-	return frame - 1 + d.rows + 2*len(d.end.String()) + quotedLength(d.Goal) + d.head + d.revision() + len(NoKVSchema) +
+	return frame - 1 + d.rowsLength + 2*len(d.end.String()) + quotedLength(d.Goal) + d.headLength + d.revisionLength() + len(NoKVSchema) +
 		quotedLength(string(d.Identity)) + quotedLength(d.Tenant)
 }
 
 // Ends is the cursor of the first transaction without room, if those to come are as long as the newest.
 func (d *NoKVDocument) Ends() Cursor {
-	if d.Full != 0 || d.newest == 0 {
+	if d.Full != 0 || d.lastRowLength == 0 {
 		return d.Full
 	}
-	return d.end + Cursor((NoKVLimit-d.Length())/d.newest) + 1
+	return d.end + Cursor((NoKVLimit-d.Length())/d.lastRowLength) + 1
 }
 
 func quotedLength(text string) int { return len(canonical.AppendString(nil, text)) }

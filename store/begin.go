@@ -19,16 +19,16 @@ func (o Opener) Begin(ctx context.Context, ref side.Ref) (side.History, error) {
 			return nil, err
 		}
 	case authority.KindSQLite:
-		if err := o.beginDatabase(ctx, ref); err != nil {
+		if err := o.createDatabase(ctx, ref); err != nil {
 			return nil, err
 		}
 	}
 	return o.Open(ctx, ref)
 }
 
-// beginDatabase makes an empty database beside its place, and moves it there once it is whole: one that a kill left
+// createDatabase makes an empty database beside its place, and moves it there once it is whole: one that a kill left
 // half made cannot be opened.
-func (o Opener) beginDatabase(ctx context.Context, ref side.Ref) error {
+func (o Opener) createDatabase(ctx context.Context, ref side.Ref) error {
 	place := ref.Path
 	if there, err := side.Exists(place); err != nil || there {
 		return err

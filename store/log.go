@@ -10,27 +10,27 @@ import (
 )
 
 // Logged logs each store that is opened.
-func Logged(stores side.Stores, log *slog.Logger) side.Stores { return logged{stores, log} }
+func Logged(stores side.Stores, log *slog.Logger) side.Stores { return loggingStores{stores, log} }
 
-type logged struct {
+type loggingStores struct {
 	side.Stores
 	log *slog.Logger
 }
 
 // Open opens a store as the stores below do.
-func (s logged) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s loggingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.log.Debug("opens", "store", ref.Kind, "path", ref.Path, "access", ref.Access)
 	return s.Stores.Open(ctx, ref)
 }
 
 // Glance asks a store as the stores below do.
-func (s logged) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+func (s loggingStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.log.Debug("glances at", "store", ref.Kind, "path", ref.Path)
 	return s.Stores.Glance(ctx, ref)
 }
 
 // Candidate opens a candidate as the stores below do.
-func (s logged) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+func (s loggingStores) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	s.log.Debug("opens candidate", "store", ref.Kind, "path", ref.Path)
 	return s.Stores.Candidate(ctx, ref)
 }

@@ -13,34 +13,34 @@ import (
 // Memoized asks PostgreSQL for each glance and each head only once. It is for one report, whose parts ask the
 // same questions. Its answers age, so no change may be decided by them.
 func Memoized(stores side.Stores) side.Stores {
-	return &memo{Stores: stores, glances: map[question]glanced{}, heads: map[question]authority.Head{}}
+	return &memoizedStores{Stores: stores, glances: map[memoKey]glanceResult{}, heads: map[memoKey]authority.Head{}}
 }
 
-type memo struct {
+type memoizedStores struct {
 	side.Stores
 	mu      sync.Mutex
-	glances map[question]glanced
-	heads   map[question]authority.Head
+	glances map[memoKey]glanceResult
+	heads   map[memoKey]authority.Head
 }
 
-type question struct {
+type memoKey struct {
 	server, tenant, goal, quarantine string
 	marked                           authority.Cursor
 }
 
-type glanced struct {
+type glanceResult struct {
 	glance authority.Glance
 	err    error
 }
 
 // Glance repeats a failure too, so that a silent server is not waited for again.
-func (m *memo) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if ref.Kind != authority.KindPostgreSQL {
 		return m.Stores.Glance(ctx, ref)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	asked := question{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked}
+	asked := memoKey{ref.Server, ref.Tenant, ref.Goal, ref.Quarantine, ref.Marked}
 	answer, known := m.glances[asked]
 	if !known {
 		answer.glance, answer.err = m.Stores.Glance(ctx, ref)
@@ -50,25 +50,25 @@ func (m *memo) Glance(ctx context.Context, ref side.Ref) (authority.Glance, erro
 }
 
 // Open opens a store as the stores below do.
-func (m *memo) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (m *memoizedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	opened, err := m.Stores.Open(ctx, ref)
 	if server, is := opened.(*pgstore.Store); is && ref.Access != side.AccessWrite {
-		return memoStore{server, m, ref}, err
+		return memoizedPostgres{server, m, ref}, err
 	}
 	return opened, err
 }
 
-type memoStore struct {
+type memoizedPostgres struct {
 	*pgstore.Store
-	memo *memo
+	memo *memoizedStores
 	ref  side.Ref
 }
 
 // Load leaves a head of another identity than the expected one to the store, which refuses it.
-func (s memoStore) Load(ctx context.Context) (authority.Head, error) {
+func (s memoizedPostgres) Load(ctx context.Context) (authority.Head, error) {
 	s.memo.mu.Lock()
 	defer s.memo.mu.Unlock()
-	asked := question{s.ref.Server, s.ref.Tenant, s.ref.Goal, s.ref.Quarantine, 0}
+	asked := memoKey{s.ref.Server, s.ref.Tenant, s.ref.Goal, s.ref.Quarantine, 0}
 	if head, known := s.memo.heads[asked]; known && strings.HasPrefix(string(head.Revision), string(s.ref.Identity)) {
 		return head, nil
 	}

@@ -51,7 +51,7 @@ func (o Opener) Close() {
 
 var _ side.Stores = Opener{}
 
-func (o Opener) postgres(ref side.Ref) (side.History, error) {
+func (o Opener) openPostgres(ref side.Ref) (side.History, error) {
 	if ref.Server == "" {
 		return nil, hold.Refuse(hold.KindUsage, "server_required",
 			"no PostgreSQL server was given: add --postgres postgres://HOST/DATABASE, without a password")
@@ -68,7 +68,7 @@ func (o Opener) postgres(ref side.Ref) (side.History, error) {
 	return store, nil
 }
 
-func (o Opener) postgresCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+func (o Opener) openPostgresCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	options := pgstore.CandidateOptions{Server: pgstore.Server{DSN: ref.Server, LockWait: o.Wait, Pool: o.pool}, Tenant: ref.Tenant, GoalID: ref.Goal,
 		Identity: ref.Identity, CandidateID: ref.CandidateID, Lead: ref.Lead}
 	if ref.Access == side.AccessCreate {
@@ -109,20 +109,20 @@ func (o Opener) Unholdable(ref side.Ref, row authority.Row) authority.Findings {
 func (o Opener) Open(_ context.Context, ref side.Ref) (side.History, error) {
 	switch ref.Kind {
 	case authority.KindFile:
-		return o.file(ref)
+		return o.openJournal(ref)
 	case authority.KindSQLite:
-		return o.sqlite(ref)
+		return o.openSQLite(ref)
 	case authority.KindPostgreSQL:
-		return o.postgres(ref)
+		return o.openPostgres(ref)
 	case authority.KindLegacy:
-		return o.legacy(ref)
+		return o.openMarkdown(ref)
 	case authority.KindNoKV:
-		return o.nokv(ref)
+		return o.openNoKV(ref)
 	}
-	return nil, unsupported(ref.Kind)
+	return nil, unsupportedKind(ref.Kind)
 }
 
-func (o Opener) nokv(ref side.Ref) (side.History, error) {
+func (o Opener) openNoKV(ref side.Ref) (side.History, error) {
 	options, err := nokvOptions(ref)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (o Opener) nokv(ref side.Ref) (side.History, error) {
 	return store, nil
 }
 
-func (o Opener) nokvCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+func (o Opener) openNoKVCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	options, err := nokvOptions(ref)
 	if err != nil {
 		return nil, err
@@ -171,12 +171,12 @@ func (o Opener) Glance(ctx context.Context, ref side.Ref) (g authority.Glance, e
 	defer func() { err = errors.Join(err, opened.Close()) }()
 	glancer, able := opened.(authority.Glancer)
 	if !able {
-		return g, unsupported(ref.Kind)
+		return g, unsupportedKind(ref.Kind)
 	}
 	return glancer.Glance(ctx)
 }
 
-func (o Opener) file(ref side.Ref) (side.History, error) {
+func (o Opener) openJournal(ref side.Ref) (side.History, error) {
 	options := filestore.Options{GoalID: ref.Goal, Mode: filestore.ReadOnly, LockWait: o.Wait, Proofs: o.proofs}
 	switch ref.Access {
 	case side.AccessCreate:
@@ -191,9 +191,9 @@ func (o Opener) file(ref side.Ref) (side.History, error) {
 	return store, nil
 }
 
-// legacy shows the files that were kept, or those of the Goal as they are, behind the
+// openMarkdown shows the files that were kept, or those of the Goal as they are, behind the
 // history that an earlier way back retained.
-func (o Opener) legacy(ref side.Ref) (side.History, error) {
+func (o Opener) openMarkdown(ref side.Ref) (side.History, error) {
 	options := legacystore.Options{GoalID: ref.Goal, Kept: ref.Path, Heads: o.heads}
 	if ref.Path == "" {
 		place, err := authority.NewPlace(ref.Live.Root, ref.Goal)
@@ -219,7 +219,7 @@ func (o Opener) legacy(ref side.Ref) (side.History, error) {
 	return legacystore.Open(options), nil
 }
 
-func (o Opener) sqlite(ref side.Ref) (side.History, error) {
+func (o Opener) openSQLite(ref side.Ref) (side.History, error) {
 	o.Wait = cmp.Or(ref.Wait, o.Wait)
 	modes := map[side.Access]sqlitestore.Mode{
 		side.AccessUntouched: sqlitestore.Untouched,
@@ -239,16 +239,16 @@ func (o Opener) sqlite(ref side.Ref) (side.History, error) {
 // authority.ReasonForeignStore and stays as it is.
 func (o Opener) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	if ref.Kind == authority.KindPostgreSQL {
-		return o.postgresCandidate(ctx, ref)
+		return o.openPostgresCandidate(ctx, ref)
 	}
 	if ref.Kind == authority.KindFile {
-		return o.journalCandidate(ctx, ref)
+		return o.openJournalCandidate(ctx, ref)
 	}
 	if ref.Kind == authority.KindNoKV {
-		return o.nokvCandidate(ctx, ref)
+		return o.openNoKVCandidate(ctx, ref)
 	}
 	if ref.Kind != authority.KindSQLite {
-		return nil, unsupported(ref.Kind)
+		return nil, unsupportedKind(ref.Kind)
 	}
 	options := sqlitestore.CandidateOptions{Path: ref.Path, GoalID: ref.Goal, Identity: ref.Identity, BusyWait: o.Wait, Proved: ref.Proved}
 	candidate, err := sqlitestore.OpenCandidate(ctx, options)
@@ -261,7 +261,7 @@ func (o Opener) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidat
 	return candidate, nil
 }
 
-func (o Opener) journalCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+func (o Opener) openJournalCandidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	candidate, err := filestore.OpenCandidate(ctx, filestore.CandidateOptions{Path: ref.Path, IdentityPath: ref.IdentityFile, GoalID: ref.Goal, Identity: ref.Identity})
 	if err != nil {
 		return nil, err
@@ -295,7 +295,7 @@ func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 	}
 	if ref.Identity == "" {
 		ref.Access = side.AccessUntouched
-		if ref.Identity, err = o.identity(ctx, ref); err != nil {
+		if ref.Identity, err = o.readIdentity(ctx, ref); err != nil {
 			return err
 		}
 	}
@@ -307,7 +307,7 @@ func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 	return errors.Join(database.Seal(ctx), database.Close())
 }
 
-func (o Opener) identity(ctx context.Context, ref side.Ref) (authority.Identity, error) {
+func (o Opener) readIdentity(ctx context.Context, ref side.Ref) (authority.Identity, error) {
 	store, err := o.Open(ctx, ref)
 	if err != nil {
 		return "", err
@@ -321,7 +321,7 @@ func (o Opener) identity(ctx context.Context, ref side.Ref) (authority.Identity,
 // folder that exists is looked at. The refusal is authority.ReasonFileSystem.
 func (o Opener) Suits(dir string) error { return sqlitestore.CheckFolder(dir) }
 
-func unsupported(kind authority.Kind) error {
+func unsupportedKind(kind authority.Kind) error {
 	return hold.Refuse(hold.KindRefused, "store_kind_not_supported",
 		"this build has no %s store to do that with", kind)
 }
@@ -348,5 +348,5 @@ func (o Opener) Witness(name string, ref side.Ref) (history *witness.History, re
 		}
 		return witness.PostgreSQL(name, db, ref.Tenant, ref.Goal), db.Close, nil
 	}
-	return nil, nil, unsupported(ref.Kind)
+	return nil, nil, unsupportedKind(ref.Kind)
 }

@@ -47,7 +47,7 @@ func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Co
 				return "", nil, err
 			}
 		}
-		if err = s.ask(ctx, "SELECT 'PostgreSQL ' || current_setting('server_version')", &version); err != nil {
+		if err = s.queryValue(ctx, "SELECT 'PostgreSQL ' || current_setting('server_version')", &version); err != nil {
 			err = errors.Join(hold.Unreachable("server_unreachable", "the database server does not answer", err), stop())
 		}
 	default:
@@ -56,8 +56,8 @@ func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Co
 	return version, stop, err
 }
 
-// ask asks the server for one value.
-func (s Scratch) ask(ctx context.Context, query string, value any) error {
+// queryValue asks the server for one value.
+func (s Scratch) queryValue(ctx context.Context, query string, value any) error {
 	db, err := pgstore.Server{DSN: s.Server}.Database()
 	if err != nil {
 		return err
@@ -115,11 +115,11 @@ func (s Scratch) Fill(ctx context.Context, goal string, rows iter.Seq[authority.
 	if err := errors.Join(candidate.Seal(ctx), candidate.Close()); err != nil {
 		return err
 	}
-	return s.release(ctx, ref)
+	return s.releaseCandidate(ctx, ref)
 }
 
-// release lets a Goal in a server take writes.
-func (s Scratch) release(ctx context.Context, ref side.Ref) error {
+// releaseCandidate lets a Goal in a server take writes.
+func (s Scratch) releaseCandidate(ctx context.Context, ref side.Ref) error {
 	if ref.CandidateID == "" {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (s Scratch) release(ctx context.Context, ref side.Ref) error {
 	}
 	standing, able := opened.(side.Standing)
 	if !able {
-		return errors.Join(unsupported(ref.Kind), opened.Close())
+		return errors.Join(unsupportedKind(ref.Kind), opened.Close())
 	}
 	return errors.Join(standing.ReleaseCandidate(ctx, ref.CandidateID, g.End), opened.Close())
 }
@@ -163,6 +163,6 @@ func (s Scratch) Written(ctx context.Context) (written int64, known bool, err er
 	if s.Server == "" {
 		return 0, false, nil
 	}
-	err = s.ask(ctx, "SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint", &written)
+	err = s.queryValue(ctx, "SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint", &written)
 	return written, err == nil, err
 }

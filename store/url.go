@@ -32,11 +32,11 @@ func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbe
 // password.
 func Parse(text string) (Location, error) {
 	if pgurl.Is(text) {
-		return server(text)
+		return parseServerURL(text)
 	}
 	scheme, path, found := strings.Cut(text, ":")
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
-		return Location{}, invalid("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
+		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
 	}
 	var kind authority.Kind
 	switch strings.ToLower(scheme) {
@@ -46,11 +46,11 @@ func Parse(text string) (Location, error) {
 		kind = authority.KindSQLite
 	case "nokv":
 		if path == "" {
-			return Location{}, invalid("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")
+			return Location{}, invalidURL("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")
 		}
 		return Location{Kind: authority.KindNoKV, Workbench: path}, nil
 	default:
-		return Location{}, invalid("the scheme of a store is file, sqlite, postgres or nokv")
+		return Location{}, invalidURL("the scheme of a store is file, sqlite, postgres or nokv")
 	}
 	if path == "" {
 		return Location{Kind: kind}, nil
@@ -72,12 +72,12 @@ func Parse(text string) (Location, error) {
 	return Location{Kind: kind, Path: abs}, nil
 }
 
-// server takes a server's URL, which may not hold a password: a command line is seen by
+// parseServerURL takes a server's URL, which may not hold a password: a command line is seen by
 // every process of the machine. PGPASSFILE, a service file and the environment may.
-func server(text string) (Location, error) {
+func parseServerURL(text string) (Location, error) {
 	at, err := pgurl.Parse(text)
 	if err != nil {
-		return Location{}, invalid(err.Error())
+		return Location{}, invalidURL(err.Error())
 	}
 	if at.HasPassword() {
 		return Location{}, hold.Refuse(hold.KindUsage, "password_on_command_line",
@@ -86,7 +86,7 @@ func server(text string) (Location, error) {
 	return Location{Kind: authority.KindPostgreSQL, Server: at.Conceal()}, nil
 }
 
-func invalid(sentence string) error {
+func invalidURL(sentence string) error {
 	return hold.Refuse(hold.KindUsage, "store_url_invalid", "%s", sentence)
 }
 

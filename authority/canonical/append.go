@@ -19,7 +19,7 @@ func Append(dst, src []byte) ([]byte, error) {
 		return append(dst, src...), nil
 	}
 	b := builder{src: src, dst: dst}
-	if err := b.document(); err != nil {
+	if err := b.parseDocument(); err != nil {
 		return dst, err
 	}
 	return b.dst, nil
@@ -48,7 +48,7 @@ func Inspect(src []byte) (Oddities, error) {
 		return Oddities{InexactInteger: scan.inexact}, nil
 	}
 	b := builder{src: src}
-	if err := b.document(); err != nil {
+	if err := b.parseDocument(); err != nil {
 		return Oddities{}, err
 	}
 	b.odd.Respelled = true
@@ -79,19 +79,19 @@ type member struct {
 	end   int
 }
 
-func (b *builder) refuse(offset int, reason string) error {
+func (b *builder) syntaxError(offset int, reason string) error {
 	return &SyntaxError{Offset: offset, Reason: reason}
 }
 
-func (b *builder) document() error {
+func (b *builder) parseDocument() error {
 	start := len(b.dst)
-	b.blanks()
-	if err := b.value(); err != nil {
+	b.skipSpace()
+	if err := b.parseValue(); err != nil {
 		return err
 	}
-	b.blanks()
+	b.skipSpace()
 	if b.pos != len(b.src) {
-		return b.refuse(b.pos, "unexpected text after the document")
+		return b.syntaxError(b.pos, "unexpected text after the document")
 	}
 	if b.overflow != 0 && bytes.IndexByte(b.dst[start:], overflowMark) >= 0 {
 		return fmt.Errorf("%w: byte %d", ErrNumberRange, b.overflow-1)
@@ -99,7 +99,7 @@ func (b *builder) document() error {
 	return nil
 }
 
-func (b *builder) blanks() {
+func (b *builder) skipSpace() {
 	for b.pos < len(b.src) {
 		switch b.src[b.pos] {
 		case ' ', '\t', '\n', '\r':
@@ -118,39 +118,39 @@ func (b *builder) peek() byte {
 	return 0
 }
 
-// value is recursive through array and object; their depth is bounded by
+// parseValue is recursive through array and object; their depth is bounded by
 // MaxDepth, which Go's growing stacks hold with ease.
-func (b *builder) value() error {
+func (b *builder) parseValue() error {
 	switch c := b.peek(); {
 	case c == '{':
-		return b.nested(b.object)
+		return b.parseContainer(b.parseObject)
 	case c == '[':
-		return b.nested(b.array)
+		return b.parseContainer(b.parseArray)
 	case c == '"':
-		return b.stringLiteral()
+		return b.parseString()
 	case c == '-' || isDigit(c):
-		return b.number()
+		return b.parseNumber()
 	case c == 't':
-		return b.word("true")
+		return b.parseKeyword("true")
 	case c == 'f':
-		return b.word("false")
+		return b.parseKeyword("false")
 	case c == 'n':
-		return b.word("null")
+		return b.parseKeyword("null")
 	}
 	if b.pos == len(b.src) {
-		return b.refuse(b.pos, "unexpected end")
+		return b.syntaxError(b.pos, "unexpected end")
 	}
-	return b.refuse(b.pos, "expected a value")
+	return b.syntaxError(b.pos, "expected a value")
 }
 
-func (b *builder) nested(parse func() error) error {
+func (b *builder) parseContainer(parse func() error) error {
 	if b.depth == MaxDepth {
 		return &DepthError{Offset: b.pos}
 	}
 	b.depth++
 	b.dst = append(b.dst, b.src[b.pos])
 	b.pos++
-	b.blanks()
+	b.skipSpace()
 	if err := parse(); err != nil {
 		return err
 	}
@@ -158,19 +158,19 @@ func (b *builder) nested(parse func() error) error {
 	return nil
 }
 
-func (b *builder) word(word string) error {
+func (b *builder) parseKeyword(word string) error {
 	if !bytes.HasPrefix(b.src[b.pos:], []byte(word)) {
-		return b.refuse(b.pos, "expected a value")
+		return b.syntaxError(b.pos, "expected a value")
 	}
 	b.pos += len(word)
 	b.dst = append(b.dst, word...)
 	return nil
 }
 
-func (b *builder) number() error {
-	length, broken, plain := numberToken(b.src[b.pos:])
+func (b *builder) parseNumber() error {
+	length, broken, plain := scanNumberToken(b.src[b.pos:])
 	if length == 0 {
-		return b.refuse(b.pos+broken, "number is malformed")
+		return b.syntaxError(b.pos+broken, "number is malformed")
 	}
 	token := b.src[b.pos : b.pos+length]
 	if plain && length <= 15 && token[0] != '-' {
@@ -178,7 +178,7 @@ func (b *builder) number() error {
 		b.pos += length
 		return nil
 	}
-	b.odd.InexactInteger = b.odd.InexactInteger || plain && inexactInteger(token)
+	b.odd.InexactInteger = b.odd.InexactInteger || plain && isInexactInteger(token)
 	f := parseNumber(token)
 	if math.IsInf(f, 0) {
 		if b.overflow == 0 {
@@ -192,40 +192,40 @@ func (b *builder) number() error {
 	return nil
 }
 
-func (b *builder) array() error {
+func (b *builder) parseArray() error {
 	if b.peek() == ']' {
 		b.pos++
 		b.dst = append(b.dst, ']')
 		return nil
 	}
 	for {
-		if err := b.value(); err != nil {
+		if err := b.parseValue(); err != nil {
 			return err
 		}
-		more, err := b.separator(']')
+		more, err := b.parseSeparator(']')
 		if err != nil || !more {
 			return err
 		}
 	}
 }
 
-// separator takes the comma or the closing bracket after a member or element.
-func (b *builder) separator(closing byte) (more bool, err error) {
-	b.blanks()
+// parseSeparator takes the comma or the closing bracket after a member or element.
+func (b *builder) parseSeparator(closing byte) (more bool, err error) {
+	b.skipSpace()
 	c := b.peek()
 	if c != ',' && c != closing {
-		return false, b.refuse(b.pos, "expected a comma or a closing bracket")
+		return false, b.syntaxError(b.pos, "expected a comma or a closing bracket")
 	}
 	b.dst = append(b.dst, c)
 	b.pos++
 	if c == closing {
 		return false, nil
 	}
-	b.blanks()
+	b.skipSpace()
 	return true, nil
 }
 
-func (b *builder) object() error {
+func (b *builder) parseObject() error {
 	if b.peek() == '}' {
 		b.pos++
 		b.dst = append(b.dst, '}')
@@ -235,41 +235,41 @@ func (b *builder) object() error {
 	for more := true; more; {
 		m := member{key: len(b.dst)}
 		if b.peek() != '"' {
-			return b.refuse(b.pos, "expected a key")
+			return b.syntaxError(b.pos, "expected a key")
 		}
-		if err := b.stringLiteral(); err != nil {
+		if err := b.parseString(); err != nil {
 			return err
 		}
-		b.blanks()
+		b.skipSpace()
 		if b.peek() != ':' {
-			return b.refuse(b.pos, "expected a colon")
+			return b.syntaxError(b.pos, "expected a colon")
 		}
 		b.pos++
 		m.colon = len(b.dst)
 		b.dst = append(b.dst, ':')
-		b.blanks()
-		if err := b.value(); err != nil {
+		b.skipSpace()
+		if err := b.parseValue(); err != nil {
 			return err
 		}
 		m.end = len(b.dst)
 		var err error
-		if more, err = b.separator('}'); err != nil {
+		if more, err = b.parseSeparator('}'); err != nil {
 			return err
 		}
 		b.members = append(b.members, m)
 	}
-	b.arrange(b.members[first:])
+	b.sortMembers(b.members[first:])
 	b.members = b.members[:first]
 	return nil
 }
 
-// inside is the key of a member without its quotes.
-func (b *builder) inside(m member) []byte { return b.dst[m.key+1 : m.colon-1] }
+// unquotedKey is the key of a member without its quotes.
+func (b *builder) unquotedKey(m member) []byte { return b.dst[m.key+1 : m.colon-1] }
 
-// arrange brings the members of the object that ends dst into printed order and
+// sortMembers brings the members of the object that ends dst into printed order and
 // drops all but the last of those with the same key.
-func (b *builder) arrange(members []member) {
-	compare := func(x, y member) int { return comparePrinted(b.inside(x), b.inside(y)) }
+func (b *builder) sortMembers(members []member) {
+	compare := func(x, y member) int { return comparePrinted(b.unquotedKey(x), b.unquotedKey(y)) }
 	ascending := true
 	for i := 1; i < len(members) && ascending; i++ {
 		ascending = compare(members[i-1], members[i]) < 0
@@ -292,12 +292,12 @@ func (b *builder) arrange(members []member) {
 	b.dst = append(b.dst[:start], b.scratch...)
 }
 
-// stringLiteral appends the canonical form of the literal at pos.
-func (b *builder) stringLiteral() error {
+// parseString appends the canonical form of the literal at pos.
+func (b *builder) parseString() error {
 	src, i := b.src, b.pos+1
 	b.dst = append(b.dst, '"')
 	for i < len(src) {
-		n := plainRun(src[i:])
+		n := verbatimLength(src[i:])
 		b.dst = append(b.dst, src[i:i+n]...)
 		i += n
 		if i == len(src) {
@@ -309,26 +309,26 @@ func (b *builder) stringLiteral() error {
 			b.pos = i + 1
 			return nil
 		case c == '\\':
-			r, size := escapeSequence(src[i:])
+			r, size := decodeEscape(src[i:])
 			if size == 0 {
-				return b.refuse(i, "escape sequence is malformed")
+				return b.syntaxError(i, "escape sequence is malformed")
 			}
 			b.dst = appendEscaped(b.dst, r)
 			i += size
 		case c < 0x20:
-			return b.refuse(i, "control character in a string")
+			return b.syntaxError(i, "control character in a string")
 		default:
 			size := IllFormed(string(src[i:min(i+4, len(src))]))
 			b.dst = utf8.AppendRune(b.dst, utf8.RuneError)
 			i += size
 		}
 	}
-	return b.refuse(len(src), "string has no end")
+	return b.syntaxError(len(src), "string has no end")
 }
 
-// escapeSequence decodes the escape at the start of src, which may be two that
+// decodeEscape decodes the escape at the start of src, which may be two that
 // make one character. A size of 0 means that it is malformed.
-func escapeSequence(src []byte) (r, size int) {
+func decodeEscape(src []byte) (r, size int) {
 	if len(src) < 2 {
 		return 0, 0
 	}
@@ -339,25 +339,25 @@ func escapeSequence(src []byte) (r, size int) {
 		}
 		return int(c), 2
 	}
-	r = hex4(src[2:])
+	r = parseHex4(src[2:])
 	if r < 0 {
 		return 0, 0
 	}
-	if isHigh(r) && len(src) >= 12 && src[6] == '\\' && src[7] == 'u' {
-		if low := hex4(src[8:]); low >= 0 && isLow(low) {
+	if isHighSurrogate(r) && len(src) >= 12 && src[6] == '\\' && src[7] == 'u' {
+		if low := parseHex4(src[8:]); low >= 0 && isLowSurrogate(low) {
 			return joinSurrogates(r, low), 12
 		}
 	}
 	return r, 6
 }
 
-// plainRun counts the leading bytes of a string's inside that canonical text has
+// verbatimLength counts the leading bytes of a string's inside that canonical text has
 // as they are: everything but quotes, backslashes, controls and ill-formed UTF-8.
-func plainRun(src []byte) int {
+func verbatimLength(src []byte) int {
 	i := 0
 	for {
 		for i+8 <= len(src) {
-			mask := special(binary.LittleEndian.Uint64(src[i:]))
+			mask := specialByteMask(binary.LittleEndian.Uint64(src[i:]))
 			if mask != 0 {
 				i += bits.TrailingZeros64(mask) >> 3
 				break
@@ -372,7 +372,7 @@ func plainRun(src []byte) int {
 		case c < 0x20 || c == '"' || c == '\\':
 			return i
 		case c >= utf8.RuneSelf:
-			size = wellFormed(src[i:])
+			size = validUTF8Length(src[i:])
 		}
 		if size == 0 {
 			return i

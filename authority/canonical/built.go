@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// parseBuilt reads a delta whose text is laid out as AppendBuilt lays it out, down to
+// parseSQLiteLayout reads a delta whose text is laid out as AppendBuilt lays it out, down to
 // canonical values, which nearly every text is that SQLite holds. It says false for
 // any other, legal or not: parseAny then has the word.
-func parseBuilt(text []byte) (Delta, bool) {
-	return parseLaidOut(text, `{"schema_version":`+deltaSchema+`,"operations":[`, "]}", (*laidOut).operation)
+func parseSQLiteLayout(text []byte) (Delta, bool) {
+	return parseFixedLayout(text, `{"schema_version":`+deltaSchema+`,"operations":[`, "]}", (*layoutReader).readOperation)
 }
 
-// parseSorted is parseBuilt for the layout of AppendSorted, which journals use.
-func parseSorted(text []byte) (Delta, bool) {
-	return parseLaidOut(text, `{"operations":[`, `],"schema_version":`+deltaSchema+`}`, (*laidOut).sortedOperation)
+// parseJournalLayout is parseBuilt for the layout of AppendSorted, which journals use.
+func parseJournalLayout(text []byte) (Delta, bool) {
+	return parseFixedLayout(text, `{"operations":[`, `],"schema_version":`+deltaSchema+`}`, (*layoutReader).readSortedOperation)
 }
 
-func parseLaidOut(text []byte, opening, closing string, next func(*laidOut) (operation, bool)) (Delta, bool) {
-	r := laidOut{rest: text}
+func parseFixedLayout(text []byte, opening, closing string, next func(*layoutReader) (operation, bool)) (Delta, bool) {
+	r := layoutReader{rest: text}
 	if !r.skip(opening) {
 		return Delta{}, false
 	}
@@ -37,18 +37,18 @@ func parseLaidOut(text []byte, opening, closing string, next func(*laidOut) (ope
 	return d, len(r.rest) == 0
 }
 
-// laidOut reads text that is expected to be laid out in one way only.
-type laidOut struct{ rest []byte }
+// layoutReader reads text that is expected to be laid out in one way only.
+type layoutReader struct{ rest []byte }
 
-func (r *laidOut) skip(text string) bool {
+func (r *layoutReader) skip(text string) bool {
 	rest, found := bytes.CutPrefix(r.rest, []byte(text))
 	r.rest = rest
 	return found
 }
 
-// value takes a canonical value, nil when there is none.
-func (r *laidOut) value() []byte {
-	n := canonicalPrefix(r.rest)
+// readValue takes a canonical value, nil when there is none.
+func (r *layoutReader) readValue() []byte {
+	n := canonicalPrefixLength(r.rest)
 	value := r.rest[:n:n]
 	// In the delta's own text the value stands deeper, and is refused a little earlier.
 	const around = 8
@@ -59,58 +59,58 @@ func (r *laidOut) value() []byte {
 	return value
 }
 
-func (r *laidOut) operation() (op operation, ok bool) {
+func (r *layoutReader) readOperation() (op operation, ok bool) {
 	if !r.skip(`{"op":`) {
 		return op, false
 	}
-	kind := slices.IndexFunc(names[:], func(name string) bool { return r.skip(name) })
-	if kind < 0 || !r.path(&op) {
+	kind := slices.IndexFunc(operationNames[:], func(name string) bool { return r.skip(name) })
+	if kind < 0 || !r.readPath(&op) {
 		return op, false
 	}
 	switch op.kind = opKind(kind); op.kind {
 	case opSet:
 		ok = r.skip(`,"value":`)
-		op.value = r.value()
+		op.value = r.readValue()
 	case opSplice:
-		ok = r.splice(&op)
+		ok = r.readSplice(&op)
 	case opRemove:
 		return op, r.skip("}")
 	}
 	return op, ok && op.value != nil && r.skip("}")
 }
 
-func (r *laidOut) splice(op *operation) bool {
+func (r *layoutReader) readSplice(op *operation) bool {
 	if !r.skip(`,"index":`) {
 		return false
 	}
-	index := r.value()
+	index := r.readValue()
 	if !r.skip(`,"remove":`) {
 		return false
 	}
-	remove := r.value()
+	remove := r.readValue()
 	if !r.skip(`,"insert":`) {
 		return false
 	}
-	op.value = r.value()
+	op.value = r.readValue()
 	return index != nil && remove != nil && op.parseBounds(index, remove) == ""
 }
 
-func (r *laidOut) path(op *operation) bool {
-	return r.skip(`,"path":`) && op.parsePath(r.value()) == ""
+func (r *layoutReader) readPath(op *operation) bool {
+	return r.skip(`,"path":`) && op.parsePath(r.readValue()) == ""
 }
 
-// sortedOperation reads an operation with sorted keys. Only a splice differs from the built layout.
-func (r *laidOut) sortedOperation() (op operation, ok bool) {
+// readSortedOperation reads an operation with sorted keys. Only a splice differs from the built layout.
+func (r *layoutReader) readSortedOperation() (op operation, ok bool) {
 	if !r.skip(`{"index":`) {
-		return r.operation()
+		return r.readOperation()
 	}
-	index := r.value()
+	index := r.readValue()
 	if !r.skip(`,"insert":`) {
 		return op, false
 	}
-	op.kind, op.value = opSplice, r.value()
-	if !r.skip(`,"op":"splice"`) || !r.path(&op) || !r.skip(`,"remove":`) {
+	op.kind, op.value = opSplice, r.readValue()
+	if !r.skip(`,"op":"splice"`) || !r.readPath(&op) || !r.skip(`,"remove":`) {
 		return op, false
 	}
-	return op, op.parseBounds(index, r.value()) == "" && r.skip("}")
+	return op, op.parseBounds(index, r.readValue()) == "" && r.skip("}")
 }

@@ -34,7 +34,7 @@ func builtDeltas(t testing.TB) [][]byte {
 func TestParseBuilt(t *testing.T) {
 	built := builtDeltas(t)
 	for _, text := range built {
-		if _, ok := parseBuilt(text); !ok {
+		if _, ok := parseSQLiteLayout(text); !ok {
 			t.Fatalf("%s is not read the short way", text)
 		}
 	}
@@ -49,7 +49,7 @@ func TestParseSorted(t *testing.T) {
 	var sorted [][]byte
 	for _, built := range builtDeltas(t) {
 		text, _ := Append(nil, built)
-		if _, ok := parseSorted(text); !ok {
+		if _, ok := parseJournalLayout(text); !ok {
 			t.Fatalf("the fast path does not read %s", text)
 		}
 		sorted = append(sorted, text)
@@ -57,8 +57,8 @@ func TestParseSorted(t *testing.T) {
 	random := rand.New(rand.NewPCG(5, 6))
 	for range 20_000 {
 		text := mutate(random, sorted[random.IntN(len(sorted))], sorted[random.IntN(len(sorted))])
-		if fast, ok := parseSorted(text); ok {
-			if general, err := parseAny(text); err != nil || !bytes.Equal(fast.AppendSorted(nil), general.AppendSorted(nil)) {
+		if fast, ok := parseJournalLayout(text); ok {
+			if general, err := parseAnyLayout(text); err != nil || !bytes.Equal(fast.AppendSorted(nil), general.AppendSorted(nil)) {
 				t.Fatalf("the fast path reads %s as %s; the general one: %v", text, fast.AppendSorted(nil), err)
 			}
 		}
@@ -68,11 +68,11 @@ func TestParseSorted(t *testing.T) {
 func agreeOn(t *testing.T, text []byte) {
 	t.Helper()
 	before := bytes.Clone(text)
-	short, ok := parseBuilt(text)
+	short, ok := parseSQLiteLayout(text)
 	if !ok {
 		return
 	}
-	long, err := parseAny(text)
+	long, err := parseAnyLayout(text)
 	if err != nil {
 		t.Fatalf("the short way reads what the long one refuses with %v: %s", err, text)
 	}
@@ -110,7 +110,7 @@ func TestParseBuiltDepth(t *testing.T) {
 	for depth := MaxDepth - 20; depth <= MaxDepth; depth++ {
 		value := strings.Repeat("[", depth) + strings.Repeat("]", depth)
 		text := []byte(`{"schema_version":"authority_state_delta_v0","operations":[{"op":"set","path":["a"],"value":` + value + `}]}`)
-		_, long := parseAny(text)
+		_, long := parseAnyLayout(text)
 		if _, got := ParseDelta(text); (got == nil) != (long == nil) {
 			t.Errorf("%d levels: %v, and the long way says %v", depth, got, long)
 		}

@@ -18,7 +18,7 @@ func Check(src []byte) error {
 		return nil
 	}
 	b := builder{src: src}
-	if err := b.document(); err != nil {
+	if err := b.parseDocument(); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: byte %d", ErrNotCanonical, scan.pos)
@@ -39,13 +39,13 @@ type frame struct {
 // scanner accepts canonical documents. It knows nothing of other spellings: the
 // first byte that is not as canonical text has it ends the scan.
 type scanner struct {
-	src     []byte
-	pos     int
-	frames  []frame
-	alert   int      // offset from which on the tracker is asked at each comma
-	tracker *Tracker // may be nil with an alert that is never reached
-	inexact bool
-	prefix  bool // other text may follow the value
+	src      []byte
+	pos      int
+	frames   []frame
+	notifyAt int      // offset from which on the tracker is asked at each comma
+	tracker  *Tracker // may be nil with an alert that is never reached
+	inexact  bool
+	prefix   bool // other text may follow the value
 }
 
 type scanResult struct {
@@ -56,7 +56,7 @@ type scanResult struct {
 
 func newScanner(src []byte) *scanner {
 	s := scanners.Get().(*scanner)
-	*s = scanner{src: src, frames: s.frames[:0], alert: math.MaxInt}
+	*s = scanner{src: src, frames: s.frames[:0], notifyAt: math.MaxInt}
 	return s
 }
 
@@ -69,110 +69,110 @@ func (s *scanner) release() {
 func scanCanonical(src []byte) scanResult {
 	s := newScanner(src)
 	defer s.release()
-	ok := s.values()
+	ok := s.scanDocument()
 	return scanResult{ok: ok, inexact: s.inexact, pos: s.pos}
 }
 
-// canonicalPrefix is the length of the canonical value at the start of src, 0 if there is none.
-func canonicalPrefix(src []byte) int {
+// canonicalPrefixLength is the length of the canonical value at the start of src, 0 if there is none.
+func canonicalPrefixLength(src []byte) int {
 	s := newScanner(src)
 	defer s.release()
-	if s.prefix = true; !s.values() {
+	if s.prefix = true; !s.scanDocument() {
 		return 0
 	}
 	return s.pos
 }
 
-// step says what the scan met.
-type step int
+// scanState says what the scan met.
+type scanState int
 
 const (
-	refused step = iota // not canonical
-	opened              // a value is next
-	ended               // a value ended
-	done                // the document ended, or the tracker knows the rest
+	scanRejected    scanState = iota // not canonical
+	scanBeforeValue                  // a value is next
+	scanAfterValue                   // a value ended
+	scanDone                         // the document ended, or the tracker knows the rest
 )
 
-// values scans from the start of a value to the end of the document.
-func (s *scanner) values() bool {
-	return s.from(s.begin())
+// scanDocument scans from the start of a value to the end of the document.
+func (s *scanner) scanDocument() bool {
+	return s.resume(s.scanValue())
 }
 
-// from goes on after a step to the end of the document.
-func (s *scanner) from(what step) bool {
+// resume goes on after a step to the end of the document.
+func (s *scanner) resume(what scanState) bool {
 	for {
 		switch what {
-		case ended:
-			what = s.finish()
-		case opened:
-			what = s.begin()
+		case scanAfterValue:
+			what = s.scanValueEnd()
+		case scanBeforeValue:
+			what = s.scanValue()
 		default:
-			return what == done
+			return what == scanDone
 		}
 	}
 }
 
-// begin scans a scalar, an empty container, or the opening of another one.
-func (s *scanner) begin() step {
+// scanValue scans a scalar, an empty container, or the opening of another one.
+func (s *scanner) scanValue() scanState {
 	if s.pos >= len(s.src) {
-		return refused
+		return scanRejected
 	}
 	switch c := s.src[s.pos]; c {
 	case '"':
 		end, _ := scanString(s.src, s.pos+1)
 		if end < 0 {
-			return refused
+			return scanRejected
 		}
 		s.pos = end + 1
-		return ended
+		return scanAfterValue
 	case '{', '[':
-		return s.open(c == '{')
+		return s.openContainer(c == '{')
 	case 't':
-		return s.word("true")
+		return s.scanKeyword("true")
 	case 'f':
-		return s.word("false")
+		return s.scanKeyword("false")
 	case 'n':
-		return s.word("null")
+		return s.scanKeyword("null")
 	}
-	return s.number()
+	return s.scanNumber()
 }
 
-func (s *scanner) word(word string) step {
+func (s *scanner) scanKeyword(word string) scanState {
 	end := s.pos + len(word)
 	if end > len(s.src) || string(s.src[s.pos:end]) != word {
-		return refused
+		return scanRejected
 	}
 	s.pos = end
-	return ended
+	return scanAfterValue
 }
 
-func (s *scanner) open(object bool) step {
+func (s *scanner) openContainer(object bool) scanState {
 	if len(s.frames) == MaxDepth || s.pos+1 >= len(s.src) {
-		return refused
+		return scanRejected
 	}
-	closing := closingOf(object)
+	closing := closingBracket(object)
 	s.pos++
 	if s.src[s.pos] == closing {
 		s.pos++
-		return ended
+		return scanAfterValue
 	}
 	s.frames = append(s.frames, frame{key: -1, object: object})
 	if object {
-		return s.member()
+		return s.scanMember()
 	}
-	return opened
+	return scanBeforeValue
 }
 
-func closingOf(object bool) byte {
+func closingBracket(object bool) byte {
 	if object {
 		return '}'
 	}
 	return ']'
 }
 
-// member scans a key and its colon, and goes on through string members, which
+// scanMember scans a key and its colon, and goes on through string members, which
 // are the most common by far, as long as another one follows.
-func (s *scanner) member() step {
+func (s *scanner) scanMember() scanState {
 	src, pos := s.src, s.pos
 	top := &s.frames[len(s.frames)-1]
 	for {
@@ -184,32 +184,32 @@ func (s *scanner) member() step {
 		if end < 0 || end+2 >= len(src) || src[end+1] != ':' {
 			break
 		}
-		if top.key >= 0 && !ascending(src[top.key:top.end], src[start:end], plain && top.plain) {
+		if top.key >= 0 && !keysAscending(src[top.key:top.end], src[start:end], plain && top.plain) {
 			break
 		}
 		top.key, top.end, top.plain = start, end, plain
 		pos = end + 2
 		if src[pos] != '"' {
 			s.pos = pos
-			return opened
+			return scanBeforeValue
 		}
 		if end, _ = scanString(src, pos+1); end < 0 {
 			break
 		}
 		pos = end + 1
-		if pos >= len(src) || src[pos] != ',' || pos+1 >= s.alert {
+		if pos >= len(src) || src[pos] != ',' || pos+1 >= s.notifyAt {
 			s.pos = pos
-			return ended
+			return scanAfterValue
 		}
 		pos++
 	}
 	s.pos = min(pos, len(src))
-	return refused
+	return scanRejected
 }
 
-// ascending reports whether the key after may follow the key before. plain
+// keysAscending reports whether the key after may follow the key before. plain
 // means that neither has escapes.
-func ascending(before, after []byte, plain bool) bool {
+func keysAscending(before, after []byte, plain bool) bool {
 	if len(before) > 0 && len(after) > 0 {
 		b, a := before[0], after[0]
 		if b >= 'A' && a > b && b != '\\' && a != '\\' {
@@ -224,48 +224,48 @@ func ascending(before, after []byte, plain bool) bool {
 
 func startsWithDigit(key []byte) bool { return len(key) > 0 && isDigit(key[0]) }
 
-// finish scans what follows a value: a comma with the next key, or closing brackets.
-func (s *scanner) finish() step {
+// scanValueEnd scans what follows a value: a comma with the next key, or closing brackets.
+func (s *scanner) scanValueEnd() scanState {
 	for depth := len(s.frames); depth > 0; depth = len(s.frames) {
 		if s.pos >= len(s.src) {
-			return refused
+			return scanRejected
 		}
 		object := s.frames[depth-1].object
 		c := s.src[s.pos]
 		if c == ',' {
-			return s.comma()
+			return s.scanComma()
 		}
-		if c != closingOf(object) {
-			return refused
+		if c != closingBracket(object) {
+			return scanRejected
 		}
 		s.pos++
 		s.frames = s.frames[:depth-1]
 	}
 	if s.pos != len(s.src) && !s.prefix {
-		return refused
+		return scanRejected
 	}
-	return done
+	return scanDone
 }
 
-func (s *scanner) comma() step {
+func (s *scanner) scanComma() scanState {
 	s.pos++
-	if (s.pos >= s.alert || len(s.frames) == 1) && s.tracker != nil && s.tracker.reached(s) {
-		return done
+	if (s.pos >= s.notifyAt || len(s.frames) == 1) && s.tracker != nil && s.tracker.atComma(s) {
+		return scanDone
 	}
-	return s.follow()
+	return s.scanAfterComma()
 }
 
-// follow scans what must stand behind a comma.
-func (s *scanner) follow() step {
+// scanAfterComma scans what must stand behind a comma.
+func (s *scanner) scanAfterComma() scanState {
 	if s.frames[len(s.frames)-1].object {
-		return s.member()
+		return s.scanMember()
 	}
-	return opened
+	return scanBeforeValue
 }
 
-// number accepts integers of up to fifteen digits by their form. Anything else
+// scanNumber accepts integers of up to fifteen digits by their form. Anything else
 // is parsed and printed again.
-func (s *scanner) number() step {
+func (s *scanner) scanNumber() scanState {
 	src, i := s.src, s.pos
 	if src[i] == '-' {
 		i++
@@ -276,32 +276,32 @@ func (s *scanner) number() step {
 	}
 	digits := i - first
 	if digits == 0 || src[first] == '0' && (digits > 1 || first > s.pos) {
-		return s.reprinted()
+		return s.scanNumberSlow()
 	}
 	if digits > 15 || i < len(src) && (src[i] == '.' || src[i]|0x20 == 'e') {
-		return s.reprinted()
+		return s.scanNumberSlow()
 	}
 	s.pos = i
-	return ended
+	return scanAfterValue
 }
 
-func (s *scanner) reprinted() step {
-	length, _, plain := numberToken(s.src[s.pos:])
-	if length == 0 || length > maxNumber {
-		return refused
+func (s *scanner) scanNumberSlow() scanState {
+	length, _, plain := scanNumberToken(s.src[s.pos:])
+	if length == 0 || length > maxNumberLength {
+		return scanRejected
 	}
 	token := s.src[s.pos : s.pos+length]
 	f := parseNumber(token)
 	if math.IsInf(f, 0) {
-		return refused
+		return scanRejected
 	}
-	var space [maxNumber + 7]byte
+	var space [maxNumberLength + 7]byte
 	if string(appendNumber(space[:0], f)) != string(token) {
-		return refused
+		return scanRejected
 	}
-	s.inexact = s.inexact || plain && inexactInteger(token)
+	s.inexact = s.inexact || plain && isInexactInteger(token)
 	s.pos += length
-	return ended
+	return scanAfterValue
 }
 
 const (
@@ -309,9 +309,9 @@ const (
 	highBits  = 0x8080808080808080
 )
 
-// special marks, by its high bit, each byte of w that ends a run of plain ASCII
+// specialByteMask marks, by its high bit, each byte of w that ends a run of plain ASCII
 // in a string. Only the lowest mark is reliable.
-func special(w uint64) uint64 {
+func specialByteMask(w uint64) uint64 {
 	quote := w ^ everyByte*'"'
 	slash := w ^ everyByte*'\\'
 	return (w | (w - everyByte*0x20) | (quote - everyByte) | (slash - everyByte)) & highBits
@@ -324,7 +324,7 @@ func scanString(src []byte, i int) (end int, plain bool) {
 	plain = true
 	for {
 		for i+8 <= len(src) {
-			mask := special(binary.LittleEndian.Uint64(src[i:]))
+			mask := specialByteMask(binary.LittleEndian.Uint64(src[i:]))
 			if mask != 0 {
 				i += bits.TrailingZeros64(mask) >> 3
 				break
@@ -341,9 +341,9 @@ func scanString(src []byte, i int) (end int, plain bool) {
 		case c < 0x20:
 			return -1, false
 		case c == '\\':
-			size, plain = canonicalEscape(src[i:]), false
+			size, plain = canonicalEscapeLength(src[i:]), false
 		case c >= utf8.RuneSelf:
-			size = wellFormed(src[i:])
+			size = validUTF8Length(src[i:])
 		}
 		if size == 0 {
 			return -1, false
@@ -352,9 +352,9 @@ func scanString(src []byte, i int) (end int, plain bool) {
 	}
 }
 
-// wellFormed measures the run of non-ASCII characters at the start of src, up to
+// validUTF8Length measures the run of non-ASCII characters at the start of src, up to
 // the first bytes that are not UTF-8; 0 if it starts with such.
-func wellFormed(src []byte) int {
+func validUTF8Length(src []byte) int {
 	i := 0
 	for i < len(src) && src[i] >= utf8.RuneSelf {
 		r, size := utf8.DecodeRune(src[i:])
@@ -366,10 +366,10 @@ func wellFormed(src []byte) int {
 	return i
 }
 
-// canonicalEscape measures the escape at the start of src, 0 if canonical text
+// canonicalEscapeLength measures the escape at the start of src, 0 if canonical text
 // would have spelled it otherwise.
-func canonicalEscape(src []byte) int {
-	r, size := escapeSequence(src)
+func canonicalEscapeLength(src []byte) int {
+	r, size := decodeEscape(src)
 	if size == 0 {
 		return 0
 	}

@@ -19,8 +19,8 @@ const (
 	opSplice
 )
 
-// names are the operations' names as canonical literals.
-var names = [...]string{opSet: `"set"`, opRemove: `"remove"`, opSplice: `"splice"`}
+// operationNames are the operations' names as canonical literals.
+var operationNames = [...]string{opSet: `"set"`, opRemove: `"remove"`, opSplice: `"splice"`}
 
 // operation is one change. Keys and values are canonical text.
 type operation struct {
@@ -52,15 +52,15 @@ func (d Delta) AppendBuilt(dst []byte) []byte {
 			dst = append(dst, ',')
 		}
 		dst = append(dst, `{"op":`...)
-		dst = append(dst, names[op.kind]...)
+		dst = append(dst, operationNames[op.kind]...)
 		dst = op.appendPath(append(dst, ','))
 		switch op.kind {
 		case opSet:
 			dst = append(dst, `,"value":`...)
 			dst = append(dst, op.value...)
 		case opSplice:
-			dst = op.appendBounds(dst, `,"index":`, op.index)
-			dst = op.appendBounds(dst, `,"remove":`, op.remove)
+			dst = op.appendIntMember(dst, `,"index":`, op.index)
+			dst = op.appendIntMember(dst, `,"remove":`, op.remove)
 			dst = append(dst, `,"insert":`...)
 			dst = append(dst, op.value...)
 		}
@@ -80,20 +80,20 @@ func (d Delta) AppendSorted(dst []byte) []byte {
 		}
 		dst = append(dst, '{')
 		if op.kind == opSplice {
-			dst = op.appendBounds(dst, `"index":`, op.index)
+			dst = op.appendIntMember(dst, `"index":`, op.index)
 			dst = append(dst, `,"insert":`...)
 			dst = append(dst, op.value...)
 			dst = append(dst, ',')
 		}
 		dst = append(dst, `"op":`...)
-		dst = append(dst, names[op.kind]...)
+		dst = append(dst, operationNames[op.kind]...)
 		dst = op.appendPath(append(dst, ','))
 		switch op.kind {
 		case opSet:
 			dst = append(dst, `,"value":`...)
 			dst = append(dst, op.value...)
 		case opSplice:
-			dst = op.appendBounds(dst, `,"remove":`, op.remove)
+			dst = op.appendIntMember(dst, `,"remove":`, op.remove)
 		}
 		dst = append(dst, '}')
 	}
@@ -122,39 +122,39 @@ func (d Delta) Inspect(text []byte) (Oddities, error) {
 	return odd, err
 }
 
-func (op *operation) appendBounds(dst []byte, name string, n int) []byte {
+func (op *operation) appendIntMember(dst []byte, name string, n int) []byte {
 	return strconv.AppendInt(append(dst, name...), int64(n), 10)
 }
 
 // ParseDelta reads a delta in any legal spelling. Beside the errors of Append
 // it gives *DeltaError for what LoopX refuses before it replays anything.
 func ParseDelta(text []byte) (Delta, error) {
-	if d, ok := parseBuilt(text); ok {
+	if d, ok := parseSQLiteLayout(text); ok {
 		return d, nil
 	}
-	if d, ok := parseSorted(text); ok {
+	if d, ok := parseJournalLayout(text); ok {
 		return d, nil
 	}
-	return parseAny(text)
+	return parseAnyLayout(text)
 }
 
-func parseAny(text []byte) (Delta, error) {
+func parseAnyLayout(text []byte) (Delta, error) {
 	canonical, err := Append(nil, text)
 	if err != nil {
 		return Delta{}, err
 	}
 	if Kind(canonical) != Object {
-		return Delta{}, deltaFault("must be an object")
+		return Delta{}, newDeltaError("must be an object")
 	}
-	fields, exact := takeFields(canonical, `"operations"`, `"schema_version"`)
+	fields, exact := exactFields(canonical, `"operations"`, `"schema_version"`)
 	if !exact {
-		return Delta{}, deltaFault("has unexpected fields")
+		return Delta{}, newDeltaError("has unexpected fields")
 	}
 	if string(fields[1]) != deltaSchema {
-		return Delta{}, deltaFault("schema mismatch")
+		return Delta{}, newDeltaError("schema mismatch")
 	}
 	if Kind(fields[0]) != Array {
-		return Delta{}, deltaFault("operations must be an array")
+		return Delta{}, newDeltaError("operations must be an array")
 	}
 	var d Delta
 	for element := range Elements(fields[0]) {
@@ -168,13 +168,13 @@ func parseAny(text []byte) (Delta, error) {
 	return d, nil
 }
 
-func deltaFault(reason string) error {
+func newDeltaError(reason string) error {
 	return &DeltaError{Operation: -1, Reason: "authority state delta " + reason}
 }
 
-// takeFields returns the values of a canonical object that must have exactly
+// exactFields returns the values of a canonical object that must have exactly
 // these keys, given as literals in printed order.
-func takeFields(obj []byte, keys ...string) (values [][]byte, exact bool) {
+func exactFields(obj []byte, keys ...string) (values [][]byte, exact bool) {
 	for m := range rawMembers(obj) {
 		if len(values) == len(keys) || string(m.key) != keys[len(values)] {
 			return nil, false
@@ -191,20 +191,20 @@ func parseOperation(element []byte) (op operation, fault string) {
 	}
 	var path []byte
 	switch name := operationName(element); name {
-	case names[opSet]:
-		fields, exact := takeFields(element, `"op"`, `"path"`, `"value"`)
+	case operationNames[opSet]:
+		fields, exact := exactFields(element, `"op"`, `"path"`, `"value"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}
 		op.kind, path, op.value = opSet, fields[1], fields[2]
-	case names[opRemove]:
-		fields, exact := takeFields(element, `"op"`, `"path"`)
+	case operationNames[opRemove]:
+		fields, exact := exactFields(element, `"op"`, `"path"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}
 		op.kind, path = opRemove, fields[1]
-	case names[opSplice]:
-		fields, exact := takeFields(element, `"index"`, `"insert"`, `"op"`, `"path"`, `"remove"`)
+	case operationNames[opSplice]:
+		fields, exact := exactFields(element, `"index"`, `"insert"`, `"op"`, `"path"`, `"remove"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}

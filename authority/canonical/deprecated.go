@@ -5,8 +5,8 @@ package canonical
 //
 // Deprecated: Append and Map.Spell order the keys themselves.
 func Less(a, b string) bool {
-	i, aIsIndex := indexKey([]byte(a))
-	j, bIsIndex := indexKey([]byte(b))
+	i, aIsIndex := parseIndexKey([]byte(a))
+	j, bIsIndex := parseIndexKey([]byte(b))
 	switch {
 	case aIsIndex && bIsIndex:
 		return i < j

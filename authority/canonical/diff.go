@@ -13,7 +13,7 @@ import (
 // promise and is not checked.
 func Diff(prev, next []byte) (Delta, error) {
 	if Kind(prev) != Object || Kind(next) != Object {
-		return Delta{}, deltaFault("needs two objects")
+		return Delta{}, newDeltaError("needs two objects")
 	}
 	return Delta{operations: diffValues(nil, nil, prev, next)}, nil
 }
@@ -21,10 +21,10 @@ func Diff(prev, next []byte) (Delta, error) {
 // diffValues appends the operations between two values under a path.
 func diffValues(operations []operation, path [][]byte, prev, next []byte) []operation {
 	d := differ{prev: prev, next: next, operations: operations, path: path}
-	d.behind = len(next) - len(prev)
+	d.suffixShift = len(next) - len(prev)
 	if !bytes.Equal(prev, next) {
-		d.tail = len(next) - commonSuffix(prev, next)
-		d.value()
+		d.suffixStart = len(next) - commonSuffix(prev, next)
+		d.diffValue()
 	}
 	return d.operations
 }
@@ -33,28 +33,28 @@ func diffValues(operations []operation, path [][]byte, prev, next []byte) []oper
 // the same path at all times. It never looks at what the texts have in common at
 // their end, and at what they have in common elsewhere in one of them only.
 type differ struct {
-	prev, next []byte
-	p, n       int
-	agreed     int // up to where in next the texts agree, seen from p and n...
-	shift      int // ...as long as n-p is this
-	open       []level
-	behind     int // n-p in the common suffix
-	tail       int // where in next the common suffix starts
-	path       [][]byte
-	operations []operation
+	prev, next  []byte
+	p, n        int
+	matchEnd    int // up to where in next the texts agree, seen from p and n...
+	shift       int // ...as long as n-p is this
+	open        []openContainer
+	suffixShift int // n-p in the common suffix
+	suffixStart int // where in next the common suffix starts
+	path        [][]byte
+	operations  []operation
 }
 
-// finished reports whether all that is left is the common suffix. It must be
+// atCommonSuffix reports whether all that is left is the common suffix. It must be
 // asked between values only, where the same rest has the same meaning.
-func (d *differ) finished() bool { return d.n-d.p == d.behind && d.n >= d.tail }
+func (d *differ) atCommonSuffix() bool { return d.n-d.p == d.suffixShift && d.n >= d.suffixStart }
 
-// agreement is how many bytes the texts have in common from here.
-func (d *differ) agreement() int {
-	if d.n-d.p != d.shift || d.n >= d.agreed {
+// matchLength is how many bytes the texts have in common from here.
+func (d *differ) matchLength() int {
+	if d.n-d.p != d.shift || d.n >= d.matchEnd {
 		d.shift = d.n - d.p
-		d.agreed = d.n + commonPrefix(d.prev[d.p:], d.next[d.n:])
+		d.matchEnd = d.n + commonPrefix(d.prev[d.p:], d.next[d.n:])
 	}
-	return d.agreed - d.n
+	return d.matchEnd - d.n
 }
 
 func (d *differ) add(op operation) {
@@ -62,42 +62,42 @@ func (d *differ) add(op operation) {
 	d.operations = append(d.operations, op)
 }
 
-// value compares two values at p and n, whose path is d.path, and passes over
+// diffValue compares two values at p and n, whose path is d.path, and passes over
 // both. done means that nothing further differs in the whole text.
-func (d *differ) value() (done bool) {
+func (d *differ) diffValue() (done bool) {
 	kind := Kind(d.next[d.n:])
 	if Kind(d.prev[d.p:]) != kind || kind != Object && kind != Array {
-		return d.scalar()
+		return d.diffScalar()
 	}
 	if len(d.open) == 0 || d.open[0].start != d.n {
-		if size, ended := d.walk(d.n + d.agreement()); ended {
+		if size, ended := d.skipMatching(d.n + d.matchLength()); ended {
 			d.p, d.n = d.p+size, d.n+size
 			return false
 		}
 	}
 	if kind == Object && (hasIndexKeys(d.prev[d.p:]) || hasIndexKeys(d.next[d.n:])) {
-		d.indexed()
+		d.diffIndexKeyedObjects()
 		return false
 	}
 	agreed := d.open[0]
 	d.open = d.open[1:]
 	d.p, d.n = d.p+agreed.last-d.n, agreed.last
 	if kind == Array {
-		return d.array(agreed.index)
+		return d.diffArray(agreed.index)
 	}
-	return d.object()
+	return d.diffObject()
 }
 
-// level is a container that begins within the agreement and does not end there.
-type level struct {
+// openContainer is a container that begins within the agreement and does not end there.
+type openContainer struct {
 	start int // of the container
 	last  int // of the newest member or element that begins in the agreement
 	index int // how many there are in front of that one
 }
 
-// walk passes over the container at n as far as the texts agree. If it does not
+// skipMatching passes over the container at n as far as the texts agree. If it does not
 // end there, what is open at the limit is in d.open, outermost first.
-func (d *differ) walk(limit int) (size int, ended bool) {
+func (d *differ) skipMatching(limit int) (size int, ended bool) {
 	d.open = d.open[:0]
 	text := d.next[:limit]
 	for i := d.n; i < limit; i++ {
@@ -108,7 +108,7 @@ func (d *differ) walk(limit int) (size int, ended bool) {
 			top := &d.open[len(d.open)-1]
 			top.last, top.index = i+1, top.index+1
 		case '{', '[':
-			d.open = append(d.open, level{start: i, last: i + 1})
+			d.open = append(d.open, openContainer{start: i, last: i + 1})
 		case '}', ']':
 			if d.open = d.open[:len(d.open)-1]; len(d.open) == 0 {
 				return i + 1 - d.n, true
@@ -122,7 +122,7 @@ func (d *differ) walk(limit int) (size int, ended bool) {
 // code-point order.
 func hasIndexKeys(obj []byte) bool { return len(obj) > 2 && isDigit(obj[2]) }
 
-func (d *differ) scalar() (done bool) {
+func (d *differ) diffScalar() (done bool) {
 	before := d.prev[d.p:][:Skip(d.prev[d.p:])]
 	after := d.next[d.n:][:Skip(d.next[d.n:])]
 	if !bytes.Equal(before, after) {
@@ -132,9 +132,9 @@ func (d *differ) scalar() (done bool) {
 	return false
 }
 
-// object compares the members of two objects from p and n on, where a member
+// diffObject compares the members of two objects from p and n on, where a member
 // starts or the closing bracket stands.
-func (d *differ) object() (done bool) {
+func (d *differ) diffObject() (done bool) {
 	for {
 		before, more := keyAt(d.prev, d.p)
 		after, evenMore := keyAt(d.next, d.n)
@@ -151,16 +151,16 @@ func (d *differ) object() (done bool) {
 		case !bytes.Equal(before, after):
 			order = compareLiterals(before, after)
 		}
-		if d.member(before, after, order) {
+		if d.diffMember(before, after, order) {
 			return true
 		}
-		d.p, d.n = behindComma(d.prev, d.p), behindComma(d.next, d.n)
+		d.p, d.n = skipComma(d.prev, d.p), skipComma(d.next, d.n)
 	}
 }
 
-// member handles the member that comes first in order, or both if they have the
+// diffMember handles the member that comes first in order, or both if they have the
 // same key.
-func (d *differ) member(before, after []byte, order int) (done bool) {
+func (d *differ) diffMember(before, after []byte, order int) (done bool) {
 	if order < 0 {
 		d.path = append(d.path, before)
 		d.add(operation{kind: opRemove})
@@ -177,7 +177,7 @@ func (d *differ) member(before, after []byte, order int) (done bool) {
 	if order == 0 {
 		d.path = append(d.path, after)
 		d.p, d.n = d.p+len(before)+1, d.n+len(after)+1
-		done = d.value() || d.finished()
+		done = d.diffValue() || d.atCommonSuffix()
 	}
 	d.path = d.path[:len(d.path)-1]
 	return done
@@ -192,7 +192,7 @@ func keyAt(text []byte, i int) (key []byte, found bool) {
 	return text[i : i+size : i+size], true
 }
 
-func behindComma(text []byte, i int) int {
+func skipComma(text []byte, i int) int {
 	if i < len(text) && text[i] == ',' {
 		return i + 1
 	}
@@ -202,18 +202,18 @@ func behindComma(text []byte, i int) int {
 // compareLiterals orders two canonical string literals by code point.
 func compareLiterals(a, b []byte) int { return compareRaw(a[1:len(a)-1], b[1:len(b)-1]) }
 
-// array adds the splice between two arrays that differ, of which p and n stand at
+// diffArray adds the splice between two arrays that differ, of which p and n stand at
 // the element with that index and all in front of it agree.
-func (d *differ) array(index int) (done bool) {
+func (d *differ) diffArray(index int) (done bool) {
 	for {
 		a, b := elementAt(d.prev, d.p), elementAt(d.next, d.n)
 		if len(a) == 0 || !bytes.Equal(a, b) {
 			break
 		}
-		d.p, d.n = behindComma(d.prev, d.p+len(a)), behindComma(d.next, d.n+len(b))
+		d.p, d.n = skipComma(d.prev, d.p+len(a)), skipComma(d.next, d.n+len(b))
 		index++
 	}
-	before, after, done := d.middles()
+	before, after, done := d.differingElements()
 	for len(before) > 0 && len(after) > 0 && bytes.Equal(before[len(before)-1], after[len(after)-1]) {
 		before, after = before[:len(before)-1], after[:len(after)-1]
 	}
@@ -221,21 +221,21 @@ func (d *differ) array(index int) (done bool) {
 	return done
 }
 
-// middles collects the elements from p and n on, up to where the common suffix
+// differingElements collects the elements from p and n on, up to where the common suffix
 // begins on both sides or both arrays end.
-func (d *differ) middles() (before, after [][]byte, done bool) {
-	for !d.finished() {
+func (d *differ) differingElements() (before, after [][]byte, done bool) {
+	for !d.atCommonSuffix() {
 		a, b := elementAt(d.prev, d.p), elementAt(d.next, d.n)
 		switch {
 		case len(a) == 0 && len(b) == 0:
 			d.p, d.n = d.p+1, d.n+1
 			return before, after, false
-		case len(b) == 0, len(a) > 0 && d.n-d.p > d.behind:
+		case len(b) == 0, len(a) > 0 && d.n-d.p > d.suffixShift:
 			before = append(before, a)
-			d.p = behindComma(d.prev, d.p+len(a))
+			d.p = skipComma(d.prev, d.p+len(a))
 		default:
 			after = append(after, b)
-			d.n = behindComma(d.next, d.n+len(b))
+			d.n = skipComma(d.next, d.n+len(b))
 		}
 	}
 	return before, after, true
@@ -261,14 +261,14 @@ func appendArray(dst []byte, elements [][]byte) []byte {
 	return append(dst, ']')
 }
 
-// indexed compares two objects of which one may have keys that are printed out
+// diffIndexKeyedObjects compares two objects of which one may have keys that are printed out
 // of code-point order, and passes over both.
-func (d *differ) indexed() {
+func (d *differ) diffIndexKeyedObjects() {
 	prev, next := elementAt(d.prev, d.p), elementAt(d.next, d.n)
 	d.p, d.n = d.p+len(prev), d.n+len(next)
 	before, after := membersInCodePointOrder(prev), membersInCodePointOrder(next)
 	for len(before) > 0 || len(after) > 0 {
-		switch order := orderOfFirst(before, after); {
+		switch order := compareFirstKeys(before, after); {
 		case order < 0:
 			d.path = append(d.path, before[0].key)
 			d.add(operation{kind: opRemove})
@@ -292,8 +292,8 @@ func membersInCodePointOrder(obj []byte) []rawMember {
 	return members
 }
 
-// orderOfFirst compares the first keys of two lists, an empty list coming last.
-func orderOfFirst(before, after []rawMember) int {
+// compareFirstKeys compares the first keys of two lists, an empty list coming last.
+func compareFirstKeys(before, after []rawMember) int {
 	switch {
 	case len(after) == 0:
 		return -1

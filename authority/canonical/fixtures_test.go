@@ -117,7 +117,7 @@ func TestLoopXKeyOrder(t *testing.T) {
 		if got := slices.SortedFunc(slices.Values(keys), CompareKeys); !slices.Equal(got, line.texts("sorted")) {
 			t.Errorf("CompareKeys gives %q", got)
 		}
-		printed := slices.SortedFunc(slices.Values(keys), printedOrder)
+		printed := slices.SortedFunc(slices.Values(keys), compareKeysAsPrinted)
 		if !slices.Equal(printed, line.texts("object_order")) {
 			t.Errorf("printedOrder gives %q", printed)
 		}
@@ -159,7 +159,7 @@ func TestKeyPairs(t *testing.T) {
 			if got := Check(text) == nil; got != want {
 				t.Errorf("Check(%s) accepts: %v", text, got)
 			}
-			if got := printedOrder(a.wtf8(), b.wtf8()) < 0; got != want {
+			if got := compareKeysAsPrinted(a.wtf8(), b.wtf8()) < 0; got != want {
 				t.Errorf("printedOrder puts %q before %q: %v", a.wtf8(), b.wtf8(), got)
 			}
 		}

@@ -30,7 +30,7 @@ func addSeeds(f *testing.F) {
 // rebuild is Append without its short cut for text that is canonical already.
 func rebuild(src []byte) ([]byte, error) {
 	b := builder{src: src}
-	err := b.document()
+	err := b.parseDocument()
 	return b.dst, err
 }
 

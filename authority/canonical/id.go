@@ -11,11 +11,11 @@ func ValidID(s string) bool {
 	}
 	first, _ := utf8.DecodeRuneInString(s)
 	last, _ := utf8.DecodeLastRuneInString(s)
-	return !trimmed(first) && !trimmed(last)
+	return !isJSWhitespace(first) && !isJSWhitespace(last)
 }
 
-// trimmed reports whether r is WhiteSpace or LineTerminator of ECMAScript.
-func trimmed(r rune) bool {
+// isJSWhitespace reports whether r is WhiteSpace or LineTerminator of ECMAScript.
+func isJSWhitespace(r rune) bool {
 	switch {
 	case r >= 0x09 && r <= 0x0d, r >= 0x2000 && r <= 0x200a:
 		return true

@@ -1,8 +1,8 @@
 package canonical
 
-// shortestInexact is the number of digits of 2^53, the first integer that a
+// minInexactDigits is the number of digits of 2^53, the first integer that a
 // double may stand for in place of another.
-const shortestInexact = 16
+const minInexactDigits = 16
 
 // HoldsInexactInteger reports whether canonical text has an integer beyond 2^53.
 // Text without so long a run of digits, which is nearly all there is, is not
@@ -18,7 +18,7 @@ func HoldsInexactInteger(text []byte) bool {
 // hasDigitRun looks for shortestInexact digits in a row. Such a run covers a
 // place that is a multiple of its length.
 func hasDigitRun(text []byte) bool {
-	for i := 0; i < len(text); i += shortestInexact {
+	for i := 0; i < len(text); i += minInexactDigits {
 		if !isDigit(text[i]) {
 			continue
 		}
@@ -30,7 +30,7 @@ func hasDigitRun(text []byte) bool {
 			end++
 		}
 		// Digests hold such runs too, but a number follows punctuation or a sign.
-		if end-start >= shortestInexact && (start == 0 || text[start-1] < 'a' && text[start-1] != '"') {
+		if end-start >= minInexactDigits && (start == 0 || text[start-1] < 'a' && text[start-1] != '"') {
 			return true
 		}
 	}

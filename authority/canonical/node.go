@@ -25,13 +25,13 @@ type memberNode struct {
 func (n *node) apply(op *operation) (fault string) {
 	last := len(op.path) - 1
 	for _, key := range op.path[:last] {
-		m, _ := n.member(key)
+		m, _ := n.findMember(key)
 		if m == nil {
 			return faultPath
 		}
 		n = &m.value
 	}
-	m, at := n.member(op.path[last])
+	m, at := n.findMember(op.path[last])
 	switch {
 	case n.kind != Object, m == nil && op.kind != opSet:
 		return faultPath
@@ -47,10 +47,10 @@ func (n *node) apply(op *operation) (fault string) {
 	return ""
 }
 
-// member finds a member of an object, nil if there is none; at is where it
+// findMember finds a member of an object, nil if there is none; at is where it
 // stands or would stand.
-func (n *node) member(key []byte) (m *memberNode, at int) {
-	n.open()
+func (n *node) findMember(key []byte) (m *memberNode, at int) {
+	n.expand()
 	at, found := slices.BinarySearchFunc(n.members, key, func(m *memberNode, key []byte) int {
 		return comparePrinted(m.key[1:len(m.key)-1], key[1:len(key)-1])
 	})
@@ -60,8 +60,8 @@ func (n *node) member(key []byte) (m *memberNode, at int) {
 	return n.members[at], at
 }
 
-// open takes a container apart, one level deep.
-func (n *node) open() {
+// expand takes a container apart, one level deep.
+func (n *node) expand() {
 	if n.raw == nil {
 		return
 	}
@@ -84,13 +84,13 @@ func (n *node) open() {
 }
 
 func (n *node) splice(op *operation) (fault string) {
-	n.open()
+	n.expand()
 	if n.kind != Array {
 		return faultPath
 	}
 	end := op.index + op.remove
 	for len(n.elements) < end && len(n.rest) > 0 {
-		n.openElement()
+		n.expandNextElement()
 	}
 	if end > len(n.elements) {
 		return faultRange
@@ -99,7 +99,7 @@ func (n *node) splice(op *operation) (fault string) {
 	return ""
 }
 
-func (n *node) openElement() {
+func (n *node) expandNextElement() {
 	if n.rest[0] == ',' {
 		n.rest = n.rest[1:]
 	}

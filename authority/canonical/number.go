@@ -5,9 +5,9 @@ import (
 	"strconv"
 )
 
-// maxNumber is the length of the longest canonical number,
+// maxNumberLength is the length of the longest canonical number,
 // "-0.000001" plus sixteen more digits.
-const maxNumber = 25
+const maxNumberLength = 25
 
 // appendNumber appends f, which is finite, as ECMAScript's Number::toString does.
 func appendNumber(dst []byte, f float64) []byte {
@@ -71,16 +71,16 @@ func appendScientific(dst, digits []byte, exponent int) []byte {
 	return strconv.AppendInt(dst, int64(exponent), 10)
 }
 
-// numberToken measures the JSON number at the start of src. A length of 0 means
+// scanNumberToken measures the JSON number at the start of src. A length of 0 means
 // that there is none; broken is the offset of the fault then. plain means
 // digits alone, with or without a minus sign.
-func numberToken(src []byte) (length, broken int, plain bool) {
+func scanNumberToken(src []byte) (length, broken int, plain bool) {
 	i := 0
 	if i < len(src) && src[i] == '-' {
 		i++
 	}
 	first := i
-	i += digitRun(src[i:])
+	i += countDigits(src[i:])
 	if i == first {
 		return 0, i, false
 	}
@@ -89,7 +89,7 @@ func numberToken(src []byte) (length, broken int, plain bool) {
 	}
 	plain = true
 	if i < len(src) && src[i] == '.' {
-		n := digitRun(src[i+1:])
+		n := countDigits(src[i+1:])
 		if n == 0 {
 			return 0, i + 1, false
 		}
@@ -102,14 +102,14 @@ func numberToken(src []byte) (length, broken int, plain bool) {
 	if i < len(src) && (src[i] == '+' || src[i] == '-') {
 		i++
 	}
-	n := digitRun(src[i:])
+	n := countDigits(src[i:])
 	if n == 0 {
 		return 0, i, false
 	}
 	return i + n, 0, false
 }
 
-func digitRun(src []byte) int {
+func countDigits(src []byte) int {
 	n := 0
 	for n < len(src) && isDigit(src[n]) {
 		n++
@@ -126,9 +126,9 @@ func parseNumber(token []byte) float64 {
 	return f
 }
 
-// inexactInteger reports whether digits alone name an integer beyond 2^53, of
+// isInexactInteger reports whether digits alone name an integer beyond 2^53, of
 // which a reader with doubles and one with exact integers see different values.
-func inexactInteger(token []byte) bool {
+func isInexactInteger(token []byte) bool {
 	const limit = "9007199254740992"
 	if token[0] == '-' {
 		token = token[1:]

@@ -21,7 +21,7 @@ func (m Map) Spell() []byte {
 	}
 	out := append(make([]byte, 0, size), '{')
 	keys := slices.AppendSeq(make([]string, 0, len(m)), maps.Keys(m))
-	slices.SortFunc(keys, printedOrder)
+	slices.SortFunc(keys, compareKeysAsPrinted)
 	for i, key := range keys {
 		if i > 0 {
 			out = append(out, ',')

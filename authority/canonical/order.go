@@ -12,17 +12,17 @@ import (
 // printed in another one, see Map.Spell.
 func CompareKeys(a, b string) int { return strings.Compare(a, b) }
 
-// printedOrder is the order in which the keys of an object are printed: array indices
+// compareKeysAsPrinted is the order in which the keys of an object are printed: array indices
 // first, by number, then all others by code point.
-func printedOrder(a, b string) int {
+func compareKeysAsPrinted(a, b string) int {
 	return cmp.Or(compareIndices([]byte(a), []byte(b)), strings.Compare(a, b))
 }
 
 // compareIndices puts an array index before any other key, and two of them in order
 // of number. It is 0 when neither is one.
 func compareIndices(a, b []byte) int {
-	i, aIsIndex := indexKey(a)
-	j, bIsIndex := indexKey(b)
+	i, aIsIndex := parseIndexKey(a)
+	j, bIsIndex := parseIndexKey(b)
 	switch {
 	case aIsIndex && bIsIndex:
 		return cmp.Compare(i, j)
@@ -34,9 +34,9 @@ func compareIndices(a, b []byte) int {
 	return 0
 }
 
-// indexKey reads a key that JavaScript takes for an array index: the shortest
+// parseIndexKey reads a key that JavaScript takes for an array index: the shortest
 // decimal of 0 to 2^32-2.
-func indexKey(key []byte) (uint64, bool) {
+func parseIndexKey(key []byte) (uint64, bool) {
 	if len(key) == 0 || len(key) > 10 || key[0] == '0' && len(key) > 1 {
 		return 0, false
 	}
@@ -121,7 +121,7 @@ func codePoint(a []byte) rune {
 		return r
 	}
 	if a[1] == 'u' {
-		return rune(hex4(a[2:]))
+		return rune(parseHex4(a[2:]))
 	}
 	return rune(unescape[a[1]])
 }

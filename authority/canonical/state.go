@@ -11,7 +11,7 @@ type State struct{ root node }
 // error is a *DeltaError for a text that is not an object.
 func NewState(text []byte) (*State, error) {
 	if Kind(text) != Object {
-		return nil, deltaFault("needs an object")
+		return nil, newDeltaError("needs an object")
 	}
 	return &State{root: node{raw: text}}, nil
 }

@@ -27,8 +27,8 @@ var hexValue = func() (table [256]byte) {
 	return table
 }()
 
-// hex4 reads four hexadecimal digits, -1 if there are not four.
-func hex4(src []byte) int {
+// parseHex4 reads four hexadecimal digits, -1 if there are not four.
+func parseHex4(src []byte) int {
 	if len(src) < 4 {
 		return -1
 	}
@@ -39,12 +39,12 @@ func hex4(src []byte) int {
 	return int(a)<<12 | int(b)<<8 | int(c)<<4 | int(d)
 }
 
-func isHigh(r int) bool      { return r&^0x3ff == 0xd800 }
-func isLow(r int) bool       { return r&^0x3ff == 0xdc00 }
-func isSurrogate(r int) bool { return r&^0x7ff == 0xd800 }
+func isHighSurrogate(r int) bool { return r&^0x3ff == 0xd800 }
+func isLowSurrogate(r int) bool  { return r&^0x3ff == 0xdc00 }
+func isSurrogate(r int) bool     { return r&^0x7ff == 0xd800 }
 
-// surrogate reads the three-byte form of a surrogate, -1 if s does not start with one.
-func surrogate(s string) int {
+// decodeSurrogate reads the three-byte form of a surrogate, -1 if s does not start with one.
+func decodeSurrogate(s string) int {
 	if len(s) < 3 || s[0] != 0xed || s[1]&0xe0 != 0xa0 || s[2]&0xc0 != 0x80 {
 		return -1
 	}
@@ -57,7 +57,7 @@ func surrogate(s string) int {
 func AppendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	for i := 0; i < len(s); {
-		n := plainASCII(s[i:])
+		n := plainASCIILength(s[i:])
 		dst = append(dst, s[i:i+n]...)
 		i += n
 		if i == len(s) {
@@ -75,8 +75,8 @@ func AppendString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// plainASCII counts the leading bytes of s that stand for themselves.
-func plainASCII(s string) int {
+// plainASCIILength counts the leading bytes of s that stand for themselves.
+func plainASCIILength(s string) int {
 	for i := range len(s) {
 		if c := s[i]; c < 0x20 || c >= utf8.RuneSelf || c == '"' || c == '\\' {
 			return i
@@ -87,8 +87,8 @@ func plainASCII(s string) int {
 
 // decodeWTF8 reads one non-ASCII character, joining surrogates that make one.
 func decodeWTF8(s string) (r, size int) {
-	if high := surrogate(s); high >= 0 {
-		if low := surrogate(s[3:]); isHigh(high) && isLow(low) {
+	if high := decodeSurrogate(s); high >= 0 {
+		if low := decodeSurrogate(s[3:]); isHighSurrogate(high) && isLowSurrogate(low) {
 			return joinSurrogates(high, low), 6
 		}
 		return high, 3
@@ -150,16 +150,16 @@ func IllFormed(s string) int {
 func ParseString(literal []byte) (string, error) {
 	b := builder{src: literal}
 	if len(literal) == 0 || literal[0] != '"' {
-		return "", b.refuse(0, "expected a string")
+		return "", b.syntaxError(0, "expected a string")
 	}
-	if n := plainRun(literal[1:]); n+2 == len(literal) && literal[n+1] == '"' {
+	if n := verbatimLength(literal[1:]); n+2 == len(literal) && literal[n+1] == '"' {
 		return string(literal[1 : n+1]), nil
 	}
-	if err := b.stringLiteral(); err != nil {
+	if err := b.parseString(); err != nil {
 		return "", err
 	}
 	if b.pos != len(literal) {
-		return "", b.refuse(b.pos, "unexpected text after the string")
+		return "", b.syntaxError(b.pos, "unexpected text after the string")
 	}
 	return decodeLiteral(b.dst), nil
 }
@@ -181,7 +181,7 @@ func decodeLiteral(literal []byte) string {
 			value = append(value, unescape[inside[i]])
 			continue
 		}
-		value = appendWTF8(value, hex4(inside[i+1:]))
+		value = appendWTF8(value, parseHex4(inside[i+1:]))
 		i += 4
 	}
 	return string(value)

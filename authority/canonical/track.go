@@ -12,12 +12,12 @@ import "sort"
 // same verdict, so wherever the new text agrees with the old one from a mark on,
 // the scan goes on behind the agreement.
 type Tracker struct {
-	text   []byte // the last canonical text
-	old    marks  // of text
-	fresh  marks  // of the text being checked; they replace old if it is canonical
-	stride int    // bytes between marks; 0 stands for defaultStride
-	watch  int    // offset in the new text of the next mark to set
-	shifts [2]int // guesses of how far the new text lies behind the old one
+	text       []byte // the last canonical text
+	old        marks  // of text
+	fresh      marks  // of the text being checked; they replace old if it is canonical
+	stride     int    // bytes between marks; 0 stands for defaultStride
+	nextMarkAt int    // offset in the new text of the next mark to set
+	shifts     [2]int // guesses of how far the new text lies behind the old one
 }
 
 const (
@@ -27,10 +27,10 @@ const (
 	// maxRoots bounds how many members of the root are marked and tried for an
 	// alignment; LoopX's projections have eight.
 	maxRoots = 32
-	// minAgreement is the number of bytes that must agree behind two members of
+	// minAlignmentBytes is the number of bytes that must agree behind two members of
 	// the root before the texts are taken to be aligned there. It is a guess
 	// that saves work; what follows from it is proved.
-	minAgreement = 32
+	minAlignmentBytes = 32
 )
 
 // marks are ascending by offset. A mark at offset o stands behind a comma at
@@ -62,8 +62,8 @@ func (m *marks) add(offset int, frames []frame) {
 
 func (m *marks) clear() { m.list, m.frames, m.roots = m.list[:0], m.frames[:0], m.roots[:0] }
 
-// from returns the index of the first mark at or behind an offset.
-func (m *marks) from(offset int) int {
+// indexAtOrAfter returns the index of the first mark at or behind an offset.
+func (m *marks) indexAtOrAfter(offset int) int {
 	return sort.Search(len(m.list), func(i int) bool { return m.list[i].offset >= offset })
 }
 
@@ -88,99 +88,99 @@ func (t *Tracker) scan(next []byte, prefix int) bool {
 	}
 	s := newScanner(next)
 	defer s.release()
-	s.tracker, s.alert = t, 0
+	s.tracker, s.notifyAt = t, 0
 	t.fresh.clear()
 	t.shifts = [2]int{0, len(next) - len(t.text)}
-	t.watch = t.stride
-	known := t.old.from(prefix + 1) // marks within the prefix
+	t.nextMarkAt = t.stride
+	known := t.old.indexAtOrAfter(prefix + 1) // marks within the prefix
 	if known == 0 {
-		return s.values()
+		return s.scanDocument()
 	}
 	s.frames = append(s.frames, t.old.framesOf(0)...)
-	t.adopt(s, 0, known, 0)
-	return s.from(s.follow())
+	t.reuseMarks(s, 0, known, 0)
+	return s.resume(s.scanAfterComma())
 }
 
-// reached is called by the scanner behind each comma. It may move the scanner
+// atComma is called by the scanner behind each comma. It may move the scanner
 // on, to behind another comma; true means that the rest of the text is known to
 // be canonical.
-func (t *Tracker) reached(s *scanner) bool {
+func (t *Tracker) atComma(s *scanner) bool {
 	root := len(s.frames) == 1 && len(t.fresh.roots) < maxRoots
-	if s.pos < s.alert && !root {
+	if s.pos < s.notifyAt && !root {
 		return false
 	}
 	if root {
-		t.align(s)
+		t.guessShift(s)
 	}
 	for _, shift := range t.shifts {
-		i := t.old.from(s.pos - shift)
+		i := t.old.indexAtOrAfter(s.pos - shift)
 		if i == len(t.old.list) || t.old.list[i].offset != s.pos-shift {
 			continue
 		}
-		if moved, whole := t.agree(s, i); moved {
+		if moved, whole := t.skipMatching(s, i); moved {
 			return whole
 		}
 	}
-	if s.pos >= t.watch || root {
+	if s.pos >= t.nextMarkAt || root {
 		t.fresh.add(s.pos, s.frames)
-		t.watch = s.pos + t.stride
+		t.nextMarkAt = s.pos + t.stride
 	}
-	t.setAlert(s)
+	t.scheduleNotify(s)
 	return false
 }
 
-// setAlert finds the next offset behind the scanner's at which a mark is to be set or an
+// scheduleNotify finds the next offset behind the scanner's at which a mark is to be set or an
 // old mark may stand.
-func (t *Tracker) setAlert(s *scanner) {
-	s.alert = t.watch
+func (t *Tracker) scheduleNotify(s *scanner) {
+	s.notifyAt = t.nextMarkAt
 	for _, shift := range t.shifts {
-		if i := t.old.from(s.pos - shift + 1); i < len(t.old.list) {
-			s.alert = min(s.alert, t.old.list[i].offset+shift)
+		if i := t.old.indexAtOrAfter(s.pos - shift + 1); i < len(t.old.list) {
+			s.notifyAt = min(s.notifyAt, t.old.list[i].offset+shift)
 		}
 	}
 }
 
-// align looks for the place in the old text's root that goes on as the new one
+// guessShift looks for the place in the old text's root that goes on as the new one
 // does here, and makes its distance a guess.
-func (t *Tracker) align(s *scanner) {
+func (t *Tracker) guessShift(s *scanner) {
 	rest := s.src[s.pos:]
 	for _, i := range t.old.roots {
 		old := t.text[t.old.list[i].offset:]
-		if len(rest) < minAgreement || len(old) < minAgreement {
+		if len(rest) < minAlignmentBytes || len(old) < minAlignmentBytes {
 			continue
 		}
-		if string(rest[:minAgreement]) == string(old[:minAgreement]) {
+		if string(rest[:minAlignmentBytes]) == string(old[:minAlignmentBytes]) {
 			t.shifts[0] = s.pos - t.old.list[i].offset
 			return
 		}
 	}
 }
 
-// agree compares the texts from an old mark and the scanner's place on. If the
+// skipMatching compares the texts from an old mark and the scanner's place on. If the
 // scanner knows here what it knew there, it is moved to the last old mark that
 // the agreement covers. whole means that the agreement covers all the rest.
-func (t *Tracker) agree(s *scanner, i int) (moved, whole bool) {
-	if !t.sameKnowledge(s, t.old.framesOf(i)) {
+func (t *Tracker) skipMatching(s *scanner, i int) (moved, whole bool) {
+	if !t.sameFrames(s, t.old.framesOf(i)) {
 		return false, false
 	}
 	offset := t.old.list[i].offset
 	old, rest := t.text[offset:], s.src[s.pos:]
 	length := commonPrefix(old, rest)
 	if length == len(old) && length == len(rest) {
-		t.adopt(s, i, len(t.old.list), s.pos-offset)
+		t.reuseMarks(s, i, len(t.old.list), s.pos-offset)
 		return true, true
 	}
-	end := t.old.from(offset + length + 1)
+	end := t.old.indexAtOrAfter(offset + length + 1)
 	if end <= i+1 {
 		return false, false
 	}
-	t.adopt(s, i, end, s.pos-offset)
+	t.reuseMarks(s, i, end, s.pos-offset)
 	return true, false
 }
 
-// sameKnowledge reports whether the scanner stands in the same containers as
+// sameFrames reports whether the scanner stands in the same containers as
 // then, each behind the same key.
-func (t *Tracker) sameKnowledge(s *scanner, then []frame) bool {
+func (t *Tracker) sameFrames(s *scanner, then []frame) bool {
 	if len(s.frames) != len(then) {
 		return false
 	}
@@ -196,10 +196,10 @@ func (t *Tracker) sameKnowledge(s *scanner, then []frame) bool {
 	return true
 }
 
-// adopt makes the old marks from i to before end marks of the new text, which
+// reuseMarks makes the old marks from i to before end marks of the new text, which
 // lies shift bytes behind the old one there, and puts the scanner at the last.
 // Keys in front of mark i are those the scanner has; the others move along.
-func (t *Tracker) adopt(s *scanner, i, end, shift int) {
+func (t *Tracker) reuseMarks(s *scanner, i, end, shift int) {
 	offset := t.old.list[i].offset
 	for ; i < end; i++ {
 		from := len(t.fresh.frames)
@@ -217,6 +217,6 @@ func (t *Tracker) adopt(s *scanner, i, end, shift int) {
 	last := len(t.fresh.list) - 1
 	s.pos = t.fresh.list[last].offset
 	s.frames = append(s.frames[:0], t.fresh.framesOf(last)...)
-	t.watch = s.pos + t.stride
-	t.setAlert(s)
+	t.nextMarkAt = s.pos + t.stride
+	t.scheduleNotify(s)
 }

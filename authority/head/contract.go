@@ -51,17 +51,17 @@ func LegacyContract() Contract {
 func NativeContract() Contract {
 	c := LegacyContract()
 	c.ReadRecord, c.Item = DomainReadRecord, ItemNative
-	c.Fields = slices.DeleteFunc(c.Fields, markdownOnly)
-	c.Required = slices.DeleteFunc(c.Required, markdownOnly)
+	c.Fields = slices.DeleteFunc(c.Fields, isMarkdownOnly)
+	c.Required = slices.DeleteFunc(c.Required, isMarkdownOnly)
 	return c
 }
 
 // Fields that came with later releases: heads written before them declare the list
 // without, and stay valid as they are.
 var (
-	fieldsOfReceipt    = []string{"completion_receipt_id"} // LoopX 1.3.0
-	fieldsOfResult     = []string{"completion_receipt_id", "completion_result"}
-	fieldsOfValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
+	fieldsSinceReceipt    = []string{"completion_receipt_id"} // LoopX 1.3.0
+	fieldsSinceResult     = []string{"completion_receipt_id", "completion_result"}
+	fieldsSinceValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
 )
 
 // contractGap returns the names by which a head's contract_fields differ from the nearest
@@ -74,7 +74,7 @@ func contractGap(declared []string, readRecord string) []string {
 		full = NativeContract().Fields
 	}
 	var nearest []string
-	for _, released := range [][]string{full, without(full, fieldsOfReceipt), without(full, fieldsOfResult), without(full, fieldsOfValidation)} {
+	for _, released := range [][]string{full, without(full, fieldsSinceReceipt), without(full, fieldsSinceResult), without(full, fieldsSinceValidation)} {
 		if slices.Equal(declared, released) {
 			return nil
 		}
@@ -100,7 +100,7 @@ func without(list, drop []string) []string {
 	return kept
 }
 
-func markdownOnly(field string) bool { return field == "index" || field == "source_section" }
+func isMarkdownOnly(field string) bool { return field == "index" || field == "source_section" }
 
 // RecordError refuses a record of a head that breaks the contract.
 type RecordError struct {
@@ -138,7 +138,7 @@ func Check(projection authority.Canonical) error {
 			return &RecordError{Reason: "todo_order", TodoID: id}
 		}
 		ids[id], before = true, id
-		if err := contract.check(todo); err != nil {
+		if err := contract.checkTodo(todo); err != nil {
 			return err
 		}
 	}
@@ -153,7 +153,7 @@ func Check(projection authority.Canonical) error {
 	return nil
 }
 
-func (c Contract) check(todo Record) error {
+func (c Contract) checkTodo(todo Record) error {
 	m := canonical.MapOf(todo.Text)
 	switch item := m.Text("schema_version"); {
 	case item == ItemLegacy && c.Item == ItemNative, item == ItemNative && c.Item == ItemLegacy:

@@ -11,13 +11,13 @@ import (
 func (h Head) Epochs() map[string]int64 {
 	epochs := map[string]int64{}
 	for _, lease := range h.Leases {
-		epochs[lease.TodoID] = epochOf(canonical.MapOf(lease.Text))
+		epochs[lease.TodoID] = leaseEpoch(canonical.MapOf(lease.Text))
 	}
 	return epochs
 }
 
 // epochOf: an old record without an epoch is the first lease.
-func epochOf(lease canonical.Map) int64 {
+func leaseEpoch(lease canonical.Map) int64 {
 	if epoch, ok := canonical.Integer(lease["lease_epoch"]); ok {
 		return epoch
 	}
@@ -36,8 +36,8 @@ func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
 		lease := canonical.MapOf(h.Leases.Text(todo.TodoID))
 		switch {
 		case len(lease) == 0:
-			lease = ended(h.Members.Text("goal_id"), todo.TodoID, at.UTC().Format(time.RFC3339))
-		case epochOf(lease) >= epoch: // the same lease, or a later one
+			lease = releasedLease(h.Members.Text("goal_id"), todo.TodoID, at.UTC().Format(time.RFC3339))
+		case leaseEpoch(lease) >= epoch: // the same lease, or a later one
 			continue
 		}
 		version, _ := canonical.Integer(lease["version"])
@@ -48,8 +48,8 @@ func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
 	return changed
 }
 
-// ended is a lease that nobody has, in the form of LoopX's.
-func ended(goal, todo, at string) canonical.Map {
+// releasedLease is a lease that nobody has, in the form of LoopX's.
+func releasedLease(goal, todo, at string) canonical.Map {
 	lease := canonical.Map{"write_scopes": []byte("[]"), "acquire_ttl_seconds": []byte("1")}
 	for key, text := range map[string]string{"schema_version": "task_lease_v0", "goal_id": goal, "todo_id": todo, "owner": "loopx-migrate",
 		"idempotency_key": "loopx-migrate:epoch", "acquired_at": at, "updated_at": at, "expires_at": at, "released_at": at, "status": "released"} {

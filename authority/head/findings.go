@@ -54,14 +54,14 @@ func Findings(projection authority.Canonical, goal string) []Finding {
 func OpenWork(projection authority.Canonical, now time.Time) []Finding {
 	var found []Finding
 	for _, lease := range Of(projection).Leases {
-		found = append(found, lease.openWork(now)...)
+		found = append(found, lease.activeLeaseFindings(now)...)
 	}
 	return found
 }
 
 // openWork: one that has expired and still says active may be accepted, since LoopX never
 // writes the expiry.
-func (lease Record) openWork(now time.Time) []Finding {
+func (lease Record) activeLeaseFindings(now time.Time) []Finding {
 	m := canonical.MapOf(lease.Text)
 	if m.Text("status") != "active" {
 		return nil

@@ -81,7 +81,7 @@ func (all Records) InOrder() bool {
 	return true
 }
 
-func (all Records) spell() []byte {
+func (all Records) encode() []byte {
 	texts := make([][]byte, len(all))
 	for i, r := range all {
 		texts[i] = r.Text
@@ -105,9 +105,9 @@ func Of(projection authority.Canonical) Head {
 // changed keeps its bytes.
 func (h Head) Spell() authority.Canonical {
 	m := maps.Clone(h.Members)
-	m["todos"], m["leases"] = h.Todos.spell(), h.Leases.spell()
+	m["todos"], m["leases"] = h.Todos.encode(), h.Leases.encode()
 	if model := canonical.MapOf(m["todo_read_model"]); len(model) > 0 {
-		maps.Copy(model, describing(m["todos"]))
+		maps.Copy(model, readModelFields(m["todos"]))
 		m["todo_read_model"] = model.Spell()
 	}
 	return m.Spell()
@@ -117,7 +117,7 @@ func (h Head) Spell() authority.Canonical {
 // records that came out of Markdown and one of leases, both in order.
 func New(goal, mode string, todos, leases authority.Canonical) authority.Canonical {
 	contract := LegacyContract()
-	model := describing(todos)
+	model := readModelFields(todos)
 	model.SetText("schema_version", contract.ReadRecord)
 	model["contract_fields"] = canonical.ListOfTexts(contract.Fields)
 	m := canonical.Map{"partitions": []byte(`{"leases":null,"todos":null}`),
@@ -129,8 +129,8 @@ func New(goal, mode string, todos, leases authority.Canonical) authority.Canonic
 	return m.Spell()
 }
 
-// describing are the members of a read model that follow from the Todos beside it.
-func describing(todos authority.Canonical) canonical.Map {
+// readModelFields are the members of a read model that follow from the Todos beside it.
+func readModelFields(todos authority.Canonical) canonical.Map {
 	count := int64(0)
 	for range canonical.Elements(todos) {
 		count++
@@ -142,7 +142,7 @@ func describing(todos authority.Canonical) canonical.Map {
 // Described reports whether the head came with a read model that is that of its Todos.
 func (h Head) Described() bool {
 	model := canonical.MapOf(h.Members["todo_read_model"])
-	for key, value := range describing(h.Members["todos"]) {
+	for key, value := range readModelFields(h.Members["todos"]) {
 		if !bytes.Equal(model[key], value) {
 			return false
 		}
@@ -157,7 +157,7 @@ func ModelFault(projection authority.Canonical) string {
 	if canonical.Kind(m["todo_read_model"]) != canonical.Object || canonical.Kind(m["todos"]) != canonical.Array {
 		return ""
 	}
-	right := describing(m["todos"])
+	right := readModelFields(m["todos"])
 	for key, value := range canonical.Members(m["todo_read_model"]) {
 		if want, follows := right[key]; follows && !bytes.Equal(want, value) {
 			return key

@@ -18,7 +18,7 @@ func WithOldestContract(projection authority.Canonical) authority.Canonical {
 			used[name] = true
 		}
 	}
-	for _, later := range [][]string{fieldsOfValidation, fieldsOfResult, fieldsOfReceipt} {
+	for _, later := range [][]string{fieldsSinceValidation, fieldsSinceResult, fieldsSinceReceipt} {
 		if slices.ContainsFunc(later, func(name string) bool { return used[name] }) {
 			continue
 		}
