@@ -11,19 +11,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Trail is an audit on its way: it shows the rows that were proved and sums them up.
+// Trail accumulates the result of a running audit: it passes each verified row to the visitor and adds it to the
+// totals.
 type Trail struct {
-	// Last is the newest row that was shown, or the bookmark it began at.
+	// Last is the newest row passed to Show, or the bookmark at which the audit started.
 	Last Bookmark
-	// Lineage holds what was found so far; what belongs to one kind of store is the store's to add.
+	// Lineage holds the totals so far. The store fills in the fields that depend on its kind.
 	Lineage Lineage
 
 	logical *LogicalHash
 	visit   func(Row) error
 }
 
-// NewTrail begins at a bookmark, nil for the beginning. A bookmark without a proper logical state
-// is ReasonRewritten. visit may be nil.
+// NewTrail starts at a bookmark, or at the beginning if from is nil. A bookmark with an invalid logical state is
+// refused with ReasonRewritten. visit may be nil.
 func NewTrail(from *Bookmark, visit func(Row) error) (Trail, error) {
 	t := Trail{visit: visit}
 	if from != nil {
@@ -36,8 +37,8 @@ func NewTrail(from *Bookmark, visit func(Row) error) (Trail, error) {
 	return t, nil
 }
 
-// Show takes the next row. The visitor's own error comes back as *VisitError, and the row then
-// does not count.
+// Show passes the next row to the visitor and counts it. If the visitor fails, Show returns its error as a
+// *VisitError and does not count the row.
 func (t *Trail) Show(row Row) error {
 	if t.visit != nil {
 		if err := t.visit(row); err != nil {
@@ -52,34 +53,34 @@ func (t *Trail) Show(row Row) error {
 	return nil
 }
 
-// Finish closes the lineage at the last row. position is the store's own note for an audit that
-// goes on from there.
+// Finish completes Lineage at the last row. position is store-specific data with which a later audit can resume
+// from there.
 func (t *Trail) Finish(position string) {
 	t.Last.Logical, t.Last.Position = t.logical.State(), position
 	t.Lineage.Transactions = uint64(t.Last.Cursor)
 	t.Lineage.Logical, t.Lineage.End = t.logical.Digest(), t.Last
 }
 
-// LogicalHash computes the logical digest of a history: SHA-256 over one line a
-// row, in cursor order, each the canonical list
+// LogicalHash computes the logical digest of a history: SHA-256 over one line per row, in cursor order. Each line
+// is the canonical list
 //
 //	[cursor, events, operation_id, receipts, state_digest]
 //
-// and a line feed. The projection enters by its SHA-256, so that a projection is
-// hashed once and the digest is the same whatever store or physical format holds
-// the history. Provider revisions do not enter: they belong to one store.
+// followed by a line feed. The projection is represented by its SHA-256, so it is hashed only once, and the digest
+// is the same for every store and physical format. Provider revisions are left out because they are specific to
+// one store.
 type LogicalHash struct {
 	sum  hash.Hash
 	line []byte
 }
 
-// LogicalState is a LogicalHash put down in the middle of its work.
+// LogicalState is the serialized intermediate state of a LogicalHash.
 type LogicalState []byte
 
-// NewLogicalHash begins at the start of a history.
+// NewLogicalHash returns the hash of an empty history.
 func NewLogicalHash() *LogicalHash { return &LogicalHash{sum: sha256.New()} }
 
-// ResumeLogicalHash takes up work that State put down. An empty state is the beginning.
+// ResumeLogicalHash restores a hash from the result of State. An empty state gives a new hash.
 func ResumeLogicalHash(state LogicalState) (*LogicalHash, error) {
 	h := NewLogicalHash()
 	if len(state) == 0 {
@@ -91,7 +92,7 @@ func ResumeLogicalHash(state LogicalState) (*LogicalHash, error) {
 	return h, nil
 }
 
-// Add takes the next row.
+// Add hashes the next row.
 func (h *LogicalHash) Add(row Row) {
 	b := append(h.line[:0], `["`...)
 	b = strconv.AppendUint(b, uint64(row.Cursor), 10)
@@ -108,7 +109,7 @@ func (h *LogicalHash) Add(row Row) {
 	h.line = b
 }
 
-// State puts the work down.
+// State serializes the hash, for ResumeLogicalHash.
 func (h *LogicalHash) State() LogicalState {
 	state, err := h.sum.(encoding.BinaryMarshaler).MarshalBinary()
 	if err != nil {
@@ -117,7 +118,7 @@ func (h *LogicalHash) State() LogicalState {
 	return state
 }
 
-// Digest returns the digest of the rows so far; Add may go on.
+// Digest returns the digest of the rows added so far. More rows may be added afterwards.
 func (h *LogicalHash) Digest() Digest {
 	var d Digest
 	h.sum.Sum(d[:0])

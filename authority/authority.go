@@ -10,21 +10,20 @@ import (
 	"unicode/utf8"
 )
 
-// Kind names a family of stores. Its spelling is LoopX's, as in a selector.
+// Kind is a type of store. Its values are the provider names in LoopX's selector.
 type Kind string
 
-// The kinds of store that can be the authority of a Goal, and the files that
-// precede all of them.
+// The kinds of store that can be the authority of a Goal. KindLegacy is the Markdown files.
 const (
 	KindLegacy     Kind = "legacy"
 	KindFile       Kind = "file"
 	KindSQLite     Kind = "sqlite"
 	KindPostgreSQL Kind = "postgresql"
-	// KindNoKV can hold a Goal's history. LoopX's selector does not take it yet.
+	// KindNoKV can hold a Goal's history, but LoopX's selector cannot name it yet.
 	KindNoKV Kind = "nokv"
 )
 
-// Called is what people call a store of this kind, in the middle of a sentence.
+// Called returns the name of this kind of store for messages, in the form used in mid-sentence.
 func (k Kind) Called() string {
 	names := map[Kind]string{KindLegacy: "the Markdown files", KindFile: "the journal", KindSQLite: "SQLite", KindPostgreSQL: "PostgreSQL", KindNoKV: "NoKV"}
 	if name, known := names[k]; known {
@@ -42,12 +41,12 @@ const (
 	FormatFileV1   Format = "file-v1"
 	FormatSQLiteV2 Format = "sqlite-v2"
 	FormatNoKV     Format = "nokv-v0"
-	// FormatLegacy are the legacy files, read as a history of one transaction.
+	// FormatLegacy is the Markdown files, read as a history of one transaction.
 	FormatLegacy Format = "legacy-files"
 )
 
-// Identity is the incarnation of a store: the kind, a colon and 32 lower-case
-// hexadecimal digits. That of NoKV has its workbench and a colon before the digits.
+// Identity is the unique id of one store: its kind, a colon and 32 lower-case hexadecimal digits. A NoKV identity
+// also has the workbench name and a colon before the digits.
 type Identity string
 
 // Valid reports whether the identity belongs to a store of that kind and is well formed.
@@ -63,11 +62,11 @@ func (id Identity) Valid(kind Kind) bool {
 // stores are never compared. The empty revision stands for "no transaction yet".
 type Revision string
 
-// Cursor is the place of a transaction in its history, counted from 1.
-// Zero stands for "before the first", which LoopX writes as null.
+// Cursor is the number of a transaction in its history, counted from 1. Zero means "before the first", which LoopX
+// writes as null.
 type Cursor uint64
 
-// String returns the decimal LoopX writes, or "0" for the place before the first.
+// String returns the cursor in decimal, as LoopX writes it. The zero cursor is "0".
 func (c Cursor) String() string { return strconv.FormatUint(uint64(c), 10) }
 
 // Errors of ParseCursor.
@@ -79,7 +78,7 @@ var (
 	ErrCursorRange = errors.New("provider cursor is beyond 2^64-1")
 )
 
-// ParseCursor reads a cursor as LoopX spells it: ^[1-9][0-9]*$.
+// ParseCursor parses a cursor in LoopX's syntax: ^[1-9][0-9]*$.
 func ParseCursor(text string) (Cursor, error) {
 	if text == "" || text[0] == '0' || strings.Trim(text, "0123456789") != "" {
 		return 0, fmt.Errorf("%w: %q", ErrCursorInvalid, text)
@@ -91,7 +90,7 @@ func ParseCursor(text string) (Cursor, error) {
 	return Cursor(n), nil
 }
 
-// Canonical is JSON text in LoopX's canonical form. Holders never change its bytes.
+// Canonical is JSON text in LoopX's canonical form. Its bytes must not be modified.
 type Canonical []byte
 
 // Digest is a SHA-256.
@@ -126,14 +125,14 @@ func ParseDigest(text string) (Digest, error) {
 	return d, err
 }
 
-// Transaction is one committed step of a history. OperationID may hold lone
-// surrogates; they are kept as their three-byte (WTF-8) form.
+// Transaction is one commit of a history. OperationID may contain lone surrogates, which are kept in their
+// three-byte (WTF-8) form.
 type Transaction struct {
 	Cursor      Cursor
 	Revision    Revision
 	OperationID string
 	Events      Canonical // a list of objects
-	Projection  Canonical // an object: the whole state after this step
+	Projection  Canonical // an object: the whole state after this commit
 	Receipts    Canonical // a list of objects
 }
 
@@ -144,24 +143,23 @@ type Head struct {
 	Projection Canonical
 }
 
-// Receipt is what a caller got for its operation: returned unchanged for the life of the Goal.
+// Receipt is the stored result of an operation. It stays the same for the life of the Goal.
 type Receipt struct {
 	Cursor   Cursor
 	Revision Revision
 	Receipts Canonical
 }
 
-// Page is a run of transactions. Next is the cursor of the last one, or the
-// cursor asked for when the page is empty.
+// Page is a range of consecutive transactions. Next is the cursor of the last one, or the requested cursor if the
+// page is empty.
 type Page struct {
 	Transactions []Transaction
 	Next         Cursor
 	HasMore      bool
 }
 
-// CommitRequest is one step offered to a store. Expected is the revision of the
-// head the caller saw, empty for the first step. The JSON values may be spelled
-// in any way; the store brings them into canonical form.
+// CommitRequest asks a store to append one transaction. Expected is the revision of the head that the caller read,
+// empty for the first commit. The JSON values need not be canonical; the store converts them.
 type CommitRequest struct {
 	Expected    Revision
 	OperationID string
@@ -170,14 +168,14 @@ type CommitRequest struct {
 	Receipts    []byte
 }
 
-// Applied is the place and revision a commit got.
+// Applied is the cursor and the revision of a commit.
 type Applied struct {
 	Cursor   Cursor
 	Revision Revision
 }
 
-// GoalHash is the SHA-256 of a Goal id, in hexadecimal, as LoopX names files by
-// it. A lone surrogate is hashed as U+FFFD, since LoopX hashes UTF-8.
+// GoalHash returns the hexadecimal SHA-256 of a Goal id, which LoopX uses in file names. A lone surrogate is
+// hashed as U+FFFD, because LoopX hashes UTF-8.
 func GoalHash(goal string) string {
 	sum := sha256.Sum256([]byte(replaceSurrogates(goal)))
 	return hex.EncodeToString(sum[:])

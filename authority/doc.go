@@ -1,17 +1,14 @@
-// Package authority holds the nouns of a migration and the contract of a store.
+// Package authority defines the interfaces, data types and errors that all stores of a Goal share.
 //
-// A Goal's coordination state is a history of transactions. Each transaction
-// has a cursor (1, 2, 3, ... without gaps), the operation id its caller chose,
-// the events and receipts it carried and the whole projection that was valid
-// after it. The newest projection is the head. A store keeps one such history
-// per Goal; its identity names the incarnation of that store, so that a copy or
-// a restore is never mistaken for the original, and it hands out opaque provider
+// A Goal's coordination state is a history of transactions (commits). Each transaction has a cursor (1, 2, 3, ...
+// without gaps), the operation id that its caller chose, its events and receipts, and a projection: the Goal's
+// whole state after it. The newest projection is the head. A store keeps one history per Goal. It has a unique
+// identity, so that a copy or a restore is never mistaken for the original, and it issues opaque provider
 // revisions for compare-and-set.
 //
-// Everything above the stores (plans, fences, parity, cutover) speaks in these
-// nouns only. JSON values travel as [Canonical] text: LoopX's canonical form,
-// byte for byte, so that equality of values is equality of bytes. The form itself
-// is in the package authority/canonical.
+// The code above the stores (plans, fences, parity, cutover) uses only these types. JSON values are passed as
+// [Canonical] text, which is LoopX's canonical form byte for byte, so equal values have equal bytes. Package
+// authority/canonical implements that form.
 //
 // The result classes and reason codes are LoopX's own; see [Error].
 package authority

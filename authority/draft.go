@@ -6,55 +6,55 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Draft is an *Error in the making, which the inner layers of a store return: the verb, the
-// kind and the Goal are added where it leaves the store.
+// Draft is an incomplete *Error, returned by the inner layers of a store. Speaker.Answer adds the verb, the kind
+// and the Goal before the error leaves the store.
 type Draft struct{ Made Error }
 
-// Refuse begins one.
+// Refuse returns a new Draft.
 func Refuse(class Class, reason Reason, detail string) *Draft {
 	return &Draft{Error{Class: class, Reason: reason, Detail: detail}}
 }
 
-// Violation is what a store that breaks its own rules is refused with.
+// Violation returns the error for stored data that breaks the store's own rules.
 func Violation(detail string) *Draft { return Refuse(ClassFailed, ReasonProtocolViolation, detail) }
 
-// Missing is the answer that there is none.
+// Missing returns the error for a store, head or receipt that does not exist.
 func Missing() *Draft { return Refuse(ClassMissing, ReasonNone, "") }
 
-// ReadOnly refuses a write on a handle for reading.
+// ReadOnly returns the error for a write to a store that was opened read-only.
 func ReadOnly() *Draft {
 	return Refuse(ClassFailed, ReasonWriteUnavailable, "the store was opened read-only")
 }
 
-// Rewritten refuses a bookmark that no longer fits.
+// Rewritten returns the error for a bookmark that no longer matches the history.
 func Rewritten(detail string) *Draft { return Refuse(ClassFailed, ReasonRewritten, detail) }
 
-// Conflict refuses a commit over the head that it met.
+// Conflict returns the error for a commit that conflicts with the store's current head.
 func Conflict(reason Reason, operationID string, head Applied) *Draft {
 	d := Refuse(ClassConflict, reason, "").Operation(operationID)
 	d.Made.Current = head
 	return d
 }
 
-// Error is that of the error in the making.
+// Error returns the message of the incomplete error.
 func (d *Draft) Error() string { return d.Made.Error() }
 
 // Unwrap returns the cause.
 func (d *Draft) Unwrap() error { return d.Made.Err }
 
-// Field names the JSON path or column at fault.
+// Field sets the JSON path or column at fault.
 func (d *Draft) Field(name string) *Draft { d.Made.Field = name; return d }
 
-// At names the cursor of the record at fault.
+// At sets the cursor of the transaction at fault.
 func (d *Draft) At(cursor uint64) *Draft { d.Made.Cursor = Cursor(cursor); return d }
 
-// Operation names the operation of the record at fault.
+// Operation sets the operation id of the transaction at fault.
 func (d *Draft) Operation(id string) *Draft { d.Made.OperationID = id; return d }
 
-// Because keeps the cause.
+// Because sets the underlying error.
 func (d *Draft) Because(err error) *Draft { d.Made.Err = err; return d }
 
-// DraftReason returns class and reason of an error in the making, empty for other errors.
+// DraftReason returns the class and reason of a Draft, or empty strings for any other error.
 func DraftReason(err error) (Class, Reason) {
 	if d, is := errors.AsType[*Draft](err); is {
 		return d.Made.Class, d.Made.Reason
@@ -62,24 +62,24 @@ func DraftReason(err error) (Class, Reason) {
 	return "", ReasonNone
 }
 
-// VisitError carries an error of an audit's visit through the layers of a store.
+// VisitError wraps an error from an audit's visit function, so that the store returns it unchanged.
 type VisitError struct{ Err error }
 
-// Error is that of the visit.
+// Error returns the message of the wrapped error.
 func (v *VisitError) Error() string { return v.Err.Error() }
 
-// Speaker words what leaves the store of one Goal.
+// Speaker converts the internal errors of one Goal's store to *Error.
 type Speaker struct {
 	Kind Kind
 	Goal string
-	// Share is what may be told of a cause: no path, no password, no Todo's text. Nil: all of it.
+	// Share removes paths, passwords and Todo text from an underlying error. If nil, nothing is removed.
 	Share func(error) error
 }
 
-// Answer makes the *Error of a verb: of a Draft with its verb, kind and Goal, of any other error
-// what otherwise says. Nil stays nil, an *Error is worded already, and the error of a visit is
-// the caller's own. To an audit JSON that is nested too deep is a defect with a reason of its
-// own; for LoopX such a store is merely unreadable.
+// Answer converts err to the *Error of the store operation named by verb. A Draft is completed with the verb, kind
+// and Goal; an unknown error becomes the cause of fallback. Nil and an *Error are returned unchanged, and a
+// *VisitError is unwrapped. In an audit, JSON that is nested too deeply gets ReasonDepth; other verbs report it as
+// LoopX does, as an unreadable store.
 func (s Speaker) Answer(verb string, err error, fallback Error) error {
 	if err == nil {
 		return nil

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Class is the kind of answer a store gives when it does not do what was asked.
+// Class is the category of a store's error.
 type Class string
 
-// The classes, as LoopX names them. Missing is an answer ("there is none") and
-// never stands in for unavailable ("it could not be looked up").
+// The classes, under LoopX's names. ClassMissing means that something definitely does not exist. It is never used
+// for a lookup that failed, which is ClassUnavailable.
 const (
 	ClassMissing     Class = "missing"
 	ClassConflict    Class = "conflict"
@@ -19,7 +19,7 @@ const (
 	ClassUnavailable Class = "unavailable"
 )
 
-// Sentinels for errors.Is: an *Error is the sentinel of its class.
+// Sentinels for errors.Is: an *Error matches the sentinel of its class.
 var (
 	ErrMissing     = errors.New("missing")
 	ErrConflict    = errors.New("conflict")
@@ -39,15 +39,15 @@ var sentinels = map[Class]error{
 // Reason is a stable code within a class.
 type Reason string
 
-// Reasons any store may give. Spelling and meaning are LoopX's.
+// Reasons that any store may return. The codes and their meanings are LoopX's.
 const (
 	// ReasonNone goes with ClassMissing, which needs no reason.
 	ReasonNone Reason = ""
-	// ReasonProtocolViolation: what the store holds breaks its own rules.
+	// ReasonProtocolViolation: the stored data breaks the store's own rules.
 	ReasonProtocolViolation Reason = "provider_protocol_violation"
-	// ReasonReadUnavailable: the store could not be read; it says nothing about what it holds.
+	// ReasonReadUnavailable: the store could not be read; its data may be intact.
 	ReasonReadUnavailable Reason = "provider_read_unavailable"
-	// ReasonWriteUnavailable: the store could not be written; nothing was.
+	// ReasonWriteUnavailable: the store could not be written, and is unchanged.
 	ReasonWriteUnavailable Reason = "provider_write_unavailable"
 	// ReasonLockTimeout: another writer held the store's lock for too long.
 	ReasonLockTimeout Reason = "provider_lock_timeout"
@@ -59,11 +59,11 @@ const (
 	ReasonInvalidCommit Reason = "invalid_commit_request"
 	// ReasonCapacity: the request is larger than the store accepts.
 	ReasonCapacity Reason = "store_capacity_exhausted"
-	// ReasonAuthorityMissing: a store that must exist already does not.
+	// ReasonAuthorityMissing: the store was expected to exist, but does not.
 	ReasonAuthorityMissing Reason = "existing_authority_missing"
 	// ReasonOutcomeUnknown: the commit may or may not have happened; read the receipt.
 	ReasonOutcomeUnknown Reason = "commit_outcome_unknown"
-	// ReasonInvalidScan: the cursor or limit of a scan is not one.
+	// ReasonInvalidScan: the cursor or limit of a scan is invalid.
 	ReasonInvalidScan Reason = "invalid_scan_request"
 	// ReasonScanRange: the scan starts beyond the head.
 	ReasonScanRange Reason = "scan_cursor_out_of_range"
@@ -79,41 +79,40 @@ const (
 	ReasonOperationExists Reason = "operation_id_exists"
 )
 
-// Reasons that only this tool gives, where LoopX looks away or has no word.
+// Reasons that only this tool returns, for conditions that LoopX does not check or has no code for.
 const (
-	// ReasonDefect: a full audit found what LoopX's own reads pass over.
+	// ReasonDefect: a full audit found damage that LoopX's own reads do not detect.
 	ReasonDefect Reason = "history_defect"
 	// ReasonDepth: JSON nested deeper than LoopX can read back.
 	ReasonDepth Reason = "nesting_too_deep"
-	// ReasonRewritten: what was remembered of a history no longer stands there.
+	// ReasonRewritten: the history no longer matches a bookmark that was taken earlier.
 	ReasonRewritten Reason = "history_rewritten"
 	// ReasonFormatUnsupported: a physical format that must be upgraded by LoopX first, or is unknown.
 	ReasonFormatUnsupported Reason = "format_unsupported"
 	// ReasonFileSystem: the file system lacks what durability needs.
 	ReasonFileSystem Reason = "file_system_unsuitable"
-	// ReasonForeignStore: the place is taken by something that is not this Goal's store.
+	// ReasonForeignStore: the location holds something other than this Goal's store.
 	ReasonForeignStore Reason = "foreign_store"
 )
 
-// Error is every refusal of a store. Which record it speaks of is in Cursor,
-// OperationID and Field as far as known; none of them holds Todo text, and
-// Detail names no path.
+// Error is the error type of all stores. Cursor, OperationID and Field locate the fault as far as it is known.
+// None of them contains Todo text, and Detail contains no path.
 type Error struct {
 	Verb        string // load, receipt, scan, commit, identity, audit, bulk_load
 	Kind        Kind
 	Goal        string
 	Class       Class
 	Reason      Reason
-	Detail      string // one clause for a person
-	Cursor      Cursor // the record at fault, 0 when it is none in particular
+	Detail      string // a short explanation for people
+	Cursor      Cursor // the transaction at fault, or 0
 	OperationID string
 	Field       string   // JSON path or column at fault
-	Current     Applied  // with ClassConflict: the head the store has
+	Current     Applied  // with ClassConflict: the store's current head
 	Findings    Findings // with ReasonDefect: every defect found, worst first
-	Err         error    // the cause, when another error is one
+	Err         error    // the underlying error, if any
 }
 
-// Error says act, object, place and cause in one line.
+// Error returns the verb, the store, the location of the fault and its cause in one line.
 func (e *Error) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s store of goal %q: %s", e.Verb, e.Kind, e.Goal, e.Class)
@@ -144,8 +143,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // Is reports whether target is the sentinel of this error's class.
 func (e *Error) Is(target error) bool { return sentinels[e.Class] == target }
 
-// ReasonOf returns class and reason of a store's refusal, or two empty strings
-// for any other error.
+// ReasonOf returns the class and reason of an *Error, or empty strings for any other error.
 func ReasonOf(err error) (Class, Reason) {
 	if e, is := errors.AsType[*Error](err); is {
 		return e.Class, e.Reason

@@ -2,26 +2,26 @@ package authority
 
 import "github.com/loopx-project/loopx-migrate/authority/canonical"
 
-// NoKVSchema is that of a Goal's document in NoKV.
+// NoKVSchema is the schema_version of a Goal's document in NoKV.
 const NoKVSchema = "loopx_nokv_authority_store_v0"
 
-// NoKVLimit is the longest document that LoopX publishes there, in bytes.
+// NoKVLimit is the size in bytes of the largest document that LoopX writes to NoKV.
 const NoKVLimit = 16 << 20
 
-// NoKVDocument adds up how long a Goal's document would be, without making it. Each transaction
-// stands in it with its whole state, and the last state twice.
+// NoKVDocument computes the size of a Goal's document in NoKV without building it. The document contains the whole
+// state of every transaction, and the last state a second time as its head.
 type NoKVDocument struct {
 	Tenant, Goal string
-	// Identity is that of the workbench: nokv:WORKBENCH: and 32 digits.
+	// Identity is the workbench's identity: nokv:WORKBENCH: and 32 digits.
 	Identity Identity
-	// Full is the cursor of the first transaction that had no room, 0 for none.
+	// Full is the cursor of the first transaction that exceeded NoKVLimit, or 0.
 	Full Cursor
 
 	rowsLength, lastRowLength, headLength int
 	end                                   Cursor
 }
 
-// Add takes the next transaction.
+// Add counts the next transaction.
 func (d *NoKVDocument) Add(t Transaction) {
 	const frame = len(`{"cursor":"","events":,"operation_id":,"projection":,"provider_revision":"","receipts":},`)
 	d.end, d.headLength = t.Cursor, len(t.Projection)
@@ -34,14 +34,15 @@ func (d *NoKVDocument) Add(t Transaction) {
 
 func (d *NoKVDocument) revisionLength() int { return len("nokv::") + len(d.end.String()) + 24 }
 
-// Length is that of the document with all that was added, in bytes.
+// Length returns the document's size in bytes, with all transactions added so far.
 func (d *NoKVDocument) Length() int {
 	const frame = len(`{"committed":[],"cursor":"","goal_id":,"head":,"provider_revision":"","schema_version":"","storage_generation":,"store_identity":,"tenant_id":}`)
 	return frame - 1 + d.rowsLength + 2*len(d.end.String()) + quotedLength(d.Goal) + d.headLength + d.revisionLength() + len(NoKVSchema) +
 		quotedLength(string(d.Identity)) + quotedLength(d.Tenant)
 }
 
-// Ends is the cursor of the first transaction without room, if those to come are as long as the newest.
+// Ends predicts the cursor of the first transaction that will exceed NoKVLimit, assuming that future transactions
+// are as large as the newest.
 func (d *NoKVDocument) Ends() Cursor {
 	if d.Full != 0 || d.lastRowLength == 0 {
 		return d.Full

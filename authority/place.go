@@ -6,16 +6,15 @@ import (
 	"strings"
 )
 
-// Place is where LoopX keeps one Goal under a runtime root. Its methods are pure
-// names: nothing is looked up. Sources: shared layout of LoopX 0.5.1 to 2.1.1, as
-// docs/formats.md lists it.
+// Place gives the paths of one Goal's files under a runtime root. Its methods only compute names and do not access
+// the file system. The layout is the same in LoopX 0.5.1 to 2.1.1; docs/formats.md describes it.
 type Place struct {
 	root string
 	goal string
 }
 
-// NewPlace names the Goal under an absolute, resolved runtime root. A Goal id that
-// is not one path segment is refused, since it would climb out of its folder.
+// NewPlace returns the Place of a Goal under an absolute, resolved runtime root. It refuses a Goal id that is not
+// a single path segment, because its paths could escape their folder.
 func NewPlace(root, goal string) (Place, error) {
 	if !filepath.IsAbs(root) || filepath.Clean(root) != root {
 		return Place{}, fmt.Errorf("runtime root %q is not an absolute, clean path", root)
@@ -34,7 +33,7 @@ func CheckGoalID(goal string) error {
 	return nil
 }
 
-// GoalIDError refuses a Goal id that is not one path segment.
+// GoalIDError reports a Goal id that is not a single path segment.
 type GoalIDError struct{ Goal string }
 
 // Error names the id.
@@ -45,10 +44,10 @@ func (e *GoalIDError) Error() string {
 // Root is the runtime root.
 func (p Place) Root() string { return p.root }
 
-// GoalID is the Goal.
+// GoalID returns the Goal's id.
 func (p Place) GoalID() string { return p.goal }
 
-// Rel is a path below the runtime root as it may be shared: relative, with slashes.
+// Rel returns path relative to the runtime root and with slashes, so that reports contain no absolute path.
 func (p Place) Rel(path string) string {
 	rel, err := filepath.Rel(p.root, path)
 	if err != nil || strings.HasPrefix(rel, "..") {
@@ -57,15 +56,15 @@ func (p Place) Rel(path string) string {
 	return filepath.ToSlash(rel)
 }
 
-// Selector is LoopX's durable record of which store is the authority.
+// Selector is the file that tells LoopX which store is the authority.
 func (p Place) Selector() string {
 	return filepath.Join(p.root, "authority", "provider-"+GoalHash(p.goal)+".json")
 }
 
-// FileDir is the folder of file journals; its identity is shared by all Goals in it.
+// FileDir is the folder of the journals. All Goals in it share one store identity.
 func (p Place) FileDir() string { return filepath.Join(p.root, "authority", "file-v0") }
 
-// Journal is the Goal's document in FileDir.
+// Journal is the Goal's journal file in FileDir.
 func (p Place) Journal() string {
 	return filepath.Join(p.FileDir(), "authority-store-"+GoalHash16(p.goal)+".json")
 }
@@ -86,7 +85,7 @@ func (p Place) Transition() string {
 	return filepath.Join(p.root, "authority-transition", "file-v0")
 }
 
-// WriterFence is the durable mark that makes legacy writers refuse.
+// WriterFence is the file that makes LoopX refuse writes to the Markdown files.
 func (p Place) WriterFence() string {
 	return filepath.Join(p.Transition(), "legacy-writer-fence-"+GoalHash16(p.goal)+".json")
 }
@@ -96,7 +95,7 @@ func (p Place) ShadowManagement() string {
 	return filepath.Join(p.Transition(), "shadow-management-"+GoalHash16(p.goal))
 }
 
-// MaintenanceLock is the lock target that every canonical writer of LoopX takes first.
+// MaintenanceLock is the lock target that LoopX takes first for every write to a store.
 func (p Place) MaintenanceLock() string {
 	return filepath.Join(p.ShadowManagement(), "maintenance")
 }
@@ -111,12 +110,12 @@ func (p Place) LeaseWriterLock() string {
 	return filepath.Join(p.Transition(), "legacy-task-lease-writer-"+GoalHash16(p.goal))
 }
 
-// LeaseDir holds the legacy lease records.
+// LeaseDir is the folder of the lease files of a Goal in Markdown files.
 func (p Place) LeaseDir() string {
 	return filepath.Join(p.root, "goals", p.goal, "task-leases")
 }
 
-// LeaseLock is the lock target beside the lease records.
+// LeaseLock is the lock target in LeaseDir.
 func (p Place) LeaseLock() string { return filepath.Join(p.LeaseDir(), ".task-leases") }
 
 // ShadowOutbox holds captured writes that were not drained into a shadow store.
@@ -129,7 +128,7 @@ func (p Place) LocalProvider() string {
 	return filepath.Join(p.root, "authority-transition", "local-provider")
 }
 
-// Migration is this tool's own folder for the Goal.
+// Migration is the Goal's migration folder, which belongs to this tool.
 func (p Place) Migration() string {
 	return filepath.Join(p.root, "authority-transition", "loopx-migrate", GoalHash16(p.goal))
 }

@@ -6,42 +6,41 @@ import (
 	"time"
 )
 
-// Named is a Goal in a kind of store, as a Reader tells them.
+// Named implements the Kind and GoalID methods of Reader.
 type Named struct {
 	kind Kind
 	goal string
 }
 
-// Name returns what a store and its views embed.
+// Name returns a Named, for a store or a view to embed.
 func Name(kind Kind, goal string) Named { return Named{kind, goal} }
 
-// Kind is that of the store.
+// Kind returns the kind of store.
 func (n Named) Kind() Kind { return n.kind }
 
 // GoalID is the Goal the store was opened for.
 func (n Named) GoalID() string { return n.goal }
 
-// Reader answers questions about one Goal's history. All its refusals are *Error.
+// Reader reads one Goal's history. All its errors are *Error.
 //
-// Every answer stands on a state that was committed; two calls may see two states.
+// Every result reflects a committed state, but two calls may see different states.
 type Reader interface {
 	Kind() Kind
 	GoalID() string
 
-	// Identity returns the incarnation of the store.
+	// Identity returns the store identity.
 	Identity(ctx context.Context) (Identity, error)
 
 	// Load returns the head. A store without a transaction is ClassMissing.
 	Load(ctx context.Context) (Head, error)
 
-	// Receipt returns what the operation got when it was committed. An operation
-	// that never was is ClassMissing; a malformed id is ClassFailed.
+	// Receipt returns the stored result of a committed operation. An unknown operation id is ClassMissing; a
+	// malformed one is ClassFailed.
 	Receipt(ctx context.Context, operationID string) (Receipt, error)
 
-	// Scan returns the transactions after a cursor, at most limit of them, in
-	// order. A limit below 1 is ReasonInvalidScan, decided before any I/O; a
-	// cursor beyond the head is ReasonScanRange. HasMore is proved by reading
-	// one more row, which is validated like the others.
+	// Scan returns up to limit transactions after a cursor, in order. A limit below 1 is ReasonInvalidScan,
+	// checked before any I/O; a cursor beyond the head is ReasonScanRange. To set HasMore, Scan reads one more row
+	// and validates it like the others.
 	Scan(ctx context.Context, after Cursor, limit int) (Page, error)
 }
 
@@ -49,40 +48,39 @@ type Reader interface {
 type Store interface {
 	Reader
 
-	// Commit appends one transaction if the head still has the expected revision
-	// and the operation id is new: both or neither of state and receipt are then
-	// durable. ClassConflict carries the current head. ClassAmbiguous means that
-	// only Receipt can tell whether it happened.
+	// Commit appends one transaction if the head still has the expected revision and the operation id is new. The
+	// state and the receipt become durable atomically. A ClassConflict error contains the current head. After
+	// ClassAmbiguous, call Receipt to learn whether the commit happened.
 	Commit(ctx context.Context, request CommitRequest) (Applied, error)
 
-	// CheckCommit answers what Commit would refuse, from the same decision, and
-	// writes nothing and takes no lock. Nil means that Commit would go on to write.
+	// CheckCommit runs the checks of Commit and returns the same error, but writes nothing and takes no lock. Nil
+	// means that Commit would proceed to write.
 	CheckCommit(ctx context.Context, request CommitRequest) error
 
 	Close() error
 }
 
-// Bookmark is a place in a history that an audit has proved, so that a later
-// audit need only read on from there. It is meaningful to the store that made it.
+// Bookmark records how far an audit has verified a history, so that a later audit can resume there. It is valid
+// only for the store that created it.
 type Bookmark struct {
 	Cursor      Cursor   `json:"cursor"`
 	Revision    Revision `json:"revision"`
 	StateDigest Digest   `json:"state_digest"`
 	// Logical is the state of the logical digest after that row.
 	Logical LogicalState `json:"logical"`
-	// Position is the store's own note (byte offsets and the like). It ends with the row's digest in a store
-	// whose glance has a Mark.
+	// Position is store-specific data, such as byte offsets. In a store that sets Glance.Mark, it ends with the
+	// row's digest.
 	Position string `json:"position,omitempty"`
 }
 
-// Row is one verified transaction as an audit meets it. Its bytes are valid only
-// until the visit returns.
+// Row is one verified transaction, as passed to an audit's visitor. Its bytes are valid only until the visitor
+// returns.
 type Row struct {
 	Transaction
 	StateDigest Digest // of Projection
 }
 
-// Lineage is what an audit has proved of a whole history.
+// Lineage is the result of auditing a whole history: its format, identity, counts and digest.
 type Lineage struct {
 	Format       Format
 	Identity     Identity
@@ -90,24 +88,23 @@ type Lineage struct {
 	Events       uint64
 	Receipts     uint64
 	Bytes        int64  // size of the store as read
-	Logical      Digest // over all rows, the same whatever store holds them
+	Logical      Digest // digest of all rows; the same in every kind of store
 	End          Bookmark
-	Findings     Findings // harmless oddities; a defect is an error instead
+	Findings     Findings // harmless irregularities; a defect is returned as an error
 }
 
-// Auditor proves a whole history: every link of the chain, every digest,
-// canonical form, identity and order, also where LoopX's reads would not look.
+// Auditor verifies a whole history: the revision chain, every digest, canonical form, identity and order. This
+// includes data that LoopX's reads do not check.
 type Auditor interface {
-	// Audit verifies from the beginning, or from a bookmark, and shows each row in
-	// order to visit (which may be nil). A bookmark whose row no longer stands
-	// where it stood is ReasonRewritten. The first defect ends the audit, as
-	// ClassFailed with cursor and field; an error of visit ends it with that error.
-	// A store without a transaction gives an empty Lineage and no error.
+	// Audit verifies from the beginning, or from a bookmark, and passes each row in order to visit, which may be
+	// nil. If the bookmark's row has changed or moved, the error is ReasonRewritten. Audit stops at the first
+	// defect, with ClassFailed, the cursor and the field; if visit fails, it returns that error. An empty store
+	// gives an empty Lineage and no error.
 	Audit(ctx context.Context, from *Bookmark, visit func(Row) error) (Lineage, error)
 }
 
-// View is a verified snapshot of a history that answers many questions without
-// proving everything again. It shows the history as it was when it was made.
+// View is a verified snapshot of a history. It serves many reads without verifying the history again, and does not
+// see later commits.
 type View interface {
 	Reader
 	Lineage() Lineage
@@ -116,77 +113,75 @@ type View interface {
 	Close() error
 }
 
-// Outliner is a View that can leave out what is long in its rows.
+// Outliner is a View that can scan without the projections, which are the bulk of each row.
 type Outliner interface {
-	// Outline is Scan without the projections. In their place it returns the digest of each, as the audit
-	// proved it.
+	// Outline is Scan without the projections. It returns the digest of each instead, as verified by the audit.
 	Outline(ctx context.Context, after Cursor, limit int) (Page, []Digest, error)
 }
 
-// Viewer makes a View by one audit.
+// Viewer creates a View by auditing the store once.
 type Viewer interface {
 	View(ctx context.Context) (View, error)
 }
 
-// Glance is what a store says of itself when it is asked one cheap question. Nothing is
-// copied and nothing is proved: it tells where to look, never that what stands there is whole.
+// Glance is the result of a quick status query of a store. Nothing is copied or verified, so it does not show that
+// the stored data is intact.
 type Glance struct {
 	Identity Identity
 	// End is the newest transaction, zero while there is none.
 	End Applied
 	// Fence is the id of the fence that is engaged inside the store, empty for none.
 	Fence string
-	// Candidate is the id under which a server's Goal is a candidate, empty when it is none.
+	// Candidate is the candidate id if the Goal is a candidate in a server, and otherwise empty.
 	Candidate string
-	// Lacks is the right that a server refused, in the server's words. It comes with an error.
+	// Lacks is the server's message about a missing privilege. It is set together with an error.
 	Lacks string
-	// Mark is the digest of the newest transaction, and Marked that of the one at the cursor that was
-	// asked for; both are empty where a store keeps none.
+	// Mark is the digest of the newest transaction, and Marked is the digest of the transaction at the requested
+	// cursor. Both are empty if the store keeps no such digests.
 	Mark, Marked string
-	// Lead is the id of the runtime root that leads the Goal in a server, and LeadName its name for
-	// people; empty where nobody does, and for stores that are files.
+	// Lead is the id of the runtime root that owns the Goal in a server, and LeadName is its display name. Both
+	// are empty if there is no owner, and for stores that are files.
 	Lead, LeadName string
-	// Went is the kind of store that the leading root took a fenced Goal to, empty while it says nothing of that.
+	// Went is the kind of store to which the owner moved a fenced Goal, or empty if it has not recorded one.
 	Went Kind
-	// LeadEpoch and LeadStep are the last change of who may write there, at LeadAt; see Lead.
+	// LeadEpoch, LeadStep and LeadAt describe the last change of who may write the Goal in a server; see Lead.
 	LeadEpoch uint64
 	LeadStep  string
 	LeadAt    time.Time
-	// Open: nothing inside the store would stop a writer that follows LoopX's rules. Whether
-	// one may write says the selector as well.
+	// Open reports that nothing inside the store would stop a LoopX writer. The selector may still stop it.
 	Open bool
-	// Standby is set if the server replays another's log. It takes no writes, and may lack the newest commits.
+	// Standby is set if the server is a standby. It takes no writes, and may lack the newest commits.
 	Standby bool `json:"-"`
 }
 
-// EndsAt reports whether the newest transaction is the one of a bookmark.
+// EndsAt reports whether the bookmark is at the newest transaction.
 func (g Glance) EndsAt(b Bookmark) bool {
 	return g.End == Applied{Cursor: b.Cursor, Revision: b.Revision} && strings.Contains(b.Position, g.Mark)
 }
 
-// Lead is the runtime root that asks a database server to change who may write to a Goal, and where
-// its record stands. The server compares both with what it knows. The zero value leads nothing, and
-// can change only what nobody leads.
+// Lead identifies the runtime root that asks a database server to change who may write to a Goal, and says how far
+// its manifest has come. The server compares both with its own records. The zero value owns nothing, and can
+// change only a Goal that has no owner.
 type Lead struct {
-	Root  string // id of the root
-	Name  string // for people
-	Epoch uint64 // of the last change there that the record knows
-	Step  string // id of the next one, which the record names already
-	// Doing is the command that asks, the zero value for none. The server keeps it with the change.
+	Root  string // id of the runtime root
+	Name  string // display name
+	Epoch uint64 // epoch of the last change in the server that the manifest records
+	Step  string // id of the next change, which the manifest already names
+	// Doing is the command that requests the change, or the zero value. The server stores it with the change.
 	Doing Operation
-	// Done is told the epoch of each change that was made, unless it is nil.
+	// Done, if not nil, is called with the epoch of each completed change.
 	Done func(epoch uint64) `json:"-"`
 }
 
-// Glancer is a store that can be glanced at while LoopX writes it. The cost does not grow
-// with the history.
+// Glancer is a store whose status can be queried while LoopX writes to it. The cost does not grow with the
+// history.
 type Glancer interface {
-	// Glance refuses with ClassMissing where no store stands, and with ClassUnavailable one
-	// that does not answer; a server has as long as for a connection.
+	// Glance fails with ClassMissing if the store does not exist, and with ClassUnavailable if it does not
+	// respond. For a server, the connection timeout applies.
 	Glance(ctx context.Context) (Glance, error)
 }
 
-// Finding is one remark about a history: a defect, or an oddity that is harmless.
+// Finding is a defect or a harmless irregularity in a history.
 type Finding struct {
 	Code        string `json:"code"`
 	Cursor      Cursor `json:"cursor,omitempty"`
@@ -195,21 +190,21 @@ type Finding struct {
 	Detail      string `json:"detail,omitempty"`
 }
 
-// Findings is a list of remarks.
+// Findings is a list of findings.
 type Findings []Finding
 
-// Codes of harmless oddities.
+// Codes of harmless irregularities.
 const (
 	// FindingSpelling: valid JSON, but not in canonical form.
 	FindingSpelling = "spelled_otherwise"
-	// FindingDuplicateKey: a key stands twice in one object; the last one counts.
+	// FindingDuplicateKey: a key occurs twice in one object; the last one counts.
 	FindingDuplicateKey = "duplicate_key"
 	// FindingInexactInteger: an integer beyond 2^53; two readers may see two values.
 	FindingInexactInteger = "integer_beyond_2_53"
-	// FindingExtraTable: a table beside LoopX's own.
+	// FindingExtraTable: the database has a table that is not LoopX's.
 	FindingExtraTable = "extra_table"
-	// FindingStrayCheckpoint: a checkpoint row off the grid, which LoopX ignores.
+	// FindingStrayCheckpoint: a checkpoint row at a cursor where none is due. LoopX ignores it.
 	FindingStrayCheckpoint = "stray_checkpoint"
-	// FindingReadModel: todo_read_model does not match the records beside it.
+	// FindingReadModel: todo_read_model does not match the Todos of the same state.
 	FindingReadModel = "read_model_mismatch"
 )

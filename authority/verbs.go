@@ -16,19 +16,19 @@ type Offer struct {
 	Receipts    Canonical // a list of objects
 }
 
-// InvalidCommit refuses a request for what one of its members is.
+// InvalidCommit returns the error for a commit request with an invalid field.
 func InvalidCommit(field, operationID, detail string) *Draft {
 	return Refuse(ClassFailed, ReasonInvalidCommit, detail).Field(field).Operation(operationID)
 }
 
-// RevisionShape is what a kind of store takes for a revision at all.
+// RevisionShape describes the syntax of revisions in one kind of store.
 type RevisionShape struct {
 	Fits    func(string) bool
-	Refusal string // LoopX's sentence for any other text
+	Refusal string // LoopX's error message for a malformed revision
 }
 
-// OfferOf brings a request into canonical form, or refuses it before any I/O. Without a shape
-// any text can be a revision.
+// OfferOf validates a request and converts it to canonical form, without any I/O. If shape is nil, any text is
+// accepted as a revision.
 func OfferOf(r CommitRequest, shape *RevisionShape) (Offer, error) {
 	o := Offer{Expected: r.Expected, OperationID: r.OperationID}
 	if !canonical.ValidID(r.OperationID) {
@@ -59,9 +59,9 @@ func OfferOf(r CommitRequest, shape *RevisionShape) (Offer, error) {
 	return o, nil
 }
 
-// Meets compares the offer with the head in LoopX's order: the revision first, then the
-// operation id, which known says stands at that cursor already, zero for nowhere. A repeated id
-// is a conflict whatever the offer carries: its receipt tells what it got.
+// Meets checks the offer for conflicts in LoopX's order: first the expected revision against the head, then the
+// operation id. known is the cursor at which that id is already committed, or zero. A repeated id is a conflict
+// whatever the offer contains; the caller can read the earlier result with Receipt.
 func (o Offer) Meets(head Applied, known Cursor) error {
 	switch {
 	case o.Expected != head.Revision:
@@ -72,29 +72,29 @@ func (o Offer) Meets(head Applied, known Cursor) error {
 	return nil
 }
 
-// IsIn reports whether the transaction holds what was offered.
+// IsIn reports whether t has the offer's operation id, events, projection and receipts.
 func (o Offer) IsIn(t Transaction) bool {
 	return o.OperationID == t.OperationID && bytes.Equal(o.Events, t.Events) &&
 		bytes.Equal(o.Projection, t.Projection) && bytes.Equal(o.Receipts, t.Receipts)
 }
 
-// CommitSize is the length of the canonical {events, next_projection, operation_id, receipts}
-// of a commit, by which LoopX's databases limit it.
+// CommitSize returns the length of a commit's canonical {events, next_projection, operation_id, receipts}. LoopX's
+// database stores apply their size limit to this length.
 func CommitSize(operationID string, events, projection, receipts []byte) int {
 	const frame = len(`{"events":,"next_projection":,"operation_id":,"receipts":}`)
 	return frame + len(events) + len(projection) + len(canonical.AppendString(nil, operationID)) + len(receipts)
 }
 
-// maxSafeInteger is JavaScript's, which bounds LoopX's limit.
+// maxSafeInteger is JavaScript's Number.MAX_SAFE_INTEGER, the largest scan limit that LoopX accepts.
 const maxSafeInteger = 1<<53 - 1
 
-// Bounds are the rows of a page.
+// Bounds is the range of cursors in one page of a scan.
 type Bounds struct {
-	First, Last Cursor // First is Last+1 for a page without a row
-	More        bool   // the history goes on behind it
+	First, Last Cursor // First is Last+1 for an empty page
+	More        bool   // more transactions follow Last
 }
 
-// CheckLimit refuses the limit of a scan that is none, before any I/O.
+// CheckLimit returns an error if limit is not a valid scan limit.
 func CheckLimit(limit int) error {
 	if limit < 1 || limit > maxSafeInteger {
 		return Refuse(ClassFailed, ReasonInvalidScan, "scan limit must be a positive safe integer").Field("limit")
@@ -102,8 +102,8 @@ func CheckLimit(limit int) error {
 	return nil
 }
 
-// BoundsOf are those of the page after a cursor in a history that ends at end. A cursor beyond
-// the end is ReasonScanRange.
+// BoundsOf returns the bounds of the page after a cursor, in a history whose last cursor is end. A cursor beyond
+// end is ReasonScanRange.
 func BoundsOf(after Cursor, limit int, end Cursor) (Bounds, error) {
 	if err := CheckLimit(limit); err != nil {
 		return Bounds{}, err
@@ -122,26 +122,25 @@ func BoundsOf(after Cursor, limit int, end Cursor) (Bounds, error) {
 // Length is how many rows the page has.
 func (b Bounds) Length() uint64 { return uint64(b.Last + 1 - b.First) }
 
-// Page is the page with its rows.
+// Page returns the Page with these bounds and the given rows.
 func (b Bounds) Page(rows []Transaction) Page {
 	return Page{Transactions: rows, Next: b.Last, HasMore: b.More}
 }
 
 // Reasons that only the fence inside a store gives.
 const (
-	// ReasonFenceHeld: a fence or candidate of another id stands, or the fence is not whole.
+	// ReasonFenceHeld: the store has a fence or candidate with another id, or its fence is incomplete.
 	ReasonFenceHeld Reason = "fence_held"
-	// ReasonFenceID: the fence id is not one.
+	// ReasonFenceID: the fence id is malformed.
 	ReasonFenceID Reason = "invalid_fence_id"
 )
 
-// FenceMessage begins what a write behind a fence fails with; the fence id follows.
+// FenceMessage is the prefix of the error message for a write to a fenced store. The fence id follows it.
 const FenceMessage = "loopx_migrate_fence:"
 
 const fenceIDCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:-"
 
-// CheckFenceID refuses an id that could not stand as it is in a message, a setting or a literal
-// of SQL.
+// CheckFenceID refuses an id that would need escaping in a message, a setting or an SQL literal.
 func CheckFenceID(id string) error {
 	if len(id) >= 1 && len(id) <= 200 && strings.Trim(id, fenceIDCharacters) == "" {
 		return nil

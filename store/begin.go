@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Begin opens a store of a new Goal for writing, and makes it where it is not there.
+// Begin opens the store of a new Goal for writing, and creates the store if it does not exist.
 func (o Opener) Begin(ctx context.Context, ref side.Ref) (side.History, error) {
 	ref.Access = side.AccessWrite
 	switch ref.Kind {
@@ -26,8 +26,8 @@ func (o Opener) Begin(ctx context.Context, ref side.Ref) (side.History, error) {
 	return o.Open(ctx, ref)
 }
 
-// createDatabase makes an empty database beside its place, and moves it there once it is whole: one that a kill left
-// half made cannot be opened.
+// createDatabase creates an empty database unless one exists. It uses a temporary name and renames the file when
+// it is complete, because a database left half-created by a kill could not be opened.
 func (o Opener) createDatabase(ctx context.Context, ref side.Ref) error {
 	place := ref.Path
 	if there, err := side.Exists(place); err != nil || there {

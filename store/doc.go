@@ -1,17 +1,17 @@
-// Package store opens stores: by the URL an operator types ([Parse]) and by the
-// reference the flow works with ([Opener]). It is the one place that knows which
-// package reads which kind; only the command line imports it.
+// Package store opens a Goal's store of any kind, from a URL that an operator types ([Parse]) or from a reference
+// that the engine uses ([Opener]). It is the only package that knows which driver handles which kind of store. The
+// command line and the root package import it.
 //
 // # URLs
 //
-//	file:              the journal at LoopX's own place
+//	file:              the journal at LoopX's default location
 //	file:DIR           the Goal's journal in a folder laid out as LoopX's file-v0
-//	file:FILE.json     one journal; its store-identity stands beside it
-//	sqlite:            the database at LoopX's own place
+//	file:FILE.json     one journal; its store-identity file is in the same folder
+//	sqlite:            the database at LoopX's default location
 //	sqlite:DIR         the Goal's database in a folder, under LoopX's name
 //	sqlite:FILE        one database
 //	postgres://...     a Goal in a server
 //	nokv:WORKBENCH     a Goal in NoKV
 //
-// A path is what stands after the colon, as it is: nothing in it is decoded.
+// The path is the text after the colon, taken literally, without percent-decoding.
 package store

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Logged logs each store that is opened.
+// Logged wraps stores so that each use of a store is logged at debug level.
 func Logged(stores side.Stores, log *slog.Logger) side.Stores { return loggingStores{stores, log} }
 
 type loggingStores struct {
@@ -17,19 +17,19 @@ type loggingStores struct {
 	log *slog.Logger
 }
 
-// Open opens a store as the stores below do.
+// Open logs the call and passes it on.
 func (s loggingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	s.log.Debug("opens", "store", ref.Kind, "path", ref.Path, "access", ref.Access)
 	return s.Stores.Open(ctx, ref)
 }
 
-// Glance asks a store as the stores below do.
+// Glance logs the call and passes it on.
 func (s loggingStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	s.log.Debug("glances at", "store", ref.Kind, "path", ref.Path)
 	return s.Stores.Glance(ctx, ref)
 }
 
-// Candidate opens a candidate as the stores below do.
+// Candidate logs the call and passes it on.
 func (s loggingStores) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	s.log.Debug("opens candidate", "store", ref.Kind, "path", ref.Path)
 	return s.Stores.Candidate(ctx, ref)

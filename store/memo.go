@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// Memoized asks PostgreSQL for each glance and each head only once. It is for one report, whose parts ask the
-// same questions. Its answers age, so no change may be decided by them.
+// Memoized wraps stores so that each status query and each head is fetched from PostgreSQL only once. Use it for a
+// single report whose parts repeat the same queries. The cached results go stale, so never base a change on them.
 func Memoized(stores side.Stores) side.Stores {
 	return &memoizedStores{Stores: stores, glances: map[memoKey]glanceResult{}, heads: map[memoKey]authority.Head{}}
 }
@@ -33,7 +33,7 @@ type glanceResult struct {
 	err    error
 }
 
-// Glance repeats a failure too, so that a silent server is not waited for again.
+// Glance caches failures too, so that an unresponsive server is waited for only once.
 func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	if ref.Kind != authority.KindPostgreSQL {
 		return m.Stores.Glance(ctx, ref)
@@ -49,7 +49,7 @@ func (m *memoizedStores) Glance(ctx context.Context, ref side.Ref) (authority.Gl
 	return answer.glance, answer.err
 }
 
-// Open opens a store as the stores below do.
+// Open opens the store, and adds the cache of heads if it is a read-only PostgreSQL store.
 func (m *memoizedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	opened, err := m.Stores.Open(ctx, ref)
 	if server, is := opened.(*pgstore.Store); is && ref.Access != side.AccessWrite {
@@ -64,7 +64,8 @@ type memoizedPostgres struct {
 	ref  side.Ref
 }
 
-// Load leaves a head of another identity than the expected one to the store, which refuses it.
+// Load returns the cached head if it has the expected store identity. Otherwise it asks the store, which refuses a
+// wrong identity.
 func (s memoizedPostgres) Load(ctx context.Context) (authority.Head, error) {
 	s.memo.mu.Lock()
 	defer s.memo.mu.Unlock()
@@ -75,7 +76,7 @@ func (s memoizedPostgres) Load(ctx context.Context) (authority.Head, error) {
 	head, err := s.Store.Load(ctx)
 	if err == nil {
 		s.memo.heads[asked] = head
-		clear(s.memo.glances) // a later glance asks whether the store has moved beyond this head
+		clear(s.memo.glances) // a later Glance must see commits made since this head
 	}
 	return head, err
 }

@@ -20,18 +20,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/witness"
 )
 
-// Opener opens the stores of this build. It holds nothing open itself, unless it is Pooled.
+// Opener opens stores of every supported kind. It keeps nothing open itself, unless it is Pooled.
 type Opener struct {
-	// Wait is how long to wait for another writer of a store; zero is what LoopX waits.
+	// Wait is how long to wait for another writer of a store; zero means LoopX's default.
 	Wait   time.Duration
-	proofs *filestore.Proofs // nil: each journal that is opened has its own
+	proofs *filestore.Proofs // if nil, each opened journal has its own cache
 	audits *sqlitestore.Proofs
 	heads  *legacystore.Heads
 	pool   *pgstore.Pool
 }
 
-// Remembering returns an Opener whose stores share what was proved of them: a journal, a database
-// or legacy files with the same bytes are not proved again.
+// Remembering returns an Opener that caches verification results, so that a journal, a database or Markdown files
+// with unchanged bytes are not verified again.
 func Remembering() Opener {
 	return Opener{proofs: &filestore.Proofs{}, audits: &sqlitestore.Proofs{}, heads: &legacystore.Heads{}}
 }
@@ -76,12 +76,12 @@ func (o Opener) openPostgresCandidate(ctx context.Context, ref side.Ref) (bootst
 		if err == nil {
 			return candidate, nil
 		}
-		if _, reason := authority.ReasonOf(err); reason != authority.ReasonForeignStore { // else an earlier run may have loaded rows
+		if _, reason := authority.ReasonOf(err); reason != authority.ReasonForeignStore { // on ReasonForeignStore, try to resume an earlier run's candidate
 			return nil, err
 		}
 	}
 	candidate, err := pgstore.OpenCandidate(ctx, options)
-	// A place that is fenced still, since its goal was set aside, is free to a candidate.
+	// If the Goal was moved aside and only its fence remains, a new candidate can be created.
 	_, reason := authority.ReasonOf(err)
 	if errors.Is(err, authority.ErrMissing) || reason == authority.ReasonFenceHeld {
 		candidate, err = pgstore.CreateCandidate(ctx, options)
@@ -92,8 +92,8 @@ func (o Opener) openPostgresCandidate(ctx context.Context, ref side.Ref) (bootst
 	return candidate, nil
 }
 
-// Unholdable names what a store of that kind cannot hold exactly of one transaction.
-// SQLite's limits are the flow's own to check.
+// Unholdable returns the parts of a transaction that a store of this kind cannot store exactly. The engine checks
+// SQLite's limits itself.
 func (o Opener) Unholdable(ref side.Ref, row authority.Row) authority.Findings {
 	switch ref.Kind {
 	case authority.KindPostgreSQL:
@@ -104,8 +104,8 @@ func (o Opener) Unholdable(ref side.Ref, row authority.Row) authority.Findings {
 	return nil
 }
 
-// Open names a store. As in LoopX nothing is looked up yet: a store that is not
-// there says so when it is asked. Only AccessCreate lets a commit begin a file journal.
+// Open returns a handle without accessing the store. As in LoopX, a missing store is reported by the first read. A
+// commit can create a journal only with AccessCreate.
 func (o Opener) Open(_ context.Context, ref side.Ref) (side.History, error) {
 	switch ref.Kind {
 	case authority.KindFile:
@@ -156,11 +156,11 @@ func nokvOptions(ref side.Ref) (nokvstore.Options, error) {
 		Write: ref.Access == side.AccessWrite || ref.Access == side.AccessCreate}, err
 }
 
-// glanceWait is how long a database that somebody holds is waited for.
+// glanceWait is how long Glance waits for a locked database.
 const glanceWait = time.Second
 
-// Glance asks the store what authority.Glance holds, as LoopX would ask it. The identity of
-// the reference is not expected but answered.
+// Glance queries the store's status, opening it as LoopX would. It ignores ref.Identity and reports the identity
+// that it finds.
 func (o Opener) Glance(ctx context.Context, ref side.Ref) (g authority.Glance, err error) {
 	o.Wait = glanceWait
 	ref.Access, ref.Identity = side.AccessUntouched, ""
@@ -191,8 +191,8 @@ func (o Opener) openJournal(ref side.Ref) (side.History, error) {
 	return store, nil
 }
 
-// openMarkdown shows the files that were kept, or those of the Goal as they are, behind the
-// history that an earlier way back retained.
+// openMarkdown opens the saved copy of the Markdown files at ref.Path, or else the Goal's live files. If an
+// earlier rollback retained a history, the files appear as the commit after it.
 func (o Opener) openMarkdown(ref side.Ref) (side.History, error) {
 	options := legacystore.Options{GoalID: ref.Goal, Kept: ref.Path, Heads: o.heads}
 	if ref.Path == "" {
@@ -234,9 +234,8 @@ func (o Opener) openSQLite(ref side.Ref) (side.History, error) {
 	return store, nil
 }
 
-// Candidate opens a target under construction and makes it if it is not there, with
-// the identity the reference gives. A place that is taken by anything else is
-// authority.ReasonForeignStore and stays as it is.
+// Candidate opens the candidate in a target store, and creates it with ref's identity if it does not exist. If
+// anything else is at that location, it fails with authority.ReasonForeignStore and changes nothing.
 func (o Opener) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
 	if ref.Kind == authority.KindPostgreSQL {
 		return o.openPostgresCandidate(ctx, ref)
@@ -269,7 +268,7 @@ func (o Opener) openJournalCandidate(ctx context.Context, ref side.Ref) (bootstr
 	return candidate, nil
 }
 
-// AdoptIdentity gives the folder of a journal the identity of the reference.
+// AdoptIdentity writes ref.Identity to the identity file of a journal's folder.
 func (o Opener) AdoptIdentity(ref side.Ref) error {
 	return filestore.AdoptIdentity(ref.IdentityFile, ref.Identity)
 }
@@ -277,7 +276,7 @@ func (o Opener) AdoptIdentity(ref side.Ref) error {
 // JournalLimit is the longest journal LoopX reads, in UTF-16 units.
 func (o Opener) JournalLimit() int64 { return filestore.MaxUnits }
 
-// Measure begins to measure a journal that grows.
+// Measure returns a calculator for the size that a journal will have after further commits.
 func (o Opener) Measure(ref side.Ref, size int64, end authority.Applied, newest authority.Canonical) (side.Measure, error) {
 	measure, err := filestore.NewMeasure(ref.Goal, ref.Identity, ref.Format, size, end, newest)
 	if err != nil {
@@ -286,9 +285,9 @@ func (o Opener) Measure(ref side.Ref, size int64, end authority.Applied, newest 
 	return measure, nil
 }
 
-// Settle empties a database's log into it, so that the one file holds everything and
-// can be moved; nothing stands beside it afterwards. A journal is one file always. A
-// database that somebody has open is authority.ReasonWriteUnavailable.
+// Settle checkpoints a SQLite database and removes its write-ahead log, so that it is a single file that can be
+// moved. Other stores need nothing. If another process has the database open, the error is
+// authority.ReasonWriteUnavailable.
 func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 	if ref.Kind != authority.KindSQLite {
 		return nil
@@ -316,9 +315,8 @@ func (o Opener) readIdentity(ctx context.Context, ref side.Ref) (authority.Ident
 	return identity, errors.Join(err, store.Close())
 }
 
-// Suits refuses a folder whose file system is no place for a database: a network
-// file system, where a write-ahead log loses data without a message. The nearest
-// folder that exists is looked at. The refusal is authority.ReasonFileSystem.
+// Suits fails with authority.ReasonFileSystem if dir is on a network file system, where SQLite's write-ahead log
+// can silently lose data. If dir does not exist, its nearest existing parent is checked.
 func (o Opener) Suits(dir string) error { return sqlitestore.CheckFolder(dir) }
 
 func unsupportedKind(kind authority.Kind) error {
@@ -326,9 +324,8 @@ func unsupportedKind(kind authority.Kind) error {
 		"this build has no %s store to do that with", kind)
 }
 
-// Witness names a history for the witness, which reads it without the stores of this
-// module. Nobody may write to a file or database meanwhile. release gives up what was
-// opened.
+// Witness opens a history for package witness, which reads it independently of this module's store drivers. A
+// journal or SQLite database must not be written meanwhile. release closes what was opened.
 func (o Opener) Witness(name string, ref side.Ref) (history *witness.History, release func() error, err error) {
 	release = func() error { return nil }
 	switch ref.Kind {

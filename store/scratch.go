@@ -16,16 +16,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-// Scratch makes stores for Goals that are made up, in a folder, or in a database server that has LoopX's schema.
+// Scratch creates stores for synthetic Goals, in a folder or in a database server that has LoopX's schema.
 type Scratch struct {
 	Opener
 	Kind           authority.Kind
-	Dir            string // for files
+	Dir            string // for journals and SQLite
 	Server, Tenant string // URL without a password
 }
 
-// Choose takes the kind of store by the name that a command line gives it, and returns its version. A server is started
-// where none is named; stop removes it.
+// Choose sets the kind of store from its command-line name, and returns the store's version. For PostgreSQL it
+// calls start if no server is set; stop removes that server.
 func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Context) (url string, remove func() error, err error)) (version string, stop func() error, err error) {
 	stop = func() error { return nil }
 	kind, _ := storename.Parse(name)
@@ -56,7 +56,7 @@ func (s *Scratch) Choose(ctx context.Context, name string, start func(context.Co
 	return version, stop, err
 }
 
-// queryValue asks the server for one value.
+// queryValue runs a query that returns a single value.
 func (s Scratch) queryValue(ctx context.Context, query string, value any) error {
 	db, err := pgstore.Server{DSN: s.Server}.Database()
 	if err != nil {
@@ -84,13 +84,13 @@ func (s Scratch) ref(goal string) side.Ref {
 	return ref
 }
 
-// Begin opens the store of a Goal for writing, and makes it where it is not there.
+// Begin opens a Goal's store for writing, and creates it if it does not exist.
 func (s Scratch) Begin(ctx context.Context, goal string) (authority.Store, error) {
 	return s.Opener.Begin(ctx, s.ref(goal))
 }
 
-// Fill loads a history into the store of a new Goal. Transactions that it has already are passed over, so that a load
-// goes on where it was ended.
+// Fill loads a history into the store of a new Goal. It skips transactions that the store already has, so an
+// interrupted load can be resumed.
 func (s Scratch) Fill(ctx context.Context, goal string, rows iter.Seq[authority.Row]) error {
 	ref := s.ref(goal)
 	candidate, err := s.Candidate(ctx, ref)
@@ -118,7 +118,7 @@ func (s Scratch) Fill(ctx context.Context, goal string, rows iter.Seq[authority.
 	return s.releaseCandidate(ctx, ref)
 }
 
-// releaseCandidate lets a Goal in a server take writes.
+// releaseCandidate makes a loaded candidate in a server accept writes.
 func (s Scratch) releaseCandidate(ctx context.Context, ref side.Ref) error {
 	if ref.CandidateID == "" {
 		return nil
@@ -157,8 +157,8 @@ func (s Scratch) Size(goal string) (size int64, err error) {
 	return size, err
 }
 
-// Written is how many bytes a server has written to its log so far. It reports false for files: who writes them is this
-// process.
+// Written returns how many bytes the server has written to its write-ahead log. known is false for journals and
+// SQLite, which this process writes itself.
 func (s Scratch) Written(ctx context.Context) (written int64, known bool, err error) {
 	if s.Server == "" {
 		return 0, false, nil

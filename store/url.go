@@ -13,23 +13,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-// Location is a store as a URL names it, before the Goal is known.
+// Location is a parsed store URL. It does not yet name a Goal.
 type Location struct {
 	Kind authority.Kind
-	// Path is absolute, empty for LoopX's own place.
+	// Path is absolute, or empty for LoopX's default location.
 	Path string
 	// Server is the URL of a database server, without a password.
 	Server string
-	// Workbench is one of NoKV.
+	// Workbench is the name of a NoKV workbench.
 	Workbench string
 }
 
-// Own reports whether LoopX's own place is meant.
+// Own reports whether l means LoopX's default location.
 func (l Location) Own() bool { return l.Path == "" && l.Server == "" && l.Workbench == "" }
 
-// Parse reads a URL. Relative paths start at the working folder. All its errors are
-// *hold.Refusal: KindUsage with store_url_invalid or password_on_command_line. A refused URL is never repeated, since it may hold a
-// password.
+// Parse parses a store URL. Relative paths start at the working folder. Its errors are *hold.Refusal of KindUsage,
+// with store_url_invalid or password_on_command_line. They never quote the URL, because it may contain a password.
 func Parse(text string) (Location, error) {
 	if pgurl.Is(text) {
 		return parseServerURL(text)
@@ -72,8 +71,8 @@ func Parse(text string) (Location, error) {
 	return Location{Kind: kind, Path: abs}, nil
 }
 
-// parseServerURL takes a server's URL, which may not hold a password: a command line is seen by
-// every process of the machine. PGPASSFILE, a service file and the environment may.
+// parseServerURL parses a PostgreSQL URL. It refuses a password, because every process on the machine can see the
+// command line. Passwords belong in PGPASSFILE, a service file or the environment.
 func parseServerURL(text string) (Location, error) {
 	at, err := pgurl.Parse(text)
 	if err != nil {
@@ -90,8 +89,8 @@ func invalidURL(sentence string) error {
 	return hold.Refuse(hold.KindUsage, "store_url_invalid", "%s", sentence)
 }
 
-// Ref names the Goal's store at a location. Place is needed for LoopX's own place
-// only, and is nil where no runtime root is known (KindUsage, runtime_root_required).
+// Ref returns the reference to a Goal's store at this location. place may be nil if no runtime root is known;
+// LoopX's default location then fails with KindUsage, runtime_root_required.
 func (l Location) Ref(goal string, place *authority.Place) (side.Ref, error) {
 	ref := side.Ref{Kind: l.Kind, Goal: goal, Server: l.Server, Workbench: l.Workbench}
 	if l.Server != "" || l.Workbench != "" {

@@ -10,10 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// Append appends the canonical form of the one JSON document in src to dst. Any
-// spelling that JSON.parse takes is accepted; bytes in strings that are not
-// UTF-8 become U+FFFD, as they do when a file is read as text. On error dst
-// comes back as it was. Errors: *SyntaxError, *DepthError, ErrNumberRange.
+// Append appends the canonical form of the JSON document in src to dst. It accepts any text that JSON.parse
+// accepts. Invalid UTF-8 in strings becomes U+FFFD, as it does when a file is read as text. On error, dst is
+// returned unchanged. The errors are *SyntaxError, *DepthError and ErrNumberRange.
 func Append(dst, src []byte) ([]byte, error) {
 	if scanCanonical(src).ok {
 		return append(dst, src...), nil
@@ -25,8 +24,7 @@ func Append(dst, src []byte) ([]byte, error) {
 	return b.dst, nil
 }
 
-// Oddities is what a document has that does no harm by itself, but that two
-// readers may take differently.
+// Oddities lists the features of a JSON document that are legal, but that two parsers may interpret differently.
 type Oddities struct {
 	// DuplicateKey: an object has a key twice; the last one counts.
 	DuplicateKey bool
@@ -36,7 +34,7 @@ type Oddities struct {
 	Respelled bool
 }
 
-// Note adds what a part of the document has, how it is spelled aside.
+// Note merges the oddities of a part of the document into o, except Respelled.
 func (o *Oddities) Note(part Oddities) {
 	o.DuplicateKey = o.DuplicateKey || part.DuplicateKey
 	o.InexactInteger = o.InexactInteger || part.InexactInteger
@@ -55,9 +53,8 @@ func Inspect(src []byte) (Oddities, error) {
 	return b.odd, nil
 }
 
-// overflowMark stands in the output for a number that overflowed, until it is
-// known whether a later member with the same key displaces it. No canonical
-// text has this byte.
+// overflowMark is a placeholder in the output for a number that overflowed. The overflow is an error only if no
+// later member with the same key replaces it. Canonical text never contains this byte.
 const overflowMark = 0x01
 
 // builder parses src and appends its canonical form to dst.
@@ -110,7 +107,7 @@ func (b *builder) skipSpace() {
 	}
 }
 
-// peek returns the next byte, 0 at the end, which no token starts with.
+// peek returns the next byte, or 0 at the end of the input. No token starts with 0.
 func (b *builder) peek() byte {
 	if b.pos < len(b.src) {
 		return b.src[b.pos]
@@ -118,8 +115,8 @@ func (b *builder) peek() byte {
 	return 0
 }
 
-// parseValue is recursive through array and object; their depth is bounded by
-// MaxDepth, which Go's growing stacks hold with ease.
+// parseValue recurses through parseArray and parseObject. MaxDepth bounds the recursion, so the stack cannot
+// overflow.
 func (b *builder) parseValue() error {
 	switch c := b.peek(); {
 	case c == '{':
@@ -174,7 +171,7 @@ func (b *builder) parseNumber() error {
 	}
 	token := b.src[b.pos : b.pos+length]
 	if plain && length <= 15 && token[0] != '-' {
-		b.dst = append(b.dst, token...) // exact, and printed as it stands
+		b.dst = append(b.dst, token...) // already canonical, and exact as a double
 		b.pos += length
 		return nil
 	}
@@ -209,7 +206,7 @@ func (b *builder) parseArray() error {
 	}
 }
 
-// parseSeparator takes the comma or the closing bracket after a member or element.
+// parseSeparator consumes the comma or closing bracket after a member or element.
 func (b *builder) parseSeparator(closing byte) (more bool, err error) {
 	b.skipSpace()
 	c := b.peek()
@@ -263,11 +260,11 @@ func (b *builder) parseObject() error {
 	return nil
 }
 
-// unquotedKey is the key of a member without its quotes.
+// unquotedKey returns a member's key without its quotes.
 func (b *builder) unquotedKey(m member) []byte { return b.dst[m.key+1 : m.colon-1] }
 
-// sortMembers brings the members of the object that ends dst into printed order and
-// drops all but the last of those with the same key.
+// sortMembers sorts the members of the object at the end of dst into canonical order. Of members with the same
+// key, it keeps only the last.
 func (b *builder) sortMembers(members []member) {
 	compare := func(x, y member) int { return comparePrinted(b.unquotedKey(x), b.unquotedKey(y)) }
 	ascending := true
@@ -292,7 +289,7 @@ func (b *builder) sortMembers(members []member) {
 	b.dst = append(b.dst[:start], b.scratch...)
 }
 
-// parseString appends the canonical form of the literal at pos.
+// parseString appends the canonical form of the string literal at pos.
 func (b *builder) parseString() error {
 	src, i := b.src, b.pos+1
 	b.dst = append(b.dst, '"')
@@ -326,8 +323,8 @@ func (b *builder) parseString() error {
 	return b.syntaxError(len(src), "string has no end")
 }
 
-// decodeEscape decodes the escape at the start of src, which may be two that
-// make one character. A size of 0 means that it is malformed.
+// decodeEscape decodes the escape sequence at the start of src, or two that form a surrogate pair. A size of 0
+// means that it is malformed.
 func decodeEscape(src []byte) (r, size int) {
 	if len(src) < 2 {
 		return 0, 0
@@ -351,8 +348,8 @@ func decodeEscape(src []byte) (r, size int) {
 	return r, 6
 }
 
-// verbatimLength counts the leading bytes of a string's inside that canonical text has
-// as they are: everything but quotes, backslashes, controls and ill-formed UTF-8.
+// verbatimLength counts the leading bytes of a string's content that canonical text copies unchanged: everything
+// except quotes, backslashes, control characters and invalid UTF-8.
 func verbatimLength(src []byte) int {
 	i := 0
 	for {

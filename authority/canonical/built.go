@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// parseSQLiteLayout reads a delta whose text is laid out as AppendBuilt lays it out, down to
-// canonical values, which nearly every text is that SQLite holds. It says false for
-// any other, legal or not: parseAny then has the word.
+// parseSQLiteLayout is the fast path for a delta in the exact layout of AppendBuilt, with canonical values, which
+// covers nearly every delta in SQLite. For any other text, legal or not, it returns false and leaves the decision
+// to parseAnyLayout.
 func parseSQLiteLayout(text []byte) (Delta, bool) {
 	return parseFixedLayout(text, `{"schema_version":`+deltaSchema+`,"operations":[`, "]}", (*layoutReader).readOperation)
 }
 
-// parseJournalLayout is parseBuilt for the layout of AppendSorted, which journals use.
+// parseJournalLayout is the same fast path for the layout of AppendSorted, which journals use.
 func parseJournalLayout(text []byte) (Delta, bool) {
 	return parseFixedLayout(text, `{"operations":[`, `],"schema_version":`+deltaSchema+`}`, (*layoutReader).readSortedOperation)
 }
@@ -22,7 +22,7 @@ func parseFixedLayout(text []byte, opening, closing string, next func(*layoutRea
 	if !r.skip(opening) {
 		return Delta{}, false
 	}
-	r.rest = bytes.Clone(r.rest) // the delta refers to it
+	r.rest = bytes.Clone(r.rest) // the returned delta keeps slices of this text
 	d := Delta{operations: make([]operation, 0, 4)}
 	for !r.skip(closing) {
 		if len(d.operations) > 0 && !r.skip(",") {
@@ -37,7 +37,7 @@ func parseFixedLayout(text []byte, opening, closing string, next func(*layoutRea
 	return d, len(r.rest) == 0
 }
 
-// layoutReader reads text that is expected to be laid out in one way only.
+// layoutReader parses a delta whose key order and punctuation are known in advance.
 type layoutReader struct{ rest []byte }
 
 func (r *layoutReader) skip(text string) bool {
@@ -46,11 +46,11 @@ func (r *layoutReader) skip(text string) bool {
 	return found
 }
 
-// readValue takes a canonical value, nil when there is none.
+// readValue consumes a canonical value. It returns nil if there is none.
 func (r *layoutReader) readValue() []byte {
 	n := canonicalPrefixLength(r.rest)
 	value := r.rest[:n:n]
-	// In the delta's own text the value stands deeper, and is refused a little earlier.
+	// The delta adds levels of nesting around the value, so leave values near MaxDepth to the slow path.
 	const around = 8
 	if n == 0 || n > MaxDepth && bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) > MaxDepth-around {
 		return nil
@@ -99,7 +99,7 @@ func (r *layoutReader) readPath(op *operation) bool {
 	return r.skip(`,"path":`) && op.parsePath(r.readValue()) == ""
 }
 
-// readSortedOperation reads an operation with sorted keys. Only a splice differs from the built layout.
+// readSortedOperation reads an operation with sorted keys. Only a splice differs from the SQLite layout.
 func (r *layoutReader) readSortedOperation() (op operation, ok bool) {
 	if !r.skip(`{"index":`) {
 		return r.readOperation()

@@ -9,9 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Check returns nil exactly when src is one JSON document in canonical form. It
-// is a single pass that allocates nothing. Legal JSON spelled otherwise is
-// ErrNotCanonical; the rest is what Append says of it.
+// Check returns nil if and only if src is one JSON document in canonical form. It makes a single pass and does not
+// allocate. Valid JSON in another form gives ErrNotCanonical; invalid JSON gives the same error as Append.
 func Check(src []byte) error {
 	scan := scanCanonical(src)
 	if scan.ok {
@@ -28,22 +27,21 @@ func Check(src []byte) error {
 // in steady state.
 var scanners = sync.Pool{New: func() any { return &scanner{} }}
 
-// frame is an open array or object. Of an object it holds the inside of the
-// newest key, as offsets; key is -1 for an array and before the first key.
+// frame is an open array or object. For an object, key and end are the offsets of its latest key, without the
+// quotes. key is -1 for an array and before the first key.
 type frame struct {
 	key, end int
 	object   bool
 	plain    bool // the key has no escapes
 }
 
-// scanner accepts canonical documents. It knows nothing of other spellings: the
-// first byte that is not as canonical text has it ends the scan.
+// scanner checks that a document is canonical. It stops at the first byte that deviates from canonical form.
 type scanner struct {
 	src      []byte
 	pos      int
 	frames   []frame
-	notifyAt int      // offset from which on the tracker is asked at each comma
-	tracker  *Tracker // may be nil with an alert that is never reached
+	notifyAt int      // offset from which the tracker is called at each comma
+	tracker  *Tracker // may be nil if notifyAt is never reached
 	inexact  bool
 	prefix   bool // other text may follow the value
 }
@@ -60,7 +58,7 @@ func newScanner(src []byte) *scanner {
 	return s
 }
 
-// release gives the scanner back, without the text it would keep alive.
+// release returns the scanner to the pool, after clearing its references so that the text can be freed.
 func (s *scanner) release() {
 	s.src, s.tracker = nil, nil
 	scanners.Put(s)
@@ -83,14 +81,14 @@ func canonicalPrefixLength(src []byte) int {
 	return s.pos
 }
 
-// scanState says what the scan met.
+// scanState is the scanner's state after one step.
 type scanState int
 
 const (
 	scanRejected    scanState = iota // not canonical
 	scanBeforeValue                  // a value is next
 	scanAfterValue                   // a value ended
-	scanDone                         // the document ended, or the tracker knows the rest
+	scanDone                         // the document ended, or the tracker has already checked the rest
 )
 
 // scanDocument scans from the start of a value to the end of the document.
@@ -98,7 +96,7 @@ func (s *scanner) scanDocument() bool {
 	return s.resume(s.scanValue())
 }
 
-// resume goes on after a step to the end of the document.
+// resume scans from the given state to the end of the document.
 func (s *scanner) resume(what scanState) bool {
 	for {
 		switch what {
@@ -112,7 +110,7 @@ func (s *scanner) resume(what scanState) bool {
 	}
 }
 
-// scanValue scans a scalar, an empty container, or the opening of another one.
+// scanValue scans a scalar, an empty container, or the start of a non-empty container.
 func (s *scanner) scanValue() scanState {
 	if s.pos >= len(s.src) {
 		return scanRejected
@@ -170,8 +168,8 @@ func closingBracket(object bool) byte {
 	return ']'
 }
 
-// scanMember scans a key and its colon, and goes on through string members, which
-// are the most common by far, as long as another one follows.
+// scanMember scans a key and its colon. As a fast path, it continues through consecutive members with string
+// values, which are by far the most common.
 func (s *scanner) scanMember() scanState {
 	src, pos := s.src, s.pos
 	top := &s.frames[len(s.frames)-1]
@@ -207,8 +205,7 @@ func (s *scanner) scanMember() scanState {
 	return scanRejected
 }
 
-// keysAscending reports whether the key after may follow the key before. plain
-// means that neither has escapes.
+// keysAscending reports whether the two keys are in canonical order. plain means that neither has escapes.
 func keysAscending(before, after []byte, plain bool) bool {
 	if len(before) > 0 && len(after) > 0 {
 		b, a := before[0], after[0]
@@ -255,7 +252,7 @@ func (s *scanner) scanComma() scanState {
 	return s.scanAfterComma()
 }
 
-// scanAfterComma scans what must stand behind a comma.
+// scanAfterComma starts the member or element that follows a comma.
 func (s *scanner) scanAfterComma() scanState {
 	if s.frames[len(s.frames)-1].object {
 		return s.scanMember()
@@ -263,8 +260,8 @@ func (s *scanner) scanAfterComma() scanState {
 	return scanBeforeValue
 }
 
-// scanNumber accepts integers of up to fifteen digits by their form. Anything else
-// is parsed and printed again.
+// scanNumber accepts integers of up to 15 digits by their syntax alone. Other numbers are parsed, printed again
+// and compared with the input.
 func (s *scanner) scanNumber() scanState {
 	src, i := s.src, s.pos
 	if src[i] == '-' {
@@ -309,17 +306,16 @@ const (
 	highBits  = 0x8080808080808080
 )
 
-// specialByteMask marks, by its high bit, each byte of w that ends a run of plain ASCII
-// in a string. Only the lowest mark is reliable.
+// specialByteMask sets the high bit of each byte in w that is a quote, a backslash, a control character or not
+// ASCII. Only the lowest set bit is reliable.
 func specialByteMask(w uint64) uint64 {
 	quote := w ^ everyByte*'"'
 	slash := w ^ everyByte*'\\'
 	return (w | (w - everyByte*0x20) | (quote - everyByte) | (slash - everyByte)) & highBits
 }
 
-// scanString finds the closing quote of a canonical string whose inside starts
-// at i. It returns -1 when the string is not canonical. plain means that it has
-// no escapes.
+// scanString returns the offset of the closing quote of the string whose content starts at i, or -1 if the string
+// is not canonical. plain means that it has no escapes.
 func scanString(src []byte, i int) (end int, plain bool) {
 	plain = true
 	for {
@@ -352,8 +348,8 @@ func scanString(src []byte, i int) (end int, plain bool) {
 	}
 }
 
-// validUTF8Length measures the run of non-ASCII characters at the start of src, up to
-// the first bytes that are not UTF-8; 0 if it starts with such.
+// validUTF8Length returns the length in bytes of the valid non-ASCII characters at the start of src. It is 0 if
+// src starts with invalid UTF-8.
 func validUTF8Length(src []byte) int {
 	i := 0
 	for i < len(src) && src[i] >= utf8.RuneSelf {
@@ -366,8 +362,8 @@ func validUTF8Length(src []byte) int {
 	return i
 }
 
-// canonicalEscapeLength measures the escape at the start of src, 0 if canonical text
-// would have spelled it otherwise.
+// canonicalEscapeLength returns the length of the escape sequence at the start of src, or 0 if it is not
+// canonical.
 func canonicalEscapeLength(src []byte) int {
 	r, size := decodeEscape(src)
 	if size == 0 {

@@ -31,10 +31,9 @@ type operation struct {
 	remove int      // with splice
 }
 
-// Delta is the step from one state to the next, LoopX's
-// authority_state_delta_v0: a list of operations (set, remove, splice) on paths.
-// It refers to the texts it was made from, which must not change while it is
-// in use. The zero Delta changes nothing.
+// Delta is the difference between one state and the next, in LoopX's authority_state_delta_v0 format: a list of
+// operations (set, remove, splice) on paths. It keeps slices of the texts that it was made from, which must not
+// change while it is in use. The zero Delta changes nothing.
 type Delta struct {
 	operations []operation
 }
@@ -42,8 +41,7 @@ type Delta struct {
 // Len is the number of operations.
 func (d Delta) Len() int { return len(d.operations) }
 
-// AppendBuilt appends the delta with its keys in the order LoopX builds them,
-// which is how SQLite stores it.
+// AppendBuilt appends the delta as SQLite stores it: with its keys in the order in which LoopX creates them.
 func (d Delta) AppendBuilt(dst []byte) []byte {
 	dst = append(dst, `{"schema_version":`+deltaSchema+`,"operations":[`...)
 	for i := range d.operations {
@@ -69,8 +67,7 @@ func (d Delta) AppendBuilt(dst []byte) []byte {
 	return append(dst, "]}"...)
 }
 
-// AppendSorted appends the delta in canonical form, which is how the file
-// store's v1 document holds it.
+// AppendSorted appends the delta as a v1 journal stores it: in canonical form.
 func (d Delta) AppendSorted(dst []byte) []byte {
 	dst = append(dst, `{"operations":[`...)
 	for i := range d.operations {
@@ -111,10 +108,10 @@ func (op *operation) appendPath(dst []byte) []byte {
 	return append(dst, ']')
 }
 
-// Inspect looks for oddities in the text that the delta was read from. Respelled is a text
-// that is not as AppendBuilt spells it.
+// Inspect returns the oddities of text, from which d was parsed. Respelled is set if text differs from the output
+// of AppendBuilt.
 func (d Delta) Inspect(text []byte) (Oddities, error) {
-	if bytes.Equal(d.AppendBuilt(make([]byte, 0, len(text))), text) { // made of canonical values, in which no key stands twice
+	if bytes.Equal(d.AppendBuilt(make([]byte, 0, len(text))), text) { // canonical values have no duplicate keys
 		return Oddities{InexactInteger: HoldsInexactInteger(text)}, nil
 	}
 	odd, err := Inspect(text)
@@ -126,8 +123,8 @@ func (op *operation) appendIntMember(dst []byte, name string, n int) []byte {
 	return strconv.AppendInt(append(dst, name...), int64(n), 10)
 }
 
-// ParseDelta reads a delta in any legal spelling. Beside the errors of Append
-// it gives *DeltaError for what LoopX refuses before it replays anything.
+// ParseDelta parses a delta from any valid JSON text. It returns the errors of Append, and a *DeltaError for a
+// delta that LoopX would refuse before applying it.
 func ParseDelta(text []byte) (Delta, error) {
 	if d, ok := parseSQLiteLayout(text); ok {
 		return d, nil
@@ -172,8 +169,8 @@ func newDeltaError(reason string) error {
 	return &DeltaError{Operation: -1, Reason: "authority state delta " + reason}
 }
 
-// exactFields returns the values of a canonical object that must have exactly
-// these keys, given as literals in printed order.
+// exactFields returns the values of a canonical object that has exactly these keys. The keys are JSON literals in
+// canonical order.
 func exactFields(obj []byte, keys ...string) (values [][]byte, exact bool) {
 	for m := range rawMembers(obj) {
 		if len(values) == len(keys) || string(m.key) != keys[len(values)] {
@@ -184,7 +181,7 @@ func exactFields(obj []byte, keys ...string) (values [][]byte, exact bool) {
 	return values, len(values) == len(keys)
 }
 
-// parseOperation reads one canonical operation; fault completes a sentence.
+// parseOperation parses one canonical operation. If it is invalid, fault is the end of the error message.
 func parseOperation(element []byte) (op operation, fault string) {
 	if Kind(element) != Object {
 		return op, "must be an object"

@@ -5,12 +5,10 @@ import (
 	"slices"
 )
 
-// Diff returns the delta from prev to next, both canonical objects, by LoopX's
-// rule: objects are compared key by key in code-point order, arrays get at most
-// one splice between their longest common prefix and suffix, anything else that
-// differs is set whole. The delta refers to both texts. The error is a
-// *DeltaError for a text that is not an object; canonical form is the caller's
-// promise and is not checked.
+// Diff returns the delta from prev to next, which must be canonical objects. It follows LoopX's algorithm: objects
+// are compared key by key in code-point order, arrays get at most one splice between their longest common prefix
+// and suffix, and any other value that differs is replaced whole. The delta keeps slices of both texts. A text
+// that is not an object gives a *DeltaError; canonical form is not checked.
 func Diff(prev, next []byte) (Delta, error) {
 	if Kind(prev) != Object || Kind(next) != Object {
 		return Delta{}, newDeltaError("needs two objects")
@@ -29,26 +27,25 @@ func diffValues(operations []operation, path [][]byte, prev, next []byte) []oper
 	return d.operations
 }
 
-// differ walks two texts in step, at p in prev and n in next. Both places have
-// the same path at all times. It never looks at what the texts have in common at
-// their end, and at what they have in common elsewhere in one of them only.
+// differ walks two texts in parallel, at offset p in prev and n in next. Both offsets are always at the same JSON
+// path. It never parses the texts' common suffix, and parses other common ranges in only one of the texts.
 type differ struct {
 	prev, next  []byte
 	p, n        int
-	matchEnd    int // up to where in next the texts agree, seen from p and n...
-	shift       int // ...as long as n-p is this
+	matchEnd    int // offset in next up to which the texts match, starting at p and n
+	shift       int // the value of n-p for which matchEnd is valid
 	open        []openContainer
-	suffixShift int // n-p in the common suffix
-	suffixStart int // where in next the common suffix starts
+	suffixShift int // the value of n-p within the common suffix
+	suffixStart int // offset of the common suffix in next
 	path        [][]byte
 	operations  []operation
 }
 
-// atCommonSuffix reports whether all that is left is the common suffix. It must be
-// asked between values only, where the same rest has the same meaning.
+// atCommonSuffix reports whether only the common suffix is left. Call it only between values; elsewhere, equal
+// remaining bytes need not mean equal values.
 func (d *differ) atCommonSuffix() bool { return d.n-d.p == d.suffixShift && d.n >= d.suffixStart }
 
-// matchLength is how many bytes the texts have in common from here.
+// matchLength returns how many bytes the texts have in common, starting at p and n.
 func (d *differ) matchLength() int {
 	if d.n-d.p != d.shift || d.n >= d.matchEnd {
 		d.shift = d.n - d.p
@@ -62,8 +59,8 @@ func (d *differ) add(op operation) {
 	d.operations = append(d.operations, op)
 }
 
-// diffValue compares two values at p and n, whose path is d.path, and passes over
-// both. done means that nothing further differs in the whole text.
+// diffValue compares the values at p and n, whose path is d.path, and advances past both. done means that the rest
+// of the texts is equal.
 func (d *differ) diffValue() (done bool) {
 	kind := Kind(d.next[d.n:])
 	if Kind(d.prev[d.p:]) != kind || kind != Object && kind != Array {
@@ -88,15 +85,15 @@ func (d *differ) diffValue() (done bool) {
 	return d.diffObject()
 }
 
-// openContainer is a container that begins within the agreement and does not end there.
+// openContainer is an array or object that starts in the range where the texts match, and ends after it.
 type openContainer struct {
-	start int // of the container
-	last  int // of the newest member or element that begins in the agreement
-	index int // how many there are in front of that one
+	start int // offset of its opening bracket
+	last  int // offset of its last member or element that starts in the matching range
+	index int // index of that member or element
 }
 
-// skipMatching passes over the container at n as far as the texts agree. If it does not
-// end there, what is open at the limit is in d.open, outermost first.
+// skipMatching scans the container at n up to limit, where the texts stop matching. If the container does not end
+// before limit, d.open lists the containers that are open there, outermost first.
 func (d *differ) skipMatching(limit int) (size int, ended bool) {
 	d.open = d.open[:0]
 	text := d.next[:limit]
@@ -132,8 +129,8 @@ func (d *differ) diffScalar() (done bool) {
 	return false
 }
 
-// diffObject compares the members of two objects from p and n on, where a member
-// starts or the closing bracket stands.
+// diffObject compares the remaining members of two objects. p and n must each be at the start of a member or at
+// the closing bracket.
 func (d *differ) diffObject() (done bool) {
 	for {
 		before, more := keyAt(d.prev, d.p)
@@ -158,8 +155,8 @@ func (d *differ) diffObject() (done bool) {
 	}
 }
 
-// diffMember handles the member that comes first in order, or both if they have the
-// same key.
+// diffMember compares the two members if their keys are equal. Otherwise it records the member with the smaller
+// key as removed or added.
 func (d *differ) diffMember(before, after []byte, order int) (done bool) {
 	if order < 0 {
 		d.path = append(d.path, before)
@@ -202,8 +199,8 @@ func skipComma(text []byte, i int) int {
 // compareLiterals orders two canonical string literals by code point.
 func compareLiterals(a, b []byte) int { return compareRaw(a[1:len(a)-1], b[1:len(b)-1]) }
 
-// diffArray adds the splice between two arrays that differ, of which p and n stand at
-// the element with that index and all in front of it agree.
+// diffArray adds the splice between two different arrays. p and n are at the element with the given index, and all
+// earlier elements are equal.
 func (d *differ) diffArray(index int) (done bool) {
 	for {
 		a, b := elementAt(d.prev, d.p), elementAt(d.next, d.n)
@@ -221,8 +218,8 @@ func (d *differ) diffArray(index int) (done bool) {
 	return done
 }
 
-// differingElements collects the elements from p and n on, up to where the common suffix
-// begins on both sides or both arrays end.
+// differingElements collects the elements from p and n on, until the common suffix begins in both texts or both
+// arrays end.
 func (d *differ) differingElements() (before, after [][]byte, done bool) {
 	for !d.atCommonSuffix() {
 		a, b := elementAt(d.prev, d.p), elementAt(d.next, d.n)
@@ -261,8 +258,8 @@ func appendArray(dst []byte, elements [][]byte) []byte {
 	return append(dst, ']')
 }
 
-// diffIndexKeyedObjects compares two objects of which one may have keys that are printed out
-// of code-point order, and passes over both.
+// diffIndexKeyedObjects compares two objects that may have array-index keys, which are not printed in code-point
+// order, and advances past both.
 func (d *differ) diffIndexKeyedObjects() {
 	prev, next := elementAt(d.prev, d.p), elementAt(d.next, d.n)
 	d.p, d.n = d.p+len(prev), d.n+len(next)

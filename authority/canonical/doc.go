@@ -1,11 +1,9 @@
-// Package canonical is LoopX's canonical JSON form, on bytes.
+// Package canonical converts JSON text to LoopX's canonical form, and checks, reads and diffs text in that form.
 //
-// LoopX digests, compares and stores JSON values by one spelling of each value:
-// the one its TypeScript obtains by parsing, rebuilding with sorted keys and
-// printing. This package produces that spelling from any legal one (Append),
-// proves that bytes already are it (Check, Tracker), walks it (Members,
-// Elements, Skip), and computes and replays LoopX's authority_state_delta_v0
-// between two such texts (Diff, Delta.Apply).
+// LoopX hashes, compares and stores each JSON value in a single form: the one that its TypeScript gets by parsing
+// the value, sorting the keys and printing it. This package converts any valid JSON to that form (Append), checks
+// that text is in it (Check, Tracker), iterates over it (Members, Elements, Skip), and computes and applies
+// LoopX's authority_state_delta_v0 between two such texts (Diff, Delta.Apply).
 //
 // The form in short:
 //
@@ -18,11 +16,9 @@
 //     controls below U+0020 and \udxxx for lone surrogates;
 //   - numbers are IEEE doubles printed as ECMAScript prints them.
 //
-// Strings that leave JSON (ParseString, operation ids, keys of Members) are
-// WTF-8: UTF-8 in which a lone surrogate is its three-byte form. Comparing such
-// strings by bytes is comparing them by code point.
+// Decoded strings (from ParseString, operation ids, the keys of Members) are WTF-8: UTF-8 in which a lone
+// surrogate has its three-byte form. Byte order of such strings equals code-point order.
 //
-// Nothing here keeps or changes the bytes it is given, unless it says so.
-// The rules were observed on LoopX itself; testdata/fixtures/canonical holds
-// its answers.
+// No function keeps or modifies its input unless its comment says so. The rules were derived by running LoopX;
+// testdata/fixtures/canonical contains its output.
 package canonical

@@ -9,19 +9,18 @@ import (
 // fails to read its own documents back somewhere beyond 1,600 levels.
 const MaxDepth = 1500
 
-// ErrNumberRange is a number that overflows an IEEE double, such as 1e400.
-// JSON.parse takes it as infinity and LoopX then refuses the value. It comes
-// wrapped with the place of the first such number.
+// ErrNumberRange reports a number that overflows an IEEE double, such as 1e400. JSON.parse reads it as infinity,
+// which LoopX refuses. The error is wrapped with the offset of the first such number.
 var ErrNumberRange = errors.New("JSON numbers must be finite")
 
-// ErrNotCanonical is legal JSON spelled otherwise than LoopX spells it. It
-// comes wrapped with the byte offset up to which the spelling was right.
+// ErrNotCanonical reports valid JSON that is not in LoopX's canonical form. The error is wrapped with the byte
+// offset up to which the text is canonical.
 var ErrNotCanonical = errors.New("JSON is not in canonical form")
 
 // SyntaxError is text that JSON.parse refuses.
 type SyntaxError struct {
 	Offset int    // in bytes, from 0
-	Reason string // a clause for a person
+	Reason string // a short explanation for people
 }
 
 // Error says what is wrong and where.
@@ -31,10 +30,10 @@ func (e *SyntaxError) Error() string {
 
 // DepthError is nesting beyond MaxDepth.
 type DepthError struct {
-	Offset int // of the bracket that opens the level too many, in bytes from 0
+	Offset int // byte offset, from 0, of the bracket that exceeds the limit
 }
 
-// Error names the limit and the place.
+// Error names the limit and the offset.
 func (e *DepthError) Error() string {
 	return fmt.Sprintf("JSON is nested deeper than %d levels at byte %d", MaxDepth, e.Offset)
 }
@@ -43,8 +42,8 @@ func (e *DepthError) Error() string {
 // that does not fit the state it is replayed on.
 type DeltaError struct {
 	Operation int    // index in the list of operations, -1 for the delta as a whole
-	Reason    string // LoopX's wording where it was observed
+	Reason    string // LoopX's error message, if it is known
 }
 
-// Error is the reason, which names the operation where LoopX does.
+// Error returns Reason, which includes the operation's index if LoopX's message does.
 func (e *DeltaError) Error() string { return e.Reason }

@@ -2,9 +2,9 @@ package canonical
 
 import "unicode/utf8"
 
-// ValidID reports whether s, WTF-8 text, can be a goal id, operation id or
-// revision: not empty and equal to its own JavaScript trim. JavaScript trims
-// U+FEFF, which Go's strings.TrimSpace keeps, and keeps U+0085, which Go's trims.
+// ValidID reports whether s, which is WTF-8 text, is a valid Goal id, operation id or revision: not empty, and
+// unchanged by JavaScript's trim. That differs from Go's strings.TrimSpace: JavaScript trims U+FEFF and keeps
+// U+0085.
 func ValidID(s string) bool {
 	if s == "" {
 		return false

@@ -1,12 +1,10 @@
 package canonical
 
-// minInexactDigits is the number of digits of 2^53, the first integer that a
-// double may stand for in place of another.
+// minInexactDigits is the number of digits in 2^53, from which on a double cannot represent every integer.
 const minInexactDigits = 16
 
-// HoldsInexactInteger reports whether canonical text has an integer beyond 2^53.
-// Text without so long a run of digits, which is nearly all there is, is not
-// looked at byte by byte.
+// HoldsInexactInteger reports whether canonical text contains an integer beyond 2^53. It parses the text only if
+// it has a long enough run of digits, which is rare.
 func HoldsInexactInteger(text []byte) bool {
 	if !hasDigitRun(text) {
 		return false
@@ -15,8 +13,8 @@ func HoldsInexactInteger(text []byte) bool {
 	return err == nil && odd.InexactInteger
 }
 
-// hasDigitRun looks for shortestInexact digits in a row. Such a run covers a
-// place that is a multiple of its length.
+// hasDigitRun looks for minInexactDigits consecutive digits. Every such run includes an offset that is a multiple
+// of minInexactDigits, so only those offsets are sampled.
 func hasDigitRun(text []byte) bool {
 	for i := 0; i < len(text); i += minInexactDigits {
 		if !isDigit(text[i]) {

@@ -2,19 +2,19 @@ package canonical
 
 import "slices"
 
-// Faults of operations that do not fit, in LoopX's words.
+// LoopX's error messages for operations that cannot be applied to a state.
 const (
 	faultPath  = "path leaves the previous state"
 	faultRange = "splice is out of range"
 )
 
-// node is a value of a state. It stays text until an operation reaches into it.
+// node is a JSON value within a State. It stays unparsed until an operation changes something inside it.
 type node struct {
-	raw      []byte // nil once the node is opened
+	raw      []byte // the unparsed text; nil once the node is expanded
 	kind     ValueKind
-	members  []*memberNode // of an open object, in printed order
-	elements [][]byte      // of an open array, as far as it was opened
-	rest     []byte        // of an open array: what was not, up to the closing bracket
+	members  []*memberNode // expanded object: its members in canonical order
+	elements [][]byte      // expanded array: the elements split off so far
+	rest     []byte        // expanded array: the remaining text, without the closing bracket
 }
 
 type memberNode struct {
@@ -47,8 +47,7 @@ func (n *node) apply(op *operation) (fault string) {
 	return ""
 }
 
-// findMember finds a member of an object, nil if there is none; at is where it
-// stands or would stand.
+// findMember returns an object's member, or nil. at is its index, or the index at which to insert it.
 func (n *node) findMember(key []byte) (m *memberNode, at int) {
 	n.expand()
 	at, found := slices.BinarySearchFunc(n.members, key, func(m *memberNode, key []byte) int {
@@ -60,7 +59,7 @@ func (n *node) findMember(key []byte) (m *memberNode, at int) {
 	return n.members[at], at
 }
 
-// expand takes a container apart, one level deep.
+// expand parses one level of an object or array.
 func (n *node) expand() {
 	if n.raw == nil {
 		return

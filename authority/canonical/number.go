@@ -21,7 +21,7 @@ func appendNumber(dst []byte, f float64) []byte {
 	var space [32]byte
 	shortest := strconv.AppendFloat(space[:0], f, 'e', -1, 64) // d.ddde±dd
 	digits, exponent := splitExponent(shortest)
-	point := exponent + 1 // where the decimal point stands, counted in digits
+	point := exponent + 1 // position of the decimal point, counted in digits
 	switch {
 	case point > 21 || point < -5:
 		return appendScientific(dst, digits, exponent)
@@ -38,8 +38,8 @@ func appendNumber(dst []byte, f float64) []byte {
 	return append(dst, digits[point:]...)
 }
 
-// splitExponent takes d.ddde±dd apart. The digits come without their point, in
-// the same memory.
+// splitExponent splits d.ddde±dd into its digits, without the decimal point, and its exponent. It reuses and
+// overwrites text.
 func splitExponent(text []byte) (digits []byte, exponent int) {
 	mark := len(text) - 1
 	for text[mark] != 'e' {
@@ -71,9 +71,8 @@ func appendScientific(dst, digits []byte, exponent int) []byte {
 	return strconv.AppendInt(dst, int64(exponent), 10)
 }
 
-// scanNumberToken measures the JSON number at the start of src. A length of 0 means
-// that there is none; broken is the offset of the fault then. plain means
-// digits alone, with or without a minus sign.
+// scanNumberToken returns the length of the JSON number at the start of src. If the number is malformed, length is
+// 0 and broken is the offset of the fault. plain means that it has no fraction and no exponent.
 func scanNumberToken(src []byte) (length, broken int, plain bool) {
 	i := 0
 	if i < len(src) && src[i] == '-' {
@@ -121,13 +120,13 @@ func countDigits(src []byte) int {
 func parseNumber(token []byte) float64 {
 	f, err := strconv.ParseFloat(string(token), 64)
 	if err != nil && !math.IsInf(f, 0) {
-		panic("canonical: number token does not parse: " + err.Error()) // numberToken proved its grammar
+		panic("canonical: number token does not parse: " + err.Error()) // scanNumberToken checked the syntax
 	}
 	return f
 }
 
-// isInexactInteger reports whether digits alone name an integer beyond 2^53, of
-// which a reader with doubles and one with exact integers see different values.
+// isInexactInteger reports whether an integer token is beyond ±2^53, where a parser that uses doubles and one that
+// uses exact integers may read different values.
 func isInexactInteger(token []byte) bool {
 	const limit = "9007199254740992"
 	if token[0] == '-' {

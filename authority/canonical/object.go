@@ -6,14 +6,14 @@ import (
 	"strconv"
 )
 
-// Map is a JSON object taken apart: canonical values by key. The values are parts of the
-// text that it was made of, so that what nobody sets keeps its bytes.
+// Map holds the members of a JSON object as canonical values by key. The values are slices of the original text,
+// so unchanged members keep their bytes.
 type Map map[string][]byte
 
-// MapOf takes a canonical object apart. Any other text gives an empty Map.
+// MapOf splits a canonical object into its members. Any other text gives an empty Map.
 func MapOf(object []byte) Map { return maps.Collect(Members(object)) }
 
-// Spell puts the object together again, its keys in the order in which LoopX prints them.
+// Spell encodes the object as canonical JSON.
 func (m Map) Spell() []byte {
 	size := len("{}")
 	for key, value := range m {
@@ -32,13 +32,13 @@ func (m Map) Spell() []byte {
 	return append(out, '}')
 }
 
-// Text is the value of a member that is a string, "" for any other.
+// Text returns the value of a string member, or "" if the member is missing or not a string.
 func (m Map) Text(key string) string { return Text(m[key]) }
 
 // SetText sets a member to a string.
 func (m Map) SetText(key, text string) { m[key] = AppendString(nil, text) }
 
-// Pick is an object of the named members, those that are there.
+// Pick returns a Map with only the given keys, omitting those that m lacks.
 func (m Map) Pick(keys ...string) Map {
 	picked := Map{}
 	for _, key := range keys {
@@ -59,7 +59,7 @@ func Member(object []byte, key string) []byte {
 	return nil
 }
 
-// Text is the value of a canonical string, "" for anything else.
+// Text decodes a canonical string. It returns "" for any other value.
 func Text(value []byte) string {
 	if Kind(value) != String {
 		return ""
@@ -71,7 +71,7 @@ func Text(value []byte) string {
 	return text
 }
 
-// Texts are the values of a list of strings, "" for an element that is none.
+// Texts decodes an array of strings. An element that is not a string gives "".
 func Texts(list []byte) []string {
 	var texts []string
 	for element := range Elements(list) {
@@ -80,8 +80,8 @@ func Texts(list []byte) []string {
 	return texts
 }
 
-// Integer reads an integer from 0 to 2^53-1, which all languages take alike. A number with
-// a fraction or an exponent is none, nor is a string.
+// Integer parses an integer from 0 to 2^53-1, the range that all JSON parsers read alike. It returns false for a
+// string, and for a number with a fraction or an exponent.
 func Integer(value []byte) (int64, bool) {
 	const largest = 1<<53 - 1
 	n, err := strconv.ParseInt(string(value), 10, 64)
@@ -91,10 +91,10 @@ func Integer(value []byte) (int64, bool) {
 	return n, true
 }
 
-// List spells a list of canonical values.
+// List encodes canonical values as a JSON array.
 func List(values ...[]byte) []byte { return appendArray(nil, values) }
 
-// ListOfTexts spells a list of strings.
+// ListOfTexts encodes strings as a JSON array.
 func ListOfTexts(texts []string) []byte {
 	values := make([][]byte, len(texts))
 	for i, text := range texts {

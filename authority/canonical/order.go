@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// CompareKeys orders two WTF-8 strings by code point, prefixes first. It is the
-// order of a delta's operations and of LoopX's lists; the keys of an object are
-// printed in another one, see Map.Spell.
+// CompareKeys orders two WTF-8 strings by code point, prefixes first. Delta operations and LoopX's lists use this
+// order. Object keys use a different one, with array indices first; see the package comment.
 func CompareKeys(a, b string) int { return strings.Compare(a, b) }
 
 // compareKeysAsPrinted is the order in which the keys of an object are printed: array indices
@@ -18,8 +17,8 @@ func compareKeysAsPrinted(a, b string) int {
 	return cmp.Or(compareIndices([]byte(a), []byte(b)), strings.Compare(a, b))
 }
 
-// compareIndices puts an array index before any other key, and two of them in order
-// of number. It is 0 when neither is one.
+// compareIndices orders an array-index key before any other key, and two such keys by number. It returns 0 if
+// neither is an array index.
 func compareIndices(a, b []byte) int {
 	i, aIsIndex := parseIndexKey(a)
 	j, bIsIndex := parseIndexKey(b)
@@ -34,8 +33,8 @@ func compareIndices(a, b []byte) int {
 	return 0
 }
 
-// parseIndexKey reads a key that JavaScript takes for an array index: the shortest
-// decimal of 0 to 2^32-2.
+// parseIndexKey parses a key that JavaScript treats as an array index: a decimal from 0 to 2^32-2 without leading
+// zeros.
 func parseIndexKey(key []byte) (uint64, bool) {
 	if len(key) == 0 || len(key) > 10 || key[0] == '0' && len(key) > 1 {
 		return 0, false
@@ -50,11 +49,10 @@ func parseIndexKey(key []byte) (uint64, bool) {
 	return n, n < 1<<32-1
 }
 
-// isDigit reports whether a key starting with c might be an index.
+// isDigit reports whether c is an ASCII digit.
 func isDigit(c byte) bool { return c-'0' < 10 }
 
-// comparePrinted orders the insides of two canonical key literals as they are
-// printed.
+// comparePrinted compares two canonical key literals, given without quotes, in the order of keys in an object.
 func comparePrinted(a, b []byte) int {
 	if len(a) > 0 && isDigit(a[0]) || len(b) > 0 && isDigit(b[0]) {
 		if order := compareIndices(a, b); order != 0 {
@@ -64,13 +62,12 @@ func comparePrinted(a, b []byte) int {
 	return compareRaw(a, b)
 }
 
-// compareRaw orders the insides of two canonical string literals by the code
-// points they stand for.
+// compareRaw compares two canonical string literals, given without quotes, by their decoded code points.
 func compareRaw(a, b []byte) int {
 	n := commonPrefix(a, b)
 	if n == len(a) || n == len(b) {
-		// Canonical literals never end inside an escape, so one is the
-		// beginning of the other and that is a beginning of its value too.
+		// One literal is a prefix of the other. A literal never ends inside an escape sequence, so the same holds
+		// for their decoded values.
 		return len(a) - len(b)
 	}
 	n = escapeStart(a, n)
@@ -114,7 +111,7 @@ func escapeLength(a []byte) int {
 	return 2
 }
 
-// codePoint decodes the first character of the inside of a canonical literal.
+// codePoint decodes the first character of a canonical literal, given without quotes.
 func codePoint(a []byte) rune {
 	if a[0] != '\\' {
 		r, _ := utf8.DecodeRune(a)
@@ -152,6 +149,6 @@ func commonSuffix(a, b []byte) int {
 	return i
 }
 
-// chunk is the stride in which texts are compared: long enough for the vector
-// code behind bytes.Equal, short enough for the byte-wise rest.
+// chunk is the block size for comparing texts: large enough to benefit from the vector code in bytes.Equal, and
+// small enough that comparing the last block byte by byte is cheap.
 const chunk = 128

@@ -6,41 +6,40 @@ import (
 	"slices"
 )
 
-// Rebuilder brings objects in any spelling into canonical form, of which consecutive ones
-// share most of their text. It takes an object apart into its members and the elements of
-// its lists, and looks up what became of the same bytes in the object before; only other
-// bytes are given to [Append]. What is put together so is proved canonical as a whole.
+// Rebuilder converts a sequence of similar JSON objects to canonical form. It splits each object into its members,
+// and array members into their elements, and reuses the canonical form of any part that the previous object also
+// had. Only new parts go through [Append]. The assembled object is then checked for canonical form as a whole.
 type Rebuilder struct {
 	seed     maphash.Seed
 	tracker  Tracker
-	previous valueCache // of the object before
-	current  valueCache // of this one; becomes old
-	next     int        // place in old of the value that is expected next
+	previous valueCache // values of the previous object
+	current  valueCache // values of this object; replaces previous on success
+	next     int        // index in previous of the value that is expected next
 	members  []builtMember
 	parts    []byte // canonical values of members, back to back
 }
 
-// valueCache is what was made of the values of one projection, in order.
+// valueCache holds the raw and canonical text of one object's values, in order.
 type valueCache struct {
 	values []cachedValue
 	index  map[uint64]int // by the hash of the raw text
 	text   []byte
 }
 
-// cachedValue is raw text and its canonical form, as places in a generation's text.
+// cachedValue locates a value's raw text and its canonical form in valueCache.text.
 type cachedValue struct {
 	raw, canonical [2]int
 	hash           uint64
 	odd            Oddities
 }
 
-// builtMember is a member of an object: its key, and its value's place in parts.
+// builtMember is an object member: its key, and the range of its value in Rebuilder.parts.
 type builtMember struct {
 	key   string
 	value [2]int
 }
 
-// NewRebuilder returns a Rebuilder that has met nothing.
+// NewRebuilder returns a Rebuilder with an empty cache.
 func NewRebuilder() *Rebuilder {
 	return &Rebuilder{
 		seed:     maphash.MakeSeed(),
@@ -49,10 +48,10 @@ func NewRebuilder() *Rebuilder {
 	}
 }
 
-// Object appends the canonical form of the object at the start of text to dst, and returns
-// it and its length in text. False, and dst as it was, when it has to be taken the slow
-// way, if only to say what is wrong: a key that stands twice, a value that is not JSON,
-// text that ends with the object. odd gets what its values have of oddities, Respelled aside.
+// Object appends the canonical form of the object at the start of text to dst. It returns that form and the
+// object's length in text, and merges the oddities of the values, except Respelled, into odd. It returns false and
+// leaves dst unchanged if a key is repeated, a value is invalid, or text ends with the object. The caller must
+// then use Append, which also explains the error.
 func (b *Rebuilder) Object(text []byte, dst *[]byte, odd *Oddities) (object []byte, length int, ok bool) {
 	b.current.clear()
 	b.next = 0
@@ -65,7 +64,7 @@ func (b *Rebuilder) Object(text []byte, dst *[]byte, odd *Oddities) (object []by
 	return nil, 0, false
 }
 
-// buildObject puts an object together of its members' canonical forms.
+// buildObject assembles an object from the canonical forms of its members.
 func (b *Rebuilder) buildObject(text []byte, dst *[]byte, odd *Oddities) (object []byte, length int, ok bool) {
 	b.members, b.parts = b.members[:0], b.parts[:0]
 	length, ok = EachMember(text, func(key string, rest []byte) (n int, ok bool) {
@@ -96,7 +95,7 @@ func (b *Rebuilder) buildObject(text []byte, dst *[]byte, odd *Oddities) (object
 	return object, length, b.tracker.Check(object) == nil
 }
 
-// sortMembers brings the members into printed order; false when a key is there twice.
+// sortMembers sorts the members into canonical order. It returns false if a key is repeated.
 func (b *Rebuilder) sortMembers() bool {
 	slices.SortFunc(b.members, func(x, y builtMember) int { return compareKeysAsPrinted(x.key, y.key) })
 	for i := 1; i < len(b.members); i++ {
@@ -122,8 +121,7 @@ func (b *Rebuilder) appendList(text []byte, odd *Oddities) (length int, ok bool)
 	return length, ok
 }
 
-// appendValue appends the canonical form of the value at the start of text to parts, and
-// remembers it.
+// appendValue appends the canonical form of the value at the start of text to parts, and caches it.
 func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool) {
 	length, at := b.lookUp(text)
 	if length == 0 {
@@ -136,7 +134,7 @@ func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool
 		b.next = at + 1
 		b.parts = append(b.parts, b.previous.text[made.canonical[0]:made.canonical[1]]...)
 	} else {
-		b.next++ // most likely one value was changed in its place
+		b.next++ // most likely this value replaces the expected one
 		var err error
 		if made.odd, err = Inspect(raw); err != nil {
 			return 0, false
@@ -151,12 +149,11 @@ func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool
 	return length, true
 }
 
-// lookUp finds the value at the start of text among those of the row before, the
-// likeliest first: its length, 0 when text ends too early, and its place, -1 when
-// it is not among them.
+// lookUp searches the previous object's cache for the value at the start of text, trying the expected index first.
+// It returns the value's length, or 0 if text ends too early, and its index, or -1 if it is not cached.
 func (b *Rebuilder) lookUp(text []byte) (length, at int) {
 	if b.next < len(b.previous.values) && isSelfDelimiting(text) {
-		// A value that ends with its own closing mark is whole wherever it begins.
+		// An object, array or string has its own closing delimiter, so a matching prefix is the whole value.
 		raw := b.previous.rawText(b.next)
 		if len(raw) < len(text) && bytes.HasPrefix(text, raw) && isSelfDelimiting(raw) {
 			return len(raw), b.next
@@ -186,11 +183,10 @@ func (g *valueCache) clear() {
 	g.values, g.text = g.values[:0], g.text[:0]
 }
 
-// EachMember walks over the object at the start of text, in any spelling, and
-// returns its length; see is given the text from a value on and returns the
-// value's length. It is strict about what stands between keys and values and
-// proves nothing of what they are. False when something is odd,
-// text ends too early, or see says so.
+// EachMember calls see for each member of the JSON object at the start of text, which need not be canonical, and
+// returns the object's length. see gets the text from the member's value on, and returns the value's length.
+// EachMember validates keys and punctuation, but not values. It returns false if the object is malformed or
+// truncated, or if see returns false.
 func EachMember(text []byte, see func(key string, rest []byte) (int, bool)) (int, bool) {
 	return eachItem(text, '{', '}', func(rest []byte) (int, bool) {
 		n := ValueLength(rest)
@@ -209,8 +205,8 @@ func EachMember(text []byte, see func(key string, rest []byte) (int, bool)) (int
 	})
 }
 
-// eachItem walks over what is separated by commas between two brackets; take
-// returns the length of the item at the start of its text.
+// eachItem calls take for each comma-separated item between two brackets. take returns the length of the item at
+// the start of its argument.
 func eachItem(text []byte, opens, closes byte, take func(rest []byte) (int, bool)) (length int, ok bool) {
 	if len(text) == 0 || text[0] != opens {
 		return 0, false
@@ -248,8 +244,8 @@ func spaceLength(text []byte) int {
 	return len(text)
 }
 
-// ValueLength is the length of the value at the start of text, found by quotes and brackets
-// alone; 0 when text ends too early to tell: something must follow.
+// ValueLength returns the length of the JSON value at the start of text, looking only at quotes and brackets. It
+// returns 0 unless at least one byte follows the value, because the value might be truncated.
 func ValueLength(text []byte) int {
 	n := bytes.IndexAny(text, " \t\r\n,:]}")
 	if isSelfDelimiting(text) {
@@ -261,7 +257,7 @@ func ValueLength(text []byte) int {
 	return n
 }
 
-// isSelfDelimiting reports whether a value ends with its own closing mark.
+// isSelfDelimiting reports whether text starts with an object, array or string, which has a closing delimiter.
 func isSelfDelimiting(text []byte) bool {
 	kind := Kind(text)
 	return kind == Object || kind == Array || kind == String

@@ -1,14 +1,12 @@
 package canonical
 
-// State is a canonical object on which deltas are replayed one after another.
-// It takes apart only what the deltas touch and keeps that apart, so that a
-// step of a long replay costs little more than printing the result. It refers to
-// the text it was made from and to the deltas applied, which must not change
-// while it is in use.
+// State is a canonical object to which deltas are applied in sequence. It parses only the parts that the deltas
+// touch and keeps them parsed, so each step of a long replay costs little more than printing the result. It keeps
+// slices of the initial text and of the applied deltas, which must not change while it is in use.
 type State struct{ root node }
 
-// NewState takes a canonical object; canonical form is the caller's promise. The
-// error is a *DeltaError for a text that is not an object.
+// NewState returns a State for text, which must be canonical; that is not checked. A text that is not an object
+// gives a *DeltaError.
 func NewState(text []byte) (*State, error) {
 	if Kind(text) != Object {
 		return nil, newDeltaError("needs an object")
@@ -16,9 +14,8 @@ func NewState(text []byte) (*State, error) {
 	return &State{root: node{raw: text}}, nil
 }
 
-// Apply replays a delta. Operations apply in order, each to what the one before
-// left. The error is a *DeltaError for the first operation that does not fit;
-// the state is then between two and good for nothing more.
+// Apply applies a delta's operations in order. It returns a *DeltaError for the first one that cannot be applied;
+// the state is then partly updated and must be discarded.
 func (s *State) Apply(d Delta) error {
 	for i := range d.operations {
 		if fault := s.root.apply(&d.operations[i]); fault != "" {
@@ -31,9 +28,8 @@ func (s *State) Apply(d Delta) error {
 // AppendTo appends the text of the state, which is canonical.
 func (s *State) AppendTo(dst []byte) []byte { return s.root.appendTo(dst) }
 
-// Apply appends the state that the delta makes of prev, a canonical object. The
-// result is canonical. On error dst comes back as it was; the error is that of
-// State.Apply.
+// Apply applies the delta to prev, a canonical object, and appends the canonical result to dst. On failure it
+// returns dst unchanged, with the error of State.Apply.
 func (d Delta) Apply(dst, prev []byte) ([]byte, error) {
 	state, err := NewState(prev)
 	if err != nil {

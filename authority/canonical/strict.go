@@ -7,10 +7,9 @@ import (
 	"io"
 )
 
-// DecodeStrict reads one JSON document of a closed shape into v: an unknown member
-// fails, and so does anything but blanks behind the document. The documents are this
-// tool's own and LoopX's selector: a member that nobody knows may change what the
-// others mean, so it is never passed over.
+// DecodeStrict decodes one JSON document into v, and fails on an unknown member or on trailing text. It is used
+// for this tool's own documents and LoopX's selector, where an unknown member could change the meaning of the
+// others and so must not be ignored.
 func DecodeStrict(text []byte, v any) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()

@@ -75,7 +75,7 @@ func AppendString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// plainASCIILength counts the leading bytes of s that stand for themselves.
+// plainASCIILength counts the leading ASCII bytes of s that need no escaping.
 func plainASCIILength(s string) int {
 	for i := range len(s) {
 		if c := s[i]; c < 0x20 || c >= utf8.RuneSelf || c == '"' || c == '\\' {
@@ -85,7 +85,7 @@ func plainASCIILength(s string) int {
 	return len(s)
 }
 
-// decodeWTF8 reads one non-ASCII character, joining surrogates that make one.
+// decodeWTF8 decodes one non-ASCII character, and joins a surrogate pair into one.
 func decodeWTF8(s string) (r, size int) {
 	if high := decodeSurrogate(s); high >= 0 {
 		if low := decodeSurrogate(s[3:]); isHighSurrogate(high) && isLowSurrogate(low) {
@@ -102,7 +102,7 @@ func decodeWTF8(s string) (r, size int) {
 
 func joinSurrogates(high, low int) int { return 0x10000 + (high-0xd800)<<10 + low - 0xdc00 }
 
-// appendEscaped appends one character as canonical strings spell it.
+// appendEscaped appends one character, escaped if canonical form requires it.
 func appendEscaped(dst []byte, r int) []byte {
 	switch {
 	case r < utf8.RuneSelf && escapes[r] != 0:
@@ -113,10 +113,9 @@ func appendEscaped(dst []byte, r int) []byte {
 	return utf8.AppendRune(dst, rune(r))
 }
 
-// IllFormed is the number of bytes at the start of s, which starts with no character
-// of UTF-8, that a decoder replaces by one U+FFFD: the longest beginning of some
-// UTF-8 sequence, at least one byte. Node's decoder does so (WHATWG Encoding Standard),
-// and so does Python's with errors="replace".
+// IllFormed returns how many bytes at the start of s a decoder replaces by one U+FFFD; s must start with invalid
+// UTF-8. That is the longest prefix of a valid sequence, and at least one byte. Node's decoder (WHATWG Encoding
+// Standard) and Python's with errors="replace" both follow this rule.
 func IllFormed(s string) int {
 	need, low, high := 0, byte(0x80), byte(0xbf)
 	switch c := s[0]; {
@@ -145,8 +144,8 @@ func IllFormed(s string) int {
 	return n
 }
 
-// ParseString returns the WTF-8 value of one JSON string literal in any legal
-// spelling, quotes included. The error is a *SyntaxError.
+// ParseString decodes one JSON string literal, including its quotes, to WTF-8. The literal need not be canonical.
+// The error is a *SyntaxError.
 func ParseString(literal []byte) (string, error) {
 	b := builder{src: literal}
 	if len(literal) == 0 || literal[0] != '"' {

@@ -7,43 +7,41 @@ import "sort"
 // was canonical and scans only what differs. The zero Tracker is ready for use;
 // it keeps a copy of one text and is not for concurrent use.
 //
-// It works from marks: every so many bytes, behind a comma, it notes what the
-// scanner knew there. The same bytes scanned from the same knowledge lead to the
-// same verdict, so wherever the new text agrees with the old one from a mark on,
-// the scan goes on behind the agreement.
+// At intervals, just after a comma, it saves the scanner's state in a mark. Scanning the same bytes from the same
+// state gives the same result. So where the new text matches the old one from a mark on, the scanner can skip to
+// the last mark in the matching range.
 type Tracker struct {
 	text       []byte // the last canonical text
-	old        marks  // of text
-	fresh      marks  // of the text being checked; they replace old if it is canonical
-	stride     int    // bytes between marks; 0 stands for defaultStride
+	old        marks  // marks in text
+	fresh      marks  // marks in the text being checked; they replace old if it is canonical
+	stride     int    // bytes between marks; 0 means defaultStride
 	nextMarkAt int    // offset in the new text of the next mark to set
-	shifts     [2]int // guesses of how far the new text lies behind the old one
+	shifts     [2]int // guesses of the new text's offset relative to the old one
 }
 
 const (
-	// defaultStride weighs the scan of half a stride around each change against
-	// the work of carrying the marks along.
+	// defaultStride balances the cost of rescanning half a stride around each change against the cost of copying
+	// marks.
 	defaultStride = 512
-	// maxRoots bounds how many members of the root are marked and tried for an
-	// alignment; LoopX's projections have eight.
+	// maxRoots limits how many top-level members get a mark and are tried by guessShift. LoopX's projections have
+	// eight.
 	maxRoots = 32
-	// minAlignmentBytes is the number of bytes that must agree behind two members of
-	// the root before the texts are taken to be aligned there. It is a guess
-	// that saves work; what follows from it is proved.
+	// minAlignmentBytes is how many bytes must match at two top-level members for guessShift to assume that they
+	// correspond. A wrong guess only costs time, because every skipped range is compared.
 	minAlignmentBytes = 32
 )
 
-// marks are ascending by offset. A mark at offset o stands behind a comma at
-// o-1; its frames are those of the scanner there, in one slice for all marks.
+// marks is a list of saved scanner states, sorted by offset. A mark at offset o follows a comma at o-1. The frames
+// of all marks share one slice.
 type marks struct {
 	list   []mark
 	frames []frame
-	roots  []int // indices in list of marks between members of the root
+	roots  []int // indices in list of the marks between top-level members
 }
 
 type mark struct {
 	offset int
-	first  int // in frames
+	first  int // index of the mark's first frame in marks.frames
 	depth  int
 }
 
@@ -62,7 +60,7 @@ func (m *marks) add(offset int, frames []frame) {
 
 func (m *marks) clear() { m.list, m.frames, m.roots = m.list[:0], m.frames[:0], m.roots[:0] }
 
-// indexAtOrAfter returns the index of the first mark at or behind an offset.
+// indexAtOrAfter returns the index of the first mark at or after offset.
 func (m *marks) indexAtOrAfter(offset int) int {
 	return sort.Search(len(m.list), func(i int) bool { return m.list[i].offset >= offset })
 }
@@ -74,7 +72,7 @@ func (t *Tracker) Check(next []byte) error {
 		return nil
 	}
 	if !t.scan(next, prefix) {
-		// The old text and its marks stay; the plain Check finds the words.
+		// Keep the old text and its marks, and let the plain Check produce the error message.
 		return Check(next)
 	}
 	t.text = append(t.text[:prefix], next[prefix:]...)
@@ -101,9 +99,8 @@ func (t *Tracker) scan(next []byte, prefix int) bool {
 	return s.resume(s.scanAfterComma())
 }
 
-// atComma is called by the scanner behind each comma. It may move the scanner
-// on, to behind another comma; true means that the rest of the text is known to
-// be canonical.
+// atComma is called by the scanner after a comma. It may advance the scanner to just after a later comma. It
+// returns true if the rest of the text is known to be canonical.
 func (t *Tracker) atComma(s *scanner) bool {
 	root := len(s.frames) == 1 && len(t.fresh.roots) < maxRoots
 	if s.pos < s.notifyAt && !root {
@@ -129,8 +126,7 @@ func (t *Tracker) atComma(s *scanner) bool {
 	return false
 }
 
-// scheduleNotify finds the next offset behind the scanner's at which a mark is to be set or an
-// old mark may stand.
+// scheduleNotify tells the scanner the next offset at which a new mark is due or an old mark may apply.
 func (t *Tracker) scheduleNotify(s *scanner) {
 	s.notifyAt = t.nextMarkAt
 	for _, shift := range t.shifts {
@@ -140,8 +136,8 @@ func (t *Tracker) scheduleNotify(s *scanner) {
 	}
 }
 
-// guessShift looks for the place in the old text's root that goes on as the new one
-// does here, and makes its distance a guess.
+// guessShift looks for the top-level member of the old text that starts like the one at the scanner's position,
+// and records the distance between them in t.shifts.
 func (t *Tracker) guessShift(s *scanner) {
 	rest := s.src[s.pos:]
 	for _, i := range t.old.roots {
@@ -156,9 +152,9 @@ func (t *Tracker) guessShift(s *scanner) {
 	}
 }
 
-// skipMatching compares the texts from an old mark and the scanner's place on. If the
-// scanner knows here what it knew there, it is moved to the last old mark that
-// the agreement covers. whole means that the agreement covers all the rest.
+// skipMatching compares the old text from mark i with the new text from the scanner's position. If the scanner's
+// state equals the mark's, it advances the scanner to the last old mark in the matching range. whole means that
+// the rest of both texts is equal.
 func (t *Tracker) skipMatching(s *scanner, i int) (moved, whole bool) {
 	if !t.sameFrames(s, t.old.framesOf(i)) {
 		return false, false
@@ -178,8 +174,8 @@ func (t *Tracker) skipMatching(s *scanner, i int) (moved, whole bool) {
 	return true, false
 }
 
-// sameFrames reports whether the scanner stands in the same containers as
-// then, each behind the same key.
+// sameFrames reports whether the scanner is inside the same containers, each at the same key, as in the saved
+// frames.
 func (t *Tracker) sameFrames(s *scanner, then []frame) bool {
 	if len(s.frames) != len(then) {
 		return false
@@ -196,9 +192,9 @@ func (t *Tracker) sameFrames(s *scanner, then []frame) bool {
 	return true
 }
 
-// reuseMarks makes the old marks from i to before end marks of the new text, which
-// lies shift bytes behind the old one there, and puts the scanner at the last.
-// Keys in front of mark i are those the scanner has; the others move along.
+// reuseMarks copies the old marks in [i, end) to the new text, adding shift to their offsets, and advances the
+// scanner to the last one. Keys that start before mark i are taken from the scanner's frames; later keys are
+// shifted.
 func (t *Tracker) reuseMarks(s *scanner, i, end, shift int) {
 	offset := t.old.list[i].offset
 	for ; i < end; i++ {

@@ -35,9 +35,8 @@ func Kind(src []byte) ValueKind {
 	return kinds[src[0]]
 }
 
-// Members yields key (WTF-8) and value of each member of a canonical object, in
-// printed order. The values are parts of obj. Text that is not an object yields
-// nothing; text that is not canonical yields something, without order.
+// Members yields the key (WTF-8) and value of each member of a canonical object, in order. The values are slices
+// of obj. Text that is not an object yields nothing; for non-canonical text the result is unspecified.
 func Members(obj []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		for m := range rawMembers(obj) {
@@ -104,8 +103,8 @@ func rawMembers(obj []byte) iter.Seq[rawMember] {
 	}
 }
 
-// nextMember takes the first member off what is left of an object, which starts
-// at the key, at the comma before it, or at the closing bracket.
+// nextMember splits the first member off the rest of an object. rest starts at a key, at the comma before it, or
+// at the closing bracket.
 func nextMember(rest []byte) (m rawMember, after []byte, ok bool) {
 	if len(rest) > 0 && rest[0] == ',' {
 		rest = rest[1:]
@@ -122,9 +121,8 @@ func nextMember(rest []byte) (m rawMember, after []byte, ok bool) {
 	return rawMember{key: rest[:colon:colon], value: rest[start:end:end]}, rest[end:], true
 }
 
-// Skip returns the length of the first JSON value in canonical text, 0 if none
-// starts there. It finds the end and proves nothing; a value cut short ends
-// where src does.
+// Skip returns the length of the first JSON value in canonical text, or 0 if no value starts there. It does not
+// validate the value; for a truncated one it returns len(src).
 func Skip(src []byte) int {
 	switch Kind(src) {
 	case Invalid:
@@ -142,7 +140,7 @@ func Skip(src []byte) int {
 	return len(src)
 }
 
-// skipNested measures a container.
+// skipNested returns the length of the object or array at the start of src.
 func skipNested(src []byte) int {
 	depth := 0
 	for i := 0; i < len(src); i++ {
@@ -161,9 +159,8 @@ func skipNested(src []byte) int {
 	return len(src)
 }
 
-// stringsEnd passes over the string literal at i, and over further ones with
-// only one byte between them, which spares a look at each. In canonical text
-// that byte is a comma or a colon.
+// stringsEnd returns the offset after the string literal at i. To save time, it also skips further literals that
+// are separated by a single byte, which in canonical text is a comma or a colon.
 func stringsEnd(src []byte, i int) int {
 	for {
 		i = stringEnd(src, i+1)
@@ -177,7 +174,7 @@ func stringsEnd(src []byte, i int) int {
 // skipString returns the length of the string literal at the start of src.
 func skipString(src []byte) int { return stringEnd(src, 1) }
 
-// stringEnd returns the offset behind the string literal whose inside starts at i.
+// stringEnd returns the offset after the string literal whose content starts at i.
 func stringEnd(src []byte, i int) int {
 	const short = 48 // up to here a call of bytes.IndexByte costs more than it saves
 	for start := i; ; {
@@ -207,7 +204,7 @@ func stringEnd(src []byte, i int) int {
 	}
 }
 
-// longStringEnd is stringEnd from a place that no backslash escapes. It leaps from quote to quote.
+// longStringEnd is stringEnd for long strings: it jumps from quote to quote. The byte at i must not be escaped.
 func longStringEnd(src []byte, i int) int {
 	for {
 		n := bytes.IndexByte(src[i:], '"')

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Contract is one version of LoopX's record contract: the names a Todo record may
-// have, in LoopX's order, and those it must have. Any other name refuses the record.
+// Contract is one version of LoopX's record contract: the fields that a Todo record may have, in LoopX's order,
+// and those that it must have. A record with any other field is invalid.
 type Contract struct {
 	ReadRecord string // todo_read_model.schema_version
 	Item       string // schema_version of each record
@@ -17,7 +17,7 @@ type Contract struct {
 	Required   []string
 }
 
-// The names of LoopX's two kinds of record. A head holds one kind, never both.
+// Schema versions of LoopX's two kinds of Todo record. A head contains only one kind.
 const (
 	ReadRecord       = "loopx_todo_canonical_read_record_v0"
 	DomainReadRecord = "loopx_todo_domain_read_record_v0"
@@ -39,15 +39,15 @@ completion_result updated_at superseded_by completion_validation_required comple
 completion_validation_revision completion_validation_revision_history handoff_note
 `)
 
-// LegacyContract is the contract of what is read from Markdown, as LoopX 2.1.1 writes
-// it. Earlier releases had shorter lists (docs/loopx-releases.md); heads that declare one
-// of those stay valid, but a new head declares this one.
+// LegacyContract returns the contract of Todos that were read from Markdown, as LoopX 2.1.1 writes it. Earlier
+// releases had shorter field lists (docs/loopx-releases.md). Heads that declare one of those stay valid, but a new
+// head declares this one.
 func LegacyContract() Contract {
 	return Contract{ReadRecord: ReadRecord, Item: ItemLegacy, Fields: slices.Clone(contractFields),
 		Required: []string{"schema_version", "todo_id", "role", "status", "done", "text", "archive_state", "source_section"}}
 }
 
-// NativeContract is the contract of records that were born in a store.
+// NativeContract returns the contract of Todos that were created in a store, not read from Markdown.
 func NativeContract() Contract {
 	c := LegacyContract()
 	c.ReadRecord, c.Item = DomainReadRecord, ItemNative
@@ -56,18 +56,18 @@ func NativeContract() Contract {
 	return c
 }
 
-// Fields that came with later releases: heads written before them declare the list
-// without, and stay valid as they are.
+// Fields that LoopX releases have added; each list includes all later additions. A head written before such a
+// release declares the field list without them, and stays valid.
 var (
 	fieldsSinceReceipt    = []string{"completion_receipt_id"} // LoopX 1.3.0
 	fieldsSinceResult     = []string{"completion_receipt_id", "completion_result"}
 	fieldsSinceValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
 )
 
-// contractGap returns the names by which a head's contract_fields differ from the nearest
-// list that some release of LoopX wrote: missing ones first, then unknown ones. A released
-// list has none, and one in another order is reported as "order". readRecord is the
-// schema_version beside the list; any but DomainReadRecord counts as ReadRecord.
+// contractGap returns the fields in which a head's contract_fields differ from the nearest list of any LoopX
+// release: first the missing fields, then the unknown ones. It returns nil for a released list, and "order" if
+// only the order differs. readRecord is the read model's schema_version; any value but DomainReadRecord counts as
+// ReadRecord.
 func contractGap(declared []string, readRecord string) []string {
 	full := contractFields
 	if readRecord == DomainReadRecord {
@@ -89,7 +89,7 @@ func contractGap(declared []string, readRecord string) []string {
 	return nearest
 }
 
-// without returns list less the names in drop, in list's order.
+// without returns the names in list that are not in drop, in their original order.
 func without(list, drop []string) []string {
 	var kept []string
 	for _, name := range list {
@@ -102,7 +102,7 @@ func without(list, drop []string) []string {
 
 func isMarkdownOnly(field string) bool { return field == "index" || field == "source_section" }
 
-// RecordError refuses a record of a head that breaks the contract.
+// RecordError reports a record in a head that breaks the contract.
 type RecordError struct {
 	// Reason is field_unknown, field_missing, records_mixed, record_schema_unknown,
 	// todo_id_missing, todo_id_twice, todo_order, lease_without_todo, read_model_mismatch.
@@ -116,9 +116,9 @@ func (e *RecordError) Error() string {
 	return "record " + e.TodoID + " field " + e.Field + ": " + e.Reason
 }
 
-// Check holds the records of a head against the contract they declare: no unknown
-// field, none missing, one kind of record, ids unique and in code-point order, each
-// lease with its Todo, the read model right. The first breach is a *RecordError.
+// Check validates a head's records against the contract that it declares. No field may be unknown or missing, all
+// Todos must be of one kind, ids must be unique and in code-point order, each lease must have its Todo, and the
+// read model must match. It returns the first violation as a *RecordError.
 func Check(projection authority.Canonical) error {
 	h := Of(projection)
 	contract := LegacyContract()
@@ -174,8 +174,8 @@ func (c Contract) checkTodo(todo Record) error {
 	return nil
 }
 
-// Absent reports whether a field of a record counts as left out: LoopX leaves out a null,
-// and takes an empty list for none.
+// Absent reports whether a record's field counts as omitted. LoopX omits null values and treats an empty list as
+// absent.
 func Absent(value []byte) bool {
 	return len(value) == 0 || string(value) == "null" || string(value) == "[]"
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Epochs are the last lease epochs that a head knows, by Todo.
+// Epochs returns the latest lease epoch of each Todo that has a lease, by Todo id.
 func (h Head) Epochs() map[string]int64 {
 	epochs := map[string]int64{}
 	for _, lease := range h.Leases {
@@ -16,7 +16,7 @@ func (h Head) Epochs() map[string]int64 {
 	return epochs
 }
 
-// epochOf: an old record without an epoch is the first lease.
+// leaseEpoch returns a lease's epoch. A lease from an old LoopX release has none and counts as epoch 1.
 func leaseEpoch(lease canonical.Map) int64 {
 	if epoch, ok := canonical.Integer(lease["lease_epoch"]); ok {
 		return epoch
@@ -24,9 +24,10 @@ func leaseEpoch(lease canonical.Map) int64 {
 	return 1
 }
 
-// PassOver makes the next lease of each Todo have a higher epoch than one that was given out elsewhere, and so a lease that
-// runs. It reports whether that changed anything. A Todo that had no lease gets one that has ended: LoopX keeps an
-// epoch nowhere else. It keeps none of a Todo in the archive.
+// PassOver raises lease epochs above the given ones, which another store has issued, so that the holders of those
+// leases are refused. It applies to running leases too, and reports whether it changed anything. A Todo without a
+// lease gets a released one, because LoopX stores the epoch nowhere else. Archived Todos are skipped, because
+// LoopX keeps no epoch for them.
 func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
 	for _, todo := range h.Todos {
 		epoch, given := epochs[todo.TodoID]
@@ -48,7 +49,7 @@ func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
 	return changed
 }
 
-// releasedLease is a lease that nobody has, in the form of LoopX's.
+// releasedLease returns a placeholder lease in LoopX's format that is already released.
 func releasedLease(goal, todo, at string) canonical.Map {
 	lease := canonical.Map{"write_scopes": []byte("[]"), "acquire_ttl_seconds": []byte("1")}
 	for key, text := range map[string]string{"schema_version": "task_lease_v0", "goal_id": goal, "todo_id": todo, "owner": "loopx-migrate",

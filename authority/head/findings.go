@@ -10,15 +10,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Finding is something that stands against moving a head to another store.
+// Finding is a problem that blocks moving a head to another store.
 type Finding struct {
-	Code       string // a fixed word
-	Record     string // the Todo, or the value, that it speaks of
-	Detail     string // for a person; no text of a Todo is in it
-	Acceptable bool   // the operator may take it as it is
+	Code       string // a stable identifier
+	Record     string // the Todo id or the value concerned
+	Detail     string // an explanation for people, without Todo text
+	Acceptable bool   // the operator may accept it and proceed
 }
 
-// Findings looks for what breaks the record contract. Open work breaks nothing: see OpenWork.
+// Findings returns the head's violations of the record contract. Active leases are not violations; see OpenWork.
 func Findings(projection authority.Canonical, goal string) []Finding {
 	h := Of(projection)
 	var found []Finding
@@ -49,8 +49,8 @@ func Findings(projection authority.Canonical, goal string) []Finding {
 	return append(found, h.contractFindings()...)
 }
 
-// OpenWork are the findings of leases that still say active. They stand against a move only where
-// the leases cannot go with the head.
+// OpenWork returns a finding for each lease that is marked active. Such leases block a move only if they cannot be
+// moved with the head.
 func OpenWork(projection authority.Canonical, now time.Time) []Finding {
 	var found []Finding
 	for _, lease := range Of(projection).Leases {
@@ -59,8 +59,8 @@ func OpenWork(projection authority.Canonical, now time.Time) []Finding {
 	return found
 }
 
-// openWork: one that has expired and still says active may be accepted, since LoopX never
-// writes the expiry.
+// activeLeaseFindings returns a finding if the lease is marked active. The finding is acceptable if the lease has
+// expired, because LoopX never updates the status on expiry.
 func (lease Record) activeLeaseFindings(now time.Time) []Finding {
 	m := canonical.MapOf(lease.Text)
 	if m.Text("status") != "active" {
@@ -73,7 +73,7 @@ func (lease Record) activeLeaseFindings(now time.Time) []Finding {
 	return []Finding{{"lease_active", lease.TodoID, HeldBy(m.Text("owner"), expires), false}}
 }
 
-// HeldBy says who has a lease and until when; the time is zero where it cannot be read.
+// HeldBy returns a sentence that says who holds a lease and until when. until is zero if the expiry is unreadable.
 func HeldBy(owner string, until time.Time) string {
 	holder := cmp.Or(owner, "an agent without a name")
 	if until.IsZero() {
@@ -82,8 +82,8 @@ func HeldBy(owner string, until time.Time) string {
 	return holder + " holds it until " + until.UTC().Format(time.RFC3339) + "; release or complete it first"
 }
 
-// contractFindings refuses a head whose declared field list is none that LoopX released,
-// and names the fields that make the difference.
+// contractFindings reports a head whose declared field list matches no LoopX release, and names the fields that
+// differ.
 func (h Head) contractFindings() []Finding {
 	if h.Members["todo_read_model"] == nil {
 		return []Finding{{Code: "read_model_missing", Record: "todo_read_model", Detail: "the head declares no record contract"}}
@@ -93,7 +93,7 @@ func (h Head) contractFindings() []Finding {
 	if len(gap) == 0 {
 		return nil
 	}
-	// A released list with further fields is a newer LoopX's. Stores keep those as they are.
+	// A released list plus extra fields comes from a newer LoopX. The stores preserve such fields.
 	declared := canonical.Texts(model["contract_fields"])
 	added := without(declared, contractFields)
 	if len(contractGap(without(declared, added), model.Text("schema_version"))) == 0 {
@@ -104,8 +104,7 @@ func (h Head) contractFindings() []Finding {
 		Detail: "contract_fields is no list that LoopX released; these are missing or unknown"}}
 }
 
-// FieldManifest is the digest of the field list that a head declares, zero for a head
-// without one.
+// FieldManifest returns the digest of the field list that a head declares, or zero if it declares none.
 func FieldManifest(projection authority.Canonical) authority.Digest {
 	fields := canonical.Member(canonical.Member(projection, "todo_read_model"), "contract_fields")
 	if fields == nil {

@@ -1,7 +1,7 @@
 package head
 
-// ContractGap returns the names by which a head's contract_fields differ from the nearest
-// list that a release of LoopX wrote, and nil for such a list.
+// ContractGap returns the fields in which a head's contract_fields differ from the nearest list of any LoopX
+// release, or nil if they match one.
 func ContractGap(declared []string, readRecord string) []string {
 	return contractGap(declared, readRecord)
 }

@@ -1,9 +1,8 @@
-// Package head is the newest state of a Goal as LoopX's stores hold it (docs/formats.md):
-// its Todos, its leases, and the read model, which says what a Todo may have and which
-// Todos there are. Here it is taken apart, judged and made, for all who work on heads.
+// Package head parses, validates and builds the head of a Goal: its newest state, as LoopX's stores hold it. A
+// head contains the Todos, the leases and the read model, which lists the allowed Todo fields and has the count
+// and digest of the Todos (docs/formats.md).
 //
-// The heads of LoopX's reference implementation have another shape; package coordination
-// knows both.
+// Heads of LoopX's reference implementation have a different shape; package coordination handles both.
 package head
 
 import (
@@ -25,11 +24,11 @@ type Record struct {
 	Text   authority.Canonical
 }
 
-// Records are the Todos or the leases of a head. Their order is that of their Todo ids by
-// code point; heads in another order can be read too.
+// Records is the list of a head's Todos or leases, normally sorted by Todo id in code-point order. Unsorted lists
+// can be read too.
 type Records []Record
 
-// RecordsOf takes a list of records apart.
+// RecordsOf splits a JSON array into records.
 func RecordsOf(list authority.Canonical) Records {
 	var all Records
 	for element := range canonical.Elements(list) {
@@ -38,10 +37,10 @@ func RecordsOf(list authority.Canonical) Records {
 	return all
 }
 
-// Of is the record of a Todo taken apart, empty when there is none.
+// Of returns the fields of the record with this Todo id, or an empty Map.
 func (all Records) Of(id string) canonical.Map { return canonical.MapOf(all.Text(id)) }
 
-// Text is the record of a Todo, nil when there is none.
+// Text returns the JSON of the record with this Todo id, or nil.
 func (all Records) Text(id string) []byte {
 	if at, found := all.find(id); found {
 		return all[at].Text
@@ -49,7 +48,7 @@ func (all Records) Text(id string) []byte {
 	return nil
 }
 
-// Put replaces the record of a Todo, or brings it in at its place.
+// Put replaces the record with this Todo id, or inserts it in sorted order.
 func (all *Records) Put(id string, text []byte) {
 	at, found := all.find(id)
 	if !found {
@@ -60,7 +59,7 @@ func (all *Records) Put(id string, text []byte) {
 
 func (all Records) find(id string) (at int, found bool) {
 	at, found = slices.BinarySearchFunc(all, id, func(r Record, id string) int { return canonical.CompareKeys(r.TodoID, id) })
-	if !found { // or it stands out of order
+	if !found { // the list may be unsorted
 		if i := slices.IndexFunc(all, func(r Record) bool { return r.TodoID == id }); i >= 0 {
 			return i, true
 		}
@@ -68,8 +67,7 @@ func (all Records) find(id string) (at int, found bool) {
 	return at, found
 }
 
-// InOrder reports whether every record has an id, none has that of another, and they
-// stand in order.
+// InOrder reports whether all records have ids, and the ids are unique and sorted.
 func (all Records) InOrder() bool {
 	before := ""
 	for _, r := range all {
@@ -89,20 +87,20 @@ func (all Records) encode() []byte {
 	return canonical.List(texts...)
 }
 
-// Head is a head taken apart. Whoever changes it sets Members, or puts records.
+// Head is a parsed head. To change it, set entries of Members or Put records, then call Spell.
 type Head struct {
-	Members       canonical.Map // of Todos and leases only what stood there before
+	Members       canonical.Map // top-level members; "todos" and "leases" keep their original values
 	Todos, Leases Records
 }
 
-// Of takes a head apart.
+// Of parses a head.
 func Of(projection authority.Canonical) Head {
 	m := canonical.MapOf(projection)
 	return Head{m, RecordsOf(m["todos"]), RecordsOf(m["leases"])}
 }
 
-// Spell puts the head together again, its read model brought up to its Todos. What was not
-// changed keeps its bytes.
+// Spell encodes the head as canonical JSON, and updates its read model to match its Todos. Unchanged values keep
+// their bytes.
 func (h Head) Spell() authority.Canonical {
 	m := maps.Clone(h.Members)
 	m["todos"], m["leases"] = h.Todos.encode(), h.Leases.encode()
@@ -113,8 +111,8 @@ func (h Head) Spell() authority.Canonical {
 	return m.Spell()
 }
 
-// New makes a head in the shape that LoopX's import gives it, from a canonical list of
-// records that came out of Markdown and one of leases, both in order.
+// New builds a head in the form of LoopX's own import. todos (read from Markdown) and leases are canonical arrays,
+// both sorted by Todo id.
 func New(goal, mode string, todos, leases authority.Canonical) authority.Canonical {
 	contract := LegacyContract()
 	model := readModelFields(todos)
@@ -129,7 +127,7 @@ func New(goal, mode string, todos, leases authority.Canonical) authority.Canonic
 	return m.Spell()
 }
 
-// readModelFields are the members of a read model that follow from the Todos beside it.
+// readModelFields computes the members of the read model that depend on the Todos: their digest and their count.
 func readModelFields(todos authority.Canonical) canonical.Map {
 	count := int64(0)
 	for range canonical.Elements(todos) {
@@ -139,7 +137,7 @@ func readModelFields(todos authority.Canonical) canonical.Map {
 		"todo_count": strconv.AppendInt(nil, count, 10)}
 }
 
-// Described reports whether the head came with a read model that is that of its Todos.
+// Described reports whether the head's read model matched its Todos when the head was parsed.
 func (h Head) Described() bool {
 	model := canonical.MapOf(h.Members["todo_read_model"])
 	for key, value := range readModelFields(h.Members["todos"]) {
@@ -150,8 +148,8 @@ func (h Head) Described() bool {
 	return true
 }
 
-// ModelFault names the member of todo_read_model that differs from the Todos beside it,
-// "" when none does. LoopX's stores never look, so what is missing is no fault there.
+// ModelFault returns the name of the member of todo_read_model that does not match the Todos, or "" if all match.
+// LoopX's stores do not check the read model, so a missing member is not a fault.
 func ModelFault(projection authority.Canonical) string {
 	m := canonical.MapOf(projection)
 	if canonical.Kind(m["todo_read_model"]) != canonical.Object || canonical.Kind(m["todos"]) != canonical.Array {
@@ -166,7 +164,7 @@ func ModelFault(projection authority.Canonical) string {
 	return ""
 }
 
-// Native reports whether the records of the head were born in a store, not in Markdown.
+// Native reports whether the head's Todos were created in a store, not read from Markdown.
 func (h Head) Native() bool {
 	return canonical.Text(canonical.Member(h.Members["todo_read_model"], "schema_version")) == DomainReadRecord
 }
