@@ -45,7 +45,7 @@ func TestAuditOfAJournalThatNobodyWroteTo(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, again, err := store.showAgain(t.Context(), func(authority.Row) error { return nil }); !again || err != nil {
+			if _, again, err := store.replayCachedAudit(t.Context(), func(authority.Row) error { return nil }); !again || err != nil {
 				t.Fatalf("it is audited again, or %v", err)
 			}
 			second, after, err := audit()

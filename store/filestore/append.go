@@ -20,33 +20,33 @@ import (
 // journal into one string, so that a longer one is lost to it.
 const MaxUnits = 1<<29 - 24
 
-// errNothing ends an append of no rows before anything is replaced.
-var errNothing = errors.New("nothing to append")
+// errNoRows ends an append of no rows before anything is replaced.
+var errNoRows = errors.New("nothing to append")
 
-// written is what an append comes to.
-type written struct {
+// appendResult is what an append comes to.
+type appendResult struct {
 	head      authority.Applied
 	revisions []authority.Revision
 }
 
-// replace writes the document anew: what it holds, and rows.
-func (s *Store) replace(ctx context.Context, b *base, rows iter.Seq2[*row, error]) (written, error) {
-	a, sum := s.appender(b), checksum.New()
+// replaceFile writes the document anew: what it holds, and rows.
+func (s *Store) replaceFile(ctx context.Context, b *commitBase, rows iter.Seq2[*row, error]) (appendResult, error) {
+	a, sum := s.newAppender(b), checksum.New()
 	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error {
 		defer b.close() // Windows does not replace a file that is open
 		return a.write(ctx, io.MultiWriter(out, sum), rows)
 	})
 	if err != nil {
-		return written{}, replaceRefusal(err)
+		return appendResult{}, classifyWriteError(err)
 	}
-	if made := a.proof(sum.Sum()); made != nil {
-		s.proofs.keep(made)
+	if made := a.cacheEntry(sum.Sum()); made != nil {
+		s.proofs.add(made)
 	}
-	return a.written, nil
+	return a.appendResult, nil
 }
 
-// rehearse refuses what replace would refuse by its size alone.
-func (s *Store) rehearse(ctx context.Context, b *base, next *row) error {
+// checkSizeLimit refuses what replace would refuse by its size alone.
+func (s *Store) checkSizeLimit(ctx context.Context, b *commitBase, next *row) error {
 	longest := int64(2*len(next.projection) + len(next.entry.events) + len(next.entry.receipts) + len(next.operation))
 	const frame = 4 << 10 // header and keys, with room to spare
 	if b.document != nil {
@@ -55,24 +55,24 @@ func (s *Store) rehearse(ctx context.Context, b *base, next *row) error {
 	if longest+frame <= MaxUnits {
 		return nil
 	}
-	return s.appender(b).write(ctx, io.Discard, func(yield func(*row, error) bool) { yield(next, nil) })
+	return s.newAppender(b).write(ctx, io.Discard, func(yield func(*row, error) bool) { yield(next, nil) })
 }
 
 type appender struct {
 	store  *Store
-	base   *base
+	base   *commitBase
 	format authority.Format
-	seal   *sealer
+	hasher *revisionHasher
 	out    *unitWriter
 	state  []byte // the newest projection
 	text   []byte
 	end    int64 // byte offset behind the rows
-	written
+	appendResult
 }
 
-func (s *Store) appender(b *base) *appender {
-	b.index = b.copied() // a commit adds its own, and may fail
-	a := &appender{store: s, base: b, format: s.options.NewFormat, seal: newSealer(s.options.GoalID, b.identity)}
+func (s *Store) newAppender(b *commitBase) *appender {
+	b.rowIndex = b.clone() // a commit adds its own, and may fail
+	a := &appender{store: s, base: b, format: s.options.NewFormat, hasher: newRevisionHasher(s.options.GoalID, b.identity)}
 	if b.document != nil {
 		a.format = b.document.header.format
 	}
@@ -83,87 +83,87 @@ func (s *Store) appender(b *base) *appender {
 
 func (a *appender) write(ctx context.Context, out io.Writer, rows iter.Seq2[*row, error]) error {
 	a.out = &unitWriter{out: out}
-	if err := a.retained(ctx); err != nil {
+	if err := a.writeExistingRows(ctx); err != nil {
 		return err
 	}
-	return a.rest(ctx, rows)
+	return a.writeRowsAndHeader(ctx, rows)
 }
 
-// rest writes what follows the rows that were there.
-func (a *appender) rest(ctx context.Context, rows iter.Seq2[*row, error]) error {
+// writeRowsAndHeader writes what follows the rows that were there.
+func (a *appender) writeRowsAndHeader(ctx context.Context, rows iter.Seq2[*row, error]) error {
 	for next, err := range rows {
 		if err == nil {
-			err = a.row(next)
+			err = a.writeRow(next)
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
 	}
 	if len(a.revisions) == 0 {
-		return errNothing
+		return errNoRows
 	}
-	return a.header()
+	return a.writeHeader()
 }
 
-// retained writes the document up to the end of its rows: the bytes it has where
+// writeExistingRows writes the document up to the end of its rows: the bytes it has where
 // they are in canonical form, which was proved.
-func (a *appender) retained(ctx context.Context) error {
+func (a *appender) writeExistingRows(ctx context.Context) error {
 	d := a.base.document
 	if d == nil {
-		return a.put([]byte(rowsOpen))
+		return a.writeBytes([]byte(rowsOpen))
 	}
-	if !d.respelled {
+	if !d.nonCanonical {
 		_, err := io.Copy(a.out, io.NewSectionReader(d.file, 0, d.rows.end))
 		return err
 	}
-	if err := a.put([]byte(rowsOpen)); err != nil {
+	if err := a.writeBytes([]byte(rowsOpen)); err != nil {
 		return err
 	}
-	return d.each(ctx, func(place authority.Cursor, raw []byte, _ span) error {
+	return d.eachRawRow(ctx, func(place authority.Cursor, raw []byte, _ span) error {
 		text := a.text[:0]
 		if place > 1 {
 			text = append(text, ',')
 		}
 		text, err := canonical.Append(text, raw)
 		if err != nil {
-			return ofJSON(err)
+			return jsonError(err)
 		}
 		a.text = text
-		return a.put(text)
+		return a.writeBytes(text)
 	})
 }
 
-func (a *appender) row(next *row) error {
+func (a *appender) writeRow(next *row) error {
 	place := a.head.Cursor + 1
-	if next.place != 0 && next.place != place {
-		return failed(authority.ReasonInvalidCommit, "the transactions to append do not run on").
-			At(uint64(next.place)).Field("cursor")
+	if next.number != 0 && next.number != place {
+		return failedError(authority.ReasonInvalidCommit, "the transactions to append do not run on").
+			At(uint64(next.number)).Field("cursor")
 	}
-	if err := a.base.newOperation(next); err != nil {
+	if err := a.base.checkOperationIsNew(next); err != nil {
 		return err
 	}
 	a.base.operations[next.key] = uint32(place)
-	next.place, next.previous = place, string(a.head.Revision)
-	next.claimed = a.seal.revision(next)
-	text, err := a.entry(a.text[:0], next)
+	next.number, next.previous = place, string(a.head.Revision)
+	next.storedRevision = a.hasher.revision(next)
+	text, err := a.encodeRow(a.text[:0], next)
 	if err != nil {
 		return err
 	}
 	a.text = text
 	a.state = append(a.state[:0], next.projection...)
-	a.head = authority.Applied{Cursor: place, Revision: authority.Revision(next.claimed)}
+	a.head = authority.Applied{Cursor: place, Revision: authority.Revision(next.storedRevision)}
 	a.revisions = append(a.revisions, a.head.Revision)
-	a.placed(next, text)
-	return a.put(text)
+	a.indexRow(next, text)
+	return a.writeBytes(text)
 }
 
-// entry prints a row in the document's format, its keys in canonical order.
-func (a *appender) entry(b []byte, r *row) ([]byte, error) {
-	if r.place > 1 {
+// encodeRow prints a row in the document's format, its keys in canonical order.
+func (a *appender) encodeRow(b []byte, r *row) ([]byte, error) {
+	if r.number > 1 {
 		b = append(b, ',')
 	}
 	b = append(b, `{"cursor":"`...)
-	b = strconv.AppendUint(b, uint64(r.place), 10)
+	b = strconv.AppendUint(b, uint64(r.number), 10)
 	b = append(b, `","events":`...)
 	b = append(b, r.entry.events...)
 	b = append(b, `,"operation_id":`...)
@@ -173,30 +173,30 @@ func (a *appender) entry(b []byte, r *row) ([]byte, error) {
 		b = append(b, r.projection...)
 	}
 	b = append(b, `,"provider_revision":`...)
-	b = canonical.AppendString(b, r.claimed)
+	b = canonical.AppendString(b, r.storedRevision)
 	b = append(b, `,"receipts":`...)
 	b = append(b, r.entry.receipts...)
 	if a.format == authority.FormatFileV1 {
-		return a.stateOf(append(b, `,"state":`...), r)
+		return a.encodeState(append(b, `,"state":`...), r)
 	}
 	return append(b, '}'), nil
 }
 
-// stateOf prints the state of a v1 row. A delta is replayed before it is
+// encodeState prints the state of a v1 row. A delta is replayed before it is
 // believed, as LoopX's writer does.
-func (a *appender) stateOf(b []byte, r *row) ([]byte, error) {
-	if isCheckpoint(r.place) {
+func (a *appender) encodeState(b []byte, r *row) ([]byte, error) {
+	if isCheckpoint(r.number) {
 		b = append(b, `{"kind":"checkpoint","projection":`...)
 		b = append(b, r.projection...)
 		return append(b, "}}"...), nil
 	}
 	delta, err := canonical.Diff(a.state, r.projection)
 	if err != nil {
-		return nil, ofJSON(err)
+		return nil, jsonError(err)
 	}
 	replayed, err := delta.Apply(nil, a.state)
 	if err != nil || !bytes.Equal(replayed, r.projection) {
-		return nil, violation("authority state delta does not reconstruct its commit").At(uint64(r.place)).
+		return nil, violation("authority state delta does not reconstruct its commit").At(uint64(r.number)).
 			Field("state.delta").Because(err)
 	}
 	b = append(b, `{"delta":`...)
@@ -204,12 +204,12 @@ func (a *appender) stateOf(b []byte, r *row) ([]byte, error) {
 	return append(b, `,"kind":"delta"}}`...), nil
 }
 
-func (a *appender) header() error {
+func (a *appender) writeHeader() error {
 	a.end = a.out.bytes
 	b := append(a.text[:0], `],"cursor":"`...)
 	b = strconv.AppendUint(b, uint64(a.head.Cursor), 10)
 	b = append(b, `","goal_id":`...)
-	b = append(b, a.seal.goal...)
+	b = append(b, a.hasher.goal...)
 	b = append(b, `,"head":`...)
 	b = append(b, a.state...)
 	b = append(b, `,"provider_revision":`...)
@@ -217,8 +217,8 @@ func (a *appender) header() error {
 	b = append(b, `,"schema_version":"`...)
 	b = append(b, schemaOf(a.format)...)
 	b = append(b, `","store_identity":`...)
-	b = append(b, a.seal.identity...)
-	return a.put(append(b, '}'))
+	b = append(b, a.hasher.identity...)
+	return a.writeBytes(append(b, '}'))
 }
 
 func schemaOf(format authority.Format) string {
@@ -228,7 +228,7 @@ func schemaOf(format authority.Format) string {
 	return schemaV1
 }
 
-func (a *appender) put(text []byte) error {
+func (a *appender) writeBytes(text []byte) error {
 	_, err := a.out.Write(text)
 	return err
 }
@@ -258,7 +258,7 @@ func (u *unitWriter) Write(text []byte) (int, error) {
 		}
 	}
 	if u.units > MaxUnits {
-		return 0, failed(authority.ReasonCapacity, "the journal would be longer than LoopX can read")
+		return 0, failedError(authority.ReasonCapacity, "the journal would be longer than LoopX can read")
 	}
 	u.bytes += int64(len(text))
 	return u.out.Write(text)

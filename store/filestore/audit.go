@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// position is this store's own note in a bookmark, and the bookmark's proof with it.
-type position struct {
+// resumePoint is this store's own note in a bookmark, and the bookmark's proof with it.
+type resumePoint struct {
 	Format     authority.Format `json:"format"`
 	Row        int64            `json:"row"`        // byte offset of the row
 	Checkpoint int64            `json:"checkpoint"` // format v1: of the checkpoint that covers it
@@ -22,14 +22,14 @@ type position struct {
 	logical  authority.LogicalState
 }
 
-// positionOf reads a bookmark; nil is the beginning.
-func positionOf(from *authority.Bookmark) (*position, error) {
+// parseBookmark reads a bookmark; nil is the beginning.
+func parseBookmark(from *authority.Bookmark) (*resumePoint, error) {
 	if from == nil || from.Cursor == 0 {
 		return nil, nil
 	}
-	p := &position{cursor: from.Cursor, revision: from.Revision, digest: from.StateDigest, logical: from.Logical}
+	p := &resumePoint{cursor: from.Cursor, revision: from.Revision, digest: from.StateDigest, logical: from.Logical}
 	if err := json.Unmarshal([]byte(from.Position), p); err != nil {
-		return nil, rewritten(from.Cursor).Because(err)
+		return nil, rewrittenError(from.Cursor).Because(err)
 	}
 	return p, nil
 }
@@ -43,27 +43,27 @@ func positionOf(from *authority.Bookmark) (*position, error) {
 // Findings name the first row that has an oddity and how many rows have it.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	if from == nil || from.Cursor == 0 {
-		if lineage, done, err := s.showAgain(ctx, visit); done {
-			return lineage, s.refuse("audit", err)
+		if lineage, done, err := s.replayCachedAudit(ctx, visit); done {
+			return lineage, s.wrapError("audit", err)
 		}
-		v, err := s.view(ctx, visit)
+		v, err := s.auditedView(ctx, visit)
 		if err != nil {
-			return authority.Lineage{}, s.refuse("audit", err)
+			return authority.Lineage{}, s.wrapError("audit", err)
 		}
 		if v.document != nil {
 			v.document.close()
 		}
 		return v.lineage, nil
 	}
-	d, lineage, err := s.audit(ctx, from, auditing(visit))
+	d, lineage, err := s.audit(ctx, from, newAuditWalk(visit))
 	if err != nil {
-		return authority.Lineage{}, s.refuse("audit", err)
+		return authority.Lineage{}, s.wrapError("audit", err)
 	}
 	d.close()
 	return lineage, nil
 }
 
-func auditing(visit func(authority.Row) error) *walk {
+func newAuditWalk(visit func(authority.Row) error) *walk {
 	w := &walk{audited: true}
 	if visit != nil {
 		w.visit = func(r *row) error { return visit(r.authorityRow()) }
@@ -71,15 +71,15 @@ func auditing(visit func(authority.Row) error) *walk {
 	return w
 }
 
-// view audits the document from its first row, unless its bytes were audited before and
+// auditedView audits the document from its first row, unless its bytes were audited before and
 // nobody wants to see the rows.
-func (s *Store) view(ctx context.Context, visit func(authority.Row) error) (*view, error) {
+func (s *Store) auditedView(ctx context.Context, visit func(authority.Row) error) (*view, error) {
 	if visit == nil && ctx.Err() == nil {
-		if v, ok := s.recall(ctx); ok {
+		if v, ok := s.cachedAuditedView(ctx); ok {
 			return v, nil
 		}
 	}
-	w := auditing(visit)
+	w := newAuditWalk(visit)
 	v := &view{Named: s.Named, store: s}
 	var err error
 	if v.document, v.lineage, err = s.audit(ctx, nil, w); err != nil {
@@ -88,30 +88,30 @@ func (s *Store) view(ctx context.Context, visit func(authority.Row) error) (*vie
 	if v.document == nil {
 		return v, nil
 	}
-	v.index, v.states = w.index, w.states
+	v.rowIndex, v.states = w.rowIndex, w.states
 	lineage := v.lineage
 	lineage.Findings = slices.Clone(lineage.Findings)
-	s.proofs.note(ctx, v, &lineage)
+	s.proofs.cacheIfUseful(ctx, v, &lineage)
 	return v, nil
 }
 
 // audit returns the proved document, nil when there is none.
 func (s *Store) audit(ctx context.Context, from *authority.Bookmark, w *walk) (*document, authority.Lineage, error) {
 	var err error
-	if w.resume, err = positionOf(from); err != nil {
+	if w.resume, err = parseBookmark(from); err != nil {
 		return nil, authority.Lineage{}, err
 	}
-	d, err := s.verify(ctx, w)
+	d, err := s.openVerified(ctx, w)
 	switch {
 	case isMissing(err) && w.resume != nil:
-		return nil, authority.Lineage{}, rewritten(w.resume.cursor)
+		return nil, authority.Lineage{}, rewrittenError(w.resume.cursor)
 	case isMissing(err):
 		lineage, err := s.emptyLineage()
 		return nil, lineage, err
 	case err != nil:
 		return nil, authority.Lineage{}, err
 	}
-	lineage, err := w.lineage(d)
+	lineage, err := w.buildLineage(d)
 	return d, lineage, err
 }
 
@@ -128,9 +128,9 @@ func (s *Store) emptyLineage() (authority.Lineage, error) {
 	}, nil
 }
 
-func (w *walk) lineage(d *document) (authority.Lineage, error) {
-	note, err := json.Marshal(position{
-		Format: d.header.format, Row: w.last.span.start, Checkpoint: w.covering, Events: w.events, Receipts: w.receipts,
+func (w *walk) buildLineage(d *document) (authority.Lineage, error) {
+	note, err := json.Marshal(resumePoint{
+		Format: d.header.format, Row: w.last.span.start, Checkpoint: w.checkpointAt, Events: w.events, Receipts: w.receipts,
 	})
 	if err != nil {
 		return authority.Lineage{}, err
@@ -139,7 +139,7 @@ func (w *walk) lineage(d *document) (authority.Lineage, error) {
 		Format: d.header.format, Identity: d.identity, Transactions: uint64(w.rows),
 		Events: w.events, Receipts: w.receipts, Bytes: d.size, Logical: w.logical.Digest(),
 		End: authority.Bookmark{
-			Cursor: w.rows, Revision: authority.Revision(w.last.claimed), StateDigest: w.last.digest,
+			Cursor: w.rows, Revision: authority.Revision(w.last.storedRevision), StateDigest: w.last.digest,
 			Logical: w.logical.State(), Position: string(note),
 		},
 		Findings: w.findings.list(),

@@ -26,24 +26,24 @@ type CandidateOptions struct {
 // what was not flushed is gone with the process. It is used by one goroutine at a time.
 // After an error only Close is of use.
 type Candidate struct {
-	store *Store
-	end   authority.Applied // the last durable row
-	sum   authority.Digest  // of its state
-	last  authority.Digest  // of the last row that was appended
-	load  *load
+	store      *Store
+	end        authority.Applied // the last durable row
+	endDigest  authority.Digest  // of its state
+	lastDigest authority.Digest  // of the last row that was appended
+	pending    *pendingAppend
 }
 
-// load is an append in progress: it takes one row at a time and gives it back used.
-type load struct {
-	rows chan authority.Transaction
-	used chan struct{}
-	stop chan struct{} // closed to give the append up
-	done chan struct{}
-	made []authority.Revision
-	err  error
+// pendingAppend is an append in progress: it takes one row at a time and gives it back used.
+type pendingAppend struct {
+	rows      chan authority.Transaction
+	used      chan struct{}
+	stop      chan struct{} // closed to give the append up
+	done      chan struct{}
+	revisions []authority.Revision
+	err       error
 }
 
-var errGivenUp = errors.New("the candidate was closed")
+var errCandidateClosed = errors.New("the candidate was closed")
 
 // OpenCandidate takes a candidate up again at its last durable row, or begins one. A
 // place whose identity is another one is ReasonForeignStore and stays as it is. The
@@ -54,7 +54,7 @@ func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 		return nil, err
 	}
 	if !o.Identity.Valid(authority.KindFile) {
-		return nil, store.refuse("open", violation("store identity does not match file:<32 lowercase hex>").
+		return nil, store.wrapError("open", violation("store identity does not match file:<32 lowercase hex>").
 			Field("store-identity"))
 	}
 	if err := AdoptIdentity(o.IdentityPath, o.Identity); err != nil {
@@ -69,38 +69,38 @@ func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 		return nil, err
 	}
 	c.end = authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	c.sum = authority.DigestOf(head.Projection)
-	c.last = c.sum
+	c.endDigest = authority.DigestOf(head.Projection)
+	c.lastDigest = c.endDigest
 	return c, nil
 }
 
 // AdoptIdentity writes an identity file where there is none. One that is there must say
 // the same: all journals of a folder share it. The refusal is ReasonForeignStore.
 func AdoptIdentity(identityPath string, identity authority.Identity) error {
-	err := adopt(identityPath, identity)
+	err := ensureIdentity(identityPath, identity)
 	if errors.Is(err, fs.ErrExist) { // another process was first
-		err = adopt(identityPath, identity)
+		err = ensureIdentity(identityPath, identity)
 	}
-	return (&Store{}).refuse("identity", err)
+	return (&Store{}).wrapError("identity", err)
 }
 
-func adopt(identityPath string, identity authority.Identity) error {
+func ensureIdentity(identityPath string, identity authority.Identity) error {
 	found, err := readIdentity(identityPath)
 	switch {
 	case isMissing(err):
 	case err != nil:
 		return err
 	case found != identity:
-		return failed(authority.ReasonForeignStore, "the folder has another store identity").
+		return failedError(authority.ReasonForeignStore, "the folder has another store identity").
 			Field("store-identity")
 	default:
 		return nil
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(identityPath), 0o700); err != nil {
-		return failed(authority.ReasonWriteUnavailable, "the store's folder could not be made").Because(err)
+		return failedError(authority.ReasonWriteUnavailable, "the store's folder could not be made").Because(err)
 	}
 	if err := atomicfile.Create(identityPath, 0o600, []byte(identity)); err != nil {
-		return failed(authority.ReasonWriteUnavailable, "the store's identity could not be written").Because(err)
+		return failedError(authority.ReasonWriteUnavailable, "the store's identity could not be written").Because(err)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func adopt(identityPath string, identity authority.Identity) error {
 // Head returns the newest durable row and the digest of its state, zero values when
 // there is none.
 func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, error) {
-	return c.end.Cursor, c.sum, nil
+	return c.end.Cursor, c.endDigest, nil
 }
 
 // Append takes the next row; its bytes are not kept. A row out of turn, an operation id
@@ -118,39 +118,39 @@ func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if c.load == nil {
-		c.begin(context.WithoutCancel(ctx)) // what was taken can still be made durable when ctx ends
+	if c.pending == nil {
+		c.startAppend(context.WithoutCancel(ctx)) // what was taken can still be made durable when ctx ends
 	}
 	select {
-	case c.load.rows <- row.Transaction:
-	case <-c.load.done:
-		return c.ended()
+	case c.pending.rows <- row.Transaction:
+	case <-c.pending.done:
+		return c.finishAppend()
 	}
 	select {
-	case <-c.load.used:
-	case <-c.load.done:
-		return c.ended()
+	case <-c.pending.used:
+	case <-c.pending.done:
+		return c.finishAppend()
 	}
-	c.last = authority.DigestOf(row.Projection)
+	c.lastDigest = authority.DigestOf(row.Projection)
 	return nil
 }
 
-func (c *Candidate) begin(ctx context.Context) {
-	l := &load{rows: make(chan authority.Transaction), used: make(chan struct{}), stop: make(chan struct{}), done: make(chan struct{})}
-	c.load = l
+func (c *Candidate) startAppend(ctx context.Context) {
+	l := &pendingAppend{rows: make(chan authority.Transaction), used: make(chan struct{}), stop: make(chan struct{}), done: make(chan struct{})}
+	c.pending = l
 	expected := c.end
 	go func() {
 		defer close(l.done)
-		l.made, l.err = c.store.Append(ctx, expected, l.each())
+		l.revisions, l.err = c.store.Append(ctx, expected, l.transactions())
 	}()
 }
 
-func (l *load) each() iter.Seq2[authority.Transaction, error] {
+func (l *pendingAppend) transactions() iter.Seq2[authority.Transaction, error] {
 	return func(yield func(authority.Transaction, error) bool) {
 		for {
 			select {
 			case <-l.stop:
-				yield(authority.Transaction{}, errGivenUp)
+				yield(authority.Transaction{}, errCandidateClosed)
 				return
 			case row, more := <-l.rows:
 				if !more || !yield(row, nil) {
@@ -165,25 +165,25 @@ func (l *load) each() iter.Seq2[authority.Transaction, error] {
 	}
 }
 
-func (c *Candidate) ended() error {
-	err := c.load.err
-	c.load = nil
+func (c *Candidate) finishAppend() error {
+	err := c.pending.err
+	c.pending = nil
 	return err
 }
 
 // Flush makes every appended row durable.
 func (c *Candidate) Flush(context.Context) error {
-	if c.load == nil {
+	if c.pending == nil {
 		return nil
 	}
-	close(c.load.rows)
-	<-c.load.done
-	made := c.load.made
-	if err := c.ended(); err != nil || len(made) == 0 {
+	close(c.pending.rows)
+	<-c.pending.done
+	made := c.pending.revisions
+	if err := c.finishAppend(); err != nil || len(made) == 0 {
 		return err
 	}
 	c.end = authority.Applied{Cursor: c.end.Cursor + authority.Cursor(len(made)), Revision: made[len(made)-1]}
-	c.sum = c.last
+	c.endDigest = c.lastDigest
 	return nil
 }
 
@@ -192,12 +192,12 @@ func (c *Candidate) Seal(ctx context.Context) error { return c.Flush(ctx) }
 
 // Close gives up what was not flushed.
 func (c *Candidate) Close() error {
-	if c.load == nil {
+	if c.pending == nil {
 		return nil
 	}
-	close(c.load.stop)
-	<-c.load.done
-	if err := c.ended(); !errors.Is(err, errGivenUp) {
+	close(c.pending.stop)
+	<-c.pending.done
+	if err := c.finishAppend(); !errors.Is(err, errCandidateClosed) {
 		return err
 	}
 	return nil
@@ -217,7 +217,7 @@ func NewMeasure(goal string, identity authority.Identity, format authority.Forma
 	if err != nil {
 		return nil, err
 	}
-	a := store.appender(&base{identity: identity, head: end, projection: projection, index: index{operations: map[operationKey]uint32{}}})
+	a := store.newAppender(&commitBase{identity: identity, head: end, projection: projection, rowIndex: rowIndex{operations: map[operationKey]uint32{}}})
 	a.out = &unitWriter{out: discard{}, units: size}
 	return &Measure{appender: a}, nil
 }
@@ -235,24 +235,24 @@ func (m *Measure) Add(t authority.Transaction) error {
 	}
 	for next, err := range rowsOf(func(yield func(authority.Transaction, error) bool) { yield(t, nil) }) {
 		if err == nil {
-			err = m.appender.row(next)
+			err = m.appender.writeRow(next)
 		}
 		m.err = err
 	}
-	if m.err == nil && m.appender.out.units+m.rest() > MaxUnits {
-		m.err = failed(authority.ReasonCapacity, "the journal would be longer than LoopX can read")
+	if m.err == nil && m.appender.out.units+m.headerLength() > MaxUnits {
+		m.err = failedError(authority.ReasonCapacity, "the journal would be longer than LoopX can read")
 	}
-	m.err = m.appender.store.refuse("commit", m.err)
+	m.err = m.appender.store.wrapError("commit", m.err)
 	return m.err
 }
 
 // Rows is the length of all rows so far, in UTF-16 units.
 func (m *Measure) Rows() int64 { return m.appender.out.units }
 
-// rest is the length of what follows the rows, the head for the greater part.
-func (m *Measure) rest() int64 {
+// headerLength is the length of what follows the rows, the head for the greater part.
+func (m *Measure) headerLength() int64 {
 	const keys = 256
-	return int64(len(m.appender.state)) + keys + int64(len(m.appender.seal.goal))
+	return int64(len(m.appender.state)) + keys + int64(len(m.appender.hasher.goal))
 }
 
 // FindingDepth names a value that is nested deeper than LoopX reads back from a journal.
@@ -265,7 +265,7 @@ func CheckRow(row authority.Row) authority.Findings {
 		field string
 		value []byte
 	}{{"projection", row.Projection}, {"events", row.Events}, {"receipts", row.Receipts}} {
-		if err := holdable(part.value); err != nil {
+		if err := checkDepth(part.value); err != nil {
 			found = append(found, authority.Finding{Code: FindingDepth, Cursor: row.Cursor, Field: part.field, Detail: "nested deeper than LoopX reads back from a journal"})
 		}
 	}

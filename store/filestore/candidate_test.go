@@ -189,7 +189,7 @@ func TestMeasure(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, units := m.appender.out.units+m.rest(), len(utf16.Encode([]rune(text)))
+	got, units := m.appender.out.units+m.headerLength(), len(utf16.Encode([]rune(text)))
 	if over := got - int64(units); over < 0 || over > 512 {
 		t.Errorf("measured %d of %d units", got, units)
 	}

@@ -28,7 +28,7 @@ func TestHugeCommitIsRead(t *testing.T) {
 			continue
 		}
 		text := []byte(`{"text":"` + strings.Repeat("x", int(size)) + `"} `)
-		value, err := newWindow(bytes.NewReader(text), span{0, int64(len(text))}).value()
+		value, err := newWindow(bytes.NewReader(text), span{0, int64(len(text))}).readValue()
 		if readable && (err != nil || len(value) != len(text)-1) || !readable && !errors.Is(err, errValueTooLarge) {
 			t.Errorf("a value of %d bytes: read %d, %v", size, len(value), err)
 		}

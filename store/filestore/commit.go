@@ -17,24 +17,24 @@ import (
 
 // Commit appends one transaction under LoopX's lock, as one durable replace.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
-	next, err := normalise(request)
+	next, err := rowFromRequest(request)
 	if err != nil {
-		return authority.Applied{}, s.refuse("commit", err)
+		return authority.Applied{}, s.wrapError("commit", err)
 	}
 	var applied authority.Applied
 	rows := func(yield func(*row, error) bool) { yield(next, nil) }
-	err = s.locked(ctx, func() error {
-		base, err := s.decide(ctx, func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
+	err = s.withLock(ctx, func() error {
+		base, err := s.prepareCommit(ctx, func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
 		if err != nil {
 			return err
 		}
 		defer base.close()
-		written, err := s.replace(ctx, base, rows)
+		written, err := s.replaceFile(ctx, base, rows)
 		applied = written.head
 		return err
 	})
 	if err != nil {
-		return authority.Applied{}, s.refuse("commit", err)
+		return authority.Applied{}, s.wrapError("commit", err)
 	}
 	return applied, nil
 }
@@ -42,24 +42,24 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 // CheckCommit decides as Commit does, the size of the result included, and
 // writes nothing.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
-	next, err := normalise(request)
+	next, err := rowFromRequest(request)
 	if err != nil {
-		return s.refuse("commit", err)
+		return s.wrapError("commit", err)
 	}
-	base, err := s.decide(ctx, func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
+	base, err := s.prepareCommit(ctx, func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
 	if err != nil {
-		return s.refuse("commit", err)
+		return s.wrapError("commit", err)
 	}
 	defer base.close()
-	return s.refuse("commit", s.writable(ctx, base, next))
+	return s.wrapError("commit", s.checkWritable(ctx, base, next))
 }
 
-// writable refuses what a commit would be refused for that met no conflict.
-func (s *Store) writable(ctx context.Context, base *base, next *row) error {
+// checkWritable refuses what a commit would be refused for that met no conflict.
+func (s *Store) checkWritable(ctx context.Context, base *commitBase, next *row) error {
 	if s.options.Mode == ReadOnly { // a conflict is an answer that a handle for reading can give too
 		return authority.ReadOnly()
 	}
-	return s.rehearse(ctx, base, next)
+	return s.checkSizeLimit(ctx, base, next)
 }
 
 // Append appends many transactions under this store's own revisions, as one
@@ -70,21 +70,21 @@ func (s *Store) writable(ctx context.Context, base *base, next *row) error {
 // nothing is written.
 func (s *Store) Append(ctx context.Context, expected authority.Applied, transactions iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error) {
 	var revisions []authority.Revision
-	err := s.locked(ctx, func() error {
-		base, err := s.decide(ctx, func(head authority.Applied) bool { return head == expected }, nil)
+	err := s.withLock(ctx, func() error {
+		base, err := s.prepareCommit(ctx, func(head authority.Applied) bool { return head == expected }, nil)
 		if err != nil {
 			return err
 		}
 		defer base.close()
-		written, err := s.replace(ctx, base, rowsOf(transactions))
+		written, err := s.replaceFile(ctx, base, rowsOf(transactions))
 		revisions = written.revisions
 		return err
 	})
-	if errors.Is(err, errNothing) {
+	if errors.Is(err, errNoRows) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, s.refuse("commit", err)
+		return nil, s.wrapError("commit", err)
 	}
 	return revisions, nil
 }
@@ -95,12 +95,12 @@ func rowsOf(transactions iter.Seq2[authority.Transaction, error]) iter.Seq2[*row
 		for t, err := range transactions {
 			var next *row
 			if err == nil {
-				next, err = normalise(authority.CommitRequest{
+				next, err = rowFromRequest(authority.CommitRequest{
 					OperationID: t.OperationID, Events: t.Events, Projection: t.Projection, Receipts: t.Receipts,
 				})
 			}
 			if err == nil {
-				next.place = t.Cursor
+				next.number = t.Cursor
 			}
 			if !yield(next, err) || err != nil {
 				return
@@ -109,8 +109,8 @@ func rowsOf(transactions iter.Seq2[authority.Transaction, error]) iter.Seq2[*row
 	}
 }
 
-// normalise brings a request into canonical form.
-func normalise(request authority.CommitRequest) (*row, error) {
+// rowFromRequest brings a request into canonical form.
+func rowFromRequest(request authority.CommitRequest) (*row, error) {
 	o, err := authority.OfferOf(request, nil)
 	for _, part := range []struct {
 		name string
@@ -119,7 +119,7 @@ func normalise(request authority.CommitRequest) (*row, error) {
 		if err != nil {
 			break
 		}
-		if deep := holdable(part.text); deep != nil {
+		if deep := checkDepth(part.text); deep != nil {
 			err = authority.InvalidCommit(part.name, o.OperationID, "is nested deeper than LoopX can read back").
 				Because(deep)
 		}
@@ -132,15 +132,15 @@ func normalise(request authority.CommitRequest) (*row, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &row{operationID: o.OperationID, key: keyOf(o.OperationID)}
+	r := &row{operationID: o.OperationID, key: operationKeyOf(o.OperationID)}
 	r.operation = canonical.AppendString(nil, o.OperationID)
 	r.entry.events, r.projection, r.entry.receipts = o.Events, o.Projection, o.Receipts
 	return r, nil
 }
 
-// holdable proves that a value is not nested so deep that it could not be read
+// checkDepth proves that a value is not nested so deep that it could not be read
 // back from inside a journal, where up to eight levels stand around it.
-func holdable(value []byte) error {
+func checkDepth(value []byte) error {
 	const levels = 8
 	if bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) < canonical.MaxDepth-levels {
 		return nil
@@ -153,7 +153,7 @@ func holdable(value []byte) error {
 	return nil
 }
 
-func (s *Store) locked(ctx context.Context, change func() error) error {
+func (s *Store) withLock(ctx context.Context, change func() error) error {
 	if s.options.Mode == ReadOnly {
 		return authority.ReadOnly()
 	}
@@ -162,7 +162,7 @@ func (s *Store) locked(ctx context.Context, change func() error) error {
 	}
 	lock, err := lockfile.AcquireMarker(ctx, s.path, s.options.LockWait)
 	if err != nil {
-		return lockRefusal(err)
+		return classifyLockError(err)
 	}
 	err = change()
 	// A lock file that could not be removed names this process and is reclaimed
@@ -171,76 +171,76 @@ func (s *Store) locked(ctx context.Context, change func() error) error {
 	return err
 }
 
-// base is what a commit stands on: a proved document, or none.
-type base struct {
+// commitBase is what a commit stands on: a proved document, or none.
+type commitBase struct {
 	document   *document // nil when there is none
 	identity   authority.Identity
 	head       authority.Applied
 	projection authority.Canonical
-	index
+	rowIndex
 }
 
-func (b *base) close() {
+func (b *commitBase) close() {
 	if b.document != nil {
 		b.document.close()
 	}
 }
 
-// decide makes LoopX's checks of a commit, in its order. next is nil where many
+// prepareCommit makes LoopX's checks of a commit, in its order. next is nil where many
 // operations follow. The caller closes the base.
-func (s *Store) decide(ctx context.Context, expected func(authority.Applied) bool, next *row) (*base, error) {
+func (s *Store) prepareCommit(ctx context.Context, expected func(authority.Applied) bool, next *row) (*commitBase, error) {
 	identity, err := readIdentity(s.identityPath)
 	switch {
 	case isMissing(err):
-		return nil, identityMissing(authority.ReasonReadUnavailable)
+		return nil, missingIdentityError(authority.ReasonReadUnavailable)
 	case err != nil:
 		return nil, err
 	}
-	b := &base{identity: identity, index: index{operations: map[operationKey]uint32{}}}
-	v, err := s.proved(ctx)
+	b := &commitBase{identity: identity, rowIndex: rowIndex{operations: map[operationKey]uint32{}}}
+	v, err := s.verifiedView(ctx)
 	switch {
 	case isMissing(err) && s.options.Mode != Create:
-		return nil, failed(authority.ReasonAuthorityMissing, "existing-only store cannot bootstrap a missing authority")
+		return nil, failedError(authority.ReasonAuthorityMissing, "existing-only store cannot bootstrap a missing authority")
 	case err != nil && !isMissing(err):
 		return nil, err
 	case err == nil:
-		b = v.base()
+		b = v.commitBase()
 	}
-	if err := b.conflict(expected, next); err != nil {
+	if err := b.checkConflict(expected, next); err != nil {
 		b.close()
 		return nil, err
 	}
 	return b, nil
 }
 
-// conflict compares the revision first and the operation id next, as LoopX's
+// checkConflict compares the revision first and the operation id next, as LoopX's
 // file store does: an exact replay is a conflict.
-func (b *base) conflict(expected func(authority.Applied) bool, next *row) error {
+func (b *commitBase) checkConflict(expected func(authority.Applied) bool, next *row) error {
 	if !expected(b.head) {
-		return b.conflictOf(authority.ReasonRevisionMismatch, "", "the head changed since the caller read it")
+		return b.conflictError(authority.ReasonRevisionMismatch, "", "the head changed since the caller read it")
 	}
 	if next == nil {
 		return nil
 	}
-	return b.newOperation(next)
+	return b.checkOperationIsNew(next)
 }
 
-func (b *base) newOperation(next *row) error {
+func (b *commitBase) checkOperationIsNew(next *row) error {
 	if _, exists := b.operations[next.key]; exists {
-		return b.conflictOf(authority.ReasonOperationExists, next.operationID, "the operation id is already committed")
+		return b.conflictError(authority.ReasonOperationExists, next.operationID, "the operation id is already committed")
 	}
 	return nil
 }
 
-func (b *base) conflictOf(reason authority.Reason, operation, detail string) error {
+func (b *commitBase) conflictError(reason authority.Reason, operation, detail string) error {
 	d := authority.Conflict(reason, operation, b.head)
 	d.Made.Detail = detail
 	return d
 }
 
-// replaceRefusal is what an error of the durable replace comes to: before its
+// classifyWriteError is what an error of the durable replace comes to: before its
 // rename nothing has changed.
-func replaceRefusal(err error) error {
+func classifyWriteError(err error) error {
 	var r *refusal
 	var link *os.LinkError
 	var path *fs.PathError
@@ -248,8 +248,8 @@ func replaceRefusal(err error) error {
 	case errors.Is(err, atomicfile.ErrUnsettled), errors.As(err, &link), errors.As(err, &path) && path.Op == "rename":
 		return authority.Refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown,
 			"it is not known whether the journal was replaced").Because(err)
-	case errors.As(err, &r), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, errNothing):
+	case errors.As(err, &r), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, errNoRows):
 		return err
 	}
-	return failed(authority.ReasonWriteUnavailable, "the journal could not be written").Because(err)
+	return failedError(authority.ReasonWriteUnavailable, "the journal could not be written").Because(err)
 }

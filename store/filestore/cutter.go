@@ -15,33 +15,33 @@ const checkpointEvery = 64
 // isCheckpoint reports whether format v1 holds the whole projection at a cursor.
 func isCheckpoint(cursor authority.Cursor) bool { return cursor%checkpointEvery == 1 }
 
-// elements walks the elements of `committed`, whatever their spelling.
-type elements struct {
+// elementReader walks the elements of `committed`, whatever their spelling.
+type elementReader struct {
 	*window
-	strict bool // blanks are not skipped
-	first  bool // no comma stands before the next element
-	last   int  // length of the newest element, by which the next is expected
+	strict     bool // blanks are not skipped
+	first      bool // no comma stands before the next element
+	lastLength int  // length of the newest element, by which the next is expected
 }
 
-func (d *document) elements(from int64) *elements {
-	return &elements{
+func (d *document) newElementReader(from int64) *elementReader {
+	return &elementReader{
 		window: newWindow(d.file, span{from, d.rows.end}),
-		strict: !d.respelled,
+		strict: !d.nonCanonical,
 		first:  true,
 	}
 }
 
-// skip returns the next byte, after blanks where they may be.
-func (e *elements) skip() (byte, error) {
+// peekToken returns the next byte, after blanks where they may be.
+func (e *elementReader) peekToken() (byte, error) {
 	if e.strict {
 		return e.peek()
 	}
-	return e.blanks()
+	return e.skipSpace()
 }
 
-// toNext stands the window at the next element; io.EOF when there is none.
-func (e *elements) toNext() error {
-	c, err := e.skip()
+// seekNext stands the window at the next element; io.EOF when there is none.
+func (e *elementReader) seekNext() error {
+	c, err := e.peekToken()
 	if err != nil {
 		return err
 	}
@@ -53,147 +53,147 @@ func (e *elements) toNext() error {
 		return nil
 	}
 	if c != ',' {
-		return e.broken("expected a comma or a closing bracket")
+		return e.syntaxError("expected a comma or a closing bracket")
 	}
 	e.pos++
-	if _, err = e.skip(); err == nil && e.offset() == e.end {
-		err = e.broken("expected a value")
+	if _, err = e.peekToken(); err == nil && e.offset() == e.end {
+		err = e.syntaxError("expected a value")
 	}
 	return err
 }
 
 // next returns the next element as it is spelled, valid until the window moves.
-func (e *elements) next() ([]byte, span, error) {
-	if err := e.toNext(); err != nil {
+func (e *elementReader) next() ([]byte, span, error) {
+	if err := e.seekNext(); err != nil {
 		return nil, span{}, err
 	}
-	e.expectOne()
-	return e.current()
+	e.prefetch()
+	return e.readCurrent()
 }
 
-// expectOne brings in as much as the next element is likely to have.
-func (e *elements) expectOne() { e.ensure(e.last + e.last/8) }
+// prefetch brings in as much as the next element is likely to have.
+func (e *elementReader) prefetch() { e.ensure(e.lastLength + e.lastLength/8) }
 
-// current returns the element that the window stands at.
-func (e *elements) current() ([]byte, span, error) {
+// readCurrent returns the element that the window stands at.
+func (e *elementReader) readCurrent() ([]byte, span, error) {
 	start := e.offset()
-	element, err := e.value()
-	e.last = len(element)
+	element, err := e.readValue()
+	e.lastLength = len(element)
 	return element, span{start, start + int64(len(element))}, err
 }
 
-// errGiveUp ends a pass over a document whose defect diagnose will name, if it has one.
-var errGiveUp = errors.New("the document is not what this pass reads")
+// errNeedsDiagnosis ends a pass over a document whose defect diagnose will name, if it has one.
+var errNeedsDiagnosis = errors.New("the document is not what this pass reads")
 
-// cutter makes rows of the elements of a document, one by one: canonical text,
+// rowReader makes rows of the elements of a document, one by one: canonical text,
 // and in format v1 the projections replayed.
-type cutter struct {
-	*elements
-	format    authority.Format
-	respelled bool
-	next      authority.Cursor
-	previous  string // revision that the newest row claims
-	unproved  bool   // no row was read before the next
-	proved    bool   // the document was proved and is the same: the form of its rows is not looked at
-	tracker   canonical.Tracker
-	rebuild   *rebuilder
-	state     *canonical.State // format v1: the newest projection
-	mark      []byte
-	length    int   // format v0: of the newest projection
-	covering  int64 // format v1: where the newest checkpoint stands
+type rowReader struct {
+	*elementReader
+	format         authority.Format
+	nonCanonical   bool
+	next           authority.Cursor
+	previous       string // revision that the newest row claims
+	previousUnread bool   // no row was read before the next
+	verified       bool   // the document was proved and is the same: the form of its rows is not looked at
+	tracker        canonical.Tracker
+	rebuild        *rebuilder
+	state          *canonical.State // format v1: the newest projection
+	mark           []byte
+	length         int   // format v0: of the newest projection
+	checkpointAt   int64 // format v1: where the newest checkpoint stands
 }
 
-func newCutter(d *document, from start) *cutter {
-	c := &cutter{format: d.header.format, respelled: d.respelled, next: from.cursor, unproved: from.cursor > 1}
-	c.elements = d.elements(from.offset)
+func newRowReader(d *document, from startRow) *rowReader {
+	c := &rowReader{format: d.header.format, nonCanonical: d.nonCanonical, next: from.cursor, previousUnread: from.cursor > 1}
+	c.elementReader = d.newElementReader(from.offset)
 	if from.cursor == 1 {
-		c.elements = d.elements(d.rows.start)
+		c.elementReader = d.newElementReader(d.rows.start)
 	}
 	return c
 }
 
-// start is where a pass begins: at row 1, or at a row whose place is remembered.
-type start struct {
+// startRow is where a pass begins: at row 1, or at a row whose place is remembered.
+type startRow struct {
 	cursor authority.Cursor
 	offset int64 // of the element; of no meaning for cursor 1
 }
 
-// cut makes the next row, its text held by arena; io.EOF when there is none.
-func (c *cutter) cut(arena *[]byte) (*row, error) {
-	r := &row{place: c.next, previous: c.previous, unproved: c.unproved}
+// readRow makes the next row, its text held by arena; io.EOF when there is none.
+func (c *rowReader) readRow(arena *[]byte) (*row, error) {
+	r := &row{number: c.next, previous: c.previous, previousUnread: c.previousUnread}
 	var err error
-	if c.format == authority.FormatFileV0 && !c.respelled {
-		err = c.cutPlain(r, arena)
+	if c.format == authority.FormatFileV0 && !c.nonCanonical {
+		err = c.readCanonicalV0Row(r, arena)
 	} else {
-		err = c.cutAny(r, arena)
+		err = c.readAnyRow(r, arena)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c.next, c.unproved = c.next+1, false
+	c.next, c.previousUnread = c.next+1, false
 	if c.previous, err = canonical.ParseString(r.revision); err != nil {
-		return nil, errGiveUp
+		return nil, errNeedsDiagnosis
 	}
 	return r, nil
 }
 
-// keep copies text into the arena. Older slices of the arena stay valid when it
+// copyToArena copies text into the arena. Older slices of the arena stay valid when it
 // grows, since they keep the array they were cut from.
-func keep(arena *[]byte, text []byte) []byte {
+func copyToArena(arena *[]byte, text []byte) []byte {
 	start := len(*arena)
 	*arena = append(*arena, text...)
 	return (*arena)[start:len(*arena):len(*arena)]
 }
 
-// cutAny cuts an element of any format and spelling.
-func (c *cutter) cutAny(r *row, arena *[]byte) error {
-	if err := c.toNext(); err != nil {
+// readAnyRow cuts an element of any format and spelling.
+func (c *rowReader) readAnyRow(r *row, arena *[]byte) error {
+	if err := c.seekNext(); err != nil {
 		return err
 	}
-	c.expectOne()
-	if c.respelled && c.format == authority.FormatFileV0 && c.rebuilt(r, arena) {
+	c.prefetch()
+	if c.nonCanonical && c.format == authority.FormatFileV0 && c.readWithRebuilder(r, arena) {
 		return nil
 	}
-	if !c.respelled && !isCheckpoint(r.place) {
-		if delta, ok := c.cutDelta(r, arena); ok {
-			return c.apply(r, delta, arena)
+	if !c.nonCanonical && !isCheckpoint(r.number) {
+		if delta, ok := c.readCanonicalDeltaRow(r, arena); ok {
+			return c.applyDelta(r, delta, arena)
 		}
 	}
-	raw, at, err := c.current()
+	raw, at, err := c.readCurrent()
 	if err != nil {
 		return err
 	}
 	r.span = at
-	if err := c.whole(r, raw, arena); err != nil || c.format == authority.FormatFileV0 {
+	if err := c.parseElement(r, raw, arena); err != nil || c.format == authority.FormatFileV0 {
 		return err
 	}
-	return c.replay(r, arena)
+	return c.replayState(r, arena)
 }
 
-// rebuilt cuts a v0 element by what the one before was, if that can be done.
-func (c *cutter) rebuilt(r *row, arena *[]byte) bool {
+// readWithRebuilder cuts a v0 element by what the one before was, if that can be done.
+func (c *rowReader) readWithRebuilder(r *row, arena *[]byte) bool {
 	if c.rebuild == nil {
 		c.rebuild = &rebuilder{canonical.NewRebuilder()}
 	}
-	e, length, ok := c.rebuild.entry(c.rest(), arena, &r.odd)
+	e, length, ok := c.rebuild.buildEntry(c.rest(), arena, &r.odd)
 	if !ok {
 		return false
 	}
-	r.entry, r.strange = e, e.state != nil
+	r.entry, r.malformed = e, e.state != nil
 	r.span = span{c.offset(), c.offset() + int64(length)}
 	c.take(length)
-	c.last = length
+	c.lastLength = length
 	return true
 }
 
-// whole brings an element into canonical form and takes it apart.
-func (c *cutter) whole(r *row, raw []byte, arena *[]byte) error {
+// parseElement brings an element into canonical form and takes it apart.
+func (c *rowReader) parseElement(r *row, raw []byte, arena *[]byte) error {
 	var err error
 	if r.odd, err = canonical.Inspect(raw); err != nil {
 		return err
 	}
-	if r.odd.Respelled && !c.respelled {
-		return errGiveUp
+	if r.odd.Respelled && !c.nonCanonical {
+		return errNeedsDiagnosis
 	}
 	built := len(*arena)
 	if *arena, err = canonical.Append(*arena, raw); err != nil {
@@ -201,49 +201,49 @@ func (c *cutter) whole(r *row, raw []byte, arena *[]byte) error {
 	}
 	r.entry = parseEntry((*arena)[built:len(*arena):len(*arena)])
 	if c.format == authority.FormatFileV0 {
-		r.strange = r.strange || r.entry.state != nil
+		r.malformed = r.malformed || r.entry.state != nil
 	} else {
-		r.strange = r.strange || r.entry.projection != nil
+		r.malformed = r.malformed || r.entry.projection != nil
 	}
 	return nil
 }
 
-// replay turns the state of a v1 entry into its projection.
-func (c *cutter) replay(r *row, arena *[]byte) error {
-	if isCheckpoint(r.place) {
-		projection, ok := stateOf(r.entry.state, "checkpoint", "projection")
+// replayState turns the state of a v1 entry into its projection.
+func (c *rowReader) replayState(r *row, arena *[]byte) error {
+	if isCheckpoint(r.number) {
+		projection, ok := stateValue(r.entry.state, "checkpoint", "projection")
 		if !ok {
-			return r.at(violation("file authority store checkpoint is missing or invalid"), "state")
+			return r.errorAt(violation("file authority store checkpoint is missing or invalid"), "state")
 		}
-		r.projection, c.covering = projection, r.span.start
+		r.projection, c.checkpointAt = projection, r.span.start
 		// A projection that is not an object is refused when the row is checked, and
 		// the first delta after it is refused here.
 		c.state, _ = canonical.NewState(bytes.Clone(projection))
 		return nil
 	}
-	text, ok := stateOf(r.entry.state, "delta", "delta")
+	text, ok := stateValue(r.entry.state, "delta", "delta")
 	if !ok {
-		return r.at(violation("file authority store delta is missing or invalid"), "state")
+		return r.errorAt(violation("file authority store delta is missing or invalid"), "state")
 	}
-	return c.step(r, text, arena)
+	return c.parseAndApplyDelta(r, text, arena)
 }
 
-// step replays a delta on the newest projection.
-func (c *cutter) step(r *row, text []byte, arena *[]byte) error {
+// parseAndApplyDelta replays a delta on the newest projection.
+func (c *rowReader) parseAndApplyDelta(r *row, text []byte, arena *[]byte) error {
 	delta, err := canonical.ParseDelta(text)
 	if err != nil {
-		return r.at(ofDelta(err), "state.delta")
+		return r.errorAt(deltaError(err), "state.delta")
 	}
-	return c.apply(r, delta, arena)
+	return c.applyDelta(r, delta, arena)
 }
 
-func (c *cutter) apply(r *row, delta canonical.Delta, arena *[]byte) error {
-	err := errGiveUp
+func (c *rowReader) applyDelta(r *row, delta canonical.Delta, arena *[]byte) error {
+	err := errNeedsDiagnosis
 	if c.state != nil {
 		err = c.state.Apply(delta)
 	}
 	if err != nil {
-		return r.at(ofDelta(err), "state.delta")
+		return r.errorAt(deltaError(err), "state.delta")
 	}
 	built := len(*arena)
 	*arena = c.state.AppendTo(*arena)
@@ -251,17 +251,17 @@ func (c *cutter) apply(r *row, delta canonical.Delta, arena *[]byte) error {
 	return nil
 }
 
-// ofDelta is what a delta that cannot be read or replayed comes to.
-func ofDelta(err error) *refusal {
+// deltaError is what a delta that cannot be read or replayed comes to.
+func deltaError(err error) *refusal {
 	if delta, is := errors.AsType[*canonical.DeltaError](err); is {
 		return violation(delta.Reason).Because(err)
 	}
-	return ofJSON(err)
+	return jsonError(err)
 }
 
-// stateOf takes the value out of {"kind":kind,name:value}, which must have
+// stateValue takes the value out of {"kind":kind,name:value}, which must have
 // exactly these keys.
-func stateOf(state []byte, kind, name string) (value []byte, ok bool) {
+func stateValue(state []byte, kind, name string) (value []byte, ok bool) {
 	if canonical.Kind(state) != canonical.Object {
 		return nil, false
 	}

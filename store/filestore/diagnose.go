@@ -13,62 +13,62 @@ import (
 // of checks (stores.md 2.4 and 2.6), and returns the refusal that LoopX would
 // give; nil when there is nothing to refuse.
 func (d *document) diagnose(ctx context.Context) error {
-	o, err := d.outline(ctx)
+	o, err := d.scanTopLevel(ctx)
 	if err != nil {
-		return diagnosed(err)
+		return classifyReadError(err)
 	}
-	if err := d.syntax(ctx, o); err != nil {
-		return diagnosed(err)
+	if err := d.checkSyntax(ctx, o); err != nil {
+		return classifyReadError(err)
 	}
-	if d.frame, err = d.frameOf(o); err != nil {
-		return diagnosed(err)
+	if d.layout, err = d.checkHeader(o); err != nil {
+		return classifyReadError(err)
 	}
-	return diagnosed(d.diagnoseRows(ctx))
+	return classifyReadError(d.diagnoseRows(ctx))
 }
 
-// diagnosed is an error of a plain reading as a refusal.
-func diagnosed(err error) error {
+// classifyReadError is an error of a plain reading as a refusal.
+func classifyReadError(err error) error {
 	var r *refusal
 	var syntax *canonical.SyntaxError
 	switch {
 	case err == nil, errors.As(err, &r), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.As(err, &syntax):
-		return ofJSON(err)
+		return jsonError(err)
 	}
-	return unreadable(err)
+	return unreadableError(err)
 }
 
 // largestScalar bounds what is read of a document that is not an object, and so no
 // journal whatever its syntax.
 const largestScalar = 64 << 20
 
-// syntax proves that the whole document is JSON. What only the later checks
+// checkSyntax proves that the whole document is JSON. What only the later checks
 // refuse, numbers out of range and too deep a nesting, passes.
-func (d *document) syntax(ctx context.Context, o outline) error {
+func (d *document) checkSyntax(ctx context.Context, o topLevel) error {
 	if o.notObject {
 		if o.whole.end-o.whole.start > largestScalar {
 			return nil
 		}
-		return d.syntaxOf(o.whole)
+		return d.checkSpanSyntax(o.whole)
 	}
 	for key, at := range o.members {
-		if key == "committed" && d.has(at.start, []byte("[")) {
+		if key == "committed" && d.hasAt(at.start, []byte("[")) {
 			continue
 		}
-		if err := d.syntaxOf(at); err != nil {
+		if err := d.checkSpanSyntax(at); err != nil {
 			return err
 		}
 	}
 	rows, listed := o.members["committed"]
-	if !listed || !d.has(rows.start, []byte("[")) {
+	if !listed || !d.hasAt(rows.start, []byte("[")) {
 		return nil
 	}
-	d.frame = frame{respelled: true, rows: span{rows.start + 1, rows.end - 1}}
-	return d.each(ctx, func(_ authority.Cursor, raw []byte, _ span) error { return syntaxOnly(raw) })
+	d.layout = layout{nonCanonical: true, rows: span{rows.start + 1, rows.end - 1}}
+	return d.eachRawRow(ctx, func(_ authority.Cursor, raw []byte, _ span) error { return findSyntaxError(raw) })
 }
 
-func (d *document) syntaxOf(at span) error {
+func (d *document) checkSpanSyntax(at span) error {
 	if at.end-at.start > largestValue {
 		return errValueTooLarge
 	}
@@ -76,10 +76,10 @@ func (d *document) syntaxOf(at span) error {
 	if _, err := d.file.ReadAt(text, at.start); err != nil {
 		return err
 	}
-	return syntaxOnly(text)
+	return findSyntaxError(text)
 }
 
-func syntaxOnly(text []byte) error {
+func findSyntaxError(text []byte) error {
 	_, err := canonical.Inspect(text)
 	if _, is := errors.AsType[*canonical.SyntaxError](err); is {
 		return err
@@ -87,9 +87,9 @@ func syntaxOnly(text []byte) error {
 	return nil
 }
 
-// each shows the elements of `committed` as they are spelled.
-func (d *document) each(ctx context.Context, see func(authority.Cursor, []byte, span) error) error {
-	e := d.elements(d.rows.start)
+// eachRawRow shows the elements of `committed` as they are spelled.
+func (d *document) eachRawRow(ctx context.Context, see func(authority.Cursor, []byte, span) error) error {
+	e := d.newElementReader(d.rows.start)
 	for place := authority.Cursor(1); ; place++ {
 		raw, at, err := e.next()
 		if errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -110,26 +110,26 @@ func (d *document) each(ctx context.Context, see func(authority.Cursor, []byte, 
 // diagnoseRows takes format v0 row by row twice, since LoopX decodes every entry before it looks
 // at how they hang together; in v1 it does all of a row at once.
 func (d *document) diagnoseRows(ctx context.Context) error {
-	var replayer *cutter
+	var replayer *rowReader
 	if d.header.format == authority.FormatFileV1 {
-		replayer = &cutter{format: authority.FormatFileV1}
+		replayer = &rowReader{format: authority.FormatFileV1}
 	}
 	rows := authority.Cursor(0)
-	err := d.each(ctx, func(place authority.Cursor, raw []byte, at span) (err error) {
+	err := d.eachRawRow(ctx, func(place authority.Cursor, raw []byte, at span) (err error) {
 		if rows = place; replayer == nil {
-			_, err = decode(place, raw, at, nil)
+			_, err = decodeRow(place, raw, at, nil)
 		}
 		return err
 	})
 	if err == nil {
-		err = countIs(d.header, rows)
+		err = checkRowCount(d.header, rows)
 	}
 	if err != nil {
 		return err
 	}
-	chain := &chain{seal: newSealer(d.goal, d.identity), operations: map[operationKey]bool{}}
-	err = d.each(ctx, func(place authority.Cursor, raw []byte, at span) error {
-		r, err := decode(place, raw, at, replayer)
+	chain := &chainChecker{hasher: newRevisionHasher(d.goal, d.identity), operations: map[operationKey]bool{}}
+	err = d.eachRawRow(ctx, func(place authority.Cursor, raw []byte, at span) error {
+		r, err := decodeRow(place, raw, at, replayer)
 		if err != nil {
 			return err
 		}
@@ -138,52 +138,52 @@ func (d *document) diagnoseRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return headMatches(d.header, chain.previous, chain.projection)
+	return checkHead(d.header, chain.previous, chain.projection)
 }
 
-// decode makes the checks of one entry by itself. In format v1 the replayer gives its projection.
-func decode(place authority.Cursor, raw []byte, at span, replayer *cutter) (*row, error) {
-	r := &row{place: place, span: at}
+// decodeRow makes the checks of one entry by itself. In format v1 the replayer gives its projection.
+func decodeRow(place authority.Cursor, raw []byte, at span, replayer *rowReader) (*row, error) {
+	r := &row{number: place, span: at}
 	text, err := canonical.Append(nil, raw)
 	if err != nil {
-		return nil, r.at(ofJSON(err), "")
+		return nil, r.errorAt(jsonError(err), "")
 	}
 	r.entry = parseEntry(text)
 	if replayer == nil {
-		r.strange = r.strange || r.entry.state != nil
-		return r, r.check()
+		r.malformed = r.malformed || r.entry.state != nil
+		return r, r.validate()
 	}
-	r.strange = r.strange || r.entry.projection != nil
+	r.malformed = r.malformed || r.entry.projection != nil
 	if canonical.Kind(text) == canonical.Object {
 		var arena []byte
-		if err := replayer.replay(r, &arena); err != nil {
+		if err := replayer.replayState(r, &arena); err != nil {
 			return nil, err
 		}
 	}
-	return r, r.check()
+	return r, r.validate()
 }
 
-// chain is how rows hang together, checked one after the other.
-type chain struct {
-	seal       *sealer
+// chainChecker is how rows hang together, checked one after the other.
+type chainChecker struct {
+	hasher     *revisionHasher
 	operations map[operationKey]bool
 	previous   string
 	projection []byte
 }
 
-func (c *chain) add(r *row) error {
-	if err := r.inOrder(); err != nil {
+func (c *chainChecker) add(r *row) error {
+	if err := r.checkCursor(); err != nil {
 		return err
 	}
-	key := keyOf(r.operationID)
+	key := operationKeyOf(r.operationID)
 	if c.operations[key] {
-		return r.at(violation("file authority store operation identity is duplicated"), "operation_id")
+		return r.errorAt(violation("file authority store operation identity is duplicated"), "operation_id")
 	}
 	c.operations[key] = true
 	r.previous = c.previous
-	if err := r.sealed(c.seal); err != nil {
+	if err := r.checkRevision(c.hasher); err != nil {
 		return err
 	}
-	c.previous, c.projection = r.claimed, r.projection
+	c.previous, c.projection = r.storedRevision, r.projection
 	return nil
 }

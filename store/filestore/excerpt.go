@@ -26,102 +26,102 @@ const (
 	receiptsName = `,"receipts":`
 )
 
-// tail is the length of what follows the projection, for a row in that spelling.
-func (r *row) tail() uint32 {
+// tailLength is the length of what follows the projection, for a row in that spelling.
+func (r *row) tailLength() uint32 {
 	n := len(revisionName) + len(r.revision) + len(receiptsName) + len(r.entry.receipts) + len("}")
 	return uint32(min(n, math.MaxUint32)) // a journal that LoopX can read is shorter
 }
 
-// excerpt cuts what it wants out of a row that was proved. Where the spelling
+// readExcerpt cuts what it wants out of a row that was proved. Where the spelling
 // allows it, the row's beginning and its tail are all that is read: in format v1
 // the receipts stand before the state, in v0 behind the projection.
-func (v *view) excerpt(i int) (excerpt, error) {
+func (v *view) readExcerpt(i int) (excerpt, error) {
 	var found excerpt
-	if v.document.respelled {
-		err := v.respelledExcerpt(i, &found)
+	if v.document.nonCanonical {
+		err := v.readNonCanonicalExcerpt(i, &found)
 		return found, err
 	}
 	last := v.document.header.format == authority.FormatFileV0
-	err := v.beginning(i, func(s *splitter) {
-		found.operationOf(s)
+	err := v.readRowStart(i, func(s *splitter) {
+		found.parseEventsAndOperation(s)
 		if !last {
-			found.outcomeOf(s)
+			found.parseRevisionAndReceipts(s)
 		}
 	})
 	if err == nil && last {
-		err = v.ending(i, found.outcomeOf)
+		err = v.readRowTail(i, found.parseRevisionAndReceipts)
 	}
 	return found, err
 }
 
-// operationOf reads the beginning of a row of either format.
-func (e *excerpt) operationOf(s *splitter) {
+// parseEventsAndOperation reads the beginning of a row of either format.
+func (e *excerpt) parseEventsAndOperation(s *splitter) {
 	s.expect(`{"cursor":`)
-	s.value()
+	s.readValue()
 	s.expect(`,"events":`)
-	events := s.value()
+	events := s.readValue()
 	e.events = s.text[events[0]:events[1]]
 	s.expect(`,"operation_id":`)
-	e.operation = s.identifier()
+	e.operation = s.readID()
 }
 
-func (e *excerpt) outcomeOf(s *splitter) {
+func (e *excerpt) parseRevisionAndReceipts(s *splitter) {
 	s.expect(revisionName)
-	e.revision = s.identifier()
+	e.revision = s.readID()
 	s.expect(receiptsName)
-	at := s.value()
+	at := s.readValue()
 	e.receipts = s.text[at[0]:at[1]:at[1]]
 }
 
-// identifier takes a value that must be an identifier.
-func (s *splitter) identifier() string {
-	at := s.value()
-	if s.stuck() {
+// readID takes a value that must be an identifier.
+func (s *splitter) readID() string {
+	at := s.readValue()
+	if s.failed() {
 		return ""
 	}
-	text, ok := identifier(s.text[at[0]:at[1]])
-	s.odd = !ok
+	text, ok := parseID(s.text[at[0]:at[1]])
+	s.unexpected = !ok
 	return text
 }
 
 // prefixSize is how much of a row is read at first to find what stands at its beginning.
 func (v *view) prefixSize() int64 { return max(256, v.ahead.prefix.Load()) }
 
-// beginning reads as much of a row as take needs.
-func (v *view) beginning(i int, take func(*splitter)) error {
-	length := v.end(i) - v.at[i]
+// readRowStart reads as much of a row as take needs.
+func (v *view) readRowStart(i int, take func(*splitter)) error {
+	length := v.rowEnd(i) - v.at[i]
 	for size := v.prefixSize(); ; size *= 8 {
-		s, err := v.part(v.at[i], min(size, length), 0)
+		s, err := v.readRange(v.at[i], min(size, length), 0)
 		if err != nil {
 			return err
 		}
-		if take(s); !s.stuck() {
+		if take(s); !s.failed() {
 			// Enough for the longest of the recent rows, so that few are read twice.
 			v.ahead.prefix.Store(max(int64(s.pos+s.pos/4), v.prefixSize()*7/8))
 			return nil
 		}
 		if size >= length {
-			return moved()
+			return modifiedError()
 		}
 	}
 }
 
-// ending reads what follows the projection of a v0 row, and in the same system call the beginning of the next.
-func (v *view) ending(i int, take func(*splitter)) error {
-	s, err := v.part(v.end(i)-int64(v.tails[i]), int64(v.tails[i]), 1+v.prefixSize()*9/8)
+// readRowTail reads what follows the projection of a v0 row, and in the same system call the beginning of the next.
+func (v *view) readRowTail(i int, take func(*splitter)) error {
+	s, err := v.readRange(v.rowEnd(i)-int64(v.tails[i]), int64(v.tails[i]), 1+v.prefixSize()*9/8)
 	if err != nil {
 		return err
 	}
-	if take(s); s.stuck() || string(s.text[s.pos:]) != "}" {
-		return moved()
+	if take(s); s.failed() || string(s.text[s.pos:]) != "}" {
+		return modifiedError()
 	}
 	return nil
 }
 
-// part returns length bytes. If it has to read them, it reads some more for the next call.
-func (v *view) part(at, length, more int64) (*splitter, error) {
+// readRange returns length bytes. If it has to read them, it reads some more for the next call.
+func (v *view) readRange(at, length, more int64) (*splitter, error) {
 	if at < v.document.rows.start {
-		return nil, moved()
+		return nil, modifiedError()
 	}
 	v.ahead.Lock()
 	defer v.ahead.Unlock()
@@ -132,7 +132,7 @@ func (v *view) part(at, length, more int64) (*splitter, error) {
 		size := max(length, min(length+more, v.document.size-at))
 		text := make([]byte, size) // not reused: another goroutine may be reading the old one
 		if _, err := v.document.file.ReadAt(text, at); err != nil {
-			return nil, moved().Because(err)
+			return nil, modifiedError().Because(err)
 		}
 		v.ahead.at, v.ahead.text = at, text
 	}
@@ -150,18 +150,18 @@ type readAhead struct {
 
 const readAheadSize = 32 << 10
 
-// end is where a row ends that is spelled as LoopX spells it: a comma is between
+// rowEnd is where a row ends that is spelled as LoopX spells it: a comma is between
 // two rows and nothing behind the last.
-func (v *view) end(i int) int64 {
+func (v *view) rowEnd(i int) int64 {
 	if i+1 < len(v.at) {
 		return v.at[i+1] - 1
 	}
 	return v.document.rows.end
 }
 
-// respelledExcerpt reads a row in any spelling. Of a repeated key the last one counts.
-func (v *view) respelledExcerpt(i int, found *excerpt) error {
-	s, err := v.part(v.at[i], v.end(i)-v.at[i], 0)
+// readNonCanonicalExcerpt reads a row in any spelling. Of a repeated key the last one counts.
+func (v *view) readNonCanonicalExcerpt(i int, found *excerpt) error {
+	s, err := v.readRange(v.at[i], v.rowEnd(i)-v.at[i], 0)
 	if err != nil {
 		return err
 	}
@@ -181,16 +181,16 @@ func (v *view) respelledExcerpt(i int, found *excerpt) error {
 		return n, true
 	})
 	var knownOperation, knownRevision bool
-	found.operation, knownOperation = identifier(operation)
-	found.revision, knownRevision = identifier(revision)
+	found.operation, knownOperation = parseID(operation)
+	found.revision, knownRevision = parseID(revision)
 	if !ok || !knownOperation || !knownRevision {
-		return moved()
+		return modifiedError()
 	}
 	if found.events, err = canonical.Append(nil, events); err == nil {
 		found.receipts, err = canonical.Append(nil, receipts)
 	}
 	if err != nil {
-		return moved().Because(err)
+		return modifiedError().Because(err)
 	}
 	return nil
 }
@@ -198,7 +198,7 @@ func (v *view) respelledExcerpt(i int, found *excerpt) error {
 // Outline reads what stands before and behind the projection of each row.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
 	page, states, err := v.outline(ctx, after, limit)
-	return page, states, v.store.refuse("scan", err)
+	return page, states, v.store.wrapError("scan", err)
 }
 
 func (v *view) outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
@@ -206,12 +206,12 @@ func (v *view) outline(ctx context.Context, after authority.Cursor, limit int) (
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), nil, err
 	}
-	if err := v.unchanged(); err != nil {
+	if err := v.checkUnchanged(); err != nil {
 		return authority.Page{}, nil, err
 	}
 	rows := make([]authority.Transaction, 0, b.Length())
 	for cursor := b.First; cursor <= b.Last; cursor++ {
-		found, err := v.excerpt(int(cursor - 1))
+		found, err := v.readExcerpt(int(cursor - 1))
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return authority.Page{}, nil, err
 		}
@@ -228,21 +228,21 @@ func (v *view) Operations(ctx context.Context) ([]string, error) {
 	if v.document == nil {
 		return operations, nil
 	}
-	if err := v.unchanged(); err != nil {
-		return nil, v.store.refuse("audit", err)
+	if err := v.checkUnchanged(); err != nil {
+		return nil, v.store.wrapError("audit", err)
 	}
 	for i := range v.at {
 		var found excerpt
 		err := ctx.Err()
 		switch {
 		case err != nil:
-		case v.document.respelled:
-			err = v.respelledExcerpt(i, &found)
+		case v.document.nonCanonical:
+			err = v.readNonCanonicalExcerpt(i, &found)
 		default:
-			err = v.beginning(i, found.operationOf)
+			err = v.readRowStart(i, found.parseEventsAndOperation)
 		}
 		if err != nil {
-			return nil, v.store.refuse("audit", err)
+			return nil, v.store.wrapError("audit", err)
 		}
 		operations = append(operations, found.operation)
 	}

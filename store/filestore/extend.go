@@ -18,31 +18,31 @@ import (
 // that nobody else has opened and that can be made again. That an operation id stands before the end
 // already is not seen. ReasonRewritten for a document that does not end there; nothing is written then.
 func (s *Store) Extend(ctx context.Context, end authority.Bookmark, transactions iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error) {
-	d, lineage, err := s.audit(ctx, &end, auditing(nil))
+	d, lineage, err := s.audit(ctx, &end, newAuditWalk(nil))
 	if err != nil {
-		return nil, s.refuse("commit", err)
+		return nil, s.wrapError("commit", err)
 	}
 	defer d.close()
 	if lineage.End.Cursor != end.Cursor {
-		return nil, s.refuse("commit", rewritten(end.Cursor))
+		return nil, s.wrapError("commit", rewrittenError(end.Cursor))
 	}
-	if d.respelled || 2*d.size > MaxUnits { // it has to be written, or counted, from its beginning
+	if d.nonCanonical || 2*d.size > MaxUnits { // it has to be written, or counted, from its beginning
 		return s.Append(ctx, authority.Applied{Cursor: end.Cursor, Revision: end.Revision}, transactions)
 	}
-	a := s.appender(&base{document: d, identity: d.identity, projection: d.header.head,
-		head: authority.Applied{Cursor: end.Cursor, Revision: end.Revision}, index: index{operations: map[operationKey]uint32{}}})
-	err = a.inPlace(ctx, s.path, rowsOf(transactions))
-	if errors.Is(err, errNothing) {
+	a := s.newAppender(&commitBase{document: d, identity: d.identity, projection: d.header.head,
+		head: authority.Applied{Cursor: end.Cursor, Revision: end.Revision}, rowIndex: rowIndex{operations: map[operationKey]uint32{}}})
+	err = a.writeInPlace(ctx, s.path, rowsOf(transactions))
+	if errors.Is(err, errNoRows) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, s.refuse("commit", replaceRefusal(err))
+		return nil, s.wrapError("commit", classifyWriteError(err))
 	}
 	return a.revisions, nil
 }
 
-// inPlace writes rows and header behind the rows that are there.
-func (a *appender) inPlace(ctx context.Context, path string, rows iter.Seq2[*row, error]) (err error) {
+// writeInPlace writes rows and header behind the rows that are there.
+func (a *appender) writeInPlace(ctx context.Context, path string, rows iter.Seq2[*row, error]) (err error) {
 	file, err := faultio.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (a *appender) inPlace(ctx context.Context, path string, rows iter.Seq2[*row
 	d := a.base.document
 	out := bufio.NewWriterSize(io.NewOffsetWriter(file, d.rows.end), buffer)
 	a.out = &unitWriter{out: out, units: d.rows.end, bytes: d.rows.end} // there are no more units than bytes
-	if err := a.rest(ctx, rows); err != nil {
+	if err := a.writeRowsAndHeader(ctx, rows); err != nil {
 		return err
 	}
 	if err := out.Flush(); err != nil {

@@ -27,8 +27,8 @@ type document struct {
 	identity authority.Identity
 	size     int64
 	modified time.Time
-	stamp    stamp
-	frame
+	stamp    fileStamp
+	layout
 }
 
 func (d *document) close() {
@@ -36,11 +36,11 @@ func (d *document) close() {
 	_ = d.file.Close()
 }
 
-// frame says where the parts of a document stand.
-type frame struct {
-	respelled bool // not LoopX's own spelling, as far as the frame shows
-	rows      span // between the brackets of `committed`
-	header    header
+// layout says where the parts of a document stand.
+type layout struct {
+	nonCanonical bool // not LoopX's own spelling, as far as the frame shows
+	rows         span // between the brackets of `committed`
+	header       header
 }
 
 type header struct {
@@ -53,14 +53,14 @@ type header struct {
 // rowsOpen is how a document in canonical form begins.
 const rowsOpen = `{"committed":[`
 
-// canonicalFrame finds the frame of a document in LoopX's own spelling without
+// findCanonicalLayout finds the frame of a document in LoopX's own spelling without
 // reading the rows: the header follows them, and nothing that can stand in a row
 // looks like a header that reaches the end of the file. It says false when the
 // document is not spelled so, or is wrong in any way.
-func (d *document) canonicalFrame(ctx context.Context) (frame, bool) {
-	none := frame{}
+func (d *document) findCanonicalLayout(ctx context.Context) (layout, bool) {
+	none := layout{}
 	closing := []byte(`,"store_identity":` + string(canonical.AppendString(nil, string(d.identity))) + `}`)
-	if !d.has(0, []byte(rowsOpen)) || !d.has(d.size-int64(len(closing)), closing) {
+	if !d.hasAt(0, []byte(rowsOpen)) || !d.hasAt(d.size-int64(len(closing)), closing) {
 		return none, false
 	}
 	mark := append([]byte(`","goal_id":`), canonical.AppendString(nil, d.goal)...)
@@ -70,7 +70,7 @@ func (d *document) canonicalFrame(ctx context.Context) (frame, bool) {
 		if !ok {
 			return none, false
 		}
-		if f, ok := d.canonicalHeader(at, mark, closing); ok {
+		if f, ok := d.parseCanonicalHeader(at, mark, closing); ok {
 			return f, true
 		}
 		before = at + int64(len(mark)) - 1
@@ -78,7 +78,7 @@ func (d *document) canonicalFrame(ctx context.Context) (frame, bool) {
 	return none, false
 }
 
-func (d *document) has(offset int64, text []byte) bool {
+func (d *document) hasAt(offset int64, text []byte) bool {
 	got := make([]byte, len(text))
 	if offset < 0 {
 		return false
@@ -104,9 +104,9 @@ func (d *document) lastIndex(mark []byte, before int64) (int64, bool) {
 	return 0, false
 }
 
-// canonicalHeader reads what would be the header around a mark.
-func (d *document) canonicalHeader(at int64, mark, closing []byte) (frame, bool) {
-	none := frame{}
+// parseCanonicalHeader reads what would be the header around a mark.
+func (d *document) parseCanonicalHeader(at int64, mark, closing []byte) (layout, bool) {
+	none := layout{}
 	const longest = 64 // no cursor that counts rows is longer
 	before := make([]byte, min(at, longest))
 	if _, err := d.file.ReadAt(before, at-int64(len(before))); err != nil {
@@ -120,20 +120,20 @@ func (d *document) canonicalHeader(at int64, mark, closing []byte) (frame, bool)
 	if _, err := d.file.ReadAt(after, at+int64(len(mark))); err != nil {
 		return none, false
 	}
-	f := frame{rows: span{int64(len(rowsOpen)), at - int64(len(before)-open)}}
+	f := layout{rows: span{int64(len(rowsOpen)), at - int64(len(before)-open)}}
 	f.header.cursor = string(before[open+len(`],"cursor":"`):])
 	f.header.head = after[:canonical.Skip(after):canonical.Skip(after)]
 	rest := after[len(f.header.head):]
-	revision, rest, ok1 := literalAfter(rest, `,"provider_revision":`)
-	schema, rest, ok2 := literalAfter(rest, `,"schema_version":`)
+	revision, rest, ok1 := cutStringMember(rest, `,"provider_revision":`)
+	schema, rest, ok2 := cutStringMember(rest, `,"schema_version":`)
 	f.header.revision, f.header.format = revision, formats[schema]
 	ok := ok1 && ok2 && bytes.Equal(rest, closing) && f.header.format != "" && isCursor(f.header.cursor) &&
 		canonical.ValidID(revision) && canonical.Kind(f.header.head) == canonical.Object && canonical.Check(f.header.head) == nil
 	return f, ok
 }
 
-// literalAfter takes a name and the string that follows it off text.
-func literalAfter(text []byte, name string) (value string, rest []byte, ok bool) {
+// cutStringMember takes a name and the string that follows it off text.
+func cutStringMember(text []byte, name string) (value string, rest []byte, ok bool) {
 	text, ok = bytes.CutPrefix(text, []byte(name))
 	if !ok || canonical.Kind(text) != canonical.String {
 		return "", text, false
@@ -143,9 +143,9 @@ func literalAfter(text []byte, name string) (value string, rest []byte, ok bool)
 	return value, text[n:], err == nil && canonical.Check(text[:n]) == nil
 }
 
-// outline is the top level of a document in any spelling: where the value of
+// topLevel is the top level of a document in any spelling: where the value of
 // each of the seven keys stands. Of a repeated key it is the last.
-type outline struct {
+type topLevel struct {
 	members   map[string]span
 	unknown   bool   // another key is there
 	repeated  string // a key that is there twice
@@ -159,36 +159,36 @@ var documentKeys = map[string]bool{
 	"cursor": true, "head": true, "committed": true,
 }
 
-// outline reads the top level of the document, all of it. Errors are of reading,
+// scanTopLevel reads the top level of the document, all of it. Errors are of reading,
 // or *canonical.SyntaxError.
-func (d *document) outline(ctx context.Context) (outline, error) {
-	o := outline{members: map[string]span{}}
+func (d *document) scanTopLevel(ctx context.Context) (topLevel, error) {
+	o := topLevel{members: map[string]span{}}
 	w := newWindow(d.file, span{0, d.size})
-	first, err := w.blanks()
+	first, err := w.skipSpace()
 	if err != nil {
 		return o, err
 	}
 	if first == '{' {
 		w.pos++
-		err = o.object(ctx, w)
+		err = o.scanMembers(ctx, w)
 	} else {
 		o.notObject = true
-		o.whole, err = w.pass()
+		o.whole, err = w.skipValue()
 	}
 	if err != nil {
 		return o, err
 	}
-	if _, err := w.blanks(); err != nil {
+	if _, err := w.skipSpace(); err != nil {
 		return o, err
 	}
 	if w.offset() != d.size {
-		return o, w.broken("unexpected text after the document")
+		return o, w.syntaxError("unexpected text after the document")
 	}
 	return o, nil
 }
 
-func (o *outline) object(ctx context.Context, w *window) error {
-	c, err := w.blanks()
+func (o *topLevel) scanMembers(ctx context.Context, w *window) error {
+	c, err := w.skipSpace()
 	if err != nil {
 		return err
 	}
@@ -197,15 +197,15 @@ func (o *outline) object(ctx context.Context, w *window) error {
 		return nil
 	}
 	for {
-		if err := o.member(w); err != nil {
+		if err := o.scanMember(w); err != nil {
 			return err
 		}
-		c, err := w.blanks()
+		c, err := w.skipSpace()
 		if err != nil {
 			return err
 		}
 		if c != ',' && c != '}' {
-			return w.broken("expected a comma or a closing bracket")
+			return w.syntaxError("expected a comma or a closing bracket")
 		}
 		w.pos++
 		if c == '}' {
@@ -214,11 +214,11 @@ func (o *outline) object(ctx context.Context, w *window) error {
 	}
 }
 
-func (o *outline) member(w *window) error {
-	if c, err := w.blanks(); err != nil || c != '"' {
-		return joinBroken(err, w, "expected a key")
+func (o *topLevel) scanMember(w *window) error {
+	if c, err := w.skipSpace(); err != nil || c != '"' {
+		return errOrSyntaxError(err, w, "expected a key")
 	}
-	literal, err := w.value()
+	literal, err := w.readValue()
 	if err != nil {
 		return err
 	}
@@ -226,16 +226,16 @@ func (o *outline) member(w *window) error {
 	if err != nil {
 		return err
 	}
-	if c, err := w.blanks(); err != nil || c != ':' {
-		return joinBroken(err, w, "expected a colon")
+	if c, err := w.skipSpace(); err != nil || c != ':' {
+		return errOrSyntaxError(err, w, "expected a colon")
 	}
 	w.pos++
-	if _, err := w.blanks(); err != nil {
+	if _, err := w.skipSpace(); err != nil {
 		return err
 	}
-	place, err := w.pass()
+	place, err := w.skipValue()
 	if err == nil && place.start == place.end {
-		err = w.broken("expected a value")
+		err = w.syntaxError("expected a value")
 	}
 	if !documentKeys[key] {
 		o.unknown = true
@@ -248,85 +248,85 @@ func (o *outline) member(w *window) error {
 	return err
 }
 
-func joinBroken(err error, w *window, reason string) error {
+func errOrSyntaxError(err error, w *window, reason string) error {
 	if err != nil {
 		return err
 	}
-	return w.broken(reason)
+	return w.syntaxError(reason)
 }
 
-// value reads one value of the document in canonical form.
-func (d *document) value(at span) (authority.Canonical, error) {
+// readValue reads one value of the document in canonical form.
+func (d *document) readValue(at span) (authority.Canonical, error) {
 	if at.end-at.start > largestValue {
-		return nil, unreadable(errValueTooLarge)
+		return nil, unreadableError(errValueTooLarge)
 	}
 	text := make([]byte, at.end-at.start)
 	if _, err := d.file.ReadAt(text, at.start); err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	value, err := canonical.Append(nil, text)
 	if err != nil {
-		return nil, ofJSON(err)
+		return nil, jsonError(err)
 	}
 	return value, nil
 }
 
-// frameOf makes the checks of a document's header, in LoopX's order.
-func (d *document) frameOf(o outline) (frame, error) {
-	f := frame{respelled: true}
+// checkHeader makes the checks of a document's header, in LoopX's order.
+func (d *document) checkHeader(o topLevel) (layout, error) {
+	f := layout{nonCanonical: true}
 	if o.notObject || o.unknown || len(o.members) != len(documentKeys) {
 		return f, violation("file authority store schema mismatch")
 	}
-	schema, err := d.text(o.members["schema_version"])
+	schema, err := d.readString(o.members["schema_version"])
 	if err != nil {
 		return f, err
 	}
 	if f.header.format = formats[schema]; f.header.format == "" {
 		return f, violation("file authority store schema mismatch").Field("schema_version")
 	}
-	if goal, err := d.text(o.members["goal_id"]); err != nil || goal != d.goal {
-		return f, orElse(err, violation("file authority store goal mismatch").Field("goal_id"))
+	if goal, err := d.readString(o.members["goal_id"]); err != nil || goal != d.goal {
+		return f, firstError(err, violation("file authority store goal mismatch").Field("goal_id"))
 	}
-	if identity, err := d.text(o.members["store_identity"]); err != nil || identity != string(d.identity) {
-		return f, orElse(err, violation("file authority store lineage mismatch").Field("store_identity"))
+	if identity, err := d.readString(o.members["store_identity"]); err != nil || identity != string(d.identity) {
+		return f, firstError(err, violation("file authority store lineage mismatch").Field("store_identity"))
 	}
-	if f.header.revision, err = d.text(o.members["provider_revision"]); err != nil || !canonical.ValidID(f.header.revision) {
-		return f, orElse(err, violation("provider revision must be a non-empty trimmed string").
+	if f.header.revision, err = d.readString(o.members["provider_revision"]); err != nil || !canonical.ValidID(f.header.revision) {
+		return f, firstError(err, violation("provider revision must be a non-empty trimmed string").
 			Field("provider_revision"))
 	}
-	if f.header.cursor, err = d.text(o.members["cursor"]); err != nil || !canonical.ValidID(f.header.cursor) {
-		return f, orElse(err, violation("provider cursor must be a non-empty trimmed string").Field("cursor"))
+	if f.header.cursor, err = d.readString(o.members["cursor"]); err != nil || !canonical.ValidID(f.header.cursor) {
+		return f, firstError(err, violation("provider cursor must be a non-empty trimmed string").Field("cursor"))
 	}
-	return d.headAndRows(o, f)
+	return d.checkHeadAndRows(o, f)
 }
 
-func (d *document) headAndRows(o outline, f frame) (frame, error) {
+func (d *document) checkHeadAndRows(o topLevel, f layout) (layout, error) {
 	var err error
-	if f.header.head, err = d.value(o.members["head"]); err != nil {
+	if f.header.head, err = d.readValue(o.members["head"]); err != nil {
 		return f, err
 	}
 	if canonical.Kind(f.header.head) != canonical.Object {
 		return f, violation("file authority store head must be an object").Field("head")
 	}
 	rows := o.members["committed"]
-	if !d.has(rows.start, []byte("[")) {
+	if !d.hasAt(rows.start, []byte("[")) {
 		return f, violation("file authority store history is invalid").Field("committed")
 	}
 	f.rows = span{rows.start + 1, rows.end - 1}
 	return f, nil
 }
 
-// text reads a string, "" when the value is not one.
-func (d *document) text(at span) (string, error) {
-	value, err := d.value(at)
+// readString reads a string, "" when the value is not one.
+func (d *document) readString(at span) (string, error) {
+	value, err := d.readValue(at)
 	if err != nil || canonical.Kind(value) != canonical.String {
 		return "", err
 	}
 	return canonical.ParseString(value)
 }
 
-// orElse returns err, or the refusal when there is none.
-func orElse(err error, refusal *refusal) error {
+// firstError returns err, or the refusal when there is none.
+func firstError(err error, refusal *refusal) error {
 	if err != nil {
 		return err
 	}

@@ -21,11 +21,11 @@ func readIdentity(path string) (authority.Identity, error) {
 		return "", authority.Missing()
 	}
 	if err != nil {
-		return "", unreadable(err)
+		return "", unreadableError(err)
 	}
 	text, err := io.ReadAll(io.LimitReader(file, identityLength+1))
 	if err = errors.Join(err, file.Close()); err != nil {
-		return "", unreadable(err)
+		return "", unreadableError(err)
 	}
 	identity := authority.Identity(text)
 	if !identity.Valid(authority.KindFile) {
@@ -34,7 +34,7 @@ func readIdentity(path string) (authority.Identity, error) {
 	return identity, nil
 }
 
-func identityMissing(reason authority.Reason) *refusal {
+func missingIdentityError(reason authority.Reason) *refusal {
 	return authority.Refuse(authority.ClassUnavailable, reason, "existing store identity is missing")
 }
 
@@ -42,7 +42,7 @@ func identityMissing(reason authority.Reason) *refusal {
 // none it is ClassUnavailable, also where LoopX would write a fresh one.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	if err := ctx.Err(); err != nil {
-		return "", s.refuse("identity", err)
+		return "", s.wrapError("identity", err)
 	}
 	identity, err := readIdentity(s.identityPath)
 	if err == nil {
@@ -51,22 +51,22 @@ func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	var r *refusal
 	switch {
 	case isMissing(err):
-		err = identityMissing(authority.ReasonIdentityUnavailable)
+		err = missingIdentityError(authority.ReasonIdentityUnavailable)
 	case errors.As(err, &r) && r.Made.Class == authority.ClassFailed:
 		r.Made.Reason = authority.ReasonIdentityInvalid
 	case errors.As(err, &r):
 		r.Made.Reason = authority.ReasonIdentityUnavailable
 	}
-	return "", s.refuse("identity", err)
+	return "", s.wrapError("identity", err)
 }
 
-// lockRefusal is what a lock that could not be acquired comes to.
-func lockRefusal(err error) error {
+// classifyLockError is what a lock that could not be acquired comes to.
+func classifyLockError(err error) error {
 	if _, is := errors.AsType[*lockfile.BusyError](err); is {
-		return failed(authority.ReasonLockTimeout, "Effect runtime mutation lock timed out").Because(err)
+		return failedError(authority.ReasonLockTimeout, "Effect runtime mutation lock timed out").Because(err)
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return failed(authority.ReasonWriteUnavailable, "the journal's lock could not be taken").Because(err)
+	return failedError(authority.ReasonWriteUnavailable, "the journal's lock could not be taken").Because(err)
 }

@@ -84,9 +84,9 @@ func OpenDocument(path, identityPath string, options Options) (*Store, error) {
 	s := &Store{Named: authority.Name(authority.KindFile, options.GoalID), path: path, identityPath: identityPath, options: options, proofs: options.Proofs}
 	switch {
 	case !canonical.ValidID(options.GoalID):
-		return nil, s.refuse("open", failed(authority.ReasonNone, "goal id must be a non-empty trimmed string"))
+		return nil, s.wrapError("open", failedError(authority.ReasonNone, "goal id must be a non-empty trimmed string"))
 	case options.NewFormat != authority.FormatFileV0 && options.NewFormat != authority.FormatFileV1:
-		return nil, s.refuse("open", failed(authority.ReasonFormatUnsupported, "a journal is written as file-v0 or file-v1"))
+		return nil, s.wrapError("open", failedError(authority.ReasonFormatUnsupported, "a journal is written as file-v0 or file-v1"))
 	}
 	return s, nil
 }
@@ -105,34 +105,34 @@ func (s *Store) open() (*document, error) {
 		return nil, authority.Missing()
 	}
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	d := &document{file: file, goal: s.options.GoalID}
-	if err := s.lookAt(d); err != nil {
+	if err := s.readMetadata(d); err != nil {
 		d.close()
 		return nil, err
 	}
 	return d, nil
 }
 
-func (s *Store) lookAt(d *document) error {
+func (s *Store) readMetadata(d *document) error {
 	info, err := d.file.Stat()
 	if err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	d.size, d.modified, d.stamp = info.Size(), info.ModTime(), stampOf(info)
 	// A directory opens without complaint; LoopX meets it when it reads.
 	if _, err := d.file.ReadAt(make([]byte, 1), 0); err != nil && d.size > 0 {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	if d.identity, err = readIdentity(s.identityPath); isMissing(err) {
-		return identityMissing(authority.ReasonReadUnavailable)
+		return missingIdentityError(authority.ReasonReadUnavailable)
 	}
 	return err
 }
 
-// verify opens and proves the document for one of LoopX's reads.
-func (s *Store) verify(ctx context.Context, w *walk) (*document, error) {
+// openVerified opens and proves the document for one of LoopX's reads.
+func (s *Store) openVerified(ctx context.Context, w *walk) (*document, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (s *Store) verify(ctx context.Context, w *walk) (*document, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.prove(ctx, w); err != nil {
+	if err := d.verify(ctx, w); err != nil {
 		d.close()
 		return nil, err
 	}

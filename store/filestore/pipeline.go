@@ -26,11 +26,11 @@ type batch struct {
 	done chan struct{}
 }
 
-// prove verifies the document from its first row, or from where the walk
+// verify verifies the document from its first row, or from where the walk
 // resumes, to its head. The refusal is LoopX's, by diagnose.
-func (d *document) prove(ctx context.Context, w *walk) error {
-	err := d.pass(ctx, w)
-	var halt *stop
+func (d *document) verify(ctx context.Context, w *walk) error {
+	err := d.verifyFast(ctx, w)
+	var halt *stopError
 	switch {
 	case err == nil:
 		return nil
@@ -39,7 +39,7 @@ func (d *document) prove(ctx context.Context, w *walk) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case w.resume != nil && w.rows < w.resume.cursor:
-		return rewritten(w.resume.cursor).Because(err)
+		return rewrittenError(w.resume.cursor).Because(err)
 	}
 	if err := d.diagnose(ctx); err != nil {
 		return err
@@ -47,32 +47,32 @@ func (d *document) prove(ctx context.Context, w *walk) error {
 	return violation("the document changed while it was read").Because(err)
 }
 
-// pass tries LoopX's own spelling first and any other next.
-func (d *document) pass(ctx context.Context, w *walk) error {
-	if found, ok := d.canonicalFrame(ctx); ok {
-		d.frame = found
-		err := d.run(ctx, w)
-		var halt *stop
+// verifyFast tries LoopX's own spelling first and any other next.
+func (d *document) verifyFast(ctx context.Context, w *walk) error {
+	if found, ok := d.findCanonicalLayout(ctx); ok {
+		d.layout = found
+		err := d.verifyRows(ctx, w)
+		var halt *stopError
 		if err == nil || errors.As(err, &halt) {
 			return err
 		}
 	}
-	o, err := d.outline(ctx)
+	o, err := d.scanTopLevel(ctx)
 	if err != nil {
 		return err
 	}
-	if d.frame, err = d.frameOf(o); err != nil {
+	if d.layout, err = d.checkHeader(o); err != nil {
 		return err
 	}
-	if err := d.run(ctx, w); err != nil {
+	if err := d.verifyRows(ctx, w); err != nil {
 		return err
 	}
-	w.findings.ofFrame(o)
+	w.findings.addTopLevel(o)
 	return nil
 }
 
-// ofFrame adds the oddities of the top level.
-func (f *findings) ofFrame(o outline) {
+// addTopLevel adds the oddities of the top level.
+func (f *findings) addTopLevel(o topLevel) {
 	if o.repeated != "" {
 		f.add(authority.Finding{Code: authority.FindingDuplicateKey, Field: o.repeated})
 	}
@@ -84,13 +84,13 @@ func (f *findings) ofFrame(o outline) {
 	f.add(authority.Finding{Code: authority.FindingSpelling})
 }
 
-// run proves the rows of a document whose frame is known.
-func (d *document) run(ctx context.Context, w *walk) error {
+// verifyRows proves the rows of a document whose frame is known.
+func (d *document) verifyRows(ctx context.Context, w *walk) error {
 	if w.resume != nil && w.resume.Format != d.header.format {
-		return &stop{rewritten(w.resume.cursor)}
+		return &stopError{rewrittenError(w.resume.cursor)}
 	}
-	if err := w.begin(); err != nil {
-		return &stop{err}
+	if err := w.reset(); err != nil {
+		return &stopError{err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	p := pipeline{free: make(chan *batch, batches), hash: make(chan *batch, batches), order: make(chan *batch, batches)}
@@ -100,13 +100,13 @@ func (d *document) run(ctx context.Context, w *walk) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	rows := newCutter(d, w.start(d.header.format))
-	rows.proved = w.known != nil
-	running.Go(func() { p.cut(ctx, rows) })
+	rows := newRowReader(d, w.firstRow(d.header.format))
+	rows.verified = w.knownDigests != nil
+	running.Go(func() { p.readBatches(ctx, rows) })
 	for range hashers {
-		running.Go(func() { p.seal(newSealer(d.goal, d.identity), w) })
+		running.Go(func() { p.hashBatches(newRevisionHasher(d.goal, d.identity), w) })
 	}
-	return p.collect(ctx, w, d.header)
+	return p.collectInOrder(ctx, w, d.header)
 }
 
 // pipeline carries batches from the goroutine that cuts rows through those that
@@ -116,8 +116,8 @@ type pipeline struct {
 	free, hash, order chan *batch
 }
 
-// cut fills batches until the rows end, something is wrong or ctx is done.
-func (p *pipeline) cut(ctx context.Context, c *cutter) {
+// readBatches fills batches until the rows end, something is wrong or ctx is done.
+func (p *pipeline) readBatches(ctx context.Context, c *rowReader) {
 	defer close(p.hash)
 	defer close(p.order)
 	for {
@@ -136,69 +136,69 @@ func (p *pipeline) cut(ctx context.Context, c *cutter) {
 	}
 }
 
-func (b *batch) fill(c *cutter) {
+func (b *batch) fill(c *rowReader) {
 	if b.text == nil { // growing it by steps would copy it many times
 		b.text = make([]byte, 0, min(batchSize+batchSize/4, max(0, c.end-c.offset())))
 	}
 	b.rows, b.text, b.err = b.rows[:0], b.text[:0], nil
 	for b.err == nil && len(b.text) < batchSize {
-		r, err := c.cut(&b.text)
+		r, err := c.readRow(&b.text)
 		if err != nil {
 			b.err = err
 			return
 		}
-		r.covering = c.covering
+		r.checkpointAt = c.checkpointAt
 		b.rows = append(b.rows, r)
 	}
 }
 
-// seal makes the checks of each row by itself.
-func (p *pipeline) seal(s *sealer, w *walk) {
+// hashBatches makes the checks of each row by itself.
+func (p *pipeline) hashBatches(s *revisionHasher, w *walk) {
 	var model modelCheck
 	for b := range p.hash {
 		for _, r := range b.rows {
-			if int(r.place) <= len(w.known) {
-				r.read(w.known[r.place-1])
+			if int(r.number) <= len(w.knownDigests) {
+				r.useKnownDigest(w.knownDigests[r.number-1])
 			} else {
-				r.prove(s, &model, w.audited)
+				r.verify(s, &model, w.audited)
 			}
 		}
 		b.done <- struct{}{}
 	}
 }
 
-// read makes of a row that was proved before what an audit shows of it.
-func (r *row) read(state authority.Digest) {
-	r.err = r.check()
+// useKnownDigest makes of a row that was proved before what an audit shows of it.
+func (r *row) useKnownDigest(state authority.Digest) {
+	r.err = r.validate()
 	r.digest = state
 }
 
-// prove leaves what is wrong in r.err.
-func (r *row) prove(s *sealer, model *modelCheck, audited bool) {
-	if r.err = r.check(); r.err != nil {
+// verify leaves what is wrong in r.err.
+func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
+	if r.err = r.validate(); r.err != nil {
 		return
 	}
-	r.key = keyOf(r.operationID)
-	if r.err = r.sealed(s); r.err != nil || !audited {
+	r.key = operationKeyOf(r.operationID)
+	if r.err = r.checkRevision(s); r.err != nil || !audited {
 		return
 	}
 	r.digest = authority.DigestOf(r.projection)
-	r.model = model.fault(r.projection)
-	if r.compared {
+	r.modelFault = model.findFault(r.projection)
+	if r.checkedByTracker {
 		r.odd.InexactInteger = r.odd.InexactInteger || canonical.HoldsInexactInteger(r.projection)
 	}
 }
 
-// collect takes the rows in order.
-func (p *pipeline) collect(ctx context.Context, w *walk, h header) error {
+// collectInOrder takes the rows in order.
+func (p *pipeline) collectInOrder(ctx context.Context, w *walk, h header) error {
 	var last []byte
 	for b := range p.order {
 		<-b.done
 		for _, r := range b.rows {
-			if err := w.take(r); err != nil {
+			if err := w.acceptRow(r); err != nil {
 				return err
 			}
-			w.covering = r.covering
+			w.checkpointAt = r.checkpointAt
 		}
 		if errors.Is(b.err, io.EOF) {
 			if len(b.rows) > 0 {
@@ -212,8 +212,8 @@ func (p *pipeline) collect(ctx context.Context, w *walk, h header) error {
 		last = append(last[:0], b.rows[len(b.rows)-1].projection...)
 		p.free <- b
 		if err := ctx.Err(); err != nil {
-			return &stop{err}
+			return &stopError{err}
 		}
 	}
-	return &stop{ctx.Err()}
+	return &stopError{ctx.Err()}
 }

@@ -8,60 +8,60 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// cutPlain cuts a v0 entry in LoopX's own spelling. The projection's end is
+// readCanonicalV0Row cuts a v0 entry in LoopX's own spelling. The projection's end is
 // sought by the cursor that follows it: what is found that way is the projection
 // exactly when it is a canonical value. Its form is proved against the projection
 // before, so that unchanged text is compared and not scanned.
-func (c *cutter) cutPlain(r *row, arena *[]byte) error {
-	if err := c.toNext(); err != nil {
+func (c *rowReader) readCanonicalV0Row(r *row, arena *[]byte) error {
+	if err := c.seekNext(); err != nil {
 		return err
 	}
-	c.expectOne()
+	c.prefetch()
 	start := c.offset()
 	for {
-		parts, ok, err := c.findParts(c.rest(), r.place)
+		parts, ok, err := c.findParts(c.rest(), r.number)
 		if err != nil {
 			return err
 		}
 		if ok {
-			text := keep(arena, c.take(parts.end))
-			c.last = len(text)
+			text := copyToArena(arena, c.take(parts.end))
+			c.lastLength = len(text)
 			r.span = span{start, start + int64(len(text))}
-			r.entry = parts.of(text)
-			if c.length = len(r.projection); c.proved {
+			r.entry = parts.toEntry(text)
+			if c.length = len(r.projection); c.verified {
 				return nil
 			}
-			return c.proveForm(r)
+			return c.checkCanonical(r)
 		}
-		if c.more() != nil {
-			return errGiveUp
+		if c.fill() != nil {
+			return errNeedsDiagnosis
 		}
 	}
 }
 
-// proveForm proves that the parts of a plainly cut row are canonical.
-func (c *cutter) proveForm(r *row) error {
+// checkCanonical proves that the parts of a plainly cut row are canonical.
+func (c *rowReader) checkCanonical(r *row) error {
 	if err := c.tracker.Check(r.projection); err != nil {
-		return errGiveUp
+		return errNeedsDiagnosis
 	}
-	r.compared = true
+	r.checkedByTracker = true
 	for _, part := range [][]byte{r.entry.events, r.operation, r.revision, r.entry.receipts} {
 		odd, err := canonical.Inspect(part)
 		if err != nil || odd.Respelled {
-			return errGiveUp
+			return errNeedsDiagnosis
 		}
 		r.odd.InexactInteger = r.odd.InexactInteger || odd.InexactInteger
 	}
 	return nil
 }
 
-// parts are the places of a plain entry's values.
-type parts struct {
+// entrySpans are the places of a plain entry's values.
+type entrySpans struct {
 	cursor, events, operation, projection, revision, receipts [2]int
 	end                                                       int
 }
 
-func (p *parts) of(text []byte) entry {
+func (p *entrySpans) toEntry(text []byte) entry {
 	cut := func(at [2]int) []byte { return text[at[0]:at[1]:at[1]] }
 	return entry{
 		cursor: cut(p.cursor), events: cut(p.events), operation: cut(p.operation),
@@ -71,52 +71,52 @@ func (p *parts) of(text []byte) entry {
 
 // findParts finds the values of the entry with a cursor at the start of text; ok
 // is false when text ends too early to tell.
-func (c *cutter) findParts(text []byte, cursor authority.Cursor) (p parts, ok bool, err error) {
+func (c *rowReader) findParts(text []byte, cursor authority.Cursor) (p entrySpans, ok bool, err error) {
 	s := splitter{text: text}
 	s.expect(`{"cursor":`)
 	c.mark = strconv.AppendUint(append(c.mark[:0], '"'), uint64(cursor), 10)
-	p.cursor = s.exactly(append(c.mark, '"'))
+	p.cursor = s.expectBytes(append(c.mark, '"'))
 	s.expect(`,"events":`)
-	p.events = s.value()
+	p.events = s.readValue()
 	s.expect(`,"operation_id":`)
-	p.operation = s.value()
+	p.operation = s.readValue()
 	s.expect(`,"projection":`)
 	c.mark = append(c.mark[:0], `,"provider_revision":"file:`...)
 	c.mark = append(strconv.AppendUint(c.mark, uint64(cursor), 10), ':')
-	p.projection = s.until(c.mark, c.length)
+	p.projection = s.readUntil(c.mark, c.length)
 	s.expect(revisionName)
-	p.revision = s.value()
+	p.revision = s.readValue()
 	s.expect(receiptsName)
-	p.receipts = s.value()
+	p.receipts = s.readValue()
 	s.expect("}")
 	p.end = s.pos
-	if s.odd {
-		return p, false, errGiveUp
+	if s.unexpected {
+		return p, false, errNeedsDiagnosis
 	}
-	return p, !s.short, nil
+	return p, !s.truncated, nil
 }
 
 // splitter walks over text that is expected to be laid out in one way only. Once
 // it is short or odd it stays where it is.
 type splitter struct {
-	text  []byte
-	pos   int
-	short bool // text ends too early
-	odd   bool // text is laid out in another way
+	text       []byte
+	pos        int
+	truncated  bool // text ends too early
+	unexpected bool // text is laid out in another way
 }
 
-func (s *splitter) stuck() bool { return s.short || s.odd }
+func (s *splitter) failed() bool { return s.truncated || s.unexpected }
 
-func (s *splitter) expect(name string) { s.exactly([]byte(name)) }
+func (s *splitter) expect(name string) { s.expectBytes([]byte(name)) }
 
-func (s *splitter) exactly(want []byte) (at [2]int) {
-	if s.stuck() {
+func (s *splitter) expectBytes(want []byte) (at [2]int) {
+	if s.failed() {
 		return at
 	}
 	rest := s.text[s.pos:]
 	if !bytes.HasPrefix(rest, want) {
-		s.short = bytes.HasPrefix(want, rest)
-		s.odd = !s.short
+		s.truncated = bytes.HasPrefix(want, rest)
+		s.unexpected = !s.truncated
 		return at
 	}
 	at = [2]int{s.pos, s.pos + len(want)}
@@ -124,27 +124,27 @@ func (s *splitter) exactly(want []byte) (at [2]int) {
 	return at
 }
 
-// value takes a value that something must follow.
-func (s *splitter) value() (at [2]int) {
-	if s.stuck() {
+// readValue takes a value that something must follow.
+func (s *splitter) readValue() (at [2]int) {
+	if s.failed() {
 		return at
 	}
 	n := canonical.Skip(s.text[s.pos:])
 	at = [2]int{s.pos, s.pos + n}
 	s.pos += n
-	s.short = s.pos == len(s.text)
-	s.odd = n == 0 && !s.short
+	s.truncated = s.pos == len(s.text)
+	s.unexpected = n == 0 && !s.truncated
 	return at
 }
 
-// until takes text up to a mark, which is likely to stand after so many bytes.
-func (s *splitter) until(mark []byte, likely int) (at [2]int) {
-	if s.stuck() {
+// readUntil takes text up to a mark, which is likely to stand after so many bytes.
+func (s *splitter) readUntil(mark []byte, likely int) (at [2]int) {
+	if s.failed() {
 		return at
 	}
 	n := indexNear(s.text[s.pos:], mark, likely)
 	if n < 0 {
-		s.short = true
+		s.truncated = true
 		return at
 	}
 	at = [2]int{s.pos, s.pos + n}

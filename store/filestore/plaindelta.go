@@ -6,30 +6,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// cutDelta cuts a v1 entry that holds a delta in LoopX's own spelling, scanning the delta only once.
+// readCanonicalDeltaRow cuts a v1 entry that holds a delta in LoopX's own spelling, scanning the delta only once.
 // For any other text it takes nothing, and the general path decides.
-func (c *cutter) cutDelta(r *row, arena *[]byte) (delta canonical.Delta, ok bool) {
+func (c *rowReader) readCanonicalDeltaRow(r *row, arena *[]byte) (delta canonical.Delta, ok bool) {
 	const ending = `,"kind":"delta"}}`
-	var p parts
+	var p entrySpans
 	s := splitter{text: c.rest()}
 	s.expect(`{"cursor":`)
-	p.cursor = s.value()
+	p.cursor = s.readValue()
 	s.expect(`,"events":`)
-	p.events = s.value()
+	p.events = s.readValue()
 	s.expect(`,"operation_id":`)
-	p.operation = s.value()
+	p.operation = s.readValue()
 	s.expect(revisionName)
-	p.revision = s.value()
+	p.revision = s.readValue()
 	s.expect(receiptsName)
-	p.receipts = s.value()
+	p.receipts = s.readValue()
 	s.expect(`,"state":{"delta":`)
-	at := s.until([]byte(ending[2:]), 0) // a search is faster from a rare byte
-	if s.stuck() || at[1]-2 < at[0] {
+	at := s.readUntil([]byte(ending[2:]), 0) // a search is faster from a rare byte
+	if s.failed() || at[1]-2 < at[0] {
 		return delta, false
 	}
 	s.pos -= 2
 	text := s.text[at[0]:s.pos]
-	if s.expect(ending); s.stuck() {
+	if s.expect(ending); s.failed() {
 		return delta, false
 	}
 	// The ending may also occur inside a value. What precedes it is then incomplete and does not parse.
@@ -38,20 +38,20 @@ func (c *cutter) cutDelta(r *row, arena *[]byte) (delta canonical.Delta, ok bool
 		return delta, false
 	}
 	raw := s.text[:s.pos]
-	if !c.proved {
-		if c.mark = delta.AppendSorted(c.mark[:0]); !bytes.Equal(c.mark, text) || !canonicalAround(raw, p.of(raw)) {
+	if !c.verified {
+		if c.mark = delta.AppendSorted(c.mark[:0]); !bytes.Equal(c.mark, text) || !otherMembersAreCanonical(raw, p.toEntry(raw)) {
 			return delta, false
 		}
 		r.odd.InexactInteger = canonical.HoldsInexactInteger(raw)
 	}
 	r.span = span{c.offset(), c.offset() + int64(len(raw))}
-	r.entry = p.of(keep(arena, raw[:p.receipts[1]]))
-	c.last = len(c.take(len(raw)))
+	r.entry = p.toEntry(copyToArena(arena, raw[:p.receipts[1]]))
+	c.lastLength = len(c.take(len(raw)))
 	return delta, true
 }
 
-// canonicalAround checks the members beside the delta, and that the entry cannot be nested too deeply.
-func canonicalAround(raw []byte, e entry) bool {
+// otherMembersAreCanonical checks the members beside the delta, and that the entry cannot be nested too deeply.
+func otherMembersAreCanonical(raw []byte, e entry) bool {
 	for _, part := range [][]byte{e.cursor, e.events, e.operation, e.revision, e.receipts} {
 		if canonical.Check(part) != nil {
 			return false

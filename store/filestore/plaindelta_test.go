@@ -33,9 +33,9 @@ func TestCutDeltaAgreesWithTheGeneralPath(t *testing.T) {
 	}
 	taken := 0
 	for _, text := range texts {
-		c := &cutter{format: authority.FormatFileV1, elements: &elements{window: &window{buf: text}}}
+		c := &rowReader{format: authority.FormatFileV1, elementReader: &elementReader{window: &window{buf: text}}}
 		var fast, general row
-		delta, ok := c.cutDelta(&fast, new([]byte))
+		delta, ok := c.readCanonicalDeltaRow(&fast, new([]byte))
 		if !ok {
 			if c.pos != 0 {
 				t.Fatalf("the fast path declined %s and moved on", text)
@@ -43,8 +43,8 @@ func TestCutDeltaAgreesWithTheGeneralPath(t *testing.T) {
 			continue
 		}
 		taken++
-		err := c.whole(&general, text[:c.pos], new([]byte))
-		want, _ := stateOf(general.state, "delta", "delta")
+		err := c.parseElement(&general, text[:c.pos], new([]byte))
+		want, _ := stateValue(general.state, "delta", "delta")
 		general.state = nil
 		if err != nil || fast.odd != general.odd || fmt.Sprint(fast.entry) != fmt.Sprint(general.entry) || !bytes.Equal(delta.AppendSorted(nil), want) {
 			t.Fatalf("the paths differ on %s: %v", text, err)

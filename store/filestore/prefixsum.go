@@ -25,22 +25,22 @@ func (p *prefixSum) digest(text []byte) (d authority.Digest) {
 	if p.sum == nil {
 		p.sum = sha256.New()
 	}
-	known := p.common(text)
-	p.takeUp(known)
+	known := p.commonStrides(text)
+	p.restoreState(known)
 	at := known * sumStride
 	p.text = append(p.text[:at], text[at:]...)
 	p.states = p.states[:known]
 	for ; len(text)-at >= sumStride; at += sumStride {
 		p.sum.Write(text[at : at+sumStride])
-		p.putDown()
+		p.saveState()
 	}
 	p.sum.Write(text[at:])
 	p.sum.Sum(d[:0])
 	return d
 }
 
-// common is how many strides the last text and the new one have in common.
-func (p *prefixSum) common(text []byte) int {
+// commonStrides is how many strides the last text and the new one have in common.
+func (p *prefixSum) commonStrides(text []byte) int {
 	n := min(len(p.states), len(text)/sumStride)
 	for i := range n {
 		if !bytes.Equal(p.text[i*sumStride:(i+1)*sumStride], text[i*sumStride:(i+1)*sumStride]) {
@@ -50,7 +50,7 @@ func (p *prefixSum) common(text []byte) int {
 	return n
 }
 
-func (p *prefixSum) takeUp(strides int) {
+func (p *prefixSum) restoreState(strides int) {
 	if strides == 0 {
 		p.sum.Reset()
 		return
@@ -60,7 +60,7 @@ func (p *prefixSum) takeUp(strides int) {
 	}
 }
 
-func (p *prefixSum) putDown() {
+func (p *prefixSum) saveState() {
 	var state []byte
 	if n := len(p.states); n < cap(p.states) {
 		state = p.states[:n+1][n][:0] // one that is not needed any more

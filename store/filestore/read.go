@@ -10,9 +10,9 @@ import (
 
 // Load proves the whole document and returns its head.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	v, err := s.proved(ctx)
+	v, err := s.verifiedView(ctx)
 	if err != nil {
-		return authority.Head{}, s.refuse("load", err)
+		return authority.Head{}, s.wrapError("load", err)
 	}
 	defer v.document.close()
 	head := v.document.head()
@@ -31,42 +31,42 @@ func (d *document) head() authority.Head {
 
 // Receipt proves the whole document and returns what the operation got.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
-	if err := checkOperation(operationID); err != nil {
-		return authority.Receipt{}, s.refuse("receipt", err)
+	if err := checkOperationID(operationID); err != nil {
+		return authority.Receipt{}, s.wrapError("receipt", err)
 	}
-	v, err := s.proved(ctx)
+	v, err := s.verifiedView(ctx)
 	if err != nil {
-		return authority.Receipt{}, s.refuse("receipt", err)
+		return authority.Receipt{}, s.wrapError("receipt", err)
 	}
 	defer v.document.close()
 	receipt, err := v.receipt(ctx, operationID)
-	return receipt, s.refuse("receipt", err)
+	return receipt, s.wrapError("receipt", err)
 }
 
-func checkOperation(id string) error {
+func checkOperationID(id string) error {
 	if canonical.ValidID(id) {
 		return nil
 	}
-	return failed(authority.ReasonInvalidOperationID, "operation id must be a non-empty trimmed string").
+	return failedError(authority.ReasonInvalidOperationID, "operation id must be a non-empty trimmed string").
 		Field("operation_id")
 }
 
 // Scan proves the whole document and returns a page of it.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
-		return authority.Page{}, s.refuse("scan", err)
+		return authority.Page{}, s.wrapError("scan", err)
 	}
-	v, err := s.proved(ctx)
+	v, err := s.verifiedView(ctx)
 	switch {
 	case isMissing(err):
 		b, err := authority.BoundsOf(after, limit, 0)
-		return b.Page(nil), s.refuse("scan", err)
+		return b.Page(nil), s.wrapError("scan", err)
 	case err != nil:
-		return authority.Page{}, s.refuse("scan", err)
+		return authority.Page{}, s.wrapError("scan", err)
 	}
 	defer v.document.close()
 	page, err := v.scan(ctx, after, limit)
-	return page, s.refuse("scan", err)
+	return page, s.wrapError("scan", err)
 }
 
 // Glance reads the identity beside the journal and the journal's frame from its end: what it
@@ -74,20 +74,20 @@ func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (au
 // passed over from its beginning. Nothing inside a journal stops a writer.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	g, err := s.glance(ctx)
-	return g, s.refuse("glance", err)
+	return g, s.wrapError("glance", err)
 }
 
 // Peek is the journal's format and head as its frame states them. Like Glance it verifies no row.
 func (s *Store) Peek(ctx context.Context) (authority.Format, authority.Canonical, error) {
-	d, err := s.framed(ctx)
+	d, err := s.readLayout(ctx)
 	if err != nil {
-		return "", nil, s.refuse("glance", err)
+		return "", nil, s.wrapError("glance", err)
 	}
 	return d.header.format, d.header.head, nil
 }
 
-// framed reads the frame of the document, and closes it.
-func (s *Store) framed(ctx context.Context) (*document, error) {
+// readLayout reads the frame of the document, and closes it.
+func (s *Store) readLayout(ctx context.Context) (*document, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -96,22 +96,22 @@ func (s *Store) framed(ctx context.Context) (*document, error) {
 		return nil, err
 	}
 	defer d.close()
-	found, ok := d.canonicalFrame(ctx)
+	found, ok := d.findCanonicalLayout(ctx)
 	if !ok {
-		o, err := d.outline(ctx)
+		o, err := d.scanTopLevel(ctx)
 		if err == nil {
-			found, err = d.frameOf(o)
+			found, err = d.checkHeader(o)
 		}
 		if err != nil {
-			return nil, diagnosed(err)
+			return nil, classifyReadError(err)
 		}
 	}
-	d.frame = found
+	d.layout = found
 	return d, nil
 }
 
 func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
-	d, err := s.framed(ctx)
+	d, err := s.readLayout(ctx)
 	if err != nil {
 		return g, err
 	}

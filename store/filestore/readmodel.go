@@ -13,39 +13,39 @@ import (
 // text by the least that a record can have, is another one. Wherever the short way
 // does not end in agreement, head.ModelFault decides. The head is always given to it.
 type modelCheck struct {
-	proved []byte // model and todos of the newest row that was right, as they stand there
-	at     int    // and where they stood
-	count  string
-	length int // of the text of its todos
-	sum    prefixSum
+	lastValid []byte // model and todos of the newest row that was right, as they stand there
+	at        int    // and where they stood
+	count     string
+	length    int // of the text of its todos
+	sum       prefixSum
 }
 
-// leastRecord is less than the text of any record of LoopX, which has an id, a
+// minRecordLength is less than the text of any record of LoopX, which has an id, a
 // schema_version, a role, a status and a text.
-const leastRecord = 64
+const minRecordLength = 64
 
-// fault returns the member of todo_read_model that is wrong, "" when none is.
-func (m *modelCheck) fault(projection []byte) string {
+// findFault returns the member of todo_read_model that is wrong, "" when none is.
+func (m *modelCheck) findFault(projection []byte) string {
 	at := indexNear(projection, []byte(`,"todo_read_model":{`), m.at)
 	if at < 0 {
 		return head.ModelFault(projection)
 	}
 	end := projection[at:]
-	if bytes.Equal(end, m.proved) {
+	if bytes.Equal(end, m.lastValid) {
 		return ""
 	}
-	if !m.holds(end) {
+	if !m.matchesFast(end) {
 		if fault := head.ModelFault(projection); fault != "" {
 			return fault
 		}
 	}
-	m.at, m.proved = at, append(m.proved[:0], end...)
+	m.at, m.lastValid = at, append(m.lastValid[:0], end...)
 	return ""
 }
 
-// holds reports whether the end of a projection, from its todo_read_model on, is
+// matchesFast reports whether the end of a projection, from its todo_read_model on, is
 // in LoopX's layout and agrees with itself.
-func (m *modelCheck) holds(end []byte) bool {
+func (m *modelCheck) matchesFast(end []byte) bool {
 	const todosName, digestName, countName = `},"todos":[`, `"records_sha256":"`, `"todo_count":`
 	at := bytes.Index(end, []byte(todosName))
 	if at < 0 || !bytes.HasSuffix(end, []byte("]}")) {
@@ -61,7 +61,7 @@ func (m *modelCheck) holds(end []byte) bool {
 		return false
 	}
 	count, grown := string(model[place+len(countName):]), len(todos)-m.length
-	known := count == m.count && -leastRecord < grown && grown < leastRecord
+	known := count == m.count && -minRecordLength < grown && grown < minRecordLength
 	m.count, m.length = count, len(todos)
 	return known
 }

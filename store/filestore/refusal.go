@@ -14,7 +14,7 @@ import (
 // refusal is what the inner layers return; refuse makes it the error of a verb.
 type refusal = authority.Draft
 
-func failed(reason authority.Reason, detail string) *refusal {
+func failedError(reason authority.Reason, detail string) *refusal {
 	return authority.Refuse(authority.ClassFailed, reason, detail)
 }
 
@@ -22,7 +22,7 @@ func failed(reason authority.Reason, detail string) *refusal {
 // LoopX's reason.
 var violation = authority.Violation
 
-func unreadable(err error) *refusal {
+func unreadableError(err error) *refusal {
 	return authority.Refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable,
 		"the journal could not be read").Because(err)
 }
@@ -32,9 +32,9 @@ func isMissing(err error) bool {
 	return class == authority.ClassMissing
 }
 
-// ofJSON says what an error of the canonical package means for a value inside a
+// jsonError says what an error of the canonical package means for a value inside a
 // document whose syntax was proved before.
-func ofJSON(err error) *refusal {
+func jsonError(err error) *refusal {
 	var syntax *canonical.SyntaxError
 	var depth *canonical.DepthError
 	switch {
@@ -42,7 +42,7 @@ func ofJSON(err error) *refusal {
 		return violation("file authority store JSON is invalid: " + syntax.Reason).Because(err)
 	case errors.As(err, &depth):
 		// LoopX overflows its stack here, which it reports as unavailable.
-		r := unreadable(err)
+		r := unreadableError(err)
 		r.Made.Detail = "JSON is nested deeper than LoopX can read back"
 		return r
 	case errors.Is(err, canonical.ErrNumberRange):
@@ -51,31 +51,31 @@ func ofJSON(err error) *refusal {
 	return violation("file authority store JSON is invalid: " + err.Error()).Because(err)
 }
 
-// refuse makes the answer of a verb. Errors that are not ours, such as the error
+// wrapError makes the answer of a verb. Errors that are not ours, such as the error
 // of a visit, pass.
-func (s *Store) refuse(verb string, err error) error {
+func (s *Store) wrapError(verb string, err error) error {
 	r, is := errors.AsType[*refusal](err)
 	if !is {
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		r = unreadable(err)
+		r = unreadableError(err)
 		r.Made.Detail = "the time limit was reached"
 	}
 	if verb == "commit" && r.Made.Class == authority.ClassUnavailable {
 		r.Made.Class = authority.ClassFailed // a commit never answers unavailable
 	}
 	speaker := authority.Speaker{Kind: authority.KindFile, Goal: s.options.GoalID,
-		Share: func(err error) error { return &cause{err} }}
+		Share: func(err error) error { return &redactedError{err} }}
 	return speaker.Answer(verb, r, authority.Error{})
 }
 
-// cause is an error as it may be shared: what failed and why, and not where on
+// redactedError is an error as it may be shared: what failed and why, and not where on
 // this host. The error itself stays within reach of errors.Is and errors.As.
-type cause struct{ err error }
+type redactedError struct{ err error }
 
 // Error leaves out paths.
-func (c *cause) Error() string {
+func (c *redactedError) Error() string {
 	var path *fs.PathError
 	var link *os.LinkError
 	switch {
@@ -88,4 +88,4 @@ func (c *cause) Error() string {
 }
 
 // Unwrap returns the error itself.
-func (c *cause) Unwrap() error { return c.err }
+func (c *redactedError) Unwrap() error { return c.err }

@@ -12,13 +12,13 @@ type rebuilder struct {
 	projections *canonical.Rebuilder
 }
 
-// entry makes an entry of the element at the start of text, its own text held by
+// buildEntry makes an entry of the element at the start of text, its own text held by
 // arena, and returns the element's length. False when text ends too early, or
 // when the element has to be taken the slow way, if only to say what is wrong.
-func (b *rebuilder) entry(text []byte, arena *[]byte, odd *canonical.Oddities) (e entry, length int, ok bool) {
+func (b *rebuilder) buildEntry(text []byte, arena *[]byte, odd *canonical.Oddities) (e entry, length int, ok bool) {
 	*odd = canonical.Oddities{}
 	length, ok = canonical.EachMember(text, func(key string, rest []byte) (n int, ok bool) {
-		place := e.member(key)
+		place := e.fieldFor(key)
 		if place == nil || *place != nil {
 			return 0, false
 		}
@@ -42,13 +42,13 @@ func (b *rebuilder) entry(text []byte, arena *[]byte, odd *canonical.Oddities) (
 		return n, true
 	})
 	if ok {
-		odd.Respelled = !e.isSpelled(text[:length])
+		odd.Respelled = !e.matchesCanonical(text[:length])
 	}
 	return e, length, ok
 }
 
-// isSpelled reports whether text is the canonical form of a v0 entry.
-func (e *entry) isSpelled(text []byte) bool {
+// matchesCanonical reports whether text is the canonical form of a v0 entry.
+func (e *entry) matchesCanonical(text []byte) bool {
 	for _, piece := range [][]byte{
 		[]byte(`{"cursor":`), e.cursor, []byte(`,"events":`), e.events, []byte(`,"operation_id":`), e.operation,
 		[]byte(`,"projection":`), e.projection, []byte(`,"provider_revision":`), e.revision,

@@ -16,55 +16,55 @@ import (
 func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
 	d, err := s.open()
 	if err != nil {
-		return s.refuse("salvage", err)
+		return s.wrapError("salvage", err)
 	}
 	defer d.close()
-	c := &salvage{window: newWindow(d.file, span{0, d.size}), seal: newSealer(d.goal, d.identity)}
+	c := &salvageScanner{window: newWindow(d.file, span{0, d.size}), hasher: newRevisionHasher(d.goal, d.identity)}
 	lineage, err := known.Audit(ctx, nil, func(t authority.Row) error {
-		r := &row{place: t.Cursor, previous: c.revision, entry: entry{events: t.Events, projection: t.Projection, receipts: t.Receipts,
+		r := &row{number: t.Cursor, previous: c.revision, entry: entry{events: t.Events, projection: t.Projection, receipts: t.Receipts,
 			operation: canonical.AppendString(nil, t.OperationID)}}
-		c.revision, c.state = c.seal.revision(r), append(c.state[:0], t.Projection...)
+		c.revision, c.state = c.hasher.revision(r), append(c.state[:0], t.Projection...)
 		return nil
 	})
 	for place := lineage.End.Cursor + 1; err == nil; place++ {
-		r, failed := c.find(ctx, place)
+		r, failed := c.findRow(ctx, place)
 		if errors.Is(failed, io.EOF) {
 			return nil
 		}
 		if failed != nil {
-			return s.refuse("salvage", diagnosed(failed))
+			return s.wrapError("salvage", classifyReadError(failed))
 		}
 		r.digest = authority.DigestOf(r.projection)
-		c.revision, c.state = r.claimed, append(c.state[:0], r.projection...)
+		c.revision, c.state = r.storedRevision, append(c.state[:0], r.projection...)
 		err = visit(r.authorityRow())
 	}
 	return err
 }
 
-// salvage is a search for rows, and the last one that verified.
-type salvage struct {
+// salvageScanner is a search for rows, and the last one that verified.
+type salvageScanner struct {
 	*window
-	seal     *sealer
+	hasher   *revisionHasher
 	revision string
 	state    []byte
 }
 
-// find returns the row at a place, or io.EOF. A Todo or a receipt can begin as a row does, so each match is tried.
-func (c *salvage) find(ctx context.Context, place authority.Cursor) (*row, error) {
+// findRow returns the row at a place, or io.EOF. A Todo or a receipt can begin as a row does, so each match is tried.
+func (c *salvageScanner) findRow(ctx context.Context, place authority.Cursor) (*row, error) {
 	mark := []byte(`{"cursor":"` + place.String() + `","events":`)
 	for ctx.Err() == nil {
 		at := bytes.Index(c.rest(), mark)
 		if at < 0 {
 			c.pos += max(0, len(c.rest())-len(mark))
-			if err := c.more(); err != nil {
+			if err := c.fill(); err != nil {
 				return nil, err
 			}
 			continue
 		}
 		c.pos += at
 		start := c.offset()
-		if raw, err := c.value(); err == nil {
-			if r := c.verified(place, raw); r != nil {
+		if raw, err := c.readValue(); err == nil {
+			if r := c.decodeIfValid(place, raw); r != nil {
 				return r, nil
 			}
 		}
@@ -73,19 +73,19 @@ func (c *salvage) find(ctx context.Context, place authority.Cursor) (*row, error
 	return nil, ctx.Err()
 }
 
-// verified decodes a row of either format, since the header that names the format may be damaged. It is nil for
+// decodeIfValid decodes a row of either format, since the header that names the format may be damaged. It is nil for
 // anything but the row that follows.
-func (c *salvage) verified(place authority.Cursor, raw []byte) *row {
-	r, err := decode(place, raw, span{}, nil)
+func (c *salvageScanner) decodeIfValid(place authority.Cursor, raw []byte) *row {
+	r, err := decodeRow(place, raw, span{}, nil)
 	if err != nil {
-		replayer := &cutter{format: authority.FormatFileV1}
+		replayer := &rowReader{format: authority.FormatFileV1}
 		replayer.state, _ = canonical.NewState(bytes.Clone(c.state)) // before the first row there is none, and none is needed
-		r, err = decode(place, raw, span{}, replayer)
+		r, err = decodeRow(place, raw, span{}, replayer)
 	}
 	if err != nil {
 		return nil
 	}
-	if r.previous = c.revision; r.sealed(c.seal) != nil {
+	if r.previous = c.revision; r.checkRevision(c.hasher) != nil {
 		return nil
 	}
 	return r

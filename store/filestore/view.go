@@ -18,9 +18,9 @@ import (
 //
 // The view answers CheckCommit, too, for the document as it was proved.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
-	v, err := s.view(ctx, nil)
+	v, err := s.auditedView(ctx, nil)
 	if err != nil {
-		return nil, s.refuse("audit", err)
+		return nil, s.wrapError("audit", err)
 	}
 	return v, nil
 }
@@ -31,11 +31,11 @@ type view struct {
 	document *document // nil when there is none
 	lineage  authority.Lineage
 	states   []authority.Digest // of the projections; nil where nobody audited, and there is no lineage
-	index
+	rowIndex
 	ahead readAhead
 
 	mu     sync.Mutex
-	cutter *cutter // behind the last row of the newest page, from which the next one goes on
+	reader *rowReader // behind the last row of the newest page, from which the next one goes on
 }
 
 // Lineage is what the audit proved that made the view.
@@ -60,7 +60,7 @@ func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 // Load returns the proved head; nothing is read.
 func (v *view) Load(context.Context) (authority.Head, error) {
 	if v.document == nil {
-		return authority.Head{}, v.store.refuse("load", authority.Missing())
+		return authority.Head{}, v.store.wrapError("load", authority.Missing())
 	}
 	return v.document.head(), nil
 }
@@ -68,18 +68,18 @@ func (v *view) Load(context.Context) (authority.Head, error) {
 // Receipt reads what it needs of the operation's row.
 func (v *view) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	receipt, err := v.receipt(ctx, operationID)
-	return receipt, v.store.refuse("receipt", err)
+	return receipt, v.store.wrapError("receipt", err)
 }
 
 func (v *view) receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
-	if err := checkOperation(operationID); err != nil {
+	if err := checkOperationID(operationID); err != nil {
 		return authority.Receipt{}, err
 	}
-	cursor, ok := v.operations[keyOf(operationID)]
+	cursor, ok := v.operations[operationKeyOf(operationID)]
 	if !ok {
 		return authority.Receipt{}, authority.Missing().Operation(operationID)
 	}
-	if err := errors.Join(v.unchanged(), ctx.Err()); err != nil {
+	if err := errors.Join(v.checkUnchanged(), ctx.Err()); err != nil {
 		return authority.Receipt{}, err
 	}
 	return v.receiptAt(cursor, operationID)
@@ -92,21 +92,21 @@ func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]
 		return found, nil
 	}
 	for _, id := range operationIDs {
-		if cursor, ok := v.operations[keyOf(id)]; ok {
+		if cursor, ok := v.operations[operationKeyOf(id)]; ok {
 			receipt, err := v.receiptAt(cursor, id)
 			if err != nil {
-				return nil, v.store.refuse("receipt", err)
+				return nil, v.store.wrapError("receipt", err)
 			}
 			found[id] = receipt
 		}
 	}
-	return found, v.store.refuse("receipt", errors.Join(v.unchanged(), ctx.Err()))
+	return found, v.store.wrapError("receipt", errors.Join(v.checkUnchanged(), ctx.Err()))
 }
 
 func (v *view) receiptAt(cursor uint32, operationID string) (authority.Receipt, error) {
-	found, err := v.excerpt(int(cursor - 1))
+	found, err := v.readExcerpt(int(cursor - 1))
 	if err == nil && found.operation != operationID {
-		err = moved()
+		err = modifiedError()
 	}
 	if err != nil {
 		return authority.Receipt{}, err
@@ -117,7 +117,7 @@ func (v *view) receiptAt(cursor uint32, operationID string) (authority.Receipt, 
 // Scan reads the rows of the page. The audit proved that there are more, and read them.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	page, err := v.scan(ctx, after, limit)
-	return page, v.store.refuse("scan", err)
+	return page, v.store.wrapError("scan", err)
 }
 
 func (v *view) scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
@@ -125,21 +125,21 @@ func (v *view) scan(ctx context.Context, after authority.Cursor, limit int) (aut
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), err
 	}
-	rows, err := v.read(ctx, b.First, b.Last)
+	rows, err := v.readRows(ctx, b.First, b.Last)
 	if err != nil {
 		return authority.Page{}, err
 	}
 	return b.Page(rows), nil
 }
 
-// read returns the rows first to last, which exist.
-func (v *view) read(ctx context.Context, first, last authority.Cursor) (rows []authority.Transaction, err error) {
-	if err := v.unchanged(); err != nil {
+// readRows returns the rows first to last, which exist.
+func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows []authority.Transaction, err error) {
+	if err := v.checkUnchanged(); err != nil {
 		return nil, err
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	c := v.cutterAt(first)
+	c := v.readerAt(first)
 	if c.end = v.document.rows.end; last < authority.Cursor(len(v.at)) {
 		c.end = v.at[last]
 	}
@@ -149,52 +149,52 @@ func (v *view) read(ctx context.Context, first, last authority.Cursor) (rows []a
 		if arena = arena[:0]; wanted {
 			arena = make([]byte, 0, cap(arena)) // it is the caller's from here on
 		}
-		r, err := c.cut(&arena)
+		r, err := c.readRow(&arena)
 		if err != nil {
-			return nil, moved().Because(err)
+			return nil, modifiedError().Because(err)
 		}
 		if !wanted {
 			continue
 		}
-		if err := errors.Join(r.check(), r.inOrder(), ctx.Err()); err != nil {
+		if err := errors.Join(r.validate(), r.checkCursor(), ctx.Err()); err != nil {
 			return nil, err
 		}
 		rows = append(rows, r.transaction())
 	}
-	v.cutter = c
+	v.reader = c
 	return rows, nil
 }
 
-// cutterAt is a cutter in front of a row, or in front of the checkpoint that covers
+// readerAt is a cutter in front of a row, or in front of the checkpoint that covers
 // it. It is forgotten when it is given away: one that failed is not used again.
-func (v *view) cutterAt(first authority.Cursor) *cutter {
-	c := v.cutter
-	if v.cutter = nil; c != nil && c.next == first {
+func (v *view) readerAt(first authority.Cursor) *rowReader {
+	c := v.reader
+	if v.reader = nil; c != nil && c.next == first {
 		return c
 	}
 	from := first
 	if v.document.header.format == authority.FormatFileV1 {
 		from = (first-1)/checkpointEvery*checkpointEvery + 1
 	}
-	c = newCutter(v.document, start{cursor: from, offset: v.at[from-1]})
-	c.proved = true
+	c = newRowReader(v.document, startRow{cursor: from, offset: v.at[from-1]})
+	c.verified = true
 	return c
 }
 
-// unchanged proves that the open file was not written to since the audit.
-func (v *view) unchanged() error {
+// checkUnchanged proves that the open file was not written to since the audit.
+func (v *view) checkUnchanged() error {
 	info, err := v.document.file.Stat()
 	if err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	if info.Size() != v.document.size || !info.ModTime().Equal(v.document.modified) {
-		return moved()
+		return modifiedError()
 	}
 	return nil
 }
 
-func moved() *refusal {
-	r := unreadable(nil)
+func modifiedError() *refusal {
+	r := unreadableError(nil)
 	r.Made.Detail = "the journal was changed in place after it was proved"
 	return r
 }
@@ -205,17 +205,17 @@ func (v *view) CheckCommit(ctx context.Context, request authority.CommitRequest)
 	if v.document == nil {
 		return v.store.CheckCommit(ctx, request)
 	}
-	next, err := normalise(request)
+	next, err := rowFromRequest(request)
 	if err == nil {
-		err = v.unchanged()
+		err = v.checkUnchanged()
 	}
 	if err != nil {
-		return v.store.refuse("commit", err)
+		return v.store.wrapError("commit", err)
 	}
-	stands := v.base()
-	err = stands.conflict(func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
+	stands := v.commitBase()
+	err = stands.checkConflict(func(head authority.Applied) bool { return head.Revision == request.Expected }, next)
 	if err == nil {
-		err = v.store.writable(ctx, stands, next)
+		err = v.store.checkWritable(ctx, stands, next)
 	}
-	return v.store.refuse("commit", err)
+	return v.store.wrapError("commit", err)
 }

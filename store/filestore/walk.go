@@ -18,41 +18,41 @@ type walk struct {
 	// audited adds what only an audit needs: state digests, the logical digest,
 	// oddities.
 	audited bool
-	// known are the state digests that an audit of these very bytes found; nil without one.
-	known []authority.Digest
+	// knownDigests are the state digests that an audit of these very bytes found; nil without one.
+	knownDigests []authority.Digest
 	// resume is where to begin, nil for the beginning.
-	resume *position
+	resume *resumePoint
 
-	visited authority.Cursor // newest row that visit saw
-	shown   string           // and its revision
-	proved
+	visited         authority.Cursor // newest row that visit saw
+	visitedRevision string           // and its revision
+	passResult
 }
 
-// proved is what one pass over the rows has established.
-type proved struct {
+// passResult is what one pass over the rows has established.
+type passResult struct {
 	rows     authority.Cursor
 	events   uint64
 	receipts uint64
-	index
-	states   []authority.Digest // of the projections, for an audit
-	logical  *authority.LogicalHash
-	last     row // its slices are gone; revision, digest and places stay
-	covering int64
-	findings findings
+	rowIndex
+	states       []authority.Digest // of the projections, for an audit
+	logical      *authority.LogicalHash
+	last         row // its slices are gone; revision, digest and places stay
+	checkpointAt int64
+	findings     findings
 }
 
-// stop is an error that ends a walk and is not about the document.
-type stop struct{ err error }
+// stopError is an error that ends a walk and is not about the document.
+type stopError struct{ err error }
 
 // Error is the error itself.
-func (s *stop) Error() string { return s.err.Error() }
+func (s *stopError) Error() string { return s.err.Error() }
 
 // Unwrap returns it.
-func (s *stop) Unwrap() error { return s.err }
+func (s *stopError) Unwrap() error { return s.err }
 
-// begin forgets what an earlier pass found.
-func (w *walk) begin() error {
-	w.proved = proved{index: index{operations: map[operationKey]uint32{}}}
+// reset forgets what an earlier pass found.
+func (w *walk) reset() error {
+	w.passResult = passResult{rowIndex: rowIndex{operations: map[operationKey]uint32{}}}
 	if !w.audited {
 		return nil
 	}
@@ -66,116 +66,116 @@ func (w *walk) begin() error {
 	return err
 }
 
-// start is where a pass has to begin for this walk.
-func (w *walk) start(format authority.Format) start {
+// firstRow is where a pass has to begin for this walk.
+func (w *walk) firstRow(format authority.Format) startRow {
 	if w.resume == nil {
-		return start{cursor: 1}
+		return startRow{cursor: 1}
 	}
 	if format == authority.FormatFileV1 {
-		return start{cursor: (w.resume.cursor-1)/checkpointEvery*checkpointEvery + 1, offset: w.resume.Checkpoint}
+		return startRow{cursor: (w.resume.cursor-1)/checkpointEvery*checkpointEvery + 1, offset: w.resume.Checkpoint}
 	}
-	return start{cursor: w.resume.cursor, offset: w.resume.Row}
+	return startRow{cursor: w.resume.cursor, offset: w.resume.Row}
 }
 
-// take adds a row whose own checks passed.
-func (w *walk) take(r *row) error {
-	if w.resume != nil && r.place <= w.resume.cursor {
-		return w.recognise(r)
+// acceptRow adds a row whose own checks passed.
+func (w *walk) acceptRow(r *row) error {
+	if w.resume != nil && r.number <= w.resume.cursor {
+		return w.checkBookmarkRow(r)
 	}
-	if r.place >= 1<<32 {
-		return r.at(violation("more rows than this reader can count"), "")
+	if r.number >= 1<<32 {
+		return r.errorAt(violation("more rows than this reader can count"), "")
 	}
-	if err := r.inOrder(); err != nil {
+	if err := r.checkCursor(); err != nil {
 		return err
 	}
-	if w.known == nil {
-		if err := w.newOperation(r); err != nil {
+	if w.knownDigests == nil {
+		if err := w.recordOperation(r); err != nil {
 			return err
 		}
 	}
 	if r.err != nil {
 		return r.err
 	}
-	w.add(r)
-	if r.place == w.visited && r.claimed != w.shown {
-		return &stop{superseded()}
+	w.countRow(r)
+	if r.number == w.visited && r.storedRevision != w.visitedRevision {
+		return &stopError{duplicateCommittedError()}
 	}
-	if w.visit == nil || r.place <= w.visited {
+	if w.visit == nil || r.number <= w.visited {
 		return nil
 	}
-	w.visited, w.shown = r.place, r.claimed
+	w.visited, w.visitedRevision = r.number, r.storedRevision
 	if err := w.visit(r); err != nil {
-		return &stop{err}
+		return &stopError{err}
 	}
 	return nil
 }
 
-func (w *walk) newOperation(r *row) error {
+func (w *walk) recordOperation(r *row) error {
 	if _, twice := w.operations[r.key]; twice {
-		return r.at(violation("file authority store operation identity is duplicated"), "operation_id")
+		return r.errorAt(violation("file authority store operation identity is duplicated"), "operation_id")
 	}
-	w.operations[r.key] = uint32(r.place)
+	w.operations[r.key] = uint32(r.number)
 	return nil
 }
 
-func (w *walk) add(r *row) {
-	w.rows = r.place
-	w.place(r)
+func (w *walk) countRow(r *row) {
+	w.rows = r.number
+	w.addRow(r)
 	w.events += r.events
 	w.receipts += r.receipts
-	w.last = row{place: r.place, span: r.span, claimed: r.claimed, digest: r.digest, operationID: r.operationID}
+	w.last = row{number: r.number, span: r.span, storedRevision: r.storedRevision, digest: r.digest, operationID: r.operationID}
 	if w.audited {
 		w.states = append(w.states, r.digest)
 		w.logical.Add(r.authorityRow())
-		w.findings.of(r)
+		w.findings.addRow(r)
 	}
 }
 
-// recognise compares a remembered row; the rows between its checkpoint and it
+// checkBookmarkRow compares a remembered row; the rows between its checkpoint and it
 // were only replayed.
-func (w *walk) recognise(r *row) error {
-	if r.place < w.resume.cursor {
+func (w *walk) checkBookmarkRow(r *row) error {
+	if r.number < w.resume.cursor {
 		return nil
 	}
-	if r.inOrder() != nil || r.claimed != string(w.resume.revision) || r.digest != w.resume.digest {
-		return &stop{rewritten(w.resume.cursor)}
+	if r.checkCursor() != nil || r.storedRevision != string(w.resume.revision) || r.digest != w.resume.digest {
+		return &stopError{rewrittenError(w.resume.cursor)}
 	}
-	w.rows = r.place
-	w.last = row{place: r.place, span: r.span, claimed: r.claimed, digest: r.digest, operationID: r.operationID}
+	w.rows = r.number
+	w.last = row{number: r.number, span: r.span, storedRevision: r.storedRevision, digest: r.digest, operationID: r.operationID}
 	return nil
 }
 
-// superseded refuses a document in which a pass met rows that do not count: a
+// duplicateCommittedError refuses a document in which a pass met rows that do not count: a
 // second `committed` follows, which is the one that does. What was shown
 // cannot be taken back, and a revision stands for all rows up to it.
-func superseded() *refusal {
+func duplicateCommittedError() *refusal {
 	return violation("committed stands twice, and rows of the first were read").Field("committed")
 }
 
-func rewritten(cursor authority.Cursor) *refusal {
-	return failed(authority.ReasonRewritten, "the remembered row no longer stands where it stood").
+func rewrittenError(cursor authority.Cursor) *refusal {
+	return failedError(authority.ReasonRewritten, "the remembered row no longer stands where it stood").
 		At(uint64(cursor))
 }
 
 // finish makes the checks that need all rows, given the projection of the last.
 func (w *walk) finish(h header, projection []byte) error {
-	if err := w.counted(h); err != nil {
+	if err := w.checkCount(h); err != nil {
 		return err
 	}
 	if w.rows < w.visited {
-		return &stop{superseded()}
+		return &stopError{duplicateCommittedError()}
 	}
-	if err := headMatches(h, w.last.claimed, projection); err != nil || !w.audited {
+	if err := checkHead(h, w.last.storedRevision, projection); err != nil || !w.audited {
 		return err
 	}
-	w.findings.ofHead(w.last, projection)
+	w.findings.addHead(w.last, projection)
 	return nil
 }
 
-// counted compares the number of rows with the header's cursor.
-func (w *walk) counted(h header) error { return countIs(h, w.rows) }
+// checkCount compares the number of rows with the header's cursor.
+func (w *walk) checkCount(h header) error { return checkRowCount(h, w.rows) }
 
-func countIs(h header, rows authority.Cursor) error {
+func checkRowCount(h header, rows authority.Cursor) error {
 	if rows != 0 && !isCursor(h.cursor) {
 		return violation("provider cursor is invalid").Field("cursor")
 	}
@@ -185,7 +185,7 @@ func countIs(h header, rows authority.Cursor) error {
 	return nil
 }
 
-func headMatches(h header, revision string, projection []byte) error {
+func checkHead(h header, revision string, projection []byte) error {
 	if h.revision != revision {
 		return violation("file authority store head lineage is invalid").Field("provider_revision")
 	}
@@ -198,7 +198,7 @@ func headMatches(h header, revision string, projection []byte) error {
 // transaction is the row in the words of the store contract.
 func (r *row) transaction() authority.Transaction {
 	return authority.Transaction{
-		Cursor: r.place, Revision: authority.Revision(r.claimed), OperationID: r.operationID,
+		Cursor: r.number, Revision: authority.Revision(r.storedRevision), OperationID: r.operationID,
 		Events: r.entry.events, Projection: r.projection, Receipts: r.entry.receipts,
 	}
 }
@@ -228,11 +228,11 @@ func (f *findings) add(found authority.Finding) {
 	f.kinds = append(f.kinds, finding{Finding: found, rows: 1})
 }
 
-func (f *findings) of(r *row) {
-	if r.odd == (canonical.Oddities{}) && r.model == "" {
+func (f *findings) addRow(r *row) {
+	if r.odd == (canonical.Oddities{}) && r.modelFault == "" {
 		return
 	}
-	found := authority.Finding{Cursor: r.place, OperationID: r.operationID, Field: fmt.Sprintf("committed[%d]", r.place-1)}
+	found := authority.Finding{Cursor: r.number, OperationID: r.operationID, Field: fmt.Sprintf("committed[%d]", r.number-1)}
 	if r.odd.Respelled {
 		found.Code = authority.FindingSpelling
 		f.add(found)
@@ -245,21 +245,21 @@ func (f *findings) of(r *row) {
 		found.Code = authority.FindingInexactInteger
 		f.add(found)
 	}
-	if r.model != "" {
-		found.Code, found.Field = authority.FindingReadModel, found.Field+".projection.todo_read_model."+r.model
+	if r.modelFault != "" {
+		found.Code, found.Field = authority.FindingReadModel, found.Field+".projection.todo_read_model."+r.modelFault
 		f.add(found)
 	}
 }
 
-// ofHead looks at the read model of the newest row once more, record by record.
-func (f *findings) ofHead(last row, projection []byte) {
+// addHead looks at the read model of the newest row once more, record by record.
+func (f *findings) addHead(last row, projection []byte) {
 	for _, kind := range f.kinds {
 		if kind.Code == authority.FindingReadModel {
 			return
 		}
 	}
-	if last.model = head.ModelFault(projection); last.model != "" {
-		f.of(&last)
+	if last.modelFault = head.ModelFault(projection); last.modelFault != "" {
+		f.addRow(&last)
 	}
 }
 

@@ -46,9 +46,9 @@ func (w *window) offset() int64 { return w.base + int64(w.pos) }
 // rest is what is in memory and not taken.
 func (w *window) rest() []byte { return w.buf[w.pos:] }
 
-// more brings in further bytes behind rest, at least doubling it where there are
+// fill brings in further bytes behind rest, at least doubling it where there are
 // any; io.EOF when the end is in memory already.
-func (w *window) more() error {
+func (w *window) fill() error {
 	if len(w.rest()) >= largestValue {
 		return errValueTooLarge
 	}
@@ -78,14 +78,14 @@ func (w *window) more() error {
 // ensure brings in bytes until n are there or the end is; it reports no error,
 // since the next more meets it again.
 func (w *window) ensure(n int) {
-	for len(w.rest()) < n && w.more() == nil {
+	for len(w.rest()) < n && w.fill() == nil {
 	}
 }
 
 // peek returns the next byte, 0 at the end, which is never part of a JSON structure.
 func (w *window) peek() (byte, error) {
 	if w.pos == len(w.buf) {
-		if err := w.more(); err == io.EOF {
+		if err := w.fill(); err == io.EOF {
 			return 0, nil
 		} else if err != nil {
 			return 0, err
@@ -94,8 +94,8 @@ func (w *window) peek() (byte, error) {
 	return w.buf[w.pos], nil
 }
 
-// blanks skips white space and returns the byte after it, 0 at the end.
-func (w *window) blanks() (byte, error) {
+// skipSpace skips white space and returns the byte after it, 0 at the end.
+func (w *window) skipSpace() (byte, error) {
 	for {
 		c, err := w.peek()
 		if err != nil || c != ' ' && c != '\t' && c != '\n' && c != '\r' {
@@ -105,35 +105,35 @@ func (w *window) blanks() (byte, error) {
 	}
 }
 
-// value brings a whole value into memory and takes it.
-func (w *window) value() ([]byte, error) {
+// readValue brings a whole value into memory and takes it.
+func (w *window) readValue() ([]byte, error) {
 	for {
-		var f framer
+		var f valueScanner
 		// Skip is the faster framer, but a value cut short ends for it where text does.
-		if n := canonical.Skip(w.rest()); n > 0 && n < len(w.rest()) && nested(w.rest()) {
+		if n := canonical.Skip(w.rest()); n > 0 && n < len(w.rest()) && isSelfDelimiting(w.rest()) {
 			return w.take(n), nil
 		}
 		if n, done := f.feed(w.rest()); done {
 			return w.take(n), nil
 		}
-		if err := w.more(); err == io.EOF {
-			return w.lastValue(&f)
+		if err := w.fill(); err == io.EOF {
+			return w.finalScalar(&f)
 		} else if err != nil {
 			return nil, err
 		}
 	}
 }
 
-// nested reports whether a value ends with its own closing mark.
-func nested(text []byte) bool {
+// isSelfDelimiting reports whether a value ends with its own closing mark.
+func isSelfDelimiting(text []byte) bool {
 	kind := canonical.Kind(text)
 	return kind == canonical.Object || kind == canonical.Array || kind == canonical.String
 }
 
-// lastValue is a scalar that ends where the text does.
-func (w *window) lastValue(f *framer) ([]byte, error) {
+// finalScalar is a scalar that ends where the text does.
+func (w *window) finalScalar(f *valueScanner) ([]byte, error) {
 	if !f.scalar {
-		return nil, w.broken("unexpected end")
+		return nil, w.syntaxError("unexpected end")
 	}
 	return w.take(len(w.rest())), nil
 }
@@ -144,10 +144,10 @@ func (w *window) take(n int) []byte {
 	return taken
 }
 
-// pass takes a value without holding it, and returns where it stood.
-func (w *window) pass() (span, error) {
+// skipValue takes a value without holding it, and returns where it stood.
+func (w *window) skipValue() (span, error) {
 	place := span{start: w.offset()}
-	var f framer
+	var f valueScanner
 	for {
 		n, done := f.feed(w.rest())
 		w.pos += n
@@ -155,25 +155,25 @@ func (w *window) pass() (span, error) {
 		if done {
 			return place, nil
 		}
-		err := w.more()
+		err := w.fill()
 		switch {
 		case err == io.EOF && f.scalar:
 			return place, nil
 		case err == io.EOF:
-			return place, w.broken("unexpected end")
+			return place, w.syntaxError("unexpected end")
 		case err != nil:
 			return place, err
 		}
 	}
 }
 
-func (w *window) broken(reason string) error {
+func (w *window) syntaxError(reason string) error {
 	return &canonical.SyntaxError{Offset: int(w.offset()), Reason: reason}
 }
 
-// framer finds the end of a JSON value by its quotes and brackets alone. It
+// valueScanner finds the end of a JSON value by its quotes and brackets alone. It
 // proves nothing: what it frames is given to the canonical package.
-type framer struct {
+type valueScanner struct {
 	depth    int
 	inString bool
 	escaped  bool
@@ -189,7 +189,7 @@ const (
 	delimiter
 )
 
-var meaning = func() (table [256]byte) {
+var byteClass = func() (table [256]byte) {
 	table['{'], table['['] = opening, opening
 	table['}'], table[']'] = closing, closing
 	table['"'] = quote
@@ -201,10 +201,10 @@ var meaning = func() (table [256]byte) {
 
 // feed takes text up to the end of the value and returns how many bytes of text
 // belong to it and whether it ended.
-func (f *framer) feed(text []byte) (n int, done bool) {
+func (f *valueScanner) feed(text []byte) (n int, done bool) {
 	for i := 0; i < len(text); i++ {
 		if f.inString {
-			i = f.string(text, i)
+			i = f.scanString(text, i)
 			if f.inString || i == len(text) {
 				return len(text), false
 			}
@@ -213,7 +213,7 @@ func (f *framer) feed(text []byte) (n int, done bool) {
 			}
 			continue
 		}
-		switch meaning[text[i]] {
+		switch byteClass[text[i]] {
 		case plain:
 			f.scalar = f.scalar || f.depth == 0
 		case opening:
@@ -236,16 +236,16 @@ func (f *framer) feed(text []byte) (n int, done bool) {
 	return len(text), false
 }
 
-// string goes on inside a string and returns the place of the quote that ends
+// scanString goes on inside a string and returns the place of the quote that ends
 // it, or the end of text.
-func (f *framer) string(text []byte, i int) int {
+func (f *valueScanner) scanString(text []byte, i int) int {
 	if f.escaped {
 		f.escaped = false
 		i++
 	}
 	for i < len(text) {
 		if i+8 <= len(text) {
-			ends := marked(binary.LittleEndian.Uint64(text[i:]))
+			ends := quoteOrBackslashMask(binary.LittleEndian.Uint64(text[i:]))
 			if ends == 0 {
 				i += 8
 				continue
@@ -268,9 +268,9 @@ func (f *framer) string(text []byte, i int) int {
 	return len(text)
 }
 
-// marked sets the high bit of the first byte that is a quote or a backslash, and
+// quoteOrBackslashMask sets the high bit of the first byte that is a quote or a backslash, and
 // perhaps of later ones.
-func marked(word uint64) uint64 {
+func quoteOrBackslashMask(word uint64) uint64 {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	quotes, slashes := word^ones*'"', word^ones*'\\'
 	return ((quotes-ones)&^quotes | (slashes-ones)&^slashes) & highs

@@ -6,8 +6,8 @@ import "github.com/loopx-project/loopx-migrate/legacy"
 func OpenFirstRules(options Options) *Store {
 	options.Heads = nil // they remember heads by the bytes of the files alone
 	s := Open(options)
-	read := s.kept
-	s.kept = func() (legacy.Kept, error) {
+	read := s.loadFiles
+	s.loadFiles = func() (legacy.Kept, error) {
 		kept, err := read()
 		kept.Files.FirstRules = true
 		return kept, err

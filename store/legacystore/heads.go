@@ -17,11 +17,11 @@ type Heads struct {
 	source authority.Digest
 }
 
-// of is the head that files stand for, and the digest of the one that they say, with their own mode. Files that something
+// headFor is the head that files stand for, and the digest of the one that they say, with their own mode. Files that something
 // blocks are never remembered.
-func (h *Heads) of(files legacy.Files) (authority.Canonical, authority.Digest, error) {
+func (h *Heads) headFor(files legacy.Files) (authority.Canonical, authority.Digest, error) {
 	if h == nil {
-		return said(files)
+		return parseHead(files)
 	}
 	text, err := legacy.Kept{Files: files}.Encode()
 	if err != nil {
@@ -30,7 +30,7 @@ func (h *Heads) of(files legacy.Files) (authority.Canonical, authority.Digest, e
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if known := authority.DigestOf(text); known != h.files {
-		head, source, err := said(files)
+		head, source, err := parseHead(files)
 		if err != nil {
 			return nil, source, err
 		}
@@ -39,7 +39,7 @@ func (h *Heads) of(files legacy.Files) (authority.Canonical, authority.Digest, e
 	return h.head, h.source, nil
 }
 
-func said(files legacy.Files) (authority.Canonical, authority.Digest, error) {
+func parseHead(files legacy.Files) (authority.Canonical, authority.Digest, error) {
 	goal := legacy.Inspect(files, time.Time{}) // the clock judges leases, which no head depends on
 	head, err := goal.Projection()
 	if err != nil {

@@ -35,7 +35,7 @@ func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Rece
 	case errors.Is(err, errFound):
 		return receipt, nil
 	case err == nil:
-		err = s.refusal("receipt", authority.ClassMissing, authority.ReasonNone, "no such operation", nil)
+		err = s.newError("receipt", authority.ClassMissing, authority.ReasonNone, "no such operation", nil)
 	}
 	return receipt, err
 }
@@ -70,7 +70,7 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 
 // CheckCommit refuses.
 func (s *Store) CheckCommit(context.Context, authority.CommitRequest) error {
-	return s.refusal("commit", authority.ClassUnavailable, authority.ReasonWriteUnavailable, "the Markdown files take no commit", nil)
+	return s.newError("commit", authority.ClassUnavailable, authority.ReasonWriteUnavailable, "the Markdown files take no commit", nil)
 }
 
 // View is the history as it was audited; the files of a store are read once.

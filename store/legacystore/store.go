@@ -42,16 +42,16 @@ type Options struct {
 // Store is read only. It reads the files once, when it is first asked.
 type Store struct {
 	authority.Named
-	options Options
-	kept    func() (legacy.Kept, error)
+	options   Options
+	loadFiles func() (legacy.Kept, error)
 }
 
 // Open names the files; nothing is looked up yet.
 func Open(options Options) *Store {
-	return &Store{Named: authority.Name(authority.KindLegacy, options.GoalID), options: options, kept: sync.OnceValues(func() (legacy.Kept, error) { return read(options) })}
+	return &Store{Named: authority.Name(authority.KindLegacy, options.GoalID), options: options, loadFiles: sync.OnceValues(func() (legacy.Kept, error) { return readFiles(options) })}
 }
 
-func read(options Options) (legacy.Kept, error) {
+func readFiles(options Options) (legacy.Kept, error) {
 	if options.Kept == "" {
 		files, err := options.Live()
 		return legacy.Kept{Files: files, OperationID: "unplanned"}, err
@@ -86,35 +86,35 @@ func (s *Store) Close() error {
 	return s.options.Retained.Close()
 }
 
-// refusal is every error of this store.
-func (s *Store) refusal(verb string, class authority.Class, reason authority.Reason, detail string, err error) *authority.Error {
+// newError is every error of this store.
+func (s *Store) newError(verb string, class authority.Class, reason authority.Reason, detail string, err error) *authority.Error {
 	return &authority.Error{Verb: verb, Kind: authority.KindLegacy, Goal: s.options.GoalID, Class: class, Reason: reason, Detail: detail, Err: err}
 }
 
-// unread sorts what kept the files from being read. Of a path only the cause is told.
-func (s *Store) unread(verb string, err error) error {
+// classifyReadError sorts what kept the files from being read. Of a path only the cause is told.
+func (s *Store) classifyReadError(verb string, err error) error {
 	var path *fs.PathError
 	var held *legacy.HoldError
 	switch {
 	case errors.As(err, &held):
-		return s.refusal(verb, authority.ClassFailed, authority.ReasonDefect, held.Error(), nil)
+		return s.newError(verb, authority.ClassFailed, authority.ReasonDefect, held.Error(), nil)
 	case errors.Is(err, fs.ErrNotExist):
-		return s.refusal(verb, authority.ClassMissing, authority.ReasonNone, "the files are not there", nil)
+		return s.newError(verb, authority.ClassMissing, authority.ReasonNone, "the files are not there", nil)
 	case errors.As(err, &path):
-		return s.refusal(verb, authority.ClassUnavailable, authority.ReasonReadUnavailable, path.Err.Error(), nil)
+		return s.newError(verb, authority.ClassUnavailable, authority.ReasonReadUnavailable, path.Err.Error(), nil)
 	case errors.Is(err, legacy.ErrKept):
-		return s.refusal(verb, authority.ClassFailed, authority.ReasonDefect, "the kept files are not what was written", nil)
+		return s.newError(verb, authority.ClassFailed, authority.ReasonDefect, "the kept files are not what was written", nil)
 	}
-	return s.refusal(verb, authority.ClassUnavailable, authority.ReasonReadUnavailable, "", err)
+	return s.newError(verb, authority.ClassUnavailable, authority.ReasonReadUnavailable, "", err)
 }
 
-// transaction is what the files say, as the row after a cursor and the head that stood there, nil for none.
-func (s *Store) transaction(after authority.Cursor, before authority.Canonical) (authority.Row, error) {
-	kept, err := s.kept()
+// buildRow is what the files say, as the row after a cursor and the head that stood there, nil for none.
+func (s *Store) buildRow(after authority.Cursor, before authority.Canonical) (authority.Row, error) {
+	kept, err := s.loadFiles()
 	if err != nil {
 		return authority.Row{}, err
 	}
-	head, source, err := s.options.Heads.of(kept.Files)
+	head, source, err := s.options.Heads.headFor(kept.Files)
 	if err != nil {
 		return authority.Row{}, err
 	}
@@ -125,14 +125,14 @@ func (s *Store) transaction(after authority.Cursor, before authority.Canonical) 
 		head = legacy.CountOn(head, before)
 	}
 	tx := authority.Transaction{Cursor: after + 1, OperationID: kept.OperationID, Projection: head,
-		Events: s.mark(EventSchema, kept, source), Receipts: s.mark(ReceiptSchema, kept, source)}
+		Events: s.importRecord(EventSchema, kept, source), Receipts: s.importRecord(ReceiptSchema, kept, source)}
 	sum := authority.DigestOf([]byte(tx.OperationID + "\n" + string(tx.Events) + "\n" + authority.DigestOf(head).String()))
 	tx.Revision = authority.Revision(string(authority.KindLegacy) + ":" + sum.String()[:32] + ":" + tx.Cursor.String())
 	return authority.Row{Transaction: tx, StateDigest: authority.DigestOf(head)}, nil
 }
 
-// mark is a list of one event or receipt. source is the digest of the head as the files say it, with their own mode.
-func (s *Store) mark(schema string, kept legacy.Kept, source authority.Digest) authority.Canonical {
+// importRecord is a list of one event or receipt. source is the digest of the head as the files say it, with their own mode.
+func (s *Store) importRecord(schema string, kept legacy.Kept, source authority.Digest) authority.Canonical {
 	m := canonical.Map{}
 	m.SetText("goal_id", s.options.GoalID)
 	m.SetText("import_plan_sha256", kept.Plan.String())

@@ -123,7 +123,7 @@ func TestCommitsOfLoopXMakeItsDatabase(t *testing.T) {
 	for _, name := range []string{"sqlite-v2-small", "sqlite-v2-traps"} {
 		t.Run(name, func(t *testing.T) {
 			want := fixture.Expected(t, name)
-			o := begun(t, string(want.Goal), authority.Identity(want.Identity.StoreIdentity))
+			o := emptyDatabase(t, string(want.Goal), authority.Identity(want.Identity.StoreIdentity))
 			s := openStore(t, o)
 			for i, commit := range fixture.Commits(t, name) {
 				request := authority.CommitRequest{Expected: authority.Revision(commit.Expected), OperationID: string(commit.OperationID),

@@ -27,29 +27,29 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.auditUntilSteady(ctx, a)
+		err = s.auditUntilUnchanged(ctx, a)
 	}
 	if err != nil {
-		return authority.Lineage{}, s.answer("audit", err, unreadable)
+		return authority.Lineage{}, s.wrapError("audit", err, readFailure)
 	}
 	return a.Lineage, nil
 }
 
-func (s *Store) auditUntilSteady(ctx context.Context, a *audit) error {
+func (s *Store) auditUntilUnchanged(ctx context.Context, a *audit) error {
 	for { // at most twice
-		l, err := s.aim(ctx)
+		l, err := s.openReader(ctx)
 		if err != nil {
 			return err
 		}
 		if l == nil {
-			return a.absent()
+			return a.finishWithoutFile()
 		}
-		fromStart := a.whole && a.Last.Cursor == 0
-		err = l.reading(ctx, func() error { return a.run(ctx, l.session) })
+		fromStart := a.fromStart && a.Last.Cursor == 0
+		err = l.inReadTransaction(ctx, func() error { return a.run(ctx, l.session) })
 		if err == nil && fromStart {
-			s.options.Proofs.remember(ctx, l, a.Lineage)
+			s.options.Proofs.add(ctx, l, a.Lineage)
 		}
-		steady := !s.disturbed(l)
+		steady := !s.detectWrite(l)
 		err = errors.Join(err, l.close())
 		var visitors *authority.VisitError
 		if steady || errors.As(err, &visitors) {
@@ -61,9 +61,9 @@ func (s *Store) auditUntilSteady(ctx context.Context, a *audit) error {
 // audit is one audit and how far it has come.
 type audit struct {
 	authority.Trail
-	whole    bool           // from the beginning: the file itself is checked too
-	mark     string         // digest of the last commit; empty from a bookmark of an earlier release
-	findings map[string]int // how many of each code
+	fromStart        bool           // from the beginning: the file itself is checked too
+	lastCommitDigest string         // digest of the last commit; empty from a bookmark of an earlier release
+	findings         map[string]int // how many of each code
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -71,8 +71,8 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 	if err != nil {
 		return nil, err
 	}
-	a := &audit{Trail: trail, whole: from == nil, findings: map[string]int{}}
-	if a.Lineage.Events, a.Lineage.Receipts, a.mark, err = parsePosition(a.Last.Position); err != nil {
+	a := &audit{Trail: trail, fromStart: from == nil, findings: map[string]int{}}
+	if a.Lineage.Events, a.Lineage.Receipts, a.lastCommitDigest, err = parsePosition(a.Last.Position); err != nil {
 		return nil, authority.Rewritten("the bookmark is not one of this store").Because(err)
 	}
 	return a, nil
@@ -81,7 +81,7 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 // A bookmark's position is how many events and receipts the rows up to it have, and the digest of its commit:
 // the revision only counts, and another commit may lead to the same state.
 
-func position(l authority.Lineage, mark string) string {
+func formatPosition(l authority.Lineage, mark string) string {
 	return strings.TrimSpace(fmt.Sprintf("%d events, %d receipts %s", l.Events, l.Receipts, mark))
 }
 
@@ -94,8 +94,8 @@ func parsePosition(text string) (events, receipts uint64, mark string, err error
 	return events, receipts, mark, err
 }
 
-// absent is an audit of a file that is not there.
-func (a *audit) absent() error {
+// finishWithoutFile is an audit of a file that is not there.
+func (a *audit) finishWithoutFile() error {
 	if a.Last.Cursor != 0 {
 		return authority.Rewritten("the database is gone").At(uint64(a.Last.Cursor))
 	}
@@ -106,94 +106,94 @@ func (a *audit) absent() error {
 
 // run audits what the session shows, from a.Last to the head.
 func (a *audit) run(ctx context.Context, s *session) error {
-	if err := s.admit(); err != nil {
-		return newerFormatWanted(err)
+	if err := s.checkMetadata(); err != nil {
+		return markUpgradeNeeded(err)
 	}
 	a.Lineage.Format, a.Lineage.Identity = authority.FormatSQLiteV2, s.identity
-	s.proved = uint64(a.Last.Cursor)
-	end, err := s.ending()
+	s.countedThrough = uint64(a.Last.Cursor)
+	end, err := s.verifyHead()
 	if err != nil {
 		return err
 	}
-	if a.whole {
-		if err := a.inspect(s); err != nil {
+	if a.fromStart {
+		if err := a.inspectFile(s); err != nil {
 			return err
 		}
 	}
-	start, err := a.start(ctx, s, end)
+	start, err := a.startReplayer(ctx, s, end)
 	if err != nil {
 		return err
 	}
-	if err := a.stream(ctx, s, start, end); err != nil {
+	if err := a.verifyRows(ctx, s, start, end); err != nil {
 		return err
 	}
 	return a.finish(s, end)
 }
 
-// newerFormatWanted tells a database that LoopX can migrate from one that is broken.
-func newerFormatWanted(err error) error {
+// markUpgradeNeeded tells a database that LoopX can migrate from one that is broken.
+func markUpgradeNeeded(err error) error {
 	if said, is := errors.AsType[*refusal](err); is && said.Made.Detail == versionOne {
 		said.Made.Reason = authority.ReasonFormatUnsupported
 	}
 	return err
 }
 
-// start is the replayer that stands on the last row proved, which must stand there still.
-func (a *audit) start(ctx context.Context, s *session, end ending) (*replayer, error) {
+// startReplayer is the replayer that stands on the last row proved, which must stand there still.
+func (a *audit) startReplayer(ctx context.Context, s *session, end headState) (*replayer, error) {
 	p := &replayer{identity: s.identity}
 	at := uint64(a.Last.Cursor)
 	if at == 0 {
-		return p, p.stand(0, "", emptyState)
+		return p, p.reset(0, "", emptyState)
 	}
-	if a.Last.Revision != revision(s.identity, at) || at > end.cursor {
+	if a.Last.Revision != revisionAt(s.identity, at) || at > end.cursor {
 		return nil, authority.Rewritten("the remembered row is not in this history").At(at)
 	}
-	err := s.window(ctx, at, at, func(r record, state []byte) error {
-		if !equals(a.Last.StateDigest, r.state) {
+	err := s.verifyRange(ctx, at, at, func(r record, state []byte) error {
+		if !digestEquals(a.Last.StateDigest, r.state) {
 			return authority.Rewritten("the remembered state is not the one that is there").At(at).
 				Operation(r.operationID)
 		}
-		if a.mark != "" && a.mark != r.commit {
+		if a.lastCommitDigest != "" && a.lastCommitDigest != r.commit {
 			return authority.Rewritten("another commit stands at the remembered place").At(at).Operation(r.operationID)
 		}
-		a.mark = r.commit
-		return p.stand(at, r.state, state)
+		a.lastCommitDigest = r.commit
+		return p.reset(at, r.state, state)
 	})
 	return p, err
 }
 
 // finish closes the lineage when the last row is the head.
-func (a *audit) finish(s *session, end ending) error {
+func (a *audit) finish(s *session, end headState) error {
 	if uint64(a.Last.Cursor) != end.cursor {
 		return violation(notContiguous).Field("commits.cursor").At(uint64(a.Last.Cursor) + 1)
 	}
-	if end.cursor != 0 && !equals(a.Last.StateDigest, end.digest) {
+	if end.cursor != 0 && !digestEquals(a.Last.StateDigest, end.digest) {
 		return violation(headDigestMismatch).Field("head.state_digest").At(end.cursor)
 	}
-	if end.respelled {
-		a.note(authority.Finding{Code: authority.FindingSpelling, Field: "head.projection"})
+	if end.nonCanonical {
+		a.addFinding(authority.Finding{Code: authority.FindingSpelling, Field: "head.projection"})
 	}
 	if member := head.ModelFault(end.projection); member != "" {
-		a.note(authority.Finding{Code: authority.FindingReadModel, Cursor: authority.Cursor(end.cursor),
+		a.addFinding(authority.Finding{Code: authority.FindingReadModel, Cursor: authority.Cursor(end.cursor),
 			OperationID: end.last.operationID, Field: "head.projection.todo_read_model." + member})
 	}
 	var pages, size int64
-	if err := s.row([]any{&pages}, "PRAGMA page_count"); err != nil {
+	if err := s.queryRow([]any{&pages}, "PRAGMA page_count"); err != nil {
 		return err
 	}
-	if err := s.row([]any{&size}, "PRAGMA page_size"); err != nil {
+	if err := s.queryRow([]any{&size}, "PRAGMA page_size"); err != nil {
 		return err
 	}
 	a.Lineage.Bytes = pages * size
-	a.Finish(position(a.Lineage, a.mark))
+	a.Finish(formatPosition(a.Lineage, a.lastCommitDigest))
 	return nil
 }
 
-// manyFindings is how many findings of one code are kept; the rest says nothing new.
-const manyFindings = 100
+// maxFindingsPerCode is how many findings of one code are kept; the rest says nothing new.
+const maxFindingsPerCode = 100
 
-func (a *audit) note(finding authority.Finding) {
-	if a.findings[finding.Code]++; a.findings[finding.Code] <= manyFindings {
+func (a *audit) addFinding(finding authority.Finding) {
+	if a.findings[finding.Code]++; a.findings[finding.Code] <= maxFindingsPerCode {
 		a.Lineage.Findings = append(a.Lineage.Findings, finding)
 	}
 }

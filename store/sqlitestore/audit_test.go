@@ -141,19 +141,19 @@ func rootPage(t *testing.T, path, name string) (page int64) {
 // from the beginning.
 func TestAuditFromEveryBookmark(t *testing.T) {
 	const n = 140
-	path := committed(t, n)
+	path := databaseFromCommits(t, n)
 	s := openStore(t, Options{Path: path, GoalID: fixture.HistoryGoal})
 	whole, err := s.Audit(context.Background(), nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	logical := authority.NewLogicalHash()
-	for row := range steps(t, n, 4, 20) {
+	for row := range generatedRows(t, n, 4, 20) {
 		logical.Add(row)
 		if row.Cursor%9 != 0 && row.Cursor%64 > 2 {
 			continue
 		}
-		mark := authority.Bookmark{Cursor: row.Cursor, Revision: revision(identitySmall, uint64(row.Cursor)),
+		mark := authority.Bookmark{Cursor: row.Cursor, Revision: revisionAt(identitySmall, uint64(row.Cursor)),
 			StateDigest: row.StateDigest, Logical: logical.State()}
 		next := row.Cursor
 		lineage, err := s.Audit(context.Background(), &mark, func(shown authority.Row) error {
@@ -205,7 +205,7 @@ func TestBookmarkCarriesTheCounts(t *testing.T) {
 	if err != nil || first.Events != 12 || first.Receipts != 12 {
 		t.Fatalf("%+v, %v", first, err)
 	}
-	request := nextOfSmall("op-013")
+	request := nextCommitOfSmallFixture("op-013")
 	request.Events, request.Receipts = []byte(`[{},{}]`), []byte(`[{},{},{}]`)
 	request.Projection = []byte(`{"todo_read_model":{"todo_count":2},"todos":[{}]}`)
 	if _, err := s.Commit(context.Background(), request); err != nil {

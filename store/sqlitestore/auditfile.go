@@ -21,29 +21,29 @@ const (
 	FindingApplicationID = "application_id_set"
 )
 
-// inspect checks the file: b-trees, indexes and constraints, foreign keys, operation ids,
+// inspectFile checks the file: b-trees, indexes and constraints, foreign keys, operation ids,
 // and whatever stands in it beside LoopX's tables.
-func (a *audit) inspect(s *session) error {
+func (a *audit) inspectFile(s *session) error {
 	a.Lineage.Findings, a.findings = nil, map[string]int{}
 	for _, check := range []struct{ field, query, fine string }{
 		{"commits.operation_id", "SELECT operation_id FROM commits GROUP BY operation_id HAVING COUNT(*) > 1 LIMIT 1", ""},
 		{"integrity_check", "PRAGMA integrity_check(1)", "ok"},
 		{"foreign_key_check", "SELECT \"table\" FROM pragma_foreign_key_check", ""},
 	} {
-		said, err := s.firstText(check.query)
+		said, err := s.queryText(check.query)
 		if err != nil {
 			return err
 		}
 		if said != check.fine {
-			return defect(check.field, said)
+			return defectError(check.field, said)
 		}
 	}
 	var application int64
-	if err := s.row([]any{&application}, "PRAGMA application_id"); err != nil {
+	if err := s.queryRow([]any{&application}, "PRAGMA application_id"); err != nil {
 		return err
 	}
 	if application != 0 {
-		a.note(authority.Finding{Code: FindingApplicationID, Detail: fmt.Sprint(application)})
+		a.addFinding(authority.Finding{Code: FindingApplicationID, Detail: fmt.Sprint(application)})
 	}
 	if err := a.inspectObjects(s); err != nil {
 		return err
@@ -51,15 +51,15 @@ func (a *audit) inspect(s *session) error {
 	return a.inspectCheckpoints(s)
 }
 
-func defect(field, detail string) *refusal {
-	r := refuse(authority.ClassFailed, authority.ReasonDefect, detail).Field(field)
+func defectError(field, detail string) *refusal {
+	r := newDraft(authority.ClassFailed, authority.ReasonDefect, detail).Field(field)
 	r.Made.Findings = authority.Findings{{Code: string(authority.ReasonDefect), Field: field, Detail: detail}}
 	return r
 }
 
-// firstText is the first column of the only row, empty when there is none.
-func (s *session) firstText(query string) (text string, err error) {
-	err = s.row([]any{&text}, query)
+// queryText is the first column of the only row, empty when there is none.
+func (s *session) queryText(query string) (text string, err error) {
+	err = s.queryRow([]any{&text}, query)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", nil
 	}
@@ -69,37 +69,37 @@ func (s *session) firstText(query string) (text string, err error) {
 // inspectObjects notes what is not LoopX's. That is no defect: the rows are verified by their digests, whatever
 // has written them. sqlite_ names are SQLite's own.
 func (a *audit) inspectObjects(s *session) error {
-	fence, err := s.fence()
+	fence, err := s.readFence()
 	if err != nil {
-		return defect("sqlite_master", err.Error())
+		return defectError("sqlite_master", err.Error())
 	}
 	if fence != "" {
-		a.note(authority.Finding{Code: FindingFence, Field: "sqlite_master", Detail: fence})
+		a.addFinding(authority.Finding{Code: FindingFence, Field: "sqlite_master", Detail: fence})
 	}
-	return s.each(func(rows *sql.Rows) error {
+	return s.eachRow(func(rows *sql.Rows) error {
 		var kind, name, text string
 		if err := rows.Scan(&kind, &name, &text); err != nil {
 			return err
 		}
 		code := ""
-		switch defined := definition(name); {
+		switch defined := tableDefinition(name); {
 		case kind == "trigger" && strings.HasPrefix(name, fencePrefix):
 		case kind == "table" && defined == "":
 			code = authority.FindingExtraTable
 		case kind != "table":
 			code = FindingExtraObject
-		case plainNames(text) != defined:
+		case unquoteTableNames(text) != defined:
 			code = FindingSchema
 		}
 		if code != "" {
-			a.note(authority.Finding{Code: code, Field: "sqlite_master", Detail: kind + " " + name})
+			a.addFinding(authority.Finding{Code: code, Field: "sqlite_master", Detail: kind + " " + name})
 		}
 		return nil
 	}, "SELECT type, name, coalesce(sql, '') FROM sqlite_master WHERE name NOT GLOB 'sqlite_*' ORDER BY name")
 }
 
-// definition is LoopX's text for a table, empty for a table that is not LoopX's.
-func definition(table string) string {
+// tableDefinition is LoopX's text for a table, empty for a table that is not LoopX's.
+func tableDefinition(table string) string {
 	for _, text := range schema {
 		if strings.HasPrefix(text, "CREATE TABLE "+table+" (") {
 			return text
@@ -108,9 +108,9 @@ func definition(table string) string {
 	return ""
 }
 
-// plainNames undoes the quotes that SQLite puts round table names when LoopX's migration
+// unquoteTableNames undoes the quotes that SQLite puts round table names when LoopX's migration
 // from version 1 renames them.
-func plainNames(text string) string {
+func unquoteTableNames(text string) string {
 	for _, table := range []string{"commits", "checkpoints", "head"} {
 		text = strings.ReplaceAll(text, `"`+table+`"`, table)
 	}
@@ -119,11 +119,11 @@ func plainNames(text string) string {
 
 // inspectCheckpoints notes checkpoints that no read ever looks for.
 func (a *audit) inspectCheckpoints(s *session) error {
-	return s.each(func(rows *sql.Rows) error {
+	return s.eachRow(func(rows *sql.Rows) error {
 		var cursor int64
 		err := rows.Scan(&cursor)
 		if err == nil {
-			a.note(authority.Finding{Code: authority.FindingStrayCheckpoint,
+			a.addFinding(authority.Finding{Code: authority.FindingStrayCheckpoint,
 				Cursor: authority.Cursor(cursor), Field: "checkpoints.cursor"})
 		}
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// rebuilt is a row whose state was replayed, on its way to the commit digest and the visitor.
-type rebuilt struct {
+// replayedRow is a row whose state was replayed, on its way to the commit digest and the visitor.
+type replayedRow struct {
 	record
 	parsed     canonical.Delta
 	projection []byte
@@ -29,21 +29,21 @@ const (
 	auditBatchBytes = 256 << 10
 )
 
-// rebuiltBatch is a run of rows, and the error that follows them.
-type rebuiltBatch struct {
-	rows []rebuilt
+// replayedBatch is a run of rows, and the error that follows them.
+type replayedBatch struct {
+	rows []replayedRow
 	text []byte // holds their projections
 	size int
 	err  error
 }
 
-// stream replays the rows behind start and shows them. Two goroutines share the work: one reads
+// verifyRows replays the rows behind start and shows them. Two goroutines share the work: one reads
 // and replays, the caller's takes the commit digest, the logical digest and the visitor.
-func (a *audit) stream(ctx context.Context, s *session, start *replayer, end ending) error {
+func (a *audit) verifyRows(ctx context.Context, s *session, start *replayer, end headState) error {
 	// Each channel has room for all batches, so no send waits.
-	full, free := make(chan *rebuiltBatch, auditBatches), make(chan *rebuiltBatch, auditBatches)
+	full, free := make(chan *replayedBatch, auditBatches), make(chan *replayedBatch, auditBatches)
 	for range auditBatches {
-		free <- &rebuiltBatch{}
+		free <- &replayedBatch{}
 	}
 	var reading sync.WaitGroup
 	defer reading.Wait() // the connection is free again
@@ -52,10 +52,10 @@ func (a *audit) stream(ctx context.Context, s *session, start *replayer, end end
 	defer close(free)
 	reading.Go(func() {
 		defer close(full)
-		s.rebuild(replaying, start, end.cursor, full, free)
+		s.replayRows(replaying, start, end.cursor, full, free)
 	})
 	for b := range full {
-		if err := a.prove(ctx, start.identity, b); err != nil {
+		if err := a.verifyBatch(ctx, start.identity, b); err != nil {
 			return err
 		}
 		b.rows, b.text, b.size = b.rows[:0], b.text[:0], 0
@@ -64,31 +64,31 @@ func (a *audit) stream(ctx context.Context, s *session, start *replayer, end end
 	return nil
 }
 
-func (a *audit) prove(ctx context.Context, id authority.Identity, b *rebuiltBatch) error {
+func (a *audit) verifyBatch(ctx context.Context, id authority.Identity, b *replayedBatch) error {
 	proof := replayer{identity: id}
 	for _, row := range b.rows {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if row.sum.IsZero() {
-			if err := row.check(); err != nil {
+			if err := row.checkState(); err != nil {
 				return err
 			}
 		}
-		if err := proof.prove(row.record, row.projection); err != nil {
+		if err := proof.verifyCommitDigest(row.record, row.projection); err != nil {
 			return err
 		}
-		if err := a.show(id, row); err != nil {
+		if err := a.visitRow(id, row); err != nil {
 			return err
 		}
 	}
 	return b.err
 }
 
-func (a *audit) show(id authority.Identity, row rebuilt) error {
+func (a *audit) visitRow(id authority.Identity, row replayedRow) error {
 	shown := authority.Row{
 		Transaction: authority.Transaction{
-			Cursor: authority.Cursor(row.cursor), Revision: revision(id, row.cursor), OperationID: row.operationID,
+			Cursor: authority.Cursor(row.cursor), Revision: revisionAt(id, row.cursor), OperationID: row.operationID,
 			Events: row.events, Projection: row.projection, Receipts: row.receipts,
 		},
 		StateDigest: row.sum,
@@ -96,24 +96,24 @@ func (a *audit) show(id authority.Identity, row rebuilt) error {
 	if err := a.Show(shown); err != nil {
 		return err
 	}
-	a.mark = row.commit
+	a.lastCommitDigest = row.commit
 	for _, finding := range row.findings {
-		a.note(finding)
+		a.addFinding(finding)
 	}
 	return nil
 }
 
-// rebuild replays the rows behind p to the end and sends them.
-func (s *session) rebuild(ctx context.Context, p *replayer, end uint64, full chan<- *rebuiltBatch, free <-chan *rebuiltBatch) {
+// replayRows replays the rows behind p to the end and sends them.
+func (s *session) replayRows(ctx context.Context, p *replayer, end uint64, full chan<- *replayedBatch, free <-chan *replayedBatch) {
 	b := <-free
-	err := s.records(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
+	err := s.eachRecord(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
 		// A waiting batch means that the other goroutine is the slower one.
-		if err := s.rebuildRow(p, r, b, len(full) > 0); err != nil || b.size < auditBatchBytes {
+		if err := s.replayRow(p, r, b, len(full) > 0); err != nil || b.size < auditBatchBytes {
 			return err
 		}
 		full <- b
 		if b = <-free; b == nil {
-			return errUnheard
+			return errAuditStopped
 		}
 		return nil
 	})
@@ -126,29 +126,29 @@ func (s *session) rebuild(ctx context.Context, p *replayer, end uint64, full cha
 	}
 }
 
-var errUnheard = errors.New("nobody listens any more")
+var errAuditStopped = errors.New("nobody listens any more")
 
-// rebuildRow adds a row to the batch. Unless it is to check the row, it leaves that to the receiver.
-func (s *session) rebuildRow(p *replayer, r record, b *rebuiltBatch, check bool) error {
-	if err := p.replay(r); err != nil {
+// replayRow adds a row to the batch. Unless it is to check the row, it leaves that to the receiver.
+func (s *session) replayRow(p *replayer, r record, b *replayedBatch, check bool) error {
+	if err := p.applyDelta(r); err != nil {
 		return err
 	}
 	start := len(b.text)
 	b.text = p.tree.AppendTo(slices.Grow(b.text, len(p.state)))
-	row := rebuilt{record: r, projection: slices.Clip(b.text[start:]), parsed: p.delta}
-	checkpoint := covering(r.cursor) == r.cursor
+	row := replayedRow{record: r, projection: slices.Clip(b.text[start:]), parsed: p.delta}
+	checkpoint := checkpointFor(r.cursor) == r.cursor
 	if check || checkpoint {
-		if err := row.check(); err != nil {
+		if err := row.checkState(); err != nil {
 			return err
 		}
 	}
 	if checkpoint {
-		respelled, err := s.matchCheckpoint(r, row.projection)
+		respelled, err := s.verifyCheckpoint(r, row.projection)
 		if err != nil {
 			return err
 		}
 		if respelled {
-			row.findings = append(row.findings, finding(r, authority.FindingSpelling, "checkpoints.projection"))
+			row.findings = append(row.findings, newFinding(r, authority.FindingSpelling, "checkpoints.projection"))
 		}
 	}
 	p.advance(r, row.projection)
@@ -157,18 +157,18 @@ func (s *session) rebuildRow(p *replayer, r record, b *rebuiltBatch, check bool)
 	return nil
 }
 
-// check proves the state digest and looks for oddities.
-func (row *rebuilt) check() (err error) {
-	if row.sum = authority.DigestOf(row.projection); !equals(row.sum, row.state) {
-		return wrongState(row.record)
+// checkState proves the state digest and looks for oddities.
+func (row *replayedRow) checkState() (err error) {
+	if row.sum = authority.DigestOf(row.projection); !digestEquals(row.sum, row.state) {
+		return stateDigestError(row.record)
 	}
-	row.findings, err = oddities(row.record, row.parsed)
+	row.findings, err = findOddities(row.record, row.parsed)
 	return err
 }
 
-// matchCheckpoint proves that a checkpoint holds the state that was replayed.
-func (s *session) matchCheckpoint(r record, state []byte) (respelled bool, err error) {
-	projection, digest, respelled, err := s.checkpoint(r.cursor)
+// verifyCheckpoint proves that a checkpoint holds the state that was replayed.
+func (s *session) verifyCheckpoint(r record, state []byte) (respelled bool, err error) {
+	projection, digest, respelled, err := s.readCheckpoint(r.cursor)
 	if err != nil {
 		return false, err
 	}
@@ -178,15 +178,15 @@ func (s *session) matchCheckpoint(r record, state []byte) (respelled bool, err e
 	return respelled, nil
 }
 
-func finding(r record, code, field string) authority.Finding {
+func newFinding(r record, code, field string) authority.Finding {
 	return authority.Finding{Code: code, Cursor: authority.Cursor(r.cursor), OperationID: r.operationID, Field: field}
 }
 
-// oddities looks at what the row brought: its events, its receipts, and the delta, which
+// findOddities looks at what the row brought: its events, its receipts, and the delta, which
 // holds every value that is new in the projection. A delta may be spelled otherwise than
 // LoopX builds it, since its text enters no digest.
-func oddities(r record, delta canonical.Delta) (found authority.Findings, err error) {
-	respelled := strings.Fields(r.respelled)
+func findOddities(r record, delta canonical.Delta) (found authority.Findings, err error) {
+	respelled := strings.Fields(r.nonCanonical)
 	for _, column := range []struct {
 		name    string
 		text    []byte
@@ -194,20 +194,20 @@ func oddities(r record, delta canonical.Delta) (found authority.Findings, err er
 	}{{"commits.delta", r.delta, delta.Inspect}, {"commits.events", r.events, inspectCanonical}, {"commits.receipts", r.receipts, inspectCanonical}} {
 		odd, err := column.inspect(column.text)
 		if err != nil {
-			return nil, notJSON(spoken(column.name), err).Field(column.name).At(r.cursor).Operation(r.operationID)
+			return nil, invalidJSONError(columnInWords(column.name), err).Field(column.name).At(r.cursor).Operation(r.operationID)
 		}
 		if odd.DuplicateKey {
-			found = append(found, finding(r, authority.FindingDuplicateKey, column.name))
+			found = append(found, newFinding(r, authority.FindingDuplicateKey, column.name))
 		}
 		if odd.InexactInteger {
-			found = append(found, finding(r, authority.FindingInexactInteger, column.name))
+			found = append(found, newFinding(r, authority.FindingInexactInteger, column.name))
 		}
 		if odd.Respelled { // only the delta can still be
 			respelled = append(respelled, "delta")
 		}
 	}
 	for _, column := range respelled {
-		found = append(found, finding(r, authority.FindingSpelling, "commits."+column))
+		found = append(found, newFinding(r, authority.FindingSpelling, "commits."+column))
 	}
 	return found, nil
 }

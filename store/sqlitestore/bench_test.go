@@ -27,7 +27,7 @@ const (
 // benchRows is a history in memory, and how many bytes its projections have.
 func benchRows(b *testing.B, transactions int) (rows []authority.Row, size int) {
 	b.Helper()
-	for row := range steps(b, transactions, benchTodos, benchText) {
+	for row := range generatedRows(b, transactions, benchTodos, benchText) {
 		rows = append(rows, row)
 		size += len(row.Projection)
 	}
@@ -114,7 +114,7 @@ func BenchmarkAudit(b *testing.B) {
 func BenchmarkDurableCommit(b *testing.B) {
 	rows, _ := benchRows(b, 500)
 	folder := b.TempDir()
-	s := openStore(b, begun(b, fixture.HistoryGoal, identitySmall))
+	s := openStore(b, emptyDatabase(b, fixture.HistoryGoal, identitySmall))
 	plain, err := os.Create(filepath.Join(folder, "plain"))
 	if err != nil {
 		b.Fatal(err)

@@ -38,16 +38,16 @@ const (
 // It is used by one goroutine at a time. After an error of Append, Flush or Seal only
 // Close is of use; what was durable stays so, and OpenCandidate goes on from there.
 type Candidate struct {
-	options CandidateOptions
-	session *session
-	durable newest // the last row that is durable
-	taken   uint64 // the last row that was appended
-	line    *line  // the goroutines that load, nil before the first row
-	sealed  bool
+	options      CandidateOptions
+	session      *session
+	durable      historyTip    // the last row that is durable
+	lastAppended uint64        // the last row that was appended
+	pipeline     *loadPipeline // the goroutines that load, nil before the first row
+	sealed       bool
 }
 
-// newest is a row as far as its successor needs it.
-type newest struct {
+// historyTip is a row as far as its successor needs it.
+type historyTip struct {
 	cursor     uint64
 	projection []byte
 	sum        authority.Digest
@@ -61,12 +61,12 @@ type newest struct {
 // on a network file system.
 func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := createCandidate(ctx, o)
-	return c, answerAs(verbLoad, o.GoalID, err, unwritten)
+	return c, wrapErrorFor(verbLoad, o.GoalID, err, writeFailure)
 }
 
 const verbLoad = "bulk_load"
 
-func (o *CandidateOptions) check() (Options, error) {
+func (o *CandidateOptions) validate() (Options, error) {
 	path, err := filepath.Abs(o.Path)
 	if err != nil {
 		return Options{}, err
@@ -88,19 +88,19 @@ func (o *CandidateOptions) check() (Options, error) {
 }
 
 func createCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
-	store, err := o.check()
+	store, err := o.validate()
 	if err != nil {
 		return nil, err
 	}
 	if err := checkFileSystem(filepath.Dir(o.Path)); err != nil {
 		return nil, err
 	}
-	who, _, err := tenantOf(ctx, store)
+	who, _, err := occupantOf(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	if who != nobody {
-		return nil, foreign("there is already an authority of this Goal")
+	if who != noOccupant {
+		return nil, foreignStoreError("there is already an authority of this Goal")
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(o.Path), 0o700); err != nil {
 		return nil, err
@@ -115,13 +115,13 @@ func startCandidate(ctx context.Context, o CandidateOptions, store Options, how 
 		return nil, err
 	}
 	if how == accessCreate {
-		if err = in.install(ctx, o.Identity); err == nil {
+		if err = in.installSchema(ctx, o.Identity); err == nil {
 			err = faultio.SyncDir(filepath.Dir(o.Path))
 		}
 	}
 	c := &Candidate{options: o, session: in}
 	if err == nil {
-		err = in.reading(ctx, c.resume)
+		err = in.inReadTransaction(ctx, c.readTip)
 	}
 	if err != nil {
 		return nil, errors.Join(err, in.close())
@@ -134,34 +134,34 @@ func startCandidate(ctx context.Context, o CandidateOptions, store Options, how 
 // The ends of the history are proved as for a commit, the rest is for an audit.
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := openCandidate(ctx, o)
-	return c, answerAs(verbLoad, o.GoalID, err, unreadable)
+	return c, wrapErrorFor(verbLoad, o.GoalID, err, readFailure)
 }
 
 func openCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
-	store, err := o.check()
+	store, err := o.validate()
 	if err != nil {
 		return nil, err
 	}
-	who, id, err := tenantOf(ctx, store)
+	who, id, err := occupantOf(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	if who == nobody {
+	if who == noOccupant {
 		return nil, authority.Missing()
 	}
 	if id != o.Identity {
-		return nil, foreign("the database is another incarnation of this Goal's authority")
+		return nil, foreignStoreError("the database is another incarnation of this Goal's authority")
 	}
 	return startCandidate(ctx, o, store, accessWrite)
 }
 
-func (c *Candidate) resume() error {
-	e, err := c.session.ending()
+func (c *Candidate) readTip() error {
+	e, err := c.session.verifyHead()
 	if err != nil || e.cursor == 0 {
 		return err
 	}
-	c.taken = e.cursor
-	c.durable = newest{cursor: e.cursor, projection: e.projection, sum: authority.DigestOf(e.projection)}
+	c.lastAppended = e.cursor
+	c.durable = historyTip{cursor: e.cursor, projection: e.projection, sum: authority.DigestOf(e.projection)}
 	return nil
 }
 
@@ -177,53 +177,53 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 // ReasonInvalidCommit or ReasonCapacity; an operation id that was there before is
 // ClassConflict, maybe only at a later call.
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
-	return answerAs(verbLoad, c.options.GoalID, c.append(ctx, row), unwritten)
+	return wrapErrorFor(verbLoad, c.options.GoalID, c.append(ctx, row), writeFailure)
 }
 
 func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	if c.session == nil {
 		return fs.ErrClosed
 	}
-	if uint64(row.Cursor) != c.taken+1 {
+	if uint64(row.Cursor) != c.lastAppended+1 {
 		return authority.InvalidCommit("cursor", row.OperationID, "rows must be loaded in cursor order").
 			At(uint64(row.Cursor))
 	}
-	if err := writableID(row.OperationID); err != nil {
-		return placed(err, uint64(row.Cursor))
+	if err := checkWritableID(row.OperationID); err != nil {
+		return withCursor(err, uint64(row.Cursor))
 	}
-	if c.line == nil {
+	if c.pipeline == nil {
 		var err error
-		if c.line, err = startLine(c.session, c.durable, c.options.BatchRows); err != nil {
+		if c.pipeline, err = startPipeline(c.session, c.durable, c.options.BatchRows); err != nil {
 			return err
 		}
 	}
 	size := request{c.session.identity, uint64(row.Cursor), row.OperationID, row.Events, row.Projection, row.Receipts}.size()
-	if err := fits(size, row.OperationID); err != nil {
-		return placed(err, uint64(row.Cursor))
+	if err := checkCapacity(size, row.OperationID); err != nil {
+		return withCursor(err, uint64(row.Cursor))
 	}
-	parcel := c.line.blank(ctx, size)
-	parcel.take(c.session.identity, row)
-	if err := c.line.send(ctx, parcel); err != nil {
+	parcel := c.pipeline.getItem(ctx, size)
+	parcel.copyRow(c.session.identity, row)
+	if err := c.pipeline.send(ctx, parcel); err != nil {
 		return err
 	}
-	c.taken++
+	c.lastAppended++
 	return nil
 }
 
 // Flush makes every appended row durable. A COMMIT that fails is ClassAmbiguous: only
 // OpenCandidate can tell what it left.
 func (c *Candidate) Flush(ctx context.Context) error {
-	return answerAs(verbLoad, c.options.GoalID, c.flush(ctx), unwritten)
+	return wrapErrorFor(verbLoad, c.options.GoalID, c.flush(ctx), writeFailure)
 }
 
 func (c *Candidate) flush(ctx context.Context) error {
 	if c.session == nil {
 		return fs.ErrClosed
 	}
-	if c.line == nil {
+	if c.pipeline == nil {
 		return nil
 	}
-	durable, err := c.line.flush(ctx)
+	durable, err := c.pipeline.flush(ctx)
 	if err == nil {
 		c.durable = durable
 	}
@@ -234,7 +234,7 @@ func (c *Candidate) flush(ctx context.Context) error {
 // durable: afterwards nothing stands beside the file, and it may be moved. Sealing again
 // does nothing. When somebody else has the database open it is ReasonWriteUnavailable.
 func (c *Candidate) Seal(ctx context.Context) error {
-	return answerAs(verbLoad, c.options.GoalID, c.seal(ctx), unwritten)
+	return wrapErrorFor(verbLoad, c.options.GoalID, c.seal(ctx), writeFailure)
 }
 
 func (c *Candidate) seal(ctx context.Context) error {
@@ -244,8 +244,8 @@ func (c *Candidate) seal(ctx context.Context) error {
 	if err := c.flush(ctx); err != nil {
 		return err
 	}
-	c.stop()
-	err := faultio.Commit("candidate checkpoint", c.session.emptyLog)
+	c.stopPipeline()
+	err := faultio.Commit("candidate checkpoint", c.session.truncateWAL)
 	err = errors.Join(err, c.session.close())
 	c.session = nil
 	if err != nil {
@@ -254,9 +254,9 @@ func (c *Candidate) seal(ctx context.Context) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
 		_, err := os.Lstat(c.options.Path + suffix)
 		if err == nil {
-			return stillOpen("a " + suffix + " stands beside the closed candidate")
+			return stillOpenError("a " + suffix + " stands beside the closed candidate")
 		}
-		if err := unlessAbsent(err); err != nil {
+		if err := ignoreNotExist(err); err != nil {
 			return err
 		}
 	}
@@ -267,18 +267,18 @@ func (c *Candidate) seal(ctx context.Context) error {
 	return nil
 }
 
-func stillOpen(detail string) *refusal {
-	return refuse(authority.ClassFailed, authority.ReasonWriteUnavailable, detail+"; another process has it open")
+func stillOpenError(detail string) *refusal {
+	return newDraft(authority.ClassFailed, authority.ReasonWriteUnavailable, detail+"; another process has it open")
 }
 
-// emptyLog moves the whole log into the database and cuts it to nothing.
-func (s *session) emptyLog() error {
+// truncateWAL moves the whole log into the database and cuts it to nothing.
+func (s *session) truncateWAL() error {
 	var busy, frames, moved int64
-	if err := s.row([]any{&busy, &frames, &moved}, "PRAGMA wal_checkpoint(TRUNCATE)"); err != nil {
+	if err := s.queryRow([]any{&busy, &frames, &moved}, "PRAGMA wal_checkpoint(TRUNCATE)"); err != nil {
 		return err
 	}
 	if busy != 0 {
-		return stillOpen("the log of the candidate cannot be emptied")
+		return stillOpenError("the log of the candidate cannot be emptied")
 	}
 	return nil
 }
@@ -296,7 +296,7 @@ func syncFile(path string) error {
 
 // Close gives up what was not flushed. After Seal there is nothing left to do.
 func (c *Candidate) Close() error {
-	c.stop()
+	c.stopPipeline()
 	if c.session == nil {
 		return nil
 	}
@@ -305,9 +305,9 @@ func (c *Candidate) Close() error {
 	return err
 }
 
-func (c *Candidate) stop() {
-	if c.line != nil {
-		c.line.stop()
-		c.line = nil
+func (c *Candidate) stopPipeline() {
+	if c.pipeline != nil {
+		c.pipeline.stop()
+		c.pipeline = nil
 	}
 }

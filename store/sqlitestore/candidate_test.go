@@ -19,8 +19,8 @@ func candidateOptions(t testing.TB, goal string, id authority.Identity) Candidat
 	return CandidateOptions{Path: filepath.Join(t.TempDir(), "staging", DatabaseName(goal)), GoalID: goal, Identity: id}
 }
 
-// begun is a database of a Goal that holds no transaction yet.
-func begun(t testing.TB, goal string, id authority.Identity) Options {
+// emptyDatabase is a database of a Goal that holds no transaction yet.
+func emptyDatabase(t testing.TB, goal string, id authority.Identity) Options {
 	t.Helper()
 	o := candidateOptions(t, goal, id)
 	if err := newCandidate(t, o).Seal(context.Background()); err != nil {
@@ -84,7 +84,7 @@ func requireAlone(t testing.TB, path string) {
 	}
 }
 
-func steps(t testing.TB, transactions, todos, text int) iter.Seq[authority.Row] {
+func generatedRows(t testing.TB, transactions, todos, text int) iter.Seq[authority.Row] {
 	return func(yield func(authority.Row) bool) {
 		for step := range fixture.History(7, transactions, todos, text) {
 			row := authority.Row{Transaction: authority.Transaction{
@@ -107,7 +107,7 @@ func TestCandidateIsTakenUpAgain(t *testing.T) {
 	o := candidateOptions(t, fixture.HistoryGoal, identitySmall)
 	o.BatchRows = 16
 	c := newCandidate(t, o)
-	for row := range steps(t, n, 4, 20) {
+	for row := range generatedRows(t, n, 4, 20) {
 		if row.Cursor%50 == 0 {
 			if err := c.Flush(ctx); err != nil {
 				t.Fatal(err)
@@ -129,9 +129,9 @@ func TestCandidateIsTakenUpAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireAlone(t, o.Path)
-	requireSameDatabase(t, committed(t, n), o.Path)
+	requireSameDatabase(t, databaseFromCommits(t, n), o.Path)
 	logical := authority.NewLogicalHash()
-	for row := range steps(t, n, 4, 20) {
+	for row := range generatedRows(t, n, 4, 20) {
 		logical.Add(row)
 	}
 	s := openStore(t, Options{Path: o.Path, GoalID: o.GoalID})
@@ -141,13 +141,13 @@ func TestCandidateIsTakenUpAgain(t *testing.T) {
 	}
 }
 
-// committed makes the same history with Commit and returns the closed database.
-func committed(t testing.TB, transactions int) string {
+// databaseFromCommits makes the same history with Commit and returns the closed database.
+func databaseFromCommits(t testing.TB, transactions int) string {
 	t.Helper()
-	o := begun(t, fixture.HistoryGoal, identitySmall)
+	o := emptyDatabase(t, fixture.HistoryGoal, identitySmall)
 	s := openStore(t, o)
 	var expected authority.Revision
-	for row := range steps(t, transactions, 4, 20) {
+	for row := range generatedRows(t, transactions, 4, 20) {
 		applied, err := s.Commit(context.Background(), authority.CommitRequest{Expected: expected, OperationID: row.OperationID,
 			Events: row.Events, Projection: row.Projection, Receipts: row.Receipts})
 		if err != nil {
@@ -161,7 +161,7 @@ func committed(t testing.TB, transactions int) string {
 
 // Rows that were proved before are not counted again, and those after them are.
 func TestCandidateThatWasProvedInPart(t *testing.T) {
-	path := committed(t, 100)
+	path := databaseFromCommits(t, 100)
 	opened := func(proved authority.Cursor) error {
 		c, err := OpenCandidate(t.Context(), CandidateOptions{Path: path, GoalID: fixture.HistoryGoal, Identity: identitySmall, Proved: proved})
 		if err != nil {

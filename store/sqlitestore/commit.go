@@ -33,13 +33,13 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 	var applied authority.Applied
 	offered, err := normalize(request)
 	if err == nil {
-		err = s.write(ctx, "commit", func(in *session) (err error) {
-			applied, err = in.append(offered)
+		err = s.withWriteTransaction(ctx, "commit", func(in *session) (err error) {
+			applied, err = in.appendCommit(offered)
 			return err
 		})
 	}
 	if err != nil {
-		return authority.Applied{}, s.answer("commit", err, unwritten)
+		return authority.Applied{}, s.wrapError("commit", err, writeFailure)
 	}
 	return applied, nil
 }
@@ -49,31 +49,31 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	offered, err := normalize(request)
 	if err == nil {
-		err = s.read(ctx, func(in *session) error { return s.check(in, offered) })
+		err = s.withReadTransaction(ctx, func(in *session) error { return s.checkOffer(in, offered) })
 	}
-	return s.answer("commit", err, unwritten)
+	return s.wrapError("commit", err, writeFailure)
 }
 
-func (s *Store) check(in *session, offered authority.Offer) error {
+func (s *Store) checkOffer(in *session, offered authority.Offer) error {
 	if in == nil {
-		return missing()
+		return missingStoreError()
 	}
-	if err := ours(in); err != nil {
+	if err := checkOwnDatabase(in); err != nil {
 		return err
 	}
-	if _, err := in.decide(offered); err != nil {
+	if _, err := in.checkConflicts(offered); err != nil {
 		return err
 	}
-	id, err := in.fence()
+	id, err := in.readFence()
 	if err == nil && id != "" {
-		err = refuse(authority.ClassFailed, authority.ReasonTransactionFailed, sentenceTransaction).
+		err = newDraft(authority.ClassFailed, authority.ReasonTransactionFailed, sentenceTransaction).
 			Because(fmt.Errorf("%s%s", authority.FenceMessage, id))
 	}
 	return err
 }
 
-// write runs work in a write transaction on the store's own writing session.
-func (s *Store) write(ctx context.Context, label string, work func(*session) error) error {
+// withWriteTransaction runs work in a write transaction on the store's own writing session.
+func (s *Store) withWriteTransaction(ctx context.Context, label string, work func(*session) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -82,32 +82,32 @@ func (s *Store) write(ctx context.Context, label string, work func(*session) err
 	if s.options.Mode != ReadWrite {
 		return authority.ReadOnly()
 	}
-	if err := s.ensure(ctx); err != nil {
+	if err := s.ensureWriter(ctx); err != nil {
 		return err
 	}
 	in := s.writer
-	err := in.writing(ctx, label, func() error { return work(in) })
+	err := in.inWriteTransaction(ctx, label, func() error { return work(in) })
 	if _, reason := authority.DraftReason(err); reason == authority.ReasonOutcomeUnknown {
-		return errors.Join(err, s.drop()) // the next verb looks at the file afresh
+		return errors.Join(err, s.closeConnections()) // the next verb looks at the file afresh
 	}
 	return err
 }
 
 // normalize brings a request into canonical form or refuses it, before any I/O.
 func normalize(r authority.CommitRequest) (o authority.Offer, err error) {
-	if err := writableID(r.OperationID); err != nil {
+	if err := checkWritableID(r.OperationID); err != nil {
 		return o, err
 	}
 	if o, err = authority.OfferOf(r, revisionShape); err != nil {
 		return o, err
 	}
-	return o, fits(sizeOf(o), r.OperationID)
+	return o, checkCapacity(requestSize(o), r.OperationID)
 }
 
-// writableID refuses ids that LoopX refuses, and ids with a lone surrogate: LoopX
+// checkWritableID refuses ids that LoopX refuses, and ids with a lone surrogate: LoopX
 // binds such an id as U+FFFD while its digest uses the surrogate, says "applied", and
 // cannot read its store from then on.
-func writableID(id string) error {
+func checkWritableID(id string) error {
 	if !canonical.ValidID(id) {
 		return authority.InvalidCommit("operation_id", id, "must be a non-empty trimmed string")
 	}
@@ -117,16 +117,16 @@ func writableID(id string) error {
 	return nil
 }
 
-func fits(size int, operation string) error {
+func checkCapacity(size int, operation string) error {
 	if size > capacity {
-		return refuse(authority.ClassFailed, authority.ReasonCapacity,
+		return newDraft(authority.ClassFailed, authority.ReasonCapacity,
 			fmt.Sprintf("the canonical request has %d bytes, more than %d", size, capacity)).Operation(operation)
 	}
 	return nil
 }
 
-// sizeOf is the length of the canonical request, with the revision that was expected.
-func sizeOf(o authority.Offer) int {
+// requestSize is the length of the canonical request, with the revision that was expected.
+func requestSize(o authority.Offer) int {
 	expected := len("null")
 	if o.Expected != "" {
 		expected = len(`""`) + len(o.Expected)
@@ -135,9 +135,9 @@ func sizeOf(o authority.Offer) int {
 		len(`"expected_provider_revision":,`) + expected
 }
 
-// decide proves the head and compares the offer with it.
-func (s *session) decide(o authority.Offer) (ending, error) {
-	e, err := s.ending()
+// checkConflicts proves the head and compares the offer with it.
+func (s *session) checkConflicts(o authority.Offer) (headState, error) {
+	e, err := s.verifyHead()
 	if err != nil {
 		return e, err
 	}
@@ -145,42 +145,42 @@ func (s *session) decide(o authority.Offer) (ending, error) {
 	if err := o.Meets(now, 0); err != nil {
 		return e, err
 	}
-	known, err := s.find(o.OperationID)
+	known, err := s.findOperation(o.OperationID)
 	if err != nil {
 		return e, err
 	}
 	return e, o.Meets(now, authority.Cursor(known))
 }
 
-// append decides and writes, inside a write transaction.
-func (s *session) append(o authority.Offer) (authority.Applied, error) {
-	e, err := s.decide(o)
+// appendCommit decides and writes, inside a write transaction.
+func (s *session) appendCommit(o authority.Offer) (authority.Applied, error) {
+	e, err := s.checkConflicts(o)
 	if err != nil {
 		return authority.Applied{}, err
 	}
-	d, err := newDeriver(e.projection, e.digest)
+	d, err := newDeltaBuilder(e.projection, e.digest)
 	if err != nil {
 		return authority.Applied{}, err
 	}
 	row := newRow(s.identity, e.cursor+1, o.OperationID, o.Events, o.Projection, o.Receipts)
-	if err := d.derive(row); err != nil {
+	if err := d.complete(row); err != nil {
 		return authority.Applied{}, err
 	}
-	if err := s.insert(row); err != nil {
+	if err := s.insertRow(row); err != nil {
 		return authority.Applied{}, err
 	}
-	if err := s.moveHead(row); err != nil {
+	if err := s.updateHead(row); err != nil {
 		return authority.Applied{}, err
 	}
 	s.rows = row.cursor // should COMMIT fail, writing forgets it
-	return authority.Applied{Cursor: authority.Cursor(row.cursor), Revision: revision(s.identity, row.cursor)}, nil
+	return authority.Applied{Cursor: authority.Cursor(row.cursor), Revision: revisionAt(s.identity, row.cursor)}, nil
 }
 
 // emptyState is what the first delta starts from.
 var emptyState = []byte("{}")
 
-// newCommit is a row to be written.
-type newCommit struct {
+// pendingRow is a row to be written.
+type pendingRow struct {
 	request
 	stateDigest authority.Digest // computed when it is not known
 	parent      string           // state digest of the row before, empty for the first
@@ -188,31 +188,31 @@ type newCommit struct {
 	commit      authority.Digest
 }
 
-func newRow(id authority.Identity, cursor uint64, operation string, events, projection, receipts []byte) *newCommit {
-	return &newCommit{request: request{id, cursor, operation, events, projection, receipts}}
+func newRow(id authority.Identity, cursor uint64, operation string, events, projection, receipts []byte) *pendingRow {
+	return &pendingRow{request: request{id, cursor, operation, events, projection, receipts}}
 }
 
-// deriver computes deltas and commit digests of rows in order.
-type deriver struct {
+// deltaBuilder computes deltas and commit digests of rows in order.
+type deltaBuilder struct {
 	before []byte           // the projection the next row starts from
 	parent string           // its digest, empty for the first row
 	tree   *canonical.State // the same projection, as the stored deltas make it
 	text   []byte           // a buffer for it
 }
 
-// newDeriver starts behind a state; digest is empty at the beginning of a history. The
+// newDeltaBuilder starts behind a state; digest is empty at the beginning of a history. The
 // text must not change while the deriver is in use.
-func newDeriver(state []byte, digest string) (*deriver, error) {
+func newDeltaBuilder(state []byte, digest string) (*deltaBuilder, error) {
 	if digest == "" {
 		state = emptyState
 	}
 	tree, err := canonical.NewState(state)
-	return &deriver{before: state, parent: digest, tree: tree}, err
+	return &deltaBuilder{before: state, parent: digest, tree: tree}, err
 }
 
-// derive fills in what follows from the row before. The delta is replayed from the text
+// complete fills in what follows from the row before. The delta is replayed from the text
 // that will be stored, as LoopX does: one that does not make the new state is refused.
-func (d *deriver) derive(n *newCommit) error {
+func (d *deltaBuilder) complete(n *pendingRow) error {
 	delta, err := canonical.Diff(d.before, n.projection)
 	if err != nil {
 		return violation("SQLite authority delta cannot be built").At(n.cursor).Operation(n.operation).Because(err)
@@ -235,8 +235,8 @@ func (d *deriver) derive(n *newCommit) error {
 	return nil
 }
 
-// insert writes the row and, on the grid, its checkpoint.
-func (s *session) insert(n *newCommit) error {
+// insertRow writes the row and, on the grid, its checkpoint.
+func (s *session) insertRow(n *pendingRow) error {
 	var parent any
 	if n.parent != "" {
 		parent = n.parent
@@ -245,15 +245,15 @@ func (s *session) insert(n *newCommit) error {
 	err := s.exec("INSERT INTO commits ("+commitColumns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		int64(n.cursor), n.operation, n.commit.String(), state, parent,
 		textOf(n.delta), textOf(n.events), textOf(n.receipts))
-	if err != nil || covering(n.cursor) != n.cursor {
+	if err != nil || checkpointFor(n.cursor) != n.cursor {
 		return err
 	}
 	return s.exec("INSERT INTO checkpoints (cursor, projection, projection_digest) VALUES (?, ?, ?)",
 		int64(n.cursor), textOf(n.projection), state)
 }
 
-// moveHead makes the row the head.
-func (s *session) moveHead(n *newCommit) error {
+// updateHead makes the row the head.
+func (s *session) updateHead(n *pendingRow) error {
 	return s.exec(`INSERT INTO head (singleton, cursor, projection, state_digest) VALUES (1, ?, ?, ?)
 		ON CONFLICT (singleton) DO UPDATE SET
 		cursor = excluded.cursor, projection = excluded.projection, state_digest = excluded.state_digest`,

@@ -20,7 +20,7 @@ func TestConformance(t *testing.T) {
 	storetest.Run(t, storetest.Harness{
 		Kind: authority.KindSQLite,
 		New: func(t testing.TB) authority.Store {
-			return open(t, begun(t, "goal-any", authority.Identity(fmt.Sprintf("sqlite:%032x", minted.Add(1)))))
+			return open(t, emptyDatabase(t, "goal-any", authority.Identity(fmt.Sprintf("sqlite:%032x", minted.Add(1)))))
 		},
 		Reopen: func(t testing.TB, store authority.Store) authority.Store {
 			return open(t, store.(*Store).options)
@@ -61,7 +61,7 @@ func open(t testing.TB, o Options) *Store {
 // themselves differ by where the log was last emptied, which is no write.
 func durableTree(t testing.TB, path string) fixture.Tree {
 	t.Helper()
-	if mark, err := look(path); err != nil || mark == (stamp{}) {
+	if mark, err := statDatabase(path); err != nil || mark == (databaseStamp{}) {
 		return ""
 	}
 	return fixture.Tree(strings.Join(dump(t, path), "\n") + "\n")
@@ -76,14 +76,14 @@ func rewriteLast(t testing.TB, store authority.Store) {
 	requireClosed(t, s)
 	w := open(t, o)
 	defer requireClosed(t, w)
-	err := w.write(t.Context(), "forge", func(in *session) error {
-		e, err := in.ending()
+	err := w.withWriteTransaction(t.Context(), "forge", func(in *session) error {
+		e, err := in.verifyHead()
 		if err != nil {
 			return err
 		}
 		var before []byte
 		if e.cursor > 1 {
-			err = in.window(t.Context(), e.cursor-1, e.cursor-1, func(_ record, state []byte) error {
+			err = in.verifyRange(t.Context(), e.cursor-1, e.cursor-1, func(_ record, state []byte) error {
 				before = append([]byte(nil), state...)
 				return nil
 			})
@@ -91,18 +91,18 @@ func rewriteLast(t testing.TB, store authority.Store) {
 		if err != nil {
 			return err
 		}
-		d, err := newDeriver(before, e.last.parent)
+		d, err := newDeltaBuilder(before, e.last.parent)
 		if err != nil {
 			return err
 		}
 		row := newRow(in.identity, e.cursor, e.last.operationID, e.last.events, []byte(`{"forged":true}`), e.last.receipts)
-		if err := d.derive(row); err != nil {
+		if err := d.complete(row); err != nil {
 			return err
 		}
-		if err := in.moveHead(row); err != nil {
+		if err := in.updateHead(row); err != nil {
 			return err
 		}
-		if covering(e.cursor) == e.cursor {
+		if checkpointFor(e.cursor) == e.cursor {
 			err = in.exec("UPDATE checkpoints SET projection = ?, projection_digest = ? WHERE cursor = ?",
 				string(row.projection), row.stateDigest.String(), int64(e.cursor))
 		}

@@ -31,13 +31,13 @@ const (
 	accessCopy access = ""
 )
 
-// journal is what a connection demands of the journal mode.
-type journal int
+// journalMode is what a connection demands of the journal mode.
+type journalMode int
 
 const (
 	// keepJournal takes the file as it is: a reader, or a first look at a file
 	// that may be somebody else's, must not turn it into a WAL database.
-	keepJournal journal = iota
+	keepJournal journalMode = iota
 	// walJournal sets WAL and reads it back.
 	walJournal
 )
@@ -56,12 +56,12 @@ var pragmas = []struct {
 // connector opens connections that have their pragmas set.
 type connector struct {
 	driver.Connector
-	busy    time.Duration
-	journal journal
-	made    string // path of a database that connecting may make, else empty
+	busy       time.Duration
+	journal    journalMode
+	createPath string // path of a database that connecting may make, else empty
 }
 
-var processWide sync.Once
+var configureDriver sync.Once
 
 // newConnector opens nothing yet.
 //
@@ -71,8 +71,8 @@ var processWide sync.Once
 // holds on it. fdatasync: as durable as fsync, and what C builds of SQLite use. Where
 // the platform lacks one of them the default stays, which is correct but for that
 // hazard and slower.
-func newConnector(path string, how access, busy time.Duration, mode journal) (*connector, error) {
-	processWide.Do(func() {
+func newConnector(path string, how access, busy time.Duration, mode journalMode) (*connector, error) {
+	configureDriver.Do(func() {
 		_, _ = sqlite.OFDLocking(true)
 		_, _ = sqlite.Fdatasync(true)
 	})
@@ -84,7 +84,7 @@ func newConnector(path string, how access, busy time.Duration, mode journal) (*c
 	}
 	link := &connector{Connector: base, busy: busy, journal: mode}
 	if how == accessCreate {
-		link.made = path
+		link.createPath = path
 	}
 	return link, nil
 }
@@ -92,8 +92,8 @@ func newConnector(path string, how access, busy time.Duration, mode journal) (*c
 // Connect opens a connection and refuses to hand it out unless every pragma was
 // read back as it was set.
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
-	if c.made != "" {
-		if err := faultio.Born(c.made); err != nil {
+	if c.createPath != "" {
+		if err := faultio.Born(c.createPath); err != nil {
 			return nil, err
 		}
 	}
@@ -101,27 +101,27 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.prepare(ctx, conn); err != nil {
+	if err := c.configure(ctx, conn); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil
 }
 
-// inherit gives a database that is still empty the access of its folder, before SQLite
+// inheritPermissions gives a database that is still empty the access of its folder, before SQLite
 // makes the files beside it, which get the database's own.
-func (c *connector) inherit() error {
-	if c.made == "" {
+func (c *connector) inheritPermissions() error {
+	if c.createPath == "" {
 		return nil
 	}
-	info, err := os.Stat(c.made)
+	info, err := os.Stat(c.createPath)
 	if err != nil || info.Size() > 0 {
-		return unlessAbsent(err)
+		return ignoreNotExist(err)
 	}
-	return faultio.Inherit(c.made)
+	return faultio.Inherit(c.createPath)
 }
 
-func (c *connector) prepare(ctx context.Context, conn driver.Conn) error {
-	if err := c.inherit(); err != nil {
+func (c *connector) configure(ctx context.Context, conn driver.Conn) error {
+	if err := c.inheritPermissions(); err != nil {
 		return err
 	}
 	// First of all, since the others may wait for a lock.
@@ -137,34 +137,34 @@ func (c *connector) prepare(ctx context.Context, conn driver.Conn) error {
 	if c.journal == keepJournal {
 		return nil
 	}
-	mode, err := askPragma(ctx, conn, "PRAGMA journal_mode = WAL")
+	mode, err := queryPragma(ctx, conn, "PRAGMA journal_mode = WAL")
 	if err != nil {
 		return err
 	}
 	if text, _ := mode.(string); !strings.EqualFold(text, "wal") {
-		return refuse(authority.ClassFailed, authority.ReasonFileSystem,
+		return newDraft(authority.ClassFailed, authority.ReasonFileSystem,
 			fmt.Sprintf("SQLite keeps journal_mode %v where a write-ahead log is needed", mode)).Field("journal_mode")
 	}
 	return nil
 }
 
 func setPragma(ctx context.Context, conn driver.Conn, name string, value, want int64) error {
-	if _, err := askPragma(ctx, conn, fmt.Sprintf("PRAGMA %s = %d", name, value)); err != nil {
+	if _, err := queryPragma(ctx, conn, fmt.Sprintf("PRAGMA %s = %d", name, value)); err != nil {
 		return err
 	}
-	got, err := askPragma(ctx, conn, "PRAGMA "+name)
+	got, err := queryPragma(ctx, conn, "PRAGMA "+name)
 	if err != nil {
 		return err
 	}
 	if got != want {
-		return refuse(authority.ClassFailed, authority.ReasonFileSystem,
+		return newDraft(authority.ClassFailed, authority.ReasonFileSystem,
 			fmt.Sprintf("SQLite keeps %s at %v, not %d", name, got, want)).Field(name)
 	}
 	return nil
 }
 
-// askPragma runs a pragma and returns the first column of its first row, or nil.
-func askPragma(ctx context.Context, conn driver.Conn, text string) (driver.Value, error) {
+// queryPragma runs a pragma and returns the first column of its first row, or nil.
+func queryPragma(ctx context.Context, conn driver.Conn, text string) (driver.Value, error) {
 	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, text, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", text, err)

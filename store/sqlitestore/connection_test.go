@@ -50,7 +50,7 @@ func TestNoWALNoConnection(t *testing.T) {
 	pool := sql.OpenDB(link) // the empty name is a temporary database, which has no log
 	defer requireClosed(t, pool)
 	_, err = pool.Conn(context.Background())
-	requireRefusal(t, "temporary database", answerAs("open", goalSmall, err, unreadable),
+	requireRefusal(t, "temporary database", wrapErrorFor("open", goalSmall, err, readFailure),
 		authority.ClassFailed, authority.ReasonFileSystem, "journal_mode")
 }
 
@@ -62,11 +62,11 @@ func TestBusyWriter(t *testing.T) {
 	o2 := o
 	o2.BusyWait = time.Minute
 	patient, hasty := openStore(t, o2), openStore(t, o)
-	request := nextOfSmall("op-013")
+	request := nextCommitOfSmallFixture("op-013")
 	held, release := make(chan struct{}), make(chan struct{})
 	done := make(chan error, 2)
 	go func() {
-		done <- holder.write(context.Background(), "hold", func(*session) error {
+		done <- holder.withWriteTransaction(context.Background(), "hold", func(*session) error {
 			close(held)
 			<-release
 			return nil
@@ -87,7 +87,7 @@ func TestBusyWriter(t *testing.T) {
 	}
 }
 
-func nextOfSmall(operation string) authority.CommitRequest {
+func nextCommitOfSmallFixture(operation string) authority.CommitRequest {
 	return authority.CommitRequest{
 		Expected: authority.Revision(string(identitySmall) + ":12"), OperationID: operation,
 		Events: []byte(`[]`), Projection: []byte(`{"a":1}`), Receipts: []byte(`[]`),
@@ -120,7 +120,7 @@ func databaseWithLog(t *testing.T) string {
 	t.Helper()
 	path := databaseOf(t, "sqlite-v2-small", goalSmall)
 	s := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
-	if _, err := s.Commit(context.Background(), nextOfSmall("op-013")); err != nil {
+	if _, err := s.Commit(context.Background(), nextCommitOfSmallFixture("op-013")); err != nil {
 		t.Fatal(err)
 	}
 	crashed := filepath.Join(t.TempDir(), DatabaseName(goalSmall))
@@ -171,7 +171,7 @@ func TestReadersFollow(t *testing.T) {
 		reader := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: mode})
 		writer := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
 		requireHead(t, reader, 12)
-		if _, err := writer.Commit(context.Background(), nextOfSmall("op-013")); err != nil {
+		if _, err := writer.Commit(context.Background(), nextCommitOfSmallFixture("op-013")); err != nil {
 			t.Fatal(err)
 		}
 		requireHead(t, reader, 13)
@@ -215,7 +215,7 @@ func TestUntouchedAuditBesideAWriter(t *testing.T) {
 		}
 		switch row.Cursor {
 		case 3:
-			_, err := writer.Commit(context.Background(), nextOfSmall("op-013"))
+			_, err := writer.Commit(context.Background(), nextCommitOfSmallFixture("op-013"))
 			return err
 		case 7:
 			return writer.Close() // empties the log into the file
@@ -236,7 +236,7 @@ func TestUntouchedViewOfAWrittenDatabase(t *testing.T) {
 	}
 	defer requireClosed(t, view)
 	writer := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
-	if _, err := writer.Commit(context.Background(), nextOfSmall("op-013")); err != nil {
+	if _, err := writer.Commit(context.Background(), nextCommitOfSmallFixture("op-013")); err != nil {
 		t.Fatal(err)
 	}
 	_, err = view.Load(context.Background())

@@ -11,14 +11,14 @@ import (
 // schemaVersion is the schema string of metadata; user_version is 2.
 const schemaVersion = "loopx_sqlite_authority_store_v2"
 
-// admit checks that the database is of the version, the Goal and the identity.
-func (s *session) admit() error {
-	version, err := s.version()
-	if err != nil || s.admitted.holds(version) {
+// checkMetadata checks that the database is of the version, the Goal and the identity.
+func (s *session) checkMetadata() error {
+	version, err := s.dataVersion()
+	if err != nil || s.metadataChecked.isValidAt(version) {
 		return err
 	}
 	var user int64
-	if err := s.row([]any{&user}, "PRAGMA user_version"); err != nil {
+	if err := s.queryRow([]any{&user}, "PRAGMA user_version"); err != nil {
 		return err
 	}
 	switch user {
@@ -29,7 +29,7 @@ func (s *session) admit() error {
 		return violation(versionUnsupported).Field("user_version")
 	}
 	var schema, goal, identity any
-	err = s.row([]any{&schema, &goal, &identity},
+	err = s.queryRow([]any{&schema, &goal, &identity},
 		"SELECT schema_version, goal_id, store_identity FROM metadata WHERE singleton = 1")
 	if errors.Is(err, sql.ErrNoRows) {
 		return violation(metadataInvalid).Field("metadata.singleton")
@@ -47,27 +47,27 @@ func (s *session) admit() error {
 	case !id.Valid(authority.KindSQLite), s.expected != "" && id != s.expected:
 		return violation(metadataInvalid).Field("metadata.store_identity")
 	}
-	s.identity, s.admitted = id, memory{true, version}
+	s.identity, s.metadataChecked = id, cachedCheck{true, version}
 	return nil
 }
 
-// count proves that the cursors run from 1 without a gap and returns the last. It passes over rows
+// countRows proves that the cursors run from 1 without a gap and returns the last. It passes over rows
 // that were counted before, as long as the last of them is there.
-func (s *session) count() (uint64, error) {
-	version, err := s.version()
-	if err != nil || s.counted.holds(version) {
+func (s *session) countRows() (uint64, error) {
+	version, err := s.dataVersion()
+	if err != nil || s.rowsCounted.isValidAt(version) {
 		return s.rows, err
 	}
 	const counting = "SELECT MIN(cursor), MAX(cursor), COUNT(*) FROM commits"
 	var low, high sql.NullInt64
 	var n int64
-	first := int64(s.proved)
+	first := int64(s.countedThrough)
 	if first > 0 {
-		err = s.row([]any{&low, &high, &n}, counting+" WHERE cursor >= ?", first)
+		err = s.queryRow([]any{&low, &high, &n}, counting+" WHERE cursor >= ?", first)
 	}
 	if err == nil && (first == 0 || low.Int64 != first) {
 		first = 1
-		err = s.row([]any{&low, &high, &n}, counting)
+		err = s.queryRow([]any{&low, &high, &n}, counting)
 	}
 	if err != nil {
 		return 0, err
@@ -75,38 +75,38 @@ func (s *session) count() (uint64, error) {
 	if n != 0 && (low.Int64 != first || high.Int64 != first+n-1) {
 		return 0, violation(notContiguous).Field("commits.cursor")
 	}
-	s.rows, s.counted = uint64(first+n-1), memory{true, version}
+	s.rows, s.rowsCounted = uint64(first+n-1), cachedCheck{true, version}
 	return s.rows, nil
 }
 
-// ending is what LoopX proves of a history before every answer: its ends.
-type ending struct {
-	cursor     uint64 // 0: no transaction yet
-	projection []byte // canonical
-	digest     string // of the projection
-	respelled  bool   // the projection was stored in another spelling
-	last       record
+// headState is what LoopX proves of a history before every answer: its ends.
+type headState struct {
+	cursor       uint64 // 0: no transaction yet
+	projection   []byte // canonical
+	digest       string // of the projection
+	nonCanonical bool   // the projection was stored in another spelling
+	last         record
 }
 
-func (e ending) applied(id authority.Identity) authority.Applied {
+func (e headState) applied(id authority.Identity) authority.Applied {
 	if e.cursor == 0 {
 		return authority.Applied{}
 	}
-	return authority.Applied{Cursor: authority.Cursor(e.cursor), Revision: revision(id, e.cursor)}
+	return authority.Applied{Cursor: authority.Cursor(e.cursor), Revision: revisionAt(id, e.cursor)}
 }
 
-// ending admits the database and proves the head: its digest, its row, that row's
+// verifyHead admits the database and proves the head: its digest, its row, that row's
 // parent and commit digest, and that the covering checkpoint exists.
-func (s *session) ending() (e ending, err error) {
-	if err := s.admit(); err != nil {
+func (s *session) verifyHead() (e headState, err error) {
+	if err := s.checkMetadata(); err != nil {
 		return e, err
 	}
-	n, err := s.count()
+	n, err := s.countRows()
 	if err != nil {
 		return e, err
 	}
 	var cursor, projection, digest any
-	err = s.row([]any{&cursor, &projection, &digest}, "SELECT cursor, projection, state_digest FROM head WHERE singleton = 1")
+	err = s.queryRow([]any{&cursor, &projection, &digest}, "SELECT cursor, projection, state_digest FROM head WHERE singleton = 1")
 	if errors.Is(err, sql.ErrNoRows) {
 		if n != 0 {
 			return e, violation(headMissing).Field("head.singleton")
@@ -122,26 +122,26 @@ func (s *session) ending() (e ending, err error) {
 	if e.digest, err = digestColumn("head.state_digest", digest); err != nil {
 		return e, err
 	}
-	if e.projection, e.respelled, err = objectColumn("head.projection", projection); err != nil {
+	if e.projection, e.nonCanonical, err = objectColumn("head.projection", projection); err != nil {
 		return e, err
 	}
-	if !equals(authority.DigestOf(e.projection), e.digest) {
+	if !digestEquals(authority.DigestOf(e.projection), e.digest) {
 		return e, violation(headDigestMismatch).Field("head.state_digest").At(n)
 	}
 	e.cursor = n
-	if e.last, err = s.commitAt(n); err != nil {
+	if e.last, err = s.readCommit(n); err != nil {
 		return e, err
 	}
-	return e, s.proveLast(e)
+	return e, s.verifyLastRow(e)
 }
 
-func (s *session) proveLast(e ending) error {
+func (s *session) verifyLastRow(e headState) error {
 	if e.last.state != e.digest {
 		return violation(headDigestMismatch).Field("commits.state_digest").At(e.cursor)
 	}
 	var parent any
 	if e.cursor > 1 {
-		err := s.row([]any{&parent}, "SELECT state_digest FROM commits WHERE cursor = ?", int64(e.cursor-1))
+		err := s.queryRow([]any{&parent}, "SELECT state_digest FROM commits WHERE cursor = ?", int64(e.cursor-1))
 		if err != nil {
 			return err
 		}
@@ -150,30 +150,30 @@ func (s *session) proveLast(e ending) error {
 		return violation(headParent).Field("commits.parent_state_digest").At(e.cursor)
 	}
 	proof := replayer{identity: s.identity}
-	if err := proof.prove(e.last, e.projection); err != nil {
+	if err := proof.verifyCommitDigest(e.last, e.projection); err != nil {
 		return err
 	}
 	var there int
-	err := s.row([]any{&there}, "SELECT 1 FROM checkpoints WHERE cursor = ?", int64(covering(e.cursor)))
+	err := s.queryRow([]any{&there}, "SELECT 1 FROM checkpoints WHERE cursor = ?", int64(checkpointFor(e.cursor)))
 	if errors.Is(err, sql.ErrNoRows) {
-		return violation(checkpointMissing).Field("checkpoints.cursor").At(covering(e.cursor))
+		return violation(checkpointMissing).Field("checkpoints.cursor").At(checkpointFor(e.cursor))
 	}
 	return err
 }
 
-// commitAt decodes one row of commits.
-func (s *session) commitAt(cursor uint64) (r record, err error) {
-	err = s.records(context.Background(), cursor, cursor, func(found record) error { r = found; return nil })
+// readCommit decodes one row of commits.
+func (s *session) readCommit(cursor uint64) (r record, err error) {
+	err = s.eachRecord(context.Background(), cursor, cursor, func(found record) error { r = found; return nil })
 	if err == nil && r.cursor == 0 {
 		err = violation(notContiguous).Field("commits.cursor").At(cursor)
 	}
 	return r, err
 }
 
-// find returns the cursor of an operation, 0 when it was never committed.
-func (s *session) find(operationID string) (uint64, error) {
+// findOperation returns the cursor of an operation, 0 when it was never committed.
+func (s *session) findOperation(operationID string) (uint64, error) {
 	var cursor int64
-	err := s.row([]any{&cursor}, "SELECT cursor FROM commits WHERE operation_id = ?", operationID)
+	err := s.queryRow([]any{&cursor}, "SELECT cursor FROM commits WHERE operation_id = ?", operationID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, nil
 	}

@@ -17,12 +17,12 @@ func Database(path string) (db *sql.DB, release func() error, err error) {
 	if err := requireFiles(path); err != nil {
 		return nil, nil, err
 	}
-	mark, err := look(path)
+	mark, err := statDatabase(path)
 	if err != nil {
 		return nil, nil, err
 	}
 	query, remove := "mode=ro&immutable=1", func() error { return nil }
-	if mark.logged() {
+	if mark.hasLog() {
 		copied, err := copyDatabase(path)
 		if err != nil {
 			return nil, nil, err

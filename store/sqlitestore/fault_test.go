@@ -121,7 +121,7 @@ func engageFence(path string) error {
 	if err != nil {
 		return err
 	}
-	err = s.EngageFence(context.Background(), "fence-1", authority.Applied{Cursor: faultRows, Revision: revision(identitySmall, faultRows)})
+	err = s.EngageFence(context.Background(), "fence-1", authority.Applied{Cursor: faultRows, Revision: revisionAt(identitySmall, faultRows)})
 	return errors.Join(err, s.Close())
 }
 
@@ -226,8 +226,8 @@ func requireWhole(t *testing.T, path string) {
 	t.Helper()
 	o := faultOptions(path)
 	o.Mode = Untouched
-	who, _, err := tenantOf(context.Background(), o)
-	if err != nil || who == nobody {
+	who, _, err := occupantOf(context.Background(), o)
+	if err != nil || who == noOccupant {
 		if err != nil {
 			t.Errorf("left behind: %v", err)
 		}

@@ -23,13 +23,13 @@ var (
 	fenceTriggers    = len(fencedTables) * len(fencedOperations)
 )
 
-// raised finds the fence id in a trigger. Compiling it takes longer than a command that has
+// fenceIDPattern finds the fence id in a trigger. Compiling it takes longer than a command that has
 // nothing to do with fences may start.
-var raised = sync.OnceValue(func() *regexp.Regexp {
+var fenceIDPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`RAISE\(ABORT, '` + authority.FenceMessage + `([A-Za-z0-9._:-]{1,200})'\)`)
 })
 
-func trigger(table, operation, fenceID string) string {
+func fenceTriggerSQL(table, operation, fenceID string) string {
 	return fmt.Sprintf("CREATE TRIGGER %s%s_%s BEFORE %s ON %s BEGIN SELECT RAISE(ABORT, '%s%s'); END",
 		fencePrefix, table, strings.ToLower(operation), operation, table, authority.FenceMessage, fenceID)
 }
@@ -42,29 +42,29 @@ func trigger(table, operation, fenceID string) string {
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
 	err := authority.CheckFenceID(fenceID)
 	if err == nil {
-		err = s.write(ctx, "engage fence", func(in *session) error { return in.engage(ctx, fenceID, expected) })
+		err = s.withWriteTransaction(ctx, "engage fence", func(in *session) error { return in.engageFence(ctx, fenceID, expected) })
 	}
-	return s.answer("fence", err, unwritten)
+	return s.wrapError("fence", err, writeFailure)
 }
 
-func (s *session) engage(ctx context.Context, fenceID string, expected authority.Applied) error {
-	e, err := s.ending()
+func (s *session) engageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
+	e, err := s.verifyHead()
 	if err != nil {
 		return err
 	}
 	if now := e.applied(s.identity); now != expected {
 		return authority.Conflict(authority.ReasonRevisionMismatch, "", now)
 	}
-	standing, err := s.fence()
+	standing, err := s.readFence()
 	if err != nil || standing == fenceID {
 		return err
 	}
 	if standing != "" {
-		return fenceHeld("there is another fence: " + standing)
+		return fenceHeldError("there is another fence: " + standing)
 	}
 	for _, table := range fencedTables {
 		for _, operation := range fencedOperations {
-			if _, err := s.conn.ExecContext(context.WithoutCancel(ctx), trigger(table, operation, fenceID)); err != nil {
+			if _, err := s.conn.ExecContext(context.WithoutCancel(ctx), fenceTriggerSQL(table, operation, fenceID)); err != nil {
 				return err
 			}
 		}
@@ -77,21 +77,21 @@ func (s *session) engage(ctx context.Context, fenceID string, expected authority
 func (s *Store) LiftFence(ctx context.Context, fenceID string) error {
 	err := authority.CheckFenceID(fenceID)
 	if err == nil {
-		err = s.write(ctx, "lift fence", func(in *session) error { return in.lift(ctx, fenceID) })
+		err = s.withWriteTransaction(ctx, "lift fence", func(in *session) error { return in.liftFence(ctx, fenceID) })
 	}
-	return s.answer("fence", err, unwritten)
+	return s.wrapError("fence", err, writeFailure)
 }
 
-func (s *session) lift(ctx context.Context, fenceID string) error {
-	if err := s.admit(); err != nil {
+func (s *session) liftFence(ctx context.Context, fenceID string) error {
+	if err := s.checkMetadata(); err != nil {
 		return err
 	}
-	standing, err := s.fence()
+	standing, err := s.readFence()
 	if err != nil || standing == "" {
 		return err
 	}
 	if standing != fenceID {
-		return fenceHeld("there is another fence: " + standing)
+		return fenceHeldError("there is another fence: " + standing)
 	}
 	for _, table := range fencedTables {
 		for _, operation := range fencedOperations {
@@ -107,30 +107,30 @@ func (s *session) lift(ctx context.Context, fenceID string) error {
 // Fence reads which fence stands in the database, if any. Triggers of ours that do not
 // make one whole fence are ReasonFenceHeld. An absent database has none.
 func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err error) {
-	err = s.read(ctx, func(in *session) (err error) {
+	err = s.withReadTransaction(ctx, func(in *session) (err error) {
 		if in == nil {
 			return nil
 		}
-		fenceID, err = in.fence()
+		fenceID, err = in.readFence()
 		return err
 	})
 	if err != nil {
-		return "", false, s.answer("fence", err, unreadable)
+		return "", false, s.wrapError("fence", err, readFailure)
 	}
 	return fenceID, fenceID != "", nil
 }
 
-// fence returns the id of the fence that stands whole, empty when none does.
-func (s *session) fence() (fenceID string, err error) {
+// readFence returns the id of the fence that stands whole, empty when none does.
+func (s *session) readFence() (fenceID string, err error) {
 	found := 0
-	err = s.each(func(rows *sql.Rows) error {
+	err = s.eachRow(func(rows *sql.Rows) error {
 		var name, text string
 		if err := rows.Scan(&name, &text); err != nil {
 			return err
 		}
-		match := raised().FindStringSubmatch(text)
-		if match == nil || fenceID != "" && match[1] != fenceID || !toTheLetter(text, match[1]) {
-			return fenceHeld("trigger " + name + " does not belong to one fence")
+		match := fenceIDPattern().FindStringSubmatch(text)
+		if match == nil || fenceID != "" && match[1] != fenceID || !isExactFenceTrigger(text, match[1]) {
+			return fenceHeldError("trigger " + name + " does not belong to one fence")
 		}
 		fenceID = match[1]
 		found++
@@ -140,19 +140,19 @@ func (s *session) fence() (fenceID string, err error) {
 		return "", err
 	}
 	if found != 0 && found != fenceTriggers {
-		return "", fenceHeld(fmt.Sprintf("%d of %d triggers of fence %s are in place", found, fenceTriggers, fenceID))
+		return "", fenceHeldError(fmt.Sprintf("%d of %d triggers of fence %s are in place", found, fenceTriggers, fenceID))
 	}
 	return fenceID, nil
 }
 
-// toTheLetter reports whether a trigger is, to the letter, one of a fence: one that does more besides
+// isExactFenceTrigger reports whether a trigger is, to the letter, one of a fence: one that does more besides
 // would change what is committed.
-func toTheLetter(text, fenceID string) bool {
+func isExactFenceTrigger(text, fenceID string) bool {
 	return slices.ContainsFunc(fencedTables, func(table string) bool {
-		return slices.ContainsFunc(fencedOperations, func(operation string) bool { return text == trigger(table, operation, fenceID) })
+		return slices.ContainsFunc(fencedOperations, func(operation string) bool { return text == fenceTriggerSQL(table, operation, fenceID) })
 	})
 }
 
-func fenceHeld(detail string) *refusal {
-	return refuse(authority.ClassConflict, authority.ReasonFenceHeld, detail).Field("sqlite_master")
+func fenceHeldError(detail string) *refusal {
+	return newDraft(authority.ClassConflict, authority.ReasonFenceHeld, detail).Field("sqlite_master")
 }

@@ -16,9 +16,9 @@ func TestFence(t *testing.T) {
 	s := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
 	other := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
 	requireHead(t, other, 12)
-	head := authority.Applied{Cursor: 12, Revision: revision(identitySmall, 12)}
+	head := authority.Applied{Cursor: 12, Revision: revisionAt(identitySmall, 12)}
 
-	err := s.EngageFence(ctx, "fence-1", authority.Applied{Cursor: 11, Revision: revision(identitySmall, 11)})
+	err := s.EngageFence(ctx, "fence-1", authority.Applied{Cursor: 11, Revision: revisionAt(identitySmall, 11)})
 	if e := requireRefusal(t, "stale", err, authority.ClassConflict, authority.ReasonRevisionMismatch, ""); e.Current != head {
 		t.Errorf("current %+v", e.Current)
 	}
@@ -37,8 +37,8 @@ func TestFence(t *testing.T) {
 		authority.ClassConflict, authority.ReasonFenceHeld, "")
 
 	for name, store := range map[string]*Store{"same handle": s, "other handle": other} {
-		requireRefusal(t, name, store.CheckCommit(ctx, nextOfSmall("op-013")), authority.ClassFailed, authority.ReasonTransactionFailed, "")
-		_, err := store.Commit(ctx, nextOfSmall("op-013"))
+		requireRefusal(t, name, store.CheckCommit(ctx, nextCommitOfSmallFixture("op-013")), authority.ClassFailed, authority.ReasonTransactionFailed, "")
+		_, err := store.Commit(ctx, nextCommitOfSmallFixture("op-013"))
 		e := requireRefusal(t, name, err, authority.ClassFailed, authority.ReasonTransactionFailed, "")
 		if e.Detail != sentenceTransaction || e.Err == nil || !strings.Contains(e.Err.Error(), "loopx_migrate_fence:fence-1") {
 			t.Errorf("%s: %v does not name the fence", name, err)
@@ -58,7 +58,7 @@ func TestFence(t *testing.T) {
 	if after := dump(t, path); strings.Join(after, "\n") != strings.Join(before, "\n") {
 		t.Error("lifting the fence left something behind")
 	}
-	if applied, err := other.Commit(ctx, nextOfSmall("op-013")); err != nil || applied.Cursor != 13 {
+	if applied, err := other.Commit(ctx, nextCommitOfSmallFixture("op-013")); err != nil || applied.Cursor != 13 {
 		t.Errorf("commit after lifting: %+v, %v", applied, err)
 	}
 }
@@ -76,7 +76,7 @@ func TestFenceStopsEveryStatement(t *testing.T) {
 	ctx := context.Background()
 	path := databaseOf(t, "sqlite-v2-small", goalSmall)
 	s := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
-	if err := s.EngageFence(ctx, "f", authority.Applied{Cursor: 12, Revision: revision(identitySmall, 12)}); err != nil {
+	if err := s.EngageFence(ctx, "f", authority.Applied{Cursor: 12, Revision: revisionAt(identitySmall, 12)}); err != nil {
 		t.Fatal(err)
 	}
 	for _, statement := range []string{
@@ -84,7 +84,7 @@ func TestFenceStopsEveryStatement(t *testing.T) {
 		"UPDATE commits SET receipts = '[]'", "DELETE FROM commits", "INSERT INTO commits SELECT 13, 'x', commit_digest, state_digest, NULL, delta, events, receipts FROM commits WHERE cursor = 12",
 		"UPDATE checkpoints SET projection = '{}'", "DELETE FROM checkpoints", "INSERT INTO checkpoints SELECT 65, projection, projection_digest FROM checkpoints",
 	} {
-		err := s.write(ctx, "by hand", func(in *session) error { return in.exec(statement) })
+		err := s.withWriteTransaction(ctx, "by hand", func(in *session) error { return in.exec(statement) })
 		if err == nil || !strings.Contains(err.Error(), "loopx_migrate_fence:f") {
 			t.Errorf("%s: %v", statement, err)
 		}

@@ -11,7 +11,7 @@ import (
 // CheckFolder refuses a folder on a network file system with ReasonFileSystem; of a
 // folder that does not exist, the nearest one above it that does is looked at.
 func CheckFolder(folder string) error {
-	return answerAs("open", "", checkFileSystem(folder), unreadable)
+	return wrapErrorFor("open", "", checkFileSystem(folder), readFailure)
 }
 
 func checkFileSystem(folder string) error {
@@ -21,7 +21,7 @@ func checkFileSystem(folder string) error {
 			break
 		}
 		parent := filepath.Dir(folder)
-		if unlessAbsent(err) != nil || parent == folder {
+		if ignoreNotExist(err) != nil || parent == folder {
 			return err
 		}
 		folder = parent
@@ -31,7 +31,7 @@ func checkFileSystem(folder string) error {
 		return err
 	}
 	if name != "" { // its index is shared memory, which other hosts do not share: it loses data without a message
-		return refuse(authority.ClassFailed, authority.ReasonFileSystem,
+		return newDraft(authority.ClassFailed, authority.ReasonFileSystem,
 			"the folder is on a "+name+" file system, where SQLite's write-ahead log is not safe").Field("file_system")
 	}
 	return nil

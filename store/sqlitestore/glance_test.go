@@ -71,7 +71,7 @@ func TestGlance(t *testing.T) {
 		t.Errorf("at rest: %+v", g)
 	}
 	writer := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
-	if _, err := writer.Commit(context.Background(), nextOfSmall("op-013")); err != nil {
+	if _, err := writer.Commit(context.Background(), nextCommitOfSmallFixture("op-013")); err != nil {
 		t.Fatal(err)
 	}
 	if g, _ := glanced(t, path, goalSmall); g != smallAt(13) {
@@ -140,7 +140,7 @@ func TestGlanceWhileAWriterArrives(t *testing.T) {
 			return
 		default:
 		}
-		next := nextOfSmall(fmt.Sprintf("op-%03d", n))
+		next := nextCommitOfSmallFixture(fmt.Sprintf("op-%03d", n))
 		next.Expected = smallAt(authority.Cursor(n - 1)).End.Revision
 		if _, err := writer.Commit(context.Background(), next); err != nil {
 			t.Fatal(err)
@@ -214,7 +214,7 @@ func commitAll(path string, from, count int) error {
 	}
 	defer s.Close()
 	for n := from; n < from+count; n++ {
-		next := nextOfSmall(fmt.Sprintf("op-%03d", n))
+		next := nextCommitOfSmallFixture(fmt.Sprintf("op-%03d", n))
 		next.Expected = smallAt(authority.Cursor(n - 1)).End.Revision
 		if _, err := s.Commit(context.Background(), next); err != nil {
 			return err
@@ -251,7 +251,7 @@ func largeDatabase(t *testing.T, rows int, written bool) string {
 	if written {
 		loaded--
 	}
-	requireLoaded(t, c, steps(t, loaded, 4, 500))
+	requireLoaded(t, c, generatedRows(t, loaded, 4, 500))
 	if err := c.Seal(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -259,7 +259,7 @@ func largeDatabase(t *testing.T, rows int, written bool) string {
 		return o.Path
 	}
 	s := openStore(t, Options{Path: o.Path, GoalID: o.GoalID, Mode: ReadWrite})
-	next := nextOfSmall("the-last")
+	next := nextCommitOfSmallFixture("the-last")
 	next.Expected = smallAt(authority.Cursor(loaded)).End.Revision
 	if _, err := s.Commit(context.Background(), next); err != nil {
 		t.Fatal(err)

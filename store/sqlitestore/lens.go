@@ -7,16 +7,16 @@ import (
 	"os"
 )
 
-// lens is a session that shows the database, directly or as it was at one moment.
-type lens struct {
+// reader is a session that shows the database, directly or as it was at one moment.
+type reader struct {
 	*session
-	path  string
-	fixed bool     // the session shows the files as mark describes them
-	mark  stamp    // of the files, when fixed
-	copy  *scratch // the private copy that is read, nil when the database itself is
+	path     string
+	snapshot bool          // the session shows the files as mark describes them
+	stamp    databaseStamp // of the files, when fixed
+	copy     *tempCopy     // the private copy that is read, nil when the database itself is
 }
 
-func (l *lens) close() error {
+func (l *reader) close() error {
 	if l == nil {
 		return nil
 	}
@@ -27,83 +27,83 @@ func (l *lens) close() error {
 	return err
 }
 
-// steady reports whether what was read still is what stands there. A lens that is
+// isUnchanged reports whether what was read still is what stands there. A lens that is
 // not fixed reads under SQLite's own locks and is always steady.
-func (l *lens) steady() bool {
-	if !l.fixed {
+func (l *reader) isUnchanged() bool {
+	if !l.snapshot {
 		return true
 	}
-	now, err := look(l.path)
-	return err == nil && now == l.mark
+	now, err := statDatabase(l.path)
+	return err == nil && now == l.stamp
 }
 
-// shows reports whether the lens still shows the file at path.
-func (l *lens) shows(path string) bool {
-	if l.fixed {
-		return l.steady()
+// isCurrent reports whether the lens still shows the file at path.
+func (l *reader) isCurrent(path string) bool {
+	if l.snapshot {
+		return l.isUnchanged()
 	}
-	return l.current(path)
+	return l.isSameFile(path)
 }
 
-// untouched reports whether the database is still read without SQLite's locks and files.
-func (s *Store) untouched() bool { return s.options.Mode == Untouched && !s.written.Load() }
+// readsWithoutLocks reports whether the database is still read without SQLite's locks and files.
+func (s *Store) readsWithoutLocks() bool { return s.options.Mode == Untouched && !s.sawWrite.Load() }
 
-// disturbed reports whether the files changed under a fixed lens. Whatever it found or failed on
+// detectWrite reports whether the files changed under a fixed lens. Whatever it found or failed on
 // then means nothing, and every later lens is an ordinary connection.
-func (s *Store) disturbed(l *lens) bool {
-	if l.steady() {
+func (s *Store) detectWrite(l *reader) bool {
+	if l.isUnchanged() {
 		return false
 	}
-	s.written.Store(true)
+	s.sawWrite.Store(true)
 	return true
 }
 
-// read runs work on one state of the database; nil stands for a file that is absent.
-func (s *Store) read(ctx context.Context, work func(*session) error) error {
+// withReadTransaction runs work on one state of the database; nil stands for a file that is absent.
+func (s *Store) withReadTransaction(ctx context.Context, work func(*session) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return fs.ErrClosed
 	}
-	if in := s.writer; in != nil && in.current(s.options.Path) {
-		return in.reading(ctx, func() error { return work(in) })
+	if in := s.writer; in != nil && in.isSameFile(s.options.Path) {
+		return in.inReadTransaction(ctx, func() error { return work(in) })
 	}
 	for { // at most twice
-		if err := s.hold(ctx); err != nil {
+		if err := s.ensureReader(ctx); err != nil {
 			return err
 		}
-		l := s.held
+		l := s.cachedReader
 		if l == nil {
 			return work(nil)
 		}
-		if err := l.reading(ctx, func() error { return work(l.session) }); !s.disturbed(l) {
+		if err := l.inReadTransaction(ctx, func() error { return work(l.session) }); !s.detectWrite(l) {
 			return err
 		}
 	}
 }
 
-// hold makes s.held a lens on the file that stands at the path now, nil when none does.
-func (s *Store) hold(ctx context.Context) error {
-	if s.held != nil && s.held.shows(s.options.Path) {
+// ensureReader makes s.held a lens on the file that stands at the path now, nil when none does.
+func (s *Store) ensureReader(ctx context.Context) error {
+	if s.cachedReader != nil && s.cachedReader.isCurrent(s.options.Path) {
 		return nil
 	}
-	if err := s.drop(); err != nil {
+	if err := s.closeConnections(); err != nil {
 		return err
 	}
 	var err error
-	s.held, err = s.aim(ctx)
+	s.cachedReader, err = s.openReader(ctx)
 	return err
 }
 
-// aim opens a lens of its own, nil when the file is absent.
-func (s *Store) aim(ctx context.Context) (*lens, error) {
-	if s.untouched() {
-		if l, err := s.fix(ctx); l != nil || err != nil || s.untouched() {
+// openReader opens a lens of its own, nil when the file is absent.
+func (s *Store) openReader(ctx context.Context) (*reader, error) {
+	if s.readsWithoutLocks() {
+		if l, err := s.openSnapshot(ctx); l != nil || err != nil || s.readsWithoutLocks() {
 			return l, err
 		}
 	}
 	if _, err := os.Stat(s.options.Path); err != nil {
-		return nil, unlessAbsent(err)
+		return nil, ignoreNotExist(err)
 	}
 	how := accessRead
 	if s.options.Mode == ReadWrite {
@@ -113,20 +113,20 @@ func (s *Store) aim(ctx context.Context) (*lens, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &lens{session: in, path: s.options.Path}, nil
+	return &reader{session: in, path: s.options.Path}, nil
 }
 
-func unlessAbsent(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// drop closes every connection that is held between verbs.
-func (s *Store) drop() error {
-	err := s.held.close()
-	s.held = nil
+// closeConnections closes every connection that is held between verbs.
+func (s *Store) closeConnections() error {
+	err := s.cachedReader.close()
+	s.cachedReader = nil
 	if s.writer != nil {
 		err = errors.Join(err, s.writer.close())
 		s.writer = nil

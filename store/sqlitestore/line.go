@@ -11,212 +11,212 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// line loads rows with two goroutines behind the caller's: one computes deltas and
+// loadPipeline loads rows with two goroutines behind the caller's: one computes deltas and
 // commit digests, the other writes. Rows stay in order all the way.
-type line struct {
-	raw, made chan *parcel
-	free      chan *parcel
-	large     chan *parcel  // all parcels for large rows that are not under way
-	broken    chan struct{} // closed with the first fault
-	fault     error
-	once      sync.Once
-	running   sync.WaitGroup
-	ended     bool
+type loadPipeline struct {
+	toDerive, toWrite chan *loadItem
+	free              chan *loadItem
+	large             chan *loadItem // all parcels for large rows that are not under way
+	failed            chan struct{}  // closed with the first fault
+	err               error
+	once              sync.Once
+	running           sync.WaitGroup
+	stopped           bool
 }
 
-// parcel is a row on its way, or a question when all before it will be durable.
-type parcel struct {
-	newCommit
-	durable chan<- newest // set for the question
-	home    chan<- *parcel
+// loadItem is a row on its way, or a question when all before it will be durable.
+type loadItem struct {
+	pendingRow
+	flushed  chan<- historyTip // set for the question
+	freeList chan<- *loadItem
 }
 
 // Up to inLine rows wait between two stages, so that the others go on while one waits for the disk.
 // To bound the memory, only largeInLine rows above largeRow bytes are under way at a time.
 const (
-	inLine      = 64
-	largeRow    = 32 << 10
-	largeInLine = 6
+	queueLength  = 64
+	largeRow     = 32 << 10
+	maxLargeRows = 6
 )
 
-func startLine(s *session, from newest, batchRows int) (*line, error) {
+func startPipeline(s *session, from historyTip, batchRows int) (*loadPipeline, error) {
 	digest := ""
 	if from.cursor != 0 {
 		digest = from.sum.String()
 	}
-	d, err := newDeriver(from.projection, digest)
+	d, err := newDeltaBuilder(from.projection, digest)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{
-		raw: make(chan *parcel, inLine), made: make(chan *parcel, inLine),
-		free: make(chan *parcel, 3*inLine), large: make(chan *parcel, largeInLine), broken: make(chan struct{}),
+	l := &loadPipeline{
+		toDerive: make(chan *loadItem, queueLength), toWrite: make(chan *loadItem, queueLength),
+		free: make(chan *loadItem, 3*queueLength), large: make(chan *loadItem, maxLargeRows), failed: make(chan struct{}),
 	}
-	for range largeInLine {
-		l.large <- &parcel{home: l.large}
+	for range maxLargeRows {
+		l.large <- &loadItem{freeList: l.large}
 	}
 	l.running.Add(2)
 	go func() {
 		defer l.running.Done()
-		defer close(l.made)
-		l.derive(d)
+		defer close(l.toWrite)
+		l.runDeltaStage(d)
 	}()
 	go func() {
 		defer l.running.Done()
-		w := &batch{session: s, limit: batchRows, last: from}
-		l.write(w)
-		w.abandon()
+		w := &batchWriter{session: s, limit: batchRows, last: from}
+		l.runWriteStage(w)
+		w.rollBack()
 	}()
 	return l, nil
 }
 
-// breaks ends the line with its first fault.
-func (l *line) breaks(err error) {
+// fail ends the line with its first fault.
+func (l *loadPipeline) fail(err error) {
 	l.once.Do(func() {
-		l.fault = err
-		close(l.broken)
+		l.err = err
+		close(l.failed)
 	})
 }
 
-// blank is a parcel to fill, with the buffers of one that has arrived.
-func (l *line) blank(ctx context.Context, size int) *parcel {
+// getItem is a parcel to fill, with the buffers of one that has arrived.
+func (l *loadPipeline) getItem(ctx context.Context, size int) *loadItem {
 	if size > largeRow {
 		select {
 		case p := <-l.large:
 			return p
-		case <-l.broken:
-			return &parcel{}
+		case <-l.failed:
+			return &loadItem{}
 		case <-ctx.Done():
-			return &parcel{}
+			return &loadItem{}
 		}
 	}
 	select {
 	case p := <-l.free:
 		return p
 	default:
-		return &parcel{home: l.free}
+		return &loadItem{freeList: l.free}
 	}
 }
 
-// take copies the row into the parcel's buffers.
-func (p *parcel) take(id authority.Identity, row authority.Row) {
+// copyRow copies the row into the parcel's buffers.
+func (p *loadItem) copyRow(id authority.Identity, row authority.Row) {
 	p.request = request{
 		identity: id, cursor: uint64(row.Cursor), operation: row.OperationID,
 		events:     append(p.events[:0], row.Events...),
 		projection: append(p.projection[:0], row.Projection...),
 		receipts:   append(p.receipts[:0], row.Receipts...),
 	}
-	p.stateDigest, p.durable = row.StateDigest, nil
+	p.stateDigest, p.flushed = row.StateDigest, nil
 }
 
-func (l *line) send(ctx context.Context, p *parcel) error {
+func (l *loadPipeline) send(ctx context.Context, p *loadItem) error {
 	select {
-	case l.raw <- p:
+	case l.toDerive <- p:
 		return nil
-	case <-l.broken:
-		return l.fault
+	case <-l.failed:
+		return l.err
 	case <-ctx.Done():
 		p.recycle()
 		return ctx.Err()
 	}
 }
 
-func (p *parcel) recycle() {
+func (p *loadItem) recycle() {
 	select {
-	case p.home <- p:
+	case p.freeList <- p:
 	default:
 	}
 }
 
 // flush waits until everything sent before is durable.
-func (l *line) flush(ctx context.Context) (newest, error) {
-	answer := make(chan newest, 1)
-	if err := l.send(ctx, &parcel{durable: answer}); err != nil {
-		return newest{}, err
+func (l *loadPipeline) flush(ctx context.Context) (historyTip, error) {
+	answer := make(chan historyTip, 1)
+	if err := l.send(ctx, &loadItem{flushed: answer}); err != nil {
+		return historyTip{}, err
 	}
 	select {
 	case durable := <-answer:
 		return durable, nil
-	case <-l.broken:
-		return newest{}, l.fault
+	case <-l.failed:
+		return historyTip{}, l.err
 	case <-ctx.Done():
-		return newest{}, ctx.Err()
+		return historyTip{}, ctx.Err()
 	}
 }
 
 // stop ends the goroutines; rows that are not durable are given up.
-func (l *line) stop() {
-	if !l.ended {
-		l.ended = true
-		close(l.raw)
+func (l *loadPipeline) stop() {
+	if !l.stopped {
+		l.stopped = true
+		close(l.toDerive)
 		l.running.Wait()
 	}
 }
 
-// derive is the first stage. A row is compared with the one before, whose buffers the
+// runDeltaStage is the first stage. A row is compared with the one before, whose buffers the
 // second stage leaves alone until this row has reached it.
-func (l *line) derive(d *deriver) {
-	for p := range l.raw {
-		if p.durable == nil {
-			if err := d.derive(&p.newCommit); err != nil {
-				l.breaks(err)
+func (l *loadPipeline) runDeltaStage(d *deltaBuilder) {
+	for p := range l.toDerive {
+		if p.flushed == nil {
+			if err := d.complete(&p.pendingRow); err != nil {
+				l.fail(err)
 				return
 			}
 		}
 		select {
-		case l.made <- p:
-		case <-l.broken:
+		case l.toWrite <- p:
+		case <-l.failed:
 			return
 		}
 	}
 }
 
-// write is the second stage.
-func (l *line) write(w *batch) {
-	var before *parcel
-	for p := range l.made {
-		if p.durable != nil {
+// runWriteStage is the second stage.
+func (l *loadPipeline) runWriteStage(w *batchWriter) {
+	var before *loadItem
+	for p := range l.toWrite {
+		if p.flushed != nil {
 			if err := w.commit(); err != nil {
-				l.breaks(err)
+				l.fail(err)
 				return
 			}
-			p.durable <- w.last
+			p.flushed <- w.last
 			continue
 		}
 		if before != nil {
 			before.recycle()
 		}
 		before = p
-		if err := w.add(&p.newCommit); err != nil {
-			l.breaks(err)
+		if err := w.add(&p.pendingRow); err != nil {
+			l.fail(err)
 			return
 		}
 	}
 }
 
-// batch writes rows, many to a transaction. The head moves once a transaction.
-type batch struct {
+// batchWriter writes rows, many to a transaction. The head moves once a transaction.
+type batchWriter struct {
 	session *session
 	limit   int
 	open    bool
 	rows    int
 	bytes   int
-	newest  *newCommit // in this transaction
-	last    newest     // that is durable
+	newest  *pendingRow // in this transaction
+	last    historyTip  // that is durable
 }
 
-func (w *batch) add(n *newCommit) error {
+func (w *batchWriter) add(n *pendingRow) error {
 	if !w.open {
 		if err := w.session.exec("BEGIN IMMEDIATE"); err != nil {
 			return err
 		}
 		w.open = true
 	}
-	if err := w.session.insert(n); err != nil {
-		return repeated(err, n)
+	if err := w.session.insertRow(n); err != nil {
+		return classifyInsertError(err, n)
 	}
 	w.rows, w.bytes, w.newest = w.rows+1, w.bytes+len(n.delta)+len(n.events)+len(n.receipts), n
-	if covering(n.cursor) == n.cursor {
+	if checkpointFor(n.cursor) == n.cursor {
 		w.bytes += len(n.projection)
 	}
 	if w.rows < w.limit && w.bytes < batchBytes {
@@ -225,11 +225,11 @@ func (w *batch) add(n *newCommit) error {
 	return w.commit()
 }
 
-func (w *batch) commit() error {
+func (w *batchWriter) commit() error {
 	if !w.open {
 		return nil
 	}
-	if err := w.session.moveHead(w.newest); err != nil {
+	if err := w.session.updateHead(w.newest); err != nil {
 		return err
 	}
 	w.open = false
@@ -237,23 +237,23 @@ func (w *batch) commit() error {
 		return err
 	}
 	n := w.newest
-	w.last = newest{cursor: n.cursor, projection: append([]byte(nil), n.projection...), sum: n.stateDigest}
+	w.last = historyTip{cursor: n.cursor, projection: append([]byte(nil), n.projection...), sum: n.stateDigest}
 	w.rows, w.bytes = 0, 0
 	return nil
 }
 
-// abandon rolls back what is not committed.
-func (w *batch) abandon() {
+// rollBack rolls back what is not committed.
+func (w *batchWriter) rollBack() {
 	if w.open {
 		// Nothing hangs on it: closing the connection rolls back as well.
 		_ = w.session.exec("ROLLBACK")
 	}
 }
 
-// repeated tells the unique index's refusal from other errors.
-func repeated(err error, n *newCommit) error {
+// classifyInsertError tells the unique index's refusal from other errors.
+func classifyInsertError(err error, n *pendingRow) error {
 	if said, is := errors.AsType[*sqlite.Error](err); is && said.Code() == sqlite3.SQLITE_CONSTRAINT_UNIQUE {
-		r := refuse(authority.ClassConflict, authority.ReasonOperationExists, "").
+		r := newDraft(authority.ClassConflict, authority.ReasonOperationExists, "").
 			At(n.cursor).Operation(n.operation).Field("operation_id")
 		return r.Because(err)
 	}

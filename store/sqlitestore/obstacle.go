@@ -10,18 +10,18 @@ import (
 	"modernc.org/sqlite"
 )
 
-// object is a row of sqlite_master.
-type object struct{ kind, name, text string }
+// schemaObject is a row of sqlite_master.
+type schemaObject struct{ kind, name, text string }
 
-// foreign reports whether the object can refuse a commit, and is neither LoopX's nor this program's.
-func (o object) foreign() bool {
+// mayBlockCommit reports whether the object can refuse a commit, and is neither LoopX's nor this program's.
+func (o schemaObject) mayBlockCommit() bool {
 	switch o.kind {
 	case "trigger":
 		return !strings.HasPrefix(o.name, fencePrefix)
 	case "index":
 		return strings.HasPrefix(o.text, "CREATE UNIQUE")
 	}
-	return definition(o.name) != "" && plainNames(o.text) != definition(o.name)
+	return tableDefinition(o.name) != "" && unquoteTableNames(o.text) != tableDefinition(o.name)
 }
 
 // trialCommit repeats the last commit under another cursor, id and digests.
@@ -36,16 +36,16 @@ var trialCommit = []string{
 // Obstacle says how a trigger or constraint that somebody added would refuse the next commit, and is
 // empty if none would. It only reads: the commit is tried on a small copy in memory.
 func (s *Store) Obstacle(ctx context.Context) (string, error) {
-	return reply(ctx, s, "glance", s.read, func(in *session) (obstacle string, err error) {
+	return runRead(ctx, s, "glance", s.withReadTransaction, func(in *session) (obstacle string, err error) {
 		if in == nil {
-			return "", missing()
+			return "", missingStoreError()
 		}
-		var objects []object
+		var objects []schemaObject
 		suspect := false
-		err = in.each(func(rows *sql.Rows) error {
-			var o object
+		err = in.eachRow(func(rows *sql.Rows) error {
+			var o schemaObject
 			err := rows.Scan(&o.kind, &o.name, &o.text)
-			objects, suspect = append(objects, o), suspect || o.foreign()
+			objects, suspect = append(objects, o), suspect || o.mayBlockCommit()
 			return err
 		}, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY type <> 'table', rowid")
 		if err != nil || !suspect {
@@ -55,7 +55,7 @@ func (s *Store) Obstacle(ctx context.Context) (string, error) {
 	})
 }
 
-func (s *session) tryCommit(ctx context.Context, objects []object) (obstacle string, err error) {
+func (s *session) tryCommit(ctx context.Context, objects []schemaObject) (obstacle string, err error) {
 	memory, err := Memory()
 	if err != nil {
 		return "", err
@@ -67,7 +67,7 @@ func (s *session) tryCommit(ctx context.Context, objects []object) (obstacle str
 		if err == nil && o.kind == "table" {
 			err = s.copyRows(ctx, memory, o.name)
 		}
-		if err != nil && (o.foreign() || definition(o.name) != "") { // a virtual table has made its own tables already
+		if err != nil && (o.mayBlockCommit() || tableDefinition(o.name) != "") { // a virtual table has made its own tables already
 			return "", err
 		}
 	}
@@ -89,10 +89,10 @@ func (s *session) tryCommit(ctx context.Context, objects []object) (obstacle str
 // copyRows copies the last row of a table of LoopX, and the first rows of another one, where a trigger may look something up.
 func (s *session) copyRows(ctx context.Context, to *sql.DB, table string) error {
 	quoted, which := `"`+strings.ReplaceAll(table, `"`, `""`)+`"`, " LIMIT 1000"
-	if definition(table) != "" {
+	if tableDefinition(table) != "" {
 		which = " ORDER BY rowid DESC LIMIT 1"
 	}
-	return s.each(func(rows *sql.Rows) error {
+	return s.eachRow(func(rows *sql.Rows) error {
 		columns, err := rows.Columns()
 		if err != nil {
 			return err

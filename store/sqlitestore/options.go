@@ -57,13 +57,13 @@ func DatabaseName(goal string) string {
 // one at a time, audits and views beside them on connections of their own.
 type Store struct {
 	authority.Named
-	options Options
-	written atomic.Bool // the database changed under an Untouched read
+	options  Options
+	sawWrite atomic.Bool // the database changed under an Untouched read
 
-	mu     sync.Mutex
-	held   *lens // what the last verb read through, if it can serve the next
-	writer *session
-	closed bool
+	mu           sync.Mutex
+	cachedReader *reader // what the last verb read through, if it can serve the next
+	writer       *session
+	closed       bool
 }
 
 var (
@@ -87,10 +87,10 @@ func Open(options Options) (*Store, error) {
 	}
 	s := &Store{Named: authority.Name(authority.KindSQLite, options.GoalID), options: options}
 	if !canonical.ValidID(options.GoalID) || !utf8.ValidString(options.GoalID) {
-		return nil, s.answer("open", violation("Goal id is invalid").Field("goal_id"), unreadable)
+		return nil, s.wrapError("open", violation("Goal id is invalid").Field("goal_id"), readFailure)
 	}
 	if id := options.ExpectedIdentity; id != "" && !id.Valid(authority.KindSQLite) {
-		return nil, s.answer("open", violation(metadataInvalid).Field("store_identity"), unreadable)
+		return nil, s.wrapError("open", violation(metadataInvalid).Field("store_identity"), readFailure)
 	}
 	return s, nil
 }
@@ -101,5 +101,5 @@ func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	return s.drop()
+	return s.closeConnections()
 }

@@ -20,9 +20,9 @@ type Proofs struct {
 	lineage authority.Lineage
 }
 
-// checksumAt reads a database that has no log, and so is all in its one file. The mark must still describe it afterwards.
-func checksumAt(ctx context.Context, path string, mark stamp) (sum authority.Digest, ok bool) {
-	if mark.logged() {
+// checksumIfUnchanged reads a database that has no log, and so is all in its one file. The mark must still describe it afterwards.
+func checksumIfUnchanged(ctx context.Context, path string, mark databaseStamp) (sum authority.Digest, ok bool) {
+	if mark.hasLog() {
 		return sum, false
 	}
 	file, err := system.Open(path)
@@ -33,36 +33,36 @@ func checksumAt(ctx context.Context, path string, mark stamp) (sum authority.Dig
 	if sum, err = checksum.Of(ctx, file, mark.main.size); err != nil {
 		return sum, false
 	}
-	now, err := look(path)
+	now, err := statDatabase(path)
 	return sum, err == nil && now == mark
 }
 
-func (p *Proofs) remember(ctx context.Context, l *lens, lineage authority.Lineage) {
-	if p == nil || !l.fixed || checksum.Unwanted(ctx) {
+func (p *Proofs) add(ctx context.Context, l *reader, lineage authority.Lineage) {
+	if p == nil || !l.snapshot || checksum.Unwanted(ctx) {
 		return
 	}
-	if sum, ok := checksumAt(ctx, l.path, l.mark); ok {
+	if sum, ok := checksumIfUnchanged(ctx, l.path, l.stamp); ok {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		lineage.Findings = slices.Clone(lineage.Findings)
-		p.size, p.sum, p.lineage = l.mark.main.size, sum, lineage
+		p.size, p.sum, p.lineage = l.stamp.main.size, sum, lineage
 	}
 }
 
-// recall returns the audit of the file's present bytes, and the mark under which they were read.
-func (p *Proofs) recall(ctx context.Context, path string) (lineage authority.Lineage, mark stamp, ok bool) {
+// lookUp returns the audit of the file's present bytes, and the mark under which they were read.
+func (p *Proofs) lookUp(ctx context.Context, path string) (lineage authority.Lineage, mark databaseStamp, ok bool) {
 	if p == nil {
 		return lineage, mark, false
 	}
 	p.mu.Lock()
 	size, audited, lineage := p.size, p.sum, p.lineage
 	p.mu.Unlock()
-	mark, err := look(path)
-	if err != nil || audited.IsZero() || mark.main.size != size || lockfile.Pause(ctx, mark.unsettled()) != nil || mark.unsettled() > 0 {
+	mark, err := statDatabase(path)
+	if err != nil || audited.IsZero() || mark.main.size != size || lockfile.Pause(ctx, mark.timestampWait()) != nil || mark.timestampWait() > 0 {
 		return lineage, mark, false
 	}
 	lineage.Findings = slices.Clone(lineage.Findings)
-	sum, ok := checksumAt(ctx, path, mark)
+	sum, ok := checksumIfUnchanged(ctx, path, mark)
 	return lineage, mark, ok && sum == audited
 }
 
@@ -70,25 +70,25 @@ func (p *Proofs) recall(ctx context.Context, path string) (lineage authority.Lin
 // Otherwise it returns false, and only an audit says whether anything is wrong.
 func (s *Store) Recall(ctx context.Context) (authority.View, bool) {
 	s.mu.Lock()
-	connected := !s.untouched() && (s.held != nil || s.writer != nil)
+	connected := !s.readsWithoutLocks() && (s.cachedReader != nil || s.writer != nil)
 	s.mu.Unlock()
 	if connected { // on some systems, closing the file after the checksum would drop that connection's locks
 		return nil, false
 	}
-	lineage, mark, ok := s.options.Proofs.recall(ctx, s.options.Path)
+	lineage, mark, ok := s.options.Proofs.lookUp(ctx, s.options.Path)
 	if !ok {
 		return nil, false
 	}
-	l, err := s.aim(ctx)
+	l, err := s.openReader(ctx)
 	if err != nil || l == nil {
 		return nil, false
 	}
-	v := &view{Named: s.Named, store: s, lens: l, lineage: lineage}
-	l.proved = uint64(lineage.End.Cursor)
+	v := &view{Named: s.Named, store: s, reader: l, lineage: lineage}
+	l.countedThrough = uint64(lineage.End.Cursor)
 	if err = l.exec("BEGIN"); err == nil {
-		v.head, err = l.ending()
+		v.head, err = l.verifyHead()
 	}
-	if now, looked := look(s.options.Path); err != nil || looked != nil || now != mark {
+	if now, looked := statDatabase(s.options.Path); err != nil || looked != nil || now != mark {
 		_ = l.close() // the audit that follows reports what is wrong
 		return nil, false
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestViewReusesOnlyAnAuditOfTheSameBytes(t *testing.T) {
-	path := committed(t, 5)
+	path := databaseFromCommits(t, 5)
 	store := open(t, Options{Path: path, GoalID: fixture.HistoryGoal, Proofs: &Proofs{}})
 	if _, err := store.Audit(t.Context(), nil, nil); err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestRecallReadsTheBytesAndTheLog(t *testing.T) {
 			return err
 		},
 	} {
-		options := Options{Path: committed(t, 5), GoalID: fixture.HistoryGoal, Proofs: &Proofs{}}
+		options := Options{Path: databaseFromCommits(t, 5), GoalID: fixture.HistoryGoal, Proofs: &Proofs{}}
 		if _, err := open(t, options).Audit(t.Context(), nil, nil); err != nil {
 			t.Fatal(err)
 		}

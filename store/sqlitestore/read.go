@@ -11,22 +11,22 @@ import (
 // Load returns the head. Absent file and empty history are ClassMissing; the rest of
 // its refusals are in refusal.go, in LoopX's words.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	return reply(ctx, s, "load", s.read, (*session).load)
+	return runRead(ctx, s, "load", s.withReadTransaction, (*session).load)
 }
 
 func (s *session) load() (head authority.Head, err error) {
 	if s == nil {
 		return head, authority.Missing()
 	}
-	e, err := s.ending()
+	e, err := s.verifyHead()
 	if err != nil {
 		return head, err
 	}
-	return e.load(s)
+	return e.toHead(s)
 }
 
-// load is the ending as a head, of the session that read it.
-func (e ending) load(in *session) (authority.Head, error) {
+// toHead is the ending as a head, of the session that read it.
+func (e headState) toHead(in *session) (authority.Head, error) {
 	if e.cursor == 0 {
 		return authority.Head{}, authority.Missing()
 	}
@@ -38,9 +38,9 @@ func (e ending) load(in *session) (authority.Head, error) {
 // what it got. A malformed id is ReasonProtocolViolation here, as LoopX has it.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkOperationID(operationID); err != nil {
-		return authority.Receipt{}, s.answer("receipt", err, unreadable)
+		return authority.Receipt{}, s.wrapError("receipt", err, readFailure)
 	}
-	return reply(ctx, s, "receipt", s.read, func(in *session) (authority.Receipt, error) {
+	return runRead(ctx, s, "receipt", s.withReadTransaction, func(in *session) (authority.Receipt, error) {
 		return in.receipt(ctx, operationID)
 	})
 }
@@ -56,21 +56,21 @@ func (s *session) receipt(ctx context.Context, operationID string) (receipt auth
 	if s == nil {
 		return receipt, authority.Missing()
 	}
-	if _, err := s.ending(); err != nil {
+	if _, err := s.verifyHead(); err != nil {
 		return receipt, err
 	}
 	if !utf8.ValidString(operationID) {
 		return receipt, authority.Missing() // SQLite cannot hold it, so it was never committed
 	}
-	cursor, err := s.find(operationID)
+	cursor, err := s.findOperation(operationID)
 	if err != nil {
 		return receipt, err
 	}
 	if cursor == 0 {
 		return receipt, authority.Missing()
 	}
-	err = s.window(ctx, cursor, cursor, func(r record, _ []byte) error {
-		receipt = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revision(s.identity, cursor), Receipts: r.receipts}
+	err = s.verifyRange(ctx, cursor, cursor, func(r record, _ []byte) error {
+		receipt = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revisionAt(s.identity, cursor), Receipts: r.receipts}
 		return nil
 	})
 	return receipt, err
@@ -79,23 +79,23 @@ func (s *session) receipt(ctx context.Context, operationID string) (receipt auth
 // Scan proves the rows of the page, one more, and those before them to the checkpoint.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
-		return authority.Page{}, s.answer("scan", err, unreadable)
+		return authority.Page{}, s.wrapError("scan", err, readFailure)
 	}
-	return reply(ctx, s, "scan", s.read, func(in *session) (authority.Page, error) { return in.scan(ctx, after, limit) })
+	return runRead(ctx, s, "scan", s.withReadTransaction, func(in *session) (authority.Page, error) { return in.scan(ctx, after, limit) })
 }
 
 func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, err error) {
-	var end ending
+	var end headState
 	if s != nil {
-		if end, err = s.ending(); err != nil {
+		if end, err = s.verifyHead(); err != nil {
 			return page, err
 		}
 	}
-	return s.page(ctx, after, limit, end)
+	return s.readPage(ctx, after, limit, end)
 }
 
-// page reads a page of a history whose end is known, and the row behind it.
-func (s *session) page(ctx context.Context, after authority.Cursor, limit int, end ending) (
+// readPage reads a page of a history whose end is known, and the row behind it.
+func (s *session) readPage(ctx context.Context, after authority.Cursor, limit int, end headState) (
 	authority.Page, error) {
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(end.cursor))
 	if err != nil || b.Length() == 0 {
@@ -106,7 +106,7 @@ func (s *session) page(ctx context.Context, after authority.Cursor, limit int, e
 		last++
 	}
 	var rows []authority.Transaction
-	err = s.window(ctx, uint64(b.First), last, func(r record, state []byte) error {
+	err = s.verifyRange(ctx, uint64(b.First), last, func(r record, state []byte) error {
 		if r.cursor == end.cursor && r.state != end.digest {
 			return violation(headDigestMismatch).Field("head.state_digest").At(r.cursor)
 		}
@@ -124,7 +124,7 @@ func (s *session) page(ctx context.Context, after authority.Cursor, limit int, e
 func (s *session) transaction(r record, projection []byte) authority.Transaction {
 	return authority.Transaction{
 		Cursor:      authority.Cursor(r.cursor),
-		Revision:    revision(s.identity, r.cursor),
+		Revision:    revisionAt(s.identity, r.cursor),
 		OperationID: r.operationID,
 		Events:      r.events,
 		Projection:  projection,
@@ -134,15 +134,15 @@ func (s *session) transaction(r record, projection []byte) authority.Transaction
 
 // Identity returns the incarnation, ReasonIdentityUnavailable where no database stands.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
-	return reply(ctx, s, "identity", s.read, func(in *session) (authority.Identity, error) {
+	return runRead(ctx, s, "identity", s.withReadTransaction, func(in *session) (authority.Identity, error) {
 		if in == nil {
-			return "", identityMissing()
+			return "", missingIdentityError()
 		}
-		err := in.admit()
+		err := in.checkMetadata()
 		return in.identity, err
 	})
 }
 
-func identityMissing() *refusal {
-	return refuse(authority.ClassUnavailable, authority.ReasonIdentityUnavailable, "SQLite authority store is missing")
+func missingIdentityError() *refusal {
+	return newDraft(authority.ClassUnavailable, authority.ReasonIdentityUnavailable, "SQLite authority store is missing")
 }

@@ -16,23 +16,23 @@ import (
 // checkpointInterval is how many cursors share a checkpoint: 1..64, 65..128, ...
 const checkpointInterval = 64
 
-// covering is the cursor of the checkpoint that covers a cursor, itself from 1 on.
-func covering(cursor uint64) uint64 { return (cursor-1)/checkpointInterval*checkpointInterval + 1 }
+// checkpointFor is the cursor of the checkpoint that covers a cursor, itself from 1 on.
+func checkpointFor(cursor uint64) uint64 { return (cursor-1)/checkpointInterval*checkpointInterval + 1 }
 
 const commitColumns = `cursor, operation_id, commit_digest, state_digest, parent_state_digest, delta, events, receipts`
 
 // record is a row of commits, decoded. Text points into what the driver handed out,
 // which is never written again.
 type record struct {
-	cursor      uint64
-	operationID string
-	commit      string // digests as stored: 64 lower-case hexadecimal digits
-	state       string
-	parent      string // empty for NULL
-	delta       []byte // as stored
-	events      []byte // canonical
-	receipts    []byte // canonical
-	respelled   string // the columns that were not in canonical form, a space between
+	cursor       uint64
+	operationID  string
+	commit       string // digests as stored: 64 lower-case hexadecimal digits
+	state        string
+	parent       string // empty for NULL
+	delta        []byte // as stored
+	events       []byte // canonical
+	receipts     []byte // canonical
+	nonCanonical string // the columns that were not in canonical form, a space between
 }
 
 // scanRecord decodes the row that rows stands on.
@@ -69,24 +69,24 @@ func decodeRecord(column [8]any) (record, error) {
 		return fault(violation(rowDigest).Field("commits.operation_id"))
 	}
 	r.operationID = id
-	err := r.digests(column[2], column[3], column[4])
+	err := r.decodeDigests(column[2], column[3], column[4])
 	if err != nil {
 		return fault(err)
 	}
 	if r.delta, err = textColumn("commits.delta", column[5]); err != nil {
 		return fault(err)
 	}
-	if r.events, err = r.list("events", column[6]); err != nil {
+	if r.events, err = r.decodeList("events", column[6]); err != nil {
 		return fault(err)
 	}
-	if r.receipts, err = r.list("receipts", column[7]); err != nil {
+	if r.receipts, err = r.decodeList("receipts", column[7]); err != nil {
 		return fault(err)
 	}
 	return r, nil
 }
 
-// digests decodes the three digest columns; only the parent's may be NULL.
-func (r *record) digests(commit, state, parent any) (err error) {
+// decodeDigests decodes the three digest columns; only the parent's may be NULL.
+func (r *record) decodeDigests(commit, state, parent any) (err error) {
 	if r.commit, err = digestColumn("commits.commit_digest", commit); err != nil {
 		return err
 	}
@@ -97,14 +97,14 @@ func (r *record) digests(commit, state, parent any) (err error) {
 	return err
 }
 
-// list decodes a column that holds a list of objects.
-func (r *record) list(name string, from any) ([]byte, error) {
+// decodeList decodes a column that holds a list of objects.
+func (r *record) decodeList(name string, from any) ([]byte, error) {
 	text, respelled, err := jsonColumn("commits."+name, from)
 	if err != nil {
 		return nil, err
 	}
 	if respelled {
-		r.note(name)
+		r.markNonCanonical(name)
 	}
 	if !canonical.IsObjectList(text) {
 		return nil, violation("SQLite committed " + name + " must be a list of objects").Field("commits." + name)
@@ -112,24 +112,24 @@ func (r *record) list(name string, from any) ([]byte, error) {
 	return text, nil
 }
 
-func (r *record) note(column string) {
-	if r.respelled != "" {
-		r.respelled += " "
+func (r *record) markNonCanonical(column string) {
+	if r.nonCanonical != "" {
+		r.nonCanonical += " "
 	}
-	r.respelled += column
+	r.nonCanonical += column
 }
 
 // textColumn takes a TEXT value; a BLOB of the same bytes is refused, as by LoopX.
 func textColumn(name string, from any) ([]byte, error) {
 	text, isText := from.(string)
 	if !isText {
-		return nil, violation("SQLite " + spoken(name) + " is not retained JSON").Field(name)
+		return nil, violation("SQLite " + columnInWords(name) + " is not retained JSON").Field(name)
 	}
 	return bytesOf(text), nil
 }
 
-// spoken is how LoopX's sentences name a column: "head projection".
-func spoken(column string) string {
+// columnInWords is how LoopX's sentences name a column: "head projection".
+func columnInWords(column string) string {
 	name := []byte(column)
 	for i, c := range name {
 		if c == '.' || c == '_' {
@@ -148,10 +148,10 @@ func jsonColumn(name string, from any) (text []byte, respelled bool, err error) 
 	case err == nil:
 		return text, false, nil
 	case !errors.Is(err, canonical.ErrNotCanonical):
-		return nil, false, notJSON(spoken(name), err).Field(name)
+		return nil, false, invalidJSONError(columnInWords(name), err).Field(name)
 	}
 	if text, err = canonical.Append(nil, text); err != nil {
-		return nil, false, notJSON(spoken(name), err).Field(name)
+		return nil, false, invalidJSONError(columnInWords(name), err).Field(name)
 	}
 	return text, true, nil
 }
@@ -159,7 +159,7 @@ func jsonColumn(name string, from any) (text []byte, respelled bool, err error) 
 func digestColumn(name string, from any) (string, error) {
 	text, _ := from.(string)
 	if _, err := authority.ParseDigest(text); err != nil {
-		detail := "SQLite " + spoken(name) + " is invalid"
+		detail := "SQLite " + columnInWords(name) + " is invalid"
 		if name == "head.state_digest" {
 			detail = headDigestInvalid
 		}
@@ -174,15 +174,15 @@ func bytesOf(text string) []byte { return unsafe.Slice(unsafe.StringData(text), 
 // textOf is a text without a copy, for bytes that will not change while it is used.
 func textOf(bytes []byte) string { return unsafe.String(unsafe.SliceData(bytes), len(bytes)) }
 
-// equals compares a digest with its stored form.
-func equals(d authority.Digest, stored string) bool {
+// digestEquals compares a digest with its stored form.
+func digestEquals(d authority.Digest, stored string) bool {
 	var text [2 * sha256.Size]byte
 	hex.Encode(text[:], d[:])
 	return string(text[:]) == stored
 }
 
-// revision is `<identity>:<cursor>`: SQLite revisions count and prove nothing.
-func revision(id authority.Identity, cursor uint64) authority.Revision {
+// revisionAt is `<identity>:<cursor>`: SQLite revisions count and prove nothing.
+func revisionAt(id authority.Identity, cursor uint64) authority.Revision {
 	return authority.Revision(string(id) + ":" + strconv.FormatUint(cursor, 10))
 }
 
@@ -201,7 +201,7 @@ type request struct {
 func (q request) pieces() [10][]byte {
 	expected := []byte("null")
 	if q.cursor > 1 {
-		expected = append(append([]byte{'"'}, revision(q.identity, q.cursor-1)...), '"')
+		expected = append(append([]byte{'"'}, revisionAt(q.identity, q.cursor-1)...), '"')
 	}
 	return [10][]byte{
 		requestKeys[0], q.events, requestKeys[1], expected, requestKeys[2], q.projection,

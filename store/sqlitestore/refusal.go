@@ -31,42 +31,42 @@ const (
 // refusal is what the inner layers return; answerAs makes it the error of a verb.
 type refusal = authority.Draft
 
-var refuse, violation = authority.Refuse, authority.Violation
+var newDraft, violation = authority.Refuse, authority.Violation
 
 // unreadable and unwritten are what an error of the driver comes to.
 var (
-	unreadable = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
+	readFailure = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
 		Detail: sentenceUnreadable}
-	unwritten = authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonTransactionFailed,
+	writeFailure = authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonTransactionFailed,
 		Detail: sentenceTransaction}
 )
 
-// answer turns an error into the *authority.Error of a verb; otherwise is what an
+// wrapError turns an error into the *authority.Error of a verb; otherwise is what an
 // error that is not a refusal comes to. Nil stays nil.
-func (s *Store) answer(verb string, err error, otherwise authority.Error) error {
-	return answerAs(verb, s.options.GoalID, err, otherwise)
+func (s *Store) wrapError(verb string, err error, otherwise authority.Error) error {
+	return wrapErrorFor(verb, s.options.GoalID, err, otherwise)
 }
 
-func answerAs(verb, goal string, err error, otherwise authority.Error) error {
+func wrapErrorFor(verb, goal string, err error, otherwise authority.Error) error {
 	return authority.Speaker{Kind: authority.KindSQLite, Goal: goal, Share: markFullDisk}.Answer(verb, err, otherwise)
 }
 
-// reply puts a question to one state of the database, which read gives, and words the refusal.
-func reply[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
+// runRead puts a question to one state of the database, which read gives, and words the refusal.
+func runRead[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
 	question func(*session) (T, error)) (answer T, err error) {
 	err = read(ctx, func(in *session) (err error) {
 		answer, err = question(in)
 		return err
 	})
-	return answer, s.answer(verb, err, unreadable)
+	return answer, s.wrapError(verb, err, readFailure)
 }
 
-// notJSON is the refusal of stored text that does not parse. LoopX gives its
+// invalidJSONError is the refusal of stored text that does not parse. LoopX gives its
 // parser's message here; text nested too deep exhausts its stack, which it reports
 // as a store that cannot be read.
-func notJSON(name string, err error) *refusal {
+func invalidJSONError(name string, err error) *refusal {
 	if _, is := errors.AsType[*canonical.DepthError](err); is {
-		return refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnreadable).
+		return newDraft(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnreadable).
 			Field(name).Because(err)
 	}
 	return violation("SQLite " + name + " is not JSON").Field(name).Because(err)

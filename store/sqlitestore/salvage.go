@@ -20,32 +20,32 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	}
 	var p replayer // outlives a read that is repeated, so that no row is shown twice
 	if end := lineage.End; end.Cursor == 0 {
-		err = p.stand(0, "", emptyState)
+		err = p.reset(0, "", emptyState)
 	} else {
-		err = p.stand(uint64(end.Cursor), end.StateDigest.String(), state)
+		err = p.reset(uint64(end.Cursor), end.StateDigest.String(), state)
 	}
 	if err != nil {
 		return err
 	}
-	return s.answer("salvage", s.read(ctx, func(in *session) error {
+	return s.wrapError("salvage", s.withReadTransaction(ctx, func(in *session) error {
 		if in == nil {
 			return authority.Missing()
 		}
-		if err := in.admit(); err != nil {
+		if err := in.checkMetadata(); err != nil {
 			return err
 		}
 		p.identity = in.identity
-		return in.records(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
-			if err := p.step(r); err != nil {
+		return in.eachRecord(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
+			if err := p.verifyNext(r); err != nil {
 				return err
 			}
 			err := visit(authority.Row{StateDigest: authority.DigestOf(p.state), Transaction: authority.Transaction{
-				Cursor: authority.Cursor(r.cursor), Revision: revision(p.identity, r.cursor), OperationID: r.operationID,
+				Cursor: authority.Cursor(r.cursor), Revision: revisionAt(p.identity, r.cursor), OperationID: r.operationID,
 				Events: r.events, Projection: p.state, Receipts: r.receipts}})
 			if err != nil {
 				return &authority.VisitError{Err: err}
 			}
 			return nil
 		})
-	}), unreadable)
+	}), readFailure)
 }

@@ -38,14 +38,14 @@ var schema = []string{
 	`PRAGMA user_version = 2`,
 }
 
-// vacant reports whether the database is new: version 0 and not one object in it.
+// isEmpty reports whether the database is new: version 0 and not one object in it.
 // Objects without a version are somebody else's and refused.
-func (s *session) vacant() (bool, error) {
+func (s *session) isEmpty() (bool, error) {
 	var user, objects int64
-	if err := s.row([]any{&user}, "PRAGMA user_version"); err != nil || user != 0 {
+	if err := s.queryRow([]any{&user}, "PRAGMA user_version"); err != nil || user != 0 {
 		return false, err
 	}
-	if err := s.row([]any{&objects}, "SELECT COUNT(*) FROM sqlite_master"); err != nil {
+	if err := s.queryRow([]any{&objects}, "SELECT COUNT(*) FROM sqlite_master"); err != nil {
 		return false, err
 	}
 	if objects != 0 {
@@ -54,10 +54,10 @@ func (s *session) vacant() (bool, error) {
 	return true, nil
 }
 
-// install makes the tables and mints the identity, unless it is there already.
-func (s *session) install(ctx context.Context, id authority.Identity) error {
-	return s.writing(ctx, "install schema", func() error {
-		vacant, err := s.vacant()
+// installSchema makes the tables and mints the identity, unless it is there already.
+func (s *session) installSchema(ctx context.Context, id authority.Identity) error {
+	return s.inWriteTransaction(ctx, "install schema", func() error {
+		vacant, err := s.isEmpty()
 		if err != nil || !vacant {
 			return err
 		}
@@ -71,19 +71,19 @@ func (s *session) install(ctx context.Context, id authority.Identity) error {
 	})
 }
 
-// ensure makes s.writer a writing session on the database that stands there.
-func (s *Store) ensure(ctx context.Context) error {
+// ensureWriter makes s.writer a writing session on the database that stands there.
+func (s *Store) ensureWriter(ctx context.Context) error {
 	o := s.options
-	if s.writer != nil && s.writer.current(o.Path) {
+	if s.writer != nil && s.writer.isSameFile(o.Path) {
 		return nil
 	}
-	if err := s.drop(); err != nil {
+	if err := s.closeConnections(); err != nil {
 		return err
 	}
 	if _, err := os.Stat(o.Path); errors.Is(err, fs.ErrNotExist) {
-		return missing()
+		return missingStoreError()
 	}
-	if err := firstLook(ctx, o); err != nil {
+	if err := checkBeforeWriting(ctx, o); err != nil {
 		return err
 	}
 	var err error
@@ -91,22 +91,22 @@ func (s *Store) ensure(ctx context.Context) error {
 	return err
 }
 
-func missing() error { return violation("SQLite authority store is missing").Field("path") }
+func missingStoreError() error { return violation("SQLite authority store is missing").Field("path") }
 
-// firstLook decides whether the database is one to write to, before a connection
+// checkBeforeWriting decides whether the database is one to write to, before a connection
 // that would turn it into a WAL database is opened.
-func firstLook(ctx context.Context, o Options) error {
+func checkBeforeWriting(ctx context.Context, o Options) error {
 	in, err := openSession(ctx, o.Path, accessWrite, keepJournal, o)
 	if err != nil {
 		return err
 	}
-	return errors.Join(in.reading(ctx, func() error { return ours(in) }), in.close())
+	return errors.Join(in.inReadTransaction(ctx, func() error { return checkOwnDatabase(in) }), in.close())
 }
 
-// ours refuses what is not to be written to, somebody else's tables first.
-func ours(in *session) error {
-	if _, err := in.vacant(); err != nil {
+// checkOwnDatabase refuses what is not to be written to, somebody else's tables first.
+func checkOwnDatabase(in *session) error {
+	if _, err := in.isEmpty(); err != nil {
 		return err
 	}
-	return in.admit()
+	return in.checkMetadata()
 }

@@ -26,24 +26,24 @@ type session struct {
 	expected authority.Identity
 	identity authority.Identity
 
-	admitted memory // when the identity was checked
-	counted  memory // when the rows were counted
-	rows     uint64 // how many there were, 1..rows without a gap
-	proved   uint64 // a row up to which they were counted before this connection, zero for none
+	metadataChecked cachedCheck // when the identity was checked
+	rowsCounted     cachedCheck // when the rows were counted
+	rows            uint64      // how many there were, 1..rows without a gap
+	countedThrough  uint64      // a row up to which they were counted before this connection, zero for none
 }
 
-// memory is something proved at one PRAGMA data_version, which changes when, and
+// cachedCheck is something proved at one PRAGMA data_version, which changes when, and
 // only when, another connection has committed.
-type memory struct {
+type cachedCheck struct {
 	known   bool
 	version int64
 }
 
-func (m memory) holds(version int64) bool { return m.known && m.version == version }
+func (m cachedCheck) isValidAt(version int64) bool { return m.known && m.version == version }
 
 // openSession opens one connection. The file must belong to the Goal and, where an
 // identity is expected, be of it; that is checked with the first transaction.
-func openSession(ctx context.Context, path string, how access, mode journal, o Options) (*session, error) {
+func openSession(ctx context.Context, path string, how access, mode journalMode, o Options) (*session, error) {
 	if err := requireFiles(path); err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func openSession(ctx context.Context, path string, how access, mode journal, o O
 	if err != nil {
 		return nil, errors.Join(err, pool.Close())
 	}
-	s := &session{pool: pool, conn: conn, stmt: map[string]*sql.Stmt{}, goal: o.GoalID, expected: o.ExpectedIdentity, proved: uint64(o.Proved)}
+	s := &session{pool: pool, conn: conn, stmt: map[string]*sql.Stmt{}, goal: o.GoalID, expected: o.ExpectedIdentity, countedThrough: uint64(o.Proved)}
 	if s.file, err = os.Stat(path); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -76,8 +76,8 @@ func requireFiles(path string) error {
 	return nil
 }
 
-// current reports whether the file at path is still the one that was opened.
-func (s *session) current(path string) bool {
+// isSameFile reports whether the file at path is still the one that was opened.
+func (s *session) isSameFile(path string) bool {
 	now, err := os.Stat(path)
 	return err == nil && os.SameFile(now, s.file)
 }
@@ -125,8 +125,8 @@ func (s *session) query(text string, args ...any) (*sql.Rows, error) {
 	return stmt.Query(args...)
 }
 
-// row scans the only row of a query; sql.ErrNoRows when there is none.
-func (s *session) row(dest []any, text string, args ...any) error {
+// queryRow scans the only row of a query; sql.ErrNoRows when there is none.
+func (s *session) queryRow(dest []any, text string, args ...any) error {
 	stmt, err := s.prepared(text)
 	if err != nil {
 		return err
@@ -134,8 +134,8 @@ func (s *session) row(dest []any, text string, args ...any) error {
 	return stmt.QueryRow(args...).Scan(dest...)
 }
 
-// each shows the rows of a query, one after the other.
-func (s *session) each(show func(*sql.Rows) error, text string, args ...any) (err error) {
+// eachRow shows the rows of a query, one after the other.
+func (s *session) eachRow(show func(*sql.Rows) error, text string, args ...any) (err error) {
 	rows, err := s.query(text, args...)
 	if err != nil {
 		return err
@@ -149,8 +149,8 @@ func (s *session) each(show func(*sql.Rows) error, text string, args ...any) (er
 	return rows.Err()
 }
 
-// reading runs work in a read transaction: everything work sees is one state.
-func (s *session) reading(ctx context.Context, work func() error) error {
+// inReadTransaction runs work in a read transaction: everything work sees is one state.
+func (s *session) inReadTransaction(ctx context.Context, work func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -160,10 +160,10 @@ func (s *session) reading(ctx context.Context, work func() error) error {
 	return errors.Join(work(), s.exec("ROLLBACK"))
 }
 
-// writing runs work in a write transaction and commits it. The wait for another
+// inWriteTransaction runs work in a write transaction and commits it. The wait for another
 // writer ends with ctx. An error before COMMIT rolls back and nothing was written;
 // an error of COMMIT is uncertain.
-func (s *session) writing(ctx context.Context, label string, work func() error) error {
+func (s *session) inWriteTransaction(ctx context.Context, label string, work func() error) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN IMMEDIATE"); err != nil {
 		// A context that ends just as the lock is had leaves the transaction open; when
 		// there is none this fails and means nothing.
@@ -183,17 +183,17 @@ func (s *session) commit(label string) error {
 	if err == nil {
 		return nil
 	}
-	s.admitted, s.counted = memory{}, memory{}
+	s.metadataChecked, s.rowsCounted = cachedCheck{}, cachedCheck{}
 	// SQLite may have rolled back already; then this fails and means nothing.
 	_ = s.exec("ROLLBACK")
-	return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, outcomeUnknown).Because(err)
+	return newDraft(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, outcomeUnknown).Because(err)
 }
 
 const outcomeUnknown = "SQLite COMMIT outcome is unknown; read the operation receipt before any retry"
 
-// version is PRAGMA data_version; inside a transaction it stands still.
-func (s *session) version() (version int64, err error) {
-	err = s.row([]any{&version}, "PRAGMA data_version")
+// dataVersion is PRAGMA data_version; inside a transaction it stands still.
+func (s *session) dataVersion() (version int64, err error) {
+	err = s.queryRow([]any{&version}, "PRAGMA data_version")
 	return version, err
 }
 
@@ -201,9 +201,9 @@ func (s *session) version() (version int64, err error) {
 func pause(ctx context.Context, wait time.Duration, deadline time.Time) error {
 	left := time.Until(deadline)
 	if left <= 0 {
-		return errNeverRested
+		return errAlwaysWritten
 	}
 	return lockfile.Pause(ctx, min(wait, left))
 }
 
-var errNeverRested = errors.New("the database was written each time it was read")
+var errAlwaysWritten = errors.New("the database was written each time it was read")

@@ -13,26 +13,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// settling is how long a database that was written meanwhile is left alone before it is read again.
-const settling = 20 * time.Millisecond
+// retryDelay is how long a database that was written meanwhile is left alone before it is read again.
+const retryDelay = 20 * time.Millisecond
 
-// stamp is what changes when a database is written: its file and, while they hold
+// databaseStamp is what changes when a database is written: its file and, while they hold
 // anything, its logs.
-type stamp struct{ main, wal, journal fileMark }
+type databaseStamp struct{ main, wal, journal fileStamp }
 
-type fileMark struct {
+type fileStamp struct {
 	device, inode     uint64
 	size              int64
 	modified, changed int64 // nanoseconds
 }
 
-// look takes the stamp; an absent database is fs.ErrNotExist.
-func look(path string) (mark stamp, err error) {
-	if mark.main, err = lookAt(path); err != nil {
+// statDatabase takes the stamp; an absent database is fs.ErrNotExist.
+func statDatabase(path string) (mark databaseStamp, err error) {
+	if mark.main, err = statFile(path); err != nil {
 		return mark, err
 	}
-	for name, to := range map[string]*fileMark{"-wal": &mark.wal, "-journal": &mark.journal} {
-		found, err := lookAt(path + name)
+	for name, to := range map[string]*fileStamp{"-wal": &mark.wal, "-journal": &mark.journal} {
+		found, err := statFile(path + name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return mark, err
 		}
@@ -44,58 +44,58 @@ func look(path string) (mark stamp, err error) {
 	return mark, nil
 }
 
-func lookAt(path string) (fileMark, error) {
+func statFile(path string) (fileStamp, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fileMark{}, err
+		return fileStamp{}, err
 	}
 	file, _ := system.Of(info)
 	modified, changed := system.Changed(info)
-	return fileMark{device: file.Device, inode: file.Inode, size: info.Size(), modified: modified, changed: changed}, nil
+	return fileStamp{device: file.Device, inode: file.Inode, size: info.Size(), modified: modified, changed: changed}, nil
 }
 
-// logged reports whether a log may hold what the database file does not.
-func (m stamp) logged() bool { return m.wal.size > 0 || m.journal.size > 0 }
+// hasLog reports whether a log may hold what the database file does not.
+func (m databaseStamp) hasLog() bool { return m.wal.size > 0 || m.journal.size > 0 }
 
-// unsettled is how long to wait until the next write gives a file another time, zero if it does so now.
-func (m stamp) unsettled() time.Duration {
+// timestampWait is how long to wait until the next write gives a file another time, zero if it does so now.
+func (m databaseStamp) timestampWait() time.Duration {
 	var wait time.Duration
 	now := system.FileTime()
-	for _, f := range []fileMark{m.main, m.wal, m.journal} {
+	for _, f := range []fileStamp{m.main, m.wal, m.journal} {
 		left := time.Duration(max(f.modified, f.changed) - now)
-		if left >= 0 && left <= settling { // a time that is further ahead is not the clock's
+		if left >= 0 && left <= retryDelay { // a time that is further ahead is not the clock's
 			wait = max(wait, left+time.Millisecond)
 		}
 	}
 	return wait
 }
 
-// fix opens a lens on one moment of the database. It returns nil when the file is absent, or is being written.
-func (s *Store) fix(ctx context.Context) (*lens, error) {
-	mark, err := look(s.options.Path)
+// openSnapshot opens a lens on one moment of the database. It returns nil when the file is absent, or is being written.
+func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
+	mark, err := statDatabase(s.options.Path)
 	if err != nil {
-		return nil, unlessAbsent(err)
+		return nil, ignoreNotExist(err)
 	}
-	for wait := mark.unsettled(); wait > 0; wait = mark.unsettled() {
+	for wait := mark.timestampWait(); wait > 0; wait = mark.timestampWait() {
 		if err := lockfile.Pause(ctx, wait); err != nil {
 			return nil, err
 		}
 	}
-	unchanged := &lens{path: s.options.Path, fixed: true, mark: mark}
-	if s.disturbed(unchanged) { // before a large database is copied in vain
+	unchanged := &reader{path: s.options.Path, snapshot: true, stamp: mark}
+	if s.detectWrite(unchanged) { // before a large database is copied in vain
 		return nil, nil
 	}
-	l, err := s.fixAt(ctx, mark)
-	if s.disturbed(unchanged) {
+	l, err := s.openSnapshotAt(ctx, mark)
+	if s.detectWrite(unchanged) {
 		return nil, l.close()
 	}
 	return l, err
 }
 
-func (s *Store) fixAt(ctx context.Context, mark stamp) (*lens, error) {
-	l := &lens{path: s.options.Path, fixed: true, mark: mark}
+func (s *Store) openSnapshotAt(ctx context.Context, mark databaseStamp) (*reader, error) {
+	l := &reader{path: s.options.Path, snapshot: true, stamp: mark}
 	target, how := s.options.Path, accessImmutable
-	if mark.logged() {
+	if mark.hasLog() {
 		var err error
 		if l.copy, err = copyDatabase(s.options.Path); err != nil {
 			return nil, err
@@ -112,18 +112,18 @@ func (s *Store) fixAt(ctx context.Context, mark stamp) (*lens, error) {
 	return l, nil
 }
 
-// scratch is a private copy of a database and its logs. It is thrown away after use,
+// tempCopy is a private copy of a database and its logs. It is thrown away after use,
 // so none of it is synced.
-type scratch struct{ folder, database string }
+type tempCopy struct{ folder, database string }
 
-func (c *scratch) remove() error { return system.RemoveAll(c.folder) }
+func (c *tempCopy) remove() error { return system.RemoveAll(c.folder) }
 
-func copyDatabase(path string) (*scratch, error) {
+func copyDatabase(path string) (*tempCopy, error) {
 	private, err := os.MkdirTemp("", "loopx-migrate-read-")
 	if err != nil {
 		return nil, err
 	}
-	c := &scratch{folder: private, database: filepath.Join(private, "copy.sqlite")}
+	c := &tempCopy{folder: private, database: filepath.Join(private, "copy.sqlite")}
 	for _, suffix := range []string{"", "-wal", "-journal"} {
 		err := atomicfile.CopyScratch(path+suffix, c.database+suffix, 0o600)
 		if errors.Is(err, fs.ErrNotExist) && suffix != "" {

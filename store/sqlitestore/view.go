@@ -19,64 +19,64 @@ type view struct {
 	authority.Named
 	store   *Store
 	lineage authority.Lineage
-	head    ending
+	head    headState
 
-	mu     sync.Mutex
-	lens   *lens     // nil when the database was absent
-	behind *replayer // the last row of the newest page, from which the next one goes on
-	done   bool
+	mu           sync.Mutex
+	reader       *reader   // nil when the database was absent
+	lastReplayer *replayer // the last row of the newest page, from which the next one goes on
+	closed       bool
 }
 
-var errMoved = errors.New("the database was written after the view was made")
+var errModified = errors.New("the database was written after the view was made")
 
 // View audits the history and keeps the snapshot it audited. Close it.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	if known, ok := s.Recall(ctx); ok {
 		return known, nil
 	}
-	v, err := s.view(ctx)
+	v, err := s.auditedView(ctx)
 	if err != nil {
-		return nil, s.answer("audit", err, unreadable)
+		return nil, s.wrapError("audit", err, readFailure)
 	}
 	return v, nil
 }
 
-func (s *Store) view(ctx context.Context) (*view, error) {
+func (s *Store) auditedView(ctx context.Context) (*view, error) {
 	for { // at most twice
 		v := &view{Named: s.Named, store: s}
 		a, err := newAudit(nil, nil)
 		if err != nil {
 			return nil, err
 		}
-		if v.lens, err = s.aim(ctx); err != nil {
+		if v.reader, err = s.openReader(ctx); err != nil {
 			return nil, err
 		}
-		if v.lens == nil {
-			err = a.absent()
+		if v.reader == nil {
+			err = a.finishWithoutFile()
 			v.lineage = a.Lineage
 			return v, err
 		}
-		err = v.prove(ctx, a)
-		steady := !s.disturbed(v.lens)
+		err = v.runAudit(ctx, a)
+		steady := !s.detectWrite(v.reader)
 		if err == nil && steady {
 			return v, nil
 		}
-		if err = errors.Join(err, v.lens.close()); steady {
+		if err = errors.Join(err, v.reader.close()); steady {
 			return nil, err
 		}
 	}
 }
 
-// prove begins the read transaction that lasts as long as the view, and audits in it.
-func (v *view) prove(ctx context.Context, a *audit) (err error) {
-	if err := v.lens.exec("BEGIN"); err != nil {
+// runAudit begins the read transaction that lasts as long as the view, and audits in it.
+func (v *view) runAudit(ctx context.Context, a *audit) (err error) {
+	if err := v.reader.exec("BEGIN"); err != nil {
 		return err
 	}
-	if err := a.run(ctx, v.lens.session); err != nil {
+	if err := a.run(ctx, v.reader.session); err != nil {
 		return err
 	}
 	v.lineage = a.Lineage
-	v.head, err = v.lens.ending()
+	v.head, err = v.reader.verifyHead()
 	return err
 }
 
@@ -87,38 +87,38 @@ func (v *view) Lineage() authority.Lineage { return v.lineage }
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.done {
+	if v.closed {
 		return nil
 	}
-	v.done = true
-	return v.lens.close()
+	v.closed = true
+	return v.reader.close()
 }
 
-// read runs work on the snapshot, nil for an absent database.
-func (v *view) read(ctx context.Context, work func(*session) error) error {
+// withSnapshot runs work on the snapshot, nil for an absent database.
+func (v *view) withSnapshot(ctx context.Context, work func(*session) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.done {
+	if v.closed {
 		return fs.ErrClosed
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if v.lens == nil {
+	if v.reader == nil {
 		return work(nil)
 	}
-	err := work(v.lens.session)
-	if v.store.disturbed(v.lens) {
-		return errMoved
+	err := work(v.reader.session)
+	if v.store.detectWrite(v.reader) {
+		return errModified
 	}
 	return err
 }
 
 // Identity is the incarnation that was audited.
 func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
-	return reply(ctx, v.store, "identity", v.read, func(in *session) (authority.Identity, error) {
+	return runRead(ctx, v.store, "identity", v.withSnapshot, func(in *session) (authority.Identity, error) {
 		if in == nil {
-			return "", identityMissing()
+			return "", missingIdentityError()
 		}
 		return in.identity, nil
 	})
@@ -126,33 +126,33 @@ func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 
 // Load is the head that was audited.
 func (v *view) Load(ctx context.Context) (authority.Head, error) {
-	return reply(ctx, v.store, "load", v.read, func(in *session) (authority.Head, error) { return v.head.load(in) })
+	return runRead(ctx, v.store, "load", v.withSnapshot, func(in *session) (authority.Head, error) { return v.head.toHead(in) })
 }
 
 // Receipt looks the operation up by its index; its row was proved by the audit.
 func (v *view) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkOperationID(operationID); err != nil {
-		return authority.Receipt{}, v.store.answer("receipt", err, unreadable)
+		return authority.Receipt{}, v.store.wrapError("receipt", err, readFailure)
 	}
-	return reply(ctx, v.store, "receipt", v.read, func(in *session) (authority.Receipt, error) {
-		return in.provedReceipt(operationID)
+	return runRead(ctx, v.store, "receipt", v.withSnapshot, func(in *session) (authority.Receipt, error) {
+		return in.lookUpReceipt(operationID)
 	})
 }
 
-func (s *session) provedReceipt(operationID string) (receipt authority.Receipt, err error) {
+func (s *session) lookUpReceipt(operationID string) (receipt authority.Receipt, err error) {
 	if s == nil || !utf8.ValidString(operationID) {
 		return receipt, authority.Missing()
 	}
 	var cursor int64
 	var receipts any
-	err = s.row([]any{&cursor, &receipts}, "SELECT cursor, receipts FROM commits WHERE operation_id = ?", operationID)
+	err = s.queryRow([]any{&cursor, &receipts}, "SELECT cursor, receipts FROM commits WHERE operation_id = ?", operationID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return receipt, authority.Missing()
 	}
 	if err != nil {
 		return receipt, err
 	}
-	receipt = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revision(s.identity, uint64(cursor))}
+	receipt = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revisionAt(s.identity, uint64(cursor))}
 	receipt.Receipts, _, err = jsonColumn("commits.receipts", receipts)
 	return receipt, err
 }
@@ -161,17 +161,17 @@ func (s *session) provedReceipt(operationID string) (receipt authority.Receipt, 
 // those that it finds so; about another one Receipt has the word.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
-	err := v.read(ctx, func(in *session) error {
+	err := v.withSnapshot(ctx, func(in *session) error {
 		if in == nil {
 			return nil
 		}
-		return in.provedReceipts(operationIDs, found)
+		return in.lookUpReceipts(operationIDs, found)
 	})
-	return found, v.store.answer("receipt", err, unreadable)
+	return found, v.store.wrapError("receipt", err, readFailure)
 }
 
-func (s *session) provedReceipts(operationIDs []string, found map[string]authority.Receipt) error {
-	return s.each(func(rows *sql.Rows) error {
+func (s *session) lookUpReceipts(operationIDs []string, found map[string]authority.Receipt) error {
+	return s.eachRow(func(rows *sql.Rows) error {
 		var id string
 		var cursor int64
 		var receipts any
@@ -179,7 +179,7 @@ func (s *session) provedReceipts(operationIDs []string, found map[string]authori
 			return err
 		}
 		text, _, err := jsonColumn("commits.receipts", receipts)
-		found[id] = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revision(s.identity, uint64(cursor)), Receipts: text}
+		found[id] = authority.Receipt{Cursor: authority.Cursor(cursor), Revision: revisionAt(s.identity, uint64(cursor)), Receipts: text}
 		return err
 	}, "SELECT c.operation_id, c.cursor, c.receipts FROM json_each(?) AS asked CROSS JOIN commits AS c ON c.operation_id = asked.value",
 		textOf(canonical.ListOfTexts(operationIDs)))
@@ -188,25 +188,25 @@ func (s *session) provedReceipts(operationIDs []string, found map[string]authori
 // Scan goes on from the page before, or rebuilds from the covering checkpoint. The
 // audit proved the rows, and that there are more.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
-	return reply(ctx, v.store, "scan", v.read, func(in *session) (authority.Page, error) {
-		return v.page(ctx, in, after, limit)
+	return runRead(ctx, v.store, "scan", v.withSnapshot, func(in *session) (authority.Page, error) {
+		return v.readPage(ctx, in, after, limit)
 	})
 }
 
-func (v *view) page(ctx context.Context, in *session, after authority.Cursor, limit int) (authority.Page, error) {
+func (v *view) readPage(ctx context.Context, in *session, after authority.Cursor, limit int) (authority.Page, error) {
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(v.head.cursor))
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), err
 	}
 	var rows []authority.Transaction
 	first, wanted := uint64(b.First), uint64(b.Last)
-	p, from, err := v.replayer(in, first)
+	p, from, err := v.replayerFor(in, first)
 	if err != nil {
 		return authority.Page{}, err
 	}
-	err = in.records(ctx, from, wanted, func(r record) error {
+	err = in.eachRecord(ctx, from, wanted, func(r record) error {
 		if r.cursor != p.cursor { // a replayer on a checkpoint has the row's state already
-			if err := p.replay(r); err != nil {
+			if err := p.applyDelta(r); err != nil {
 				return err
 			}
 			p.cursor, p.digest = r.cursor, r.state
@@ -225,19 +225,19 @@ func (v *view) page(ctx context.Context, in *session, after authority.Cursor, li
 	if p.cursor != wanted {
 		return authority.Page{}, violation(notContiguous).Field("commits.cursor").At(p.cursor + 1)
 	}
-	v.behind = p
+	v.lastReplayer = p
 	return b.Page(rows), nil
 }
 
 // Outline reads the rows as they are stored: the states of most are not, but the digests of all.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, states []authority.Digest, err error) {
-	page, err = reply(ctx, v.store, "scan", v.read, func(in *session) (authority.Page, error) {
+	page, err = runRead(ctx, v.store, "scan", v.withSnapshot, func(in *session) (authority.Page, error) {
 		b, err := authority.BoundsOf(after, limit, authority.Cursor(v.head.cursor))
 		if err != nil || b.Length() == 0 {
 			return b.Page(nil), err
 		}
 		var rows []authority.Transaction
-		err = in.records(ctx, uint64(b.First), uint64(b.Last), func(r record) error {
+		err = in.eachRecord(ctx, uint64(b.First), uint64(b.Last), func(r record) error {
 			state, err := authority.ParseDigest(r.state)
 			rows, states = append(rows, in.transaction(r, nil)), append(states, state)
 			return err
@@ -250,36 +250,36 @@ func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (
 	return page, states, err
 }
 
-// replayer is one that leads to a row, and the row to go on with. It stands on the row
+// replayerFor is one that leads to a row, and the row to go on with. It stands on the row
 // before, or on the checkpoint that covers it, which is then continued. The view forgets
 // it meanwhile: one that failed is not used again.
-func (v *view) replayer(in *session, to uint64) (p *replayer, from uint64, err error) {
-	p = v.behind
-	if v.behind = nil; p != nil && p.cursor == to-1 {
+func (v *view) replayerFor(in *session, to uint64) (p *replayer, from uint64, err error) {
+	p = v.lastReplayer
+	if v.lastReplayer = nil; p != nil && p.cursor == to-1 {
 		return p, to, nil
 	}
-	start := covering(to)
-	projection, digest, _, err := in.checkpoint(start)
+	start := checkpointFor(to)
+	projection, digest, _, err := in.readCheckpoint(start)
 	if err != nil {
 		return nil, 0, err
 	}
 	p = &replayer{}
-	return p, start, p.stand(start, digest, projection)
+	return p, start, p.reset(start, digest, projection)
 }
 
 // Operations lists every operation id in cursor order.
 func (v *view) Operations(ctx context.Context) ([]string, error) {
-	return reply(ctx, v.store, "scan", v.read, func(in *session) ([]string, error) {
+	return runRead(ctx, v.store, "scan", v.withSnapshot, func(in *session) ([]string, error) {
 		if in == nil {
 			return nil, nil
 		}
-		return in.operations(v.head.cursor)
+		return in.operationIDs(v.head.cursor)
 	})
 }
 
-func (s *session) operations(count uint64) (ids []string, err error) {
+func (s *session) operationIDs(count uint64) (ids []string, err error) {
 	ids = make([]string, 0, count)
-	err = s.each(func(rows *sql.Rows) error {
+	err = s.eachRow(func(rows *sql.Rows) error {
 		var id string
 		err := rows.Scan(&id)
 		ids = append(ids, id)

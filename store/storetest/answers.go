@@ -24,7 +24,7 @@ func Answers(t testing.TB, reader authority.Reader, want fixture.Answers) {
 	if err != nil || head.Cursor.String() != want.Load.Cursor || string(head.Revision) != want.Load.ProviderRevision {
 		t.Errorf("load %s %s, %v; LoopX says %s", head.Cursor, head.Revision, err, want.Load.Cursor)
 	}
-	printed(t, "head", head.Projection, want.Load.Head)
+	requireSameJSON(t, "head", head.Projection, want.Load.Head)
 	for _, asked := range want.Receipts {
 		got, err := reader.Receipt(ctx, string(asked.OperationID))
 		if asked.Result.Status == "missing" {
@@ -36,27 +36,27 @@ func Answers(t testing.TB, reader authority.Reader, want fixture.Answers) {
 		if err != nil || got.Cursor.String() != asked.Result.Cursor || string(got.Revision) != asked.Result.ProviderRevision {
 			t.Errorf("receipt of %q: %s %s, %v", asked.OperationID, got.Cursor, got.Revision, err)
 		}
-		printed(t, "receipts of "+string(asked.OperationID), got.Receipts, asked.Result.Receipts)
+		requireSameJSON(t, "receipts of "+string(asked.OperationID), got.Receipts, asked.Result.Receipts)
 	}
 	for limit, pages := range want.Scans {
 		for _, asked := range pages {
 			if testing.Short() && limit == "1" && len(pages) > 20 {
 				break
 			}
-			answeredPage(t, reader, asked)
+			checkPage(t, reader, asked)
 		}
 	}
 }
 
-func answeredPage(t testing.TB, reader authority.Reader, asked fixture.ScanAnswer) {
+func checkPage(t testing.TB, reader authority.Reader, asked fixture.ScanAnswer) {
 	t.Helper()
 	want := asked.Page
-	page, err := reader.Scan(context.Background(), cursorOf(t, asked.After), asked.Limit)
-	if err != nil || page.Next != cursorOf(t, want.NextCursor) || page.HasMore != want.HasMore {
+	page, err := reader.Scan(context.Background(), parseCursor(t, asked.After), asked.Limit)
+	if err != nil || page.Next != parseCursor(t, want.NextCursor) || page.HasMore != want.HasMore {
 		t.Errorf("scan after %q limit %d: next %s, more %t, %v", asked.After, asked.Limit, page.Next, page.HasMore, err)
 	}
 	if want.TransactionsSHA256 != "" {
-		if got := fixture.SHA256(listOfRows(page.Transactions)); got != want.TransactionsSHA256 {
+		if got := fixture.SHA256(encodeRows(page.Transactions)); got != want.TransactionsSHA256 {
 			t.Errorf("scan after %q limit %d: rows %s, want %s", asked.After, asked.Limit, got, want.TransactionsSHA256)
 		}
 		return
@@ -71,14 +71,14 @@ func answeredPage(t testing.TB, reader authority.Reader, asked fixture.ScanAnswe
 			got.OperationID != string(row.OperationID) {
 			t.Errorf("row %s: %s %s %q", row.Cursor, got.Cursor, got.Revision, got.OperationID)
 		}
-		printed(t, "events", got.Events, row.Events)
-		printed(t, "projection", got.Projection, row.Projection)
-		printed(t, "receipts", got.Receipts, row.Receipts)
+		requireSameJSON(t, "events", got.Events, row.Events)
+		requireSameJSON(t, "projection", got.Projection, row.Projection)
+		requireSameJSON(t, "receipts", got.Receipts, row.Receipts)
 	}
 }
 
-// listOfRows prints rows as the canonical list whose digest the fixtures give.
-func listOfRows(transactions []authority.Transaction) []byte {
+// encodeRows prints rows as the canonical list whose digest the fixtures give.
+func encodeRows(transactions []authority.Transaction) []byte {
 	out := []byte{'['}
 	for i, tx := range transactions {
 		if i > 0 {
@@ -94,7 +94,7 @@ func listOfRows(transactions []authority.Transaction) []byte {
 	return append(out, ']')
 }
 
-func cursorOf(t testing.TB, text string) authority.Cursor {
+func parseCursor(t testing.TB, text string) authority.Cursor {
 	t.Helper()
 	if text == "" { // LoopX's null
 		return 0
@@ -106,9 +106,9 @@ func cursorOf(t testing.TB, text string) authority.Cursor {
 	return cursor
 }
 
-// printed compares with what LoopX printed; its JSON went through a file of answers, so that it
+// requireSameJSON compares with what LoopX printed; its JSON went through a file of answers, so that it
 // is brought into the canonical form that the fixtures of package canonical prove.
-func printed(t testing.TB, what string, got authority.Canonical, printed []byte) {
+func requireSameJSON(t testing.TB, what string, got authority.Canonical, printed []byte) {
 	t.Helper()
 	want, err := canonical.Append(nil, printed)
 	if err != nil || !bytes.Equal(got, want) {

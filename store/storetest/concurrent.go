@@ -11,26 +11,26 @@ import (
 )
 
 // twoHandles: what one handle commits the other sees at once, and is held against it.
-func twoHandles(t testing.TB, h Harness) {
-	one := open(t, h)
+func testTwoHandles(t testing.TB, h Harness) {
+	one := openEmpty(t, h)
 	two := reopen(t, h, one)
 	m := &model{}
-	m.load(t, two)
+	m.checkLoad(t, two)
 	for i := range 6 {
 		writer, reader := one, two
 		if i%2 == 1 {
 			writer, reader = two, one
 		}
-		stale := m.request(plain(fmt.Sprintf("op-stale-%d", i)))
-		m.commit(t, writer, plain(fmt.Sprintf("op-%d", i)))
-		m.reads(t, reader)
+		stale := m.request(sampleRow(fmt.Sprintf("op-stale-%d", i)))
+		m.commit(t, writer, sampleRow(fmt.Sprintf("op-%d", i)))
+		m.checkReads(t, reader)
 		if i > 0 {
-			conflict(t, "a commit on what the other handle moved", commitError(reader, stale), authority.ReasonRevisionMismatch, m.current())
+			requireConflict(t, "a commit on what the other handle moved", commitError(reader, stale), authority.ReasonRevisionMismatch, m.currentHead())
 		}
-		again := m.request(plain(fmt.Sprintf("op-%d", i)))
-		conflict(t, "the id of the other handle's commit", commitError(reader, again), authority.ReasonOperationExists, m.current())
+		again := m.request(sampleRow(fmt.Sprintf("op-%d", i)))
+		requireConflict(t, "the id of the other handle's commit", commitError(reader, again), authority.ReasonOperationExists, m.currentHead())
 	}
-	m.audit(t, two, nil)
+	m.checkAudit(t, two, nil)
 	identity, err := one.Identity(context.Background())
 	if err != nil {
 		t.Fatalf("identity: %v", err)
@@ -43,23 +43,23 @@ func twoHandles(t testing.TB, h Harness) {
 // committers is how many commit from one revision at the same time.
 const committers = 16
 
-func committersOneHandle(t testing.TB, h Harness) {
-	store := open(t, h)
-	race(t, store, func(int) authority.Store { return store })
+func testConcurrentCommitsOneHandle(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
+	raceCommits(t, store, func(int) authority.Store { return store })
 }
 
-func committersManyHandles(t testing.TB, h Harness) {
-	store := open(t, h)
+func testConcurrentCommitsManyHandles(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	var handles []authority.Store
 	for range committers {
 		handles = append(handles, reopen(t, h, store))
 	}
-	race(t, store, func(i int) authority.Store { return handles[i] })
+	raceCommits(t, store, func(i int) authority.Store { return handles[i] })
 }
 
-// race lets all committers go at once, first on the empty store and then on a
+// raceCommits lets all committers go at once, first on the empty store and then on a
 // head: one is applied, every other gets a conflict that names that one.
-func race(t testing.TB, store authority.Store, handle func(int) authority.Store) {
+func raceCommits(t testing.TB, store authority.Store, handle func(int) authority.Store) {
 	m := &model{}
 	for round := range 3 {
 		rows := make([]row, committers)
@@ -68,7 +68,7 @@ func race(t testing.TB, store authority.Store, handle func(int) authority.Store)
 		var start, done sync.WaitGroup
 		start.Add(1)
 		for i := range committers {
-			rows[i] = plain(fmt.Sprintf("op-%d-%d", round, i))
+			rows[i] = sampleRow(fmt.Sprintf("op-%d-%d", round, i))
 			request := m.request(rows[i])
 			done.Go(func() {
 				start.Wait()
@@ -77,16 +77,16 @@ func race(t testing.TB, store authority.Store, handle func(int) authority.Store)
 		}
 		start.Done()
 		done.Wait()
-		m.oneWinner(t, rows, applied, outcomes)
-		m.reads(t, store)
+		m.requireOneWinner(t, rows, applied, outcomes)
+		m.checkReads(t, store)
 		for _, r := range rows {
-			m.absent(t, store, r.operation)
+			m.checkAbsent(t, store, r.operation)
 		}
 	}
-	m.audit(t, store, nil)
+	m.checkAudit(t, store, nil)
 }
 
-func (m *model) oneWinner(t testing.TB, rows []row, applied []authority.Applied, outcomes []error) {
+func (m *model) requireOneWinner(t testing.TB, rows []row, applied []authority.Applied, outcomes []error) {
 	t.Helper()
 	winner := -1
 	for i, err := range outcomes {
@@ -104,16 +104,16 @@ func (m *model) oneWinner(t testing.TB, rows []row, applied []authority.Applied,
 	m.rows = append(m.rows, rows[winner])
 	for i, err := range outcomes {
 		if i != winner {
-			conflict(t, "the commit that came too late", err, authority.ReasonRevisionMismatch, m.current())
+			requireConflict(t, "the commit that came too late", err, authority.ReasonRevisionMismatch, m.currentHead())
 		}
 	}
 }
 
 // cancelled: a verb under a cancelled context answers with that and leaves no trace.
-func cancelled(t testing.TB, h Harness) {
-	store := open(t, h)
+func testCancelledContext(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
-	m.commit(t, store, plain("op-1"))
+	m.commit(t, store, sampleRow("op-1"))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	verbs := map[string]func() error{
@@ -121,8 +121,8 @@ func cancelled(t testing.TB, h Harness) {
 		"load":     func() error { _, err := store.Load(ctx); return err },
 		"receipt":  func() error { _, err := store.Receipt(ctx, "op-1"); return err },
 		"scan":     func() error { _, err := store.Scan(ctx, 0, 10); return err },
-		"commit":   func() error { _, err := store.Commit(ctx, m.request(plain("op-2"))); return err },
-		"check":    func() error { return store.CheckCommit(ctx, m.request(plain("op-2"))) },
+		"commit":   func() error { _, err := store.Commit(ctx, m.request(sampleRow("op-2"))); return err },
+		"check":    func() error { return store.CheckCommit(ctx, m.request(sampleRow("op-2"))) },
 		"audit":    func() error { _, err := store.(authority.Auditor).Audit(ctx, nil, nil); return err },
 		"view":     func() error { _, err := store.(authority.Viewer).View(ctx); return err },
 	}
@@ -132,6 +132,6 @@ func cancelled(t testing.TB, h Harness) {
 			t.Fatalf("%s under a cancelled context: %v, want an *authority.Error that wraps context.Canceled", name, err)
 		}
 	}
-	m.reads(t, store)
-	m.absent(t, store, "op-2")
+	m.checkReads(t, store)
+	m.checkAbsent(t, store, "op-2")
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// glance asks the cheap question beside two open handles, of which one goes on to commit.
-func glance(t testing.TB, h Harness) {
-	store := open(t, h)
+// testGlance asks the cheap question beside two open handles, of which one goes on to commit.
+func testGlance(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
 	if g, err := store.(authority.Glancer).Glance(context.Background()); err == nil &&
-		g.End != m.current() || err != nil && !errors.Is(err, authority.ErrMissing) {
+		g.End != m.currentHead() || err != nil && !errors.Is(err, authority.ErrMissing) {
 		t.Fatalf("glance at an empty store: %+v, %v", g, err)
 	}
 	for i := range 3 {
-		m.commit(t, store, plain(fmt.Sprintf("op-%d", i)))
+		m.commit(t, store, sampleRow(fmt.Sprintf("op-%d", i)))
 		identity, err := store.Identity(context.Background())
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := authority.Glance{Identity: identity, End: m.current(), Open: true}
+		want := authority.Glance{Identity: identity, End: m.currentHead(), Open: true}
 		for _, handle := range []authority.Store{store, reopen(t, h, store)} {
 			before := h.Snapshot(t, store)
 			g, err := handle.(authority.Glancer).Glance(context.Background())

@@ -16,32 +16,32 @@ import (
 // longTransactions is past two checkpoints of the delta formats (1, 65), and in the long run past the third (129).
 var longTransactions = fixture.Scale(70, 140)
 
-// longHistory commits a realistic history and reads it in every way.
-func longHistory(t testing.TB, h Harness) {
-	store := open(t, h)
+// testLongHistory commits a realistic history and reads it in every way.
+func testLongHistory(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
 	for step := range fixture.History(11, longTransactions, 8, 40) {
 		m.commit(t, store, row{step.OperationID, string(step.Events), string(step.Projection), string(step.Receipts), 1, 1, ""})
 	}
-	m.reads(t, store)
-	m.counted(t, m.audit(t, store, nil))
-	m.pages(t, store)
+	m.checkReads(t, store)
+	m.checkCounts(t, m.checkAudit(t, store, nil))
+	m.checkPages(t, store)
 	other := reopen(t, h, store)
-	m.load(t, other)
-	view := viewOf(t, other)
-	m.reads(t, view)
-	m.pages(t, view)
-	m.outlines(t, view)
-	m.operations(t, view)
-	m.counted(t, view.Lineage())
-	m.proved(t, "view", view.Lineage())
+	m.checkLoad(t, other)
+	view := openView(t, other)
+	m.checkReads(t, view)
+	m.checkPages(t, view)
+	m.checkOutlines(t, view)
+	m.checkOperations(t, view)
+	m.checkCounts(t, view.Lineage())
+	m.checkLineage(t, "view", view.Lineage())
 	if err := view.Close(); err != nil {
 		t.Fatalf("close of a view: %v", err)
 	}
 }
 
-// pages walks the history at several limits, then asks at and beyond its ends.
-func (m *model) pages(t reporter, reader authority.Reader) {
+// checkPages walks the history at several limits, then asks at and beyond its ends.
+func (m *model) checkPages(t reporter, reader authority.Reader) {
 	t.Helper()
 	limits := []int{1, 2, 7, 64, 1000}
 	if testing.Short() {
@@ -50,19 +50,19 @@ func (m *model) pages(t reporter, reader authority.Reader) {
 	for _, limit := range limits {
 		after, more := authority.Cursor(0), true
 		for more {
-			after, more = m.scan(t, reader, after, limit)
+			after, more = m.checkScan(t, reader, after, limit)
 		}
 	}
 	n := authority.Cursor(len(m.rows))
 	for _, after := range []authority.Cursor{0, 63, 64, n - 2, n - 1, n, n + 1, 1<<64 - 1} {
 		for _, limit := range []int{-1, 0, 1, 2, 65, int(n), 1<<53 - 1} {
-			m.scan(t, reader, after, limit)
+			m.checkScan(t, reader, after, limit)
 		}
 	}
 }
 
-// outlines asks a view that can leave out projections for pages without them.
-func (m *model) outlines(t reporter, view authority.View) {
+// checkOutlines asks a view that can leave out projections for pages without them.
+func (m *model) checkOutlines(t reporter, view authority.View) {
 	t.Helper()
 	outliner, can := view.(authority.Outliner)
 	if !can {
@@ -74,10 +74,10 @@ func (m *model) outlines(t reporter, view authority.View) {
 		limit int
 	}{{0, 1000}, {0, 1}, {60, 70}, {n - 1, 1}, {n, 1}, {n + 1, 1}, {0, 0}} {
 		where := fmt.Sprintf("outline after %d limit %d", ask.after, ask.limit)
-		want, more, reason := m.page(ask.after, ask.limit)
+		want, more, reason := m.expectedPage(ask.after, ask.limit)
 		page, states, err := outliner.Outline(context.Background(), ask.after, ask.limit)
 		if reason != "" {
-			refused(t, where, err, authority.ClassFailed, reason)
+			requireError(t, where, err, authority.ClassFailed, reason)
 			continue
 		}
 		if err != nil || len(page.Transactions) != len(want) || len(states) != len(want) ||
@@ -90,12 +90,12 @@ func (m *model) outlines(t reporter, view authority.View) {
 				t.Fatalf("%s: row %d has a projection of %d bytes and state digest %s", where, i, len(got.Projection), states[i])
 			}
 			got.Projection = authority.Canonical(state)
-			m.same(t, where, ask.after+authority.Cursor(i+1), got)
+			m.checkRow(t, where, ask.after+authority.Cursor(i+1), got)
 		}
 	}
 }
 
-func (m *model) operations(t reporter, view authority.View) {
+func (m *model) checkOperations(t reporter, view authority.View) {
 	t.Helper()
 	ids, err := view.Operations(context.Background())
 	if err != nil || len(ids) != len(m.rows) {
@@ -108,8 +108,8 @@ func (m *model) operations(t reporter, view authority.View) {
 	}
 }
 
-// counted compares the numbers of a lineage that was proved from the beginning.
-func (m *model) counted(t reporter, lineage authority.Lineage) {
+// checkCounts compares the numbers of a lineage that was proved from the beginning.
+func (m *model) checkCounts(t reporter, lineage authority.Lineage) {
 	t.Helper()
 	var events, receipts int
 	for _, r := range m.rows {
@@ -124,7 +124,7 @@ func (m *model) counted(t reporter, lineage authority.Lineage) {
 	}
 }
 
-func viewOf(t testing.TB, store authority.Store) authority.View {
+func openView(t testing.TB, store authority.Store) authority.View {
 	t.Helper()
 	viewer, ok := store.(authority.Viewer)
 	if !ok {
@@ -137,8 +137,8 @@ func viewOf(t testing.TB, store authority.Store) authority.View {
 	return view
 }
 
-// randomCommits lets rapid choose values and mistakes, and shrink what fails.
-func randomCommits(t testing.TB, h Harness) {
+// testRandomCommits lets rapid choose values and mistakes, and shrink what fails.
+func testRandomCommits(t testing.TB, h Harness) {
 	rapid.Check(t, func(r *rapid.T) {
 		store := h.New(t)
 		defer closeStore(t, store)
@@ -146,8 +146,8 @@ func randomCommits(t testing.TB, h Harness) {
 		for i := range rapid.IntRange(1, 9).Draw(r, "steps") {
 			m.randomStep(r, store, i)
 		}
-		m.reads(r, store)
-		m.counted(r, m.audit(r, store, nil))
+		m.checkReads(r, store)
+		m.checkCounts(r, m.checkAudit(r, store, nil))
 	})
 }
 
@@ -155,64 +155,66 @@ func randomCommits(t testing.TB, h Harness) {
 func (m *model) randomStep(r *rapid.T, store authority.Store, i int) {
 	fresh := randomRow(r, fmt.Sprintf("op-%d", i))
 	request := m.request(fresh)
-	request.Projection = indented(fresh.projection)
+	request.Projection = indentJSON(fresh.projection)
 	mistake := rapid.SampledFrom([]string{"none", "none", "none", "stale", "replay"}).Draw(r, "mistake")
 	switch {
 	case mistake == "stale" && len(m.rows) > 0:
 		request.Expected = m.rows[rapid.IntRange(0, len(m.rows)-1).Draw(r, "seen")].revision
-		if request.Expected != m.head() {
-			m.mustConflict(r, store, request, authority.ReasonRevisionMismatch)
+		if request.Expected != m.headRevision() {
+			m.requireConflict(r, store, request, authority.ReasonRevisionMismatch)
 			return
 		}
 	case mistake == "replay" && len(m.rows) > 0:
 		request.OperationID = m.rows[rapid.IntRange(0, len(m.rows)-1).Draw(r, "known")].operation
-		m.mustConflict(r, store, request, authority.ReasonOperationExists)
+		m.requireConflict(r, store, request, authority.ReasonOperationExists)
 		return
 	}
 	if err := store.CheckCommit(context.Background(), request); err != nil {
 		r.Fatalf("check of a good commit: %v", err)
 	}
-	m.applied(r, store, request, fresh)
+	m.commitRequest(r, store, request, fresh)
 	after := authority.Cursor(rapid.IntRange(0, len(m.rows)+1).Draw(r, "after"))
-	m.scan(r, store, after, rapid.IntRange(0, 4).Draw(r, "limit"))
+	m.checkScan(r, store, after, rapid.IntRange(0, 4).Draw(r, "limit"))
 }
 
-func (m *model) mustConflict(r *rapid.T, store authority.Store, request authority.CommitRequest, reason authority.Reason) {
-	conflict(r, "check", store.CheckCommit(context.Background(), request), reason, m.current())
+func (m *model) requireConflict(r *rapid.T, store authority.Store, request authority.CommitRequest, reason authority.Reason) {
+	requireConflict(r, "check", store.CheckCommit(context.Background(), request), reason, m.currentHead())
 	_, err := store.Commit(context.Background(), request)
-	conflict(r, "commit", err, reason, m.current())
+	requireConflict(r, "commit", err, reason, m.currentHead())
 }
 
 func randomRow(r *rapid.T, operation string) row {
-	events := rapid.SliceOfN(object(2), 0, 3).Draw(r, "events")
-	receipts := rapid.SliceOfN(object(2), 0, 3).Draw(r, "receipts")
-	return row{operation: operation, nEvents: len(events), nReceipts: len(receipts), events: string(fixture.Canonical(listOf(events))),
-		receipts: string(fixture.Canonical(listOf(receipts))), projection: string(fixture.Canonical(object(3).Draw(r, "projection")))}
+	events := rapid.SliceOfN(objectGenerator(2), 0, 3).Draw(r, "events")
+	receipts := rapid.SliceOfN(objectGenerator(2), 0, 3).Draw(r, "receipts")
+	return row{operation: operation, nEvents: len(events), nReceipts: len(receipts), events: string(fixture.Canonical(nonNilList(events))),
+		receipts: string(fixture.Canonical(nonNilList(receipts))), projection: string(fixture.Canonical(objectGenerator(3).Draw(r, "projection")))}
 }
 
-// listOf never is nil, which would print as null.
-func listOf(values []map[string]any) []map[string]any { return append([]map[string]any{}, values...) }
+// nonNilList never is nil, which would print as null.
+func nonNilList(values []map[string]any) []map[string]any {
+	return append([]map[string]any{}, values...)
+}
 
-// object generates values within what fixture.Canonical prints rightly: no
+// objectGenerator generates values within what fixture.Canonical prints rightly: no
 // floats, no keys like array indexes, no U+2028 and U+2029.
-func object(depth int) *rapid.Generator[map[string]any] {
+func objectGenerator(depth int) *rapid.Generator[map[string]any] {
 	key := rapid.StringMatching(`[a-zé～😀_][a-z0-9é～😀<&"\\]{0,5}`)
-	return rapid.MapOfN(key, value(depth-1), 0, 4)
+	return rapid.MapOfN(key, valueGenerator(depth-1), 0, 4)
 }
 
-func value(depth int) *rapid.Generator[any] {
+func valueGenerator(depth int) *rapid.Generator[any] {
 	leaves := []*rapid.Generator[any]{
 		rapid.IntRange(-1<<53, 1<<53).AsAny(), rapid.Bool().AsAny(), rapid.Just[any](nil),
 		rapid.StringOf(rapid.SampledFrom([]rune("ab\"\\/<>&\n\t\x01\x7fé～😀"))).AsAny(),
 	}
 	if depth > 0 {
-		leaves = append(leaves, object(depth).AsAny(), rapid.SliceOfN(value(depth-1), 0, 5).AsAny())
+		leaves = append(leaves, objectGenerator(depth).AsAny(), rapid.SliceOfN(valueGenerator(depth-1), 0, 5).AsAny())
 	}
 	return rapid.OneOf(leaves...)
 }
 
-// indented is the same object over many lines.
-func indented(canonical string) []byte {
+// indentJSON is the same object over many lines.
+func indentJSON(canonical string) []byte {
 	var out strings.Builder
 	var value json.RawMessage = []byte(canonical)
 	encoder := json.NewEncoder(&out)

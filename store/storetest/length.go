@@ -45,8 +45,8 @@ func HistoryLength(b *testing.B, long, short authority.Reader) {
 		b.Run(name, func(b *testing.B) {
 			var took [2][]time.Duration
 			for n := 1; b.Loop(); n++ {
-				took[0] = append(took[0], timed(b, func() error { return ask(long, n) }))
-				took[1] = append(took[1], timed(b, func() error { return ask(short, n) }))
+				took[0] = append(took[0], timeCall(b, func() error { return ask(long, n) }))
+				took[1] = append(took[1], timeCall(b, func() error { return ask(short, n) }))
 			}
 			b.ReportMetric(float64(Percentile(took[0], 95).Microseconds()), "us-long/p95")
 			b.ReportMetric(float64(Percentile(took[0], 95))/float64(Percentile(took[1], 95)), "xshort/p95")
@@ -54,7 +54,7 @@ func HistoryLength(b *testing.B, long, short authority.Reader) {
 	}
 }
 
-func timed(b *testing.B, ask func() error) time.Duration {
+func timeCall(b *testing.B, ask func() error) time.Duration {
 	b.Helper()
 	start := time.Now()
 	if err := ask(); err != nil {

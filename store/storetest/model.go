@@ -32,7 +32,7 @@ type row struct {
 // model is the naive store that answers are compared with: a slice of rows.
 type model struct{ rows []row }
 
-func (m *model) head() authority.Revision {
+func (m *model) headRevision() authority.Revision {
 	if len(m.rows) == 0 {
 		return ""
 	}
@@ -41,32 +41,32 @@ func (m *model) head() authority.Revision {
 
 // request offers the row on top of what the model has.
 func (m *model) request(r row) authority.CommitRequest {
-	return authority.CommitRequest{Expected: m.head(), OperationID: r.operation,
+	return authority.CommitRequest{Expected: m.headRevision(), OperationID: r.operation,
 		Events: []byte(r.events), Projection: []byte(r.projection), Receipts: []byte(r.receipts)}
 }
 
 // commit applies a row to store and model alike.
 func (m *model) commit(t reporter, store authority.Store, r row) {
 	t.Helper()
-	m.applied(t, store, m.request(r), r)
+	m.commitRequest(t, store, m.request(r), r)
 }
 
-// applied commits a request, which must be taken, and remembers the row it stands for.
-func (m *model) applied(t reporter, store authority.Store, request authority.CommitRequest, r row) {
+// commitRequest commits a request, which must be taken, and remembers the row it stands for.
+func (m *model) commitRequest(t reporter, store authority.Store, request authority.CommitRequest, r row) {
 	t.Helper()
 	got, err := store.Commit(context.Background(), request)
 	if err != nil {
 		t.Fatalf("commit %q on cursor %d: %v", request.OperationID, len(m.rows), err)
 	}
-	if got.Cursor != authority.Cursor(len(m.rows)+1) || got.Revision == "" || got.Revision == m.head() {
+	if got.Cursor != authority.Cursor(len(m.rows)+1) || got.Revision == "" || got.Revision == m.headRevision() {
 		t.Fatalf("commit %q on cursor %d was applied as %+v", request.OperationID, len(m.rows), got)
 	}
 	r.revision = got.Revision
 	m.rows = append(m.rows, r)
 }
 
-// page is the model's own reading of the rules of a scan.
-func (m *model) page(after authority.Cursor, limit int) (rows []row, more bool, reason authority.Reason) {
+// expectedPage is the model's own reading of the rules of a scan.
+func (m *model) expectedPage(after authority.Cursor, limit int) (rows []row, more bool, reason authority.Reason) {
 	n := authority.Cursor(len(m.rows))
 	switch {
 	case limit < 1:
@@ -81,16 +81,16 @@ func (m *model) page(after authority.Cursor, limit int) (rows []row, more bool, 
 	return rest, false, ""
 }
 
-// same compares a store's transaction with the model's row at a cursor.
-func (m *model) same(t reporter, where string, cursor authority.Cursor, got authority.Transaction) {
+// checkRow compares a store's transaction with the model's row at a cursor.
+func (m *model) checkRow(t reporter, where string, cursor authority.Cursor, got authority.Transaction) {
 	t.Helper()
-	if err := m.difference(cursor, got); err != nil {
+	if err := m.compareRow(cursor, got); err != nil {
 		t.Fatalf("%s: %v", where, err)
 	}
 }
 
-// difference names the first field in which a transaction is not the model's row.
-func (m *model) difference(cursor authority.Cursor, got authority.Transaction) error {
+// compareRow names the first field in which a transaction is not the model's row.
+func (m *model) compareRow(cursor authority.Cursor, got authority.Transaction) error {
 	if cursor < 1 || int(cursor) > len(m.rows) {
 		return fmt.Errorf("row at cursor %d, the history has %d", cursor, len(m.rows))
 	}
@@ -110,22 +110,22 @@ func (m *model) difference(cursor authority.Cursor, got authority.Transaction) e
 	return nil
 }
 
-// reads compares Load, a scan and the receipts of all operations with the model.
-func (m *model) reads(t reporter, reader authority.Reader) {
+// checkReads compares Load, a scan and the receipts of all operations with the model.
+func (m *model) checkReads(t reporter, reader authority.Reader) {
 	t.Helper()
-	m.load(t, reader)
-	m.scan(t, reader, 0, len(m.rows)+1)
+	m.checkLoad(t, reader)
+	m.checkScan(t, reader, 0, len(m.rows)+1)
 	for i, r := range m.rows {
-		m.receipt(t, reader, authority.Cursor(i+1), r.operation)
+		m.checkReceipt(t, reader, authority.Cursor(i+1), r.operation)
 	}
-	m.absent(t, reader, "never-committed", "op", "a", "\u180e")
+	m.checkAbsent(t, reader, "never-committed", "op", "a", "\u180e")
 }
 
-func (m *model) load(t reporter, reader authority.Reader) {
+func (m *model) checkLoad(t reporter, reader authority.Reader) {
 	t.Helper()
 	head, err := reader.Load(context.Background())
 	if len(m.rows) == 0 {
-		refused(t, "load of an empty store", err, authority.ClassMissing, authority.ReasonNone)
+		requireError(t, "load of an empty store", err, authority.ClassMissing, authority.ReasonNone)
 		return
 	}
 	if err != nil {
@@ -138,7 +138,7 @@ func (m *model) load(t reporter, reader authority.Reader) {
 	}
 }
 
-func (m *model) receipt(t reporter, reader authority.Reader, cursor authority.Cursor, operation string) {
+func (m *model) checkReceipt(t reporter, reader authority.Reader, cursor authority.Cursor, operation string) {
 	t.Helper()
 	got, err := reader.Receipt(context.Background(), operation)
 	if err != nil {
@@ -151,22 +151,22 @@ func (m *model) receipt(t reporter, reader authority.Reader, cursor authority.Cu
 	}
 }
 
-// absent asks for ids that were never committed.
-func (m *model) absent(t reporter, reader authority.Reader, ids ...string) {
+// checkAbsent asks for ids that were never committed.
+func (m *model) checkAbsent(t reporter, reader authority.Reader, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
-		if m.has(id) {
+		if m.hasOperation(id) {
 			continue
 		}
 		got, err := reader.Receipt(context.Background(), id)
 		if err == nil {
 			t.Fatalf("receipt of absent operation %q: %+v", id, got)
 		}
-		refused(t, fmt.Sprintf("receipt of absent operation %q", id), err, authority.ClassMissing, authority.ReasonNone)
+		requireError(t, fmt.Sprintf("receipt of absent operation %q", id), err, authority.ClassMissing, authority.ReasonNone)
 	}
 }
 
-func (m *model) has(id string) bool {
+func (m *model) hasOperation(id string) bool {
 	for _, r := range m.rows {
 		if r.operation == id {
 			return true
@@ -175,14 +175,14 @@ func (m *model) has(id string) bool {
 	return false
 }
 
-// scan compares one page with the model, refusals included, and returns where it ends.
-func (m *model) scan(t reporter, reader authority.Reader, after authority.Cursor, limit int) (next authority.Cursor, more bool) {
+// checkScan compares one page with the model, refusals included, and returns where it ends.
+func (m *model) checkScan(t reporter, reader authority.Reader, after authority.Cursor, limit int) (next authority.Cursor, more bool) {
 	t.Helper()
 	where := fmt.Sprintf("scan after %d limit %d", after, limit)
-	want, wantMore, reason := m.page(after, limit)
+	want, wantMore, reason := m.expectedPage(after, limit)
 	page, err := reader.Scan(context.Background(), after, limit)
 	if reason != "" {
-		refused(t, where, err, authority.ClassFailed, reason)
+		requireError(t, where, err, authority.ClassFailed, reason)
 		return after, false
 	}
 	if err != nil {
@@ -194,14 +194,14 @@ func (m *model) scan(t reporter, reader authority.Reader, after authority.Cursor
 			where, len(page.Transactions), page.Next, page.HasMore, len(want), wantNext, wantMore)
 	}
 	for i, got := range page.Transactions {
-		m.same(t, where, after+authority.Cursor(i+1), got)
+		m.checkRow(t, where, after+authority.Cursor(i+1), got)
 	}
 	return page.Next, page.HasMore
 }
 
-// logical is the logical digest after n rows, from its definition: SHA-256 over
+// logicalDigest is the logical digest after n rows, from its definition: SHA-256 over
 // a line [cursor, events, operation_id, receipts, state_digest] a row.
-func (m *model) logical(n int) authority.Digest {
+func (m *model) logicalDigest(n int) authority.Digest {
 	h := sha256.New()
 	for i, r := range m.rows[:n] {
 		state := sha256.Sum256([]byte(r.projection))
@@ -210,8 +210,8 @@ func (m *model) logical(n int) authority.Digest {
 	return authority.Digest(h.Sum(nil))
 }
 
-// audit audits from a place and compares the rows shown and what was proved.
-func (m *model) audit(t reporter, store authority.Reader, from *authority.Bookmark) authority.Lineage {
+// checkAudit audits from a place and compares the rows shown and what was proved.
+func (m *model) checkAudit(t reporter, store authority.Reader, from *authority.Bookmark) authority.Lineage {
 	t.Helper()
 	auditor, ok := store.(authority.Auditor)
 	if !ok {
@@ -223,7 +223,7 @@ func (m *model) audit(t reporter, store authority.Reader, from *authority.Bookma
 	}
 	lineage, err := auditor.Audit(context.Background(), from, func(r authority.Row) error {
 		at++
-		if err := m.difference(at, r.Transaction); err != nil {
+		if err := m.compareRow(at, r.Transaction); err != nil {
 			return err
 		}
 		if r.StateDigest != authority.DigestOf([]byte(m.rows[at-1].projection)) {
@@ -237,15 +237,15 @@ func (m *model) audit(t reporter, store authority.Reader, from *authority.Bookma
 	if int(at) != len(m.rows) {
 		t.Fatalf("audit showed rows up to %d of %d", at, len(m.rows))
 	}
-	m.proved(t, "audit", lineage)
+	m.checkLineage(t, "audit", lineage)
 	return lineage
 }
 
-// proved compares what an audit or a view says it proved.
-func (m *model) proved(t reporter, where string, lineage authority.Lineage) {
+// checkLineage compares what an audit or a view says it proved.
+func (m *model) checkLineage(t reporter, where string, lineage authority.Lineage) {
 	t.Helper()
 	n := len(m.rows)
-	end := authority.Bookmark{Cursor: authority.Cursor(n), Revision: m.head()}
+	end := authority.Bookmark{Cursor: authority.Cursor(n), Revision: m.headRevision()}
 	if n > 0 {
 		end.StateDigest = authority.DigestOf([]byte(m.rows[n-1].projection))
 	}
@@ -253,13 +253,13 @@ func (m *model) proved(t reporter, where string, lineage authority.Lineage) {
 		t.Fatalf("%s ends at %d %q %s, want %d %q %s", where, lineage.End.Cursor, lineage.End.Revision,
 			lineage.End.StateDigest, end.Cursor, end.Revision, end.StateDigest)
 	}
-	if n > 0 && lineage.Logical != m.logical(n) {
-		t.Fatalf("%s: logical digest %s, want %s", where, lineage.Logical, m.logical(n))
+	if n > 0 && lineage.Logical != m.logicalDigest(n) {
+		t.Fatalf("%s: logical digest %s, want %s", where, lineage.Logical, m.logicalDigest(n))
 	}
 }
 
-// refused demands a refusal of a class and reason, as *authority.Error.
-func refused(t reporter, what string, err error, class authority.Class, reason authority.Reason) {
+// requireError demands a refusal of a class and reason, as *authority.Error.
+func requireError(t reporter, what string, err error, class authority.Class, reason authority.Reason) {
 	t.Helper()
 	var refusal *authority.Error
 	if !errors.As(err, &refusal) {

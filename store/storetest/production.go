@@ -25,21 +25,21 @@ const (
 	productionBytes   = 1 << 20 // a state has less
 )
 
-// trace is what is kept of a large row to know it again.
-type trace struct {
+// rowDigests is what is kept of a large row to know it again.
+type rowDigests struct {
 	operation                    string
 	events, projection, receipts authority.Digest
 }
 
-func traceOf(operation string, events, projection, receipts []byte) trace {
-	return trace{operation, authority.DigestOf(events), authority.DigestOf(projection),
+func digestsOf(operation string, events, projection, receipts []byte) rowDigests {
+	return rowDigests{operation, authority.DigestOf(events), authority.DigestOf(projection),
 		authority.DigestOf(receipts)}
 }
 
 // history makes the rows once, and remembers of each only its trace.
 type history struct {
 	length  int
-	traces  []trace
+	digests []rowDigests
 	logical authority.Digest // by its definition, as in model.logical
 }
 
@@ -47,10 +47,10 @@ func (p *history) rows() iter.Seq[authority.Row] {
 	return func(yield func(authority.Row) bool) {
 		lines := sha256.New()
 		for step := range fixture.Worked(17, p.length, productionTodos, productionLeases, 60) {
-			t := traceOf(step.OperationID, step.Events, step.Projection, step.Receipts)
+			t := digestsOf(step.OperationID, step.Events, step.Projection, step.Receipts)
 			fmt.Fprintf(lines, "[\"%d\",%s,%q,%s,\"%s\"]\n", step.Cursor, step.Events, step.OperationID,
 				step.Receipts, t.projection)
-			p.traces, p.logical = append(p.traces, t), authority.Digest(lines.Sum(nil))
+			p.digests, p.logical = append(p.digests, t), authority.Digest(lines.Sum(nil))
 			tx := authority.Transaction{Cursor: authority.Cursor(step.Cursor), OperationID: step.OperationID,
 				Events: step.Events, Projection: step.Projection, Receipts: step.Receipts}
 			if !yield(authority.Row{Transaction: tx, StateDigest: t.projection}) {
@@ -60,17 +60,17 @@ func (p *history) rows() iter.Seq[authority.Row] {
 	}
 }
 
-func (p *history) same(t testing.TB, where string, at authority.Cursor, got authority.Transaction) {
+func (p *history) checkRow(t testing.TB, where string, at authority.Cursor, got authority.Transaction) {
 	t.Helper()
-	if at == 0 || int(at) > len(p.traces) || got.Cursor != at ||
-		traceOf(got.OperationID, got.Events, got.Projection, got.Receipts) != p.traces[at-1] {
+	if at == 0 || int(at) > len(p.digests) || got.Cursor != at ||
+		digestsOf(got.OperationID, got.Events, got.Projection, got.Receipts) != p.digests[at-1] {
 		t.Fatalf("%s: row %s, operation %q, is not the one that was given", where, at, got.OperationID)
 	}
 }
 
-// production loads a Goal of production's size as an import does, lets it go on by commits,
+// testProductionSize loads a Goal of production's size as an import does, lets it go on by commits,
 // and reads all of it back.
-func production(t testing.TB, h Harness) {
+func testProductionSize(t testing.TB, h Harness) {
 	p := &history{length: productionRows}
 	if h.Differences.WholeStates {
 		p.length = productionWholeRows
@@ -85,7 +85,7 @@ func production(t testing.TB, h Harness) {
 		load = h.commitAll
 	}
 	store := load(t, func(yield func(authority.Row) bool) {
-		for len(p.traces) < p.length-productionCommits {
+		for len(p.digests) < p.length-productionCommits {
 			if row, ok := next(); !ok || !yield(row) {
 				return
 			}
@@ -129,7 +129,7 @@ func (p *history) readBack(t testing.TB, store authority.Store, end authority.Ap
 	var at authority.Cursor
 	lineage, err := store.(authority.Auditor).Audit(context.Background(), nil, func(row authority.Row) error {
 		at++
-		p.same(t, "audit", at, row.Transaction)
+		p.checkRow(t, "audit", at, row.Transaction)
 		return nil
 	})
 	if err != nil || int(at) != p.length || lineage.Logical != p.logical ||
@@ -137,7 +137,7 @@ func (p *history) readBack(t testing.TB, store authority.Store, end authority.Ap
 		t.Fatalf("audit: %s rows, logical digest %s, want %s, findings %v, %v", at, lineage.Logical,
 			p.logical, lineage.Findings, err)
 	}
-	view := viewOf(t, store)
+	view := openView(t, store)
 	defer func() {
 		if err := view.Close(); err != nil {
 			t.Errorf("close of a view: %v", err)
@@ -151,7 +151,7 @@ func (p *history) readBack(t testing.TB, store authority.Store, end authority.Ap
 		}
 		for _, row := range page.Transactions {
 			at++
-			p.same(t, "scan", at, row)
+			p.checkRow(t, "scan", at, row)
 		}
 		if more = page.HasMore; more && len(page.Transactions) == 0 {
 			t.Fatalf("an empty page after %s has more", at)
@@ -161,9 +161,9 @@ func (p *history) readBack(t testing.TB, store authority.Store, end authority.Ap
 		t.Fatalf("the scan ended at %s", at)
 	}
 	for _, n := range []int{1, 2, p.length / 3, p.length - productionCommits, p.length} {
-		got, err := view.Receipt(context.Background(), p.traces[n-1].operation)
+		got, err := view.Receipt(context.Background(), p.digests[n-1].operation)
 		if err != nil || got.Cursor != authority.Cursor(n) ||
-			authority.DigestOf(got.Receipts) != p.traces[n-1].receipts {
+			authority.DigestOf(got.Receipts) != p.digests[n-1].receipts {
 			t.Fatalf("receipt of row %d: cursor %s, %v", n, got.Cursor, err)
 		}
 	}

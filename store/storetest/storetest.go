@@ -94,28 +94,28 @@ type check struct {
 
 // checks is the suite, in the order in which a new store is best made to pass it.
 var checks = []check{
-	{"empty store", emptyStore},
-	{"first commit", firstCommit},
-	{"invalid requests", invalidRequests},
-	{"conflicts", conflicts},
-	{"spelling", spelling},
-	{"long history", longHistory},
-	{"random commits", randomCommits},
-	{"operation ids", operationIDs},
-	{"documents", documents},
-	{"nesting", nesting},
-	{"capacity", capacity},
-	{"two handles", twoHandles},
-	{"committers on one handle", committersOneHandle},
-	{"committers on many handles", committersManyHandles},
-	{"cancelled", cancelled},
-	{"check commit", checkCommit},
-	{"reads change nothing", readsChangeNothing},
-	{"glance", glance},
-	{"view is a snapshot", viewIsSnapshot},
-	{"bookmarks", bookmarks},
-	{"rewritten history", rewrittenHistory},
-	{"production size", production},
+	{"empty store", testEmptyStore},
+	{"first commit", testFirstCommit},
+	{"invalid requests", testInvalidRequests},
+	{"conflicts", testConflicts},
+	{"spelling", testNonCanonicalInput},
+	{"long history", testLongHistory},
+	{"random commits", testRandomCommits},
+	{"operation ids", testOperationIDs},
+	{"documents", testCanonicalExamples},
+	{"nesting", testNestingLimit},
+	{"capacity", testCapacity},
+	{"two handles", testTwoHandles},
+	{"committers on one handle", testConcurrentCommitsOneHandle},
+	{"committers on many handles", testConcurrentCommitsManyHandles},
+	{"cancelled", testCancelledContext},
+	{"check commit", testCheckCommit},
+	{"reads change nothing", testReadsChangeNothing},
+	{"glance", testGlance},
+	{"view is a snapshot", testViewIsSnapshot},
+	{"bookmarks", testBookmarks},
+	{"rewritten history", testRewrittenHistory},
+	{"production size", testProductionSize},
 }
 
 // Run runs the whole suite.
@@ -126,8 +126,8 @@ func Run(t *testing.T, h Harness) {
 	}
 }
 
-// open makes an empty store that is closed when the test ends.
-func open(t testing.TB, h Harness) authority.Store {
+// openEmpty makes an empty store that is closed when the test ends.
+func openEmpty(t testing.TB, h Harness) authority.Store {
 	t.Helper()
 	store := h.New(t)
 	t.Cleanup(func() { closeStore(t, store) })

@@ -65,7 +65,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 // TestRandomCommitsFind: the random check finds bugs on its own.
 func TestRandomCommitsFind(t *testing.T) {
 	for _, planted := range []bug{"the spelling of the caller is kept", "a full page always has more", "a stale revision is taken"} {
-		if len(failures(t, check{"random commits", randomCommits}, naiveHarness(planted))) == 0 {
+		if len(failures(t, check{"random commits", testRandomCommits}, naiveHarness(planted))) == 0 {
 			t.Errorf("random commits pass a store in which %s", planted)
 		}
 	}

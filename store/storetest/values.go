@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// operationIDs commits under every id that LoopX takes of fixture canonical/ids.jsonl
+// testOperationIDs commits under every id that LoopX takes of fixture canonical/ids.jsonl
 // and offers every one that it refuses.
-func operationIDs(t testing.TB, h Harness) {
-	store := open(t, h)
+func testOperationIDs(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
 	type identifier struct {
 		Value fixture.Text `json:"value"`
@@ -28,23 +28,23 @@ func operationIDs(t testing.TB, h Harness) {
 			m.commit(t, store, r)
 			continue
 		}
-		before := m.current()
+		before := m.currentHead()
 		_, err := store.Commit(context.Background(), m.request(r))
 		if class, _ := authority.ReasonOf(err); class != authority.ClassFailed {
 			t.Fatalf("commit under id %q: %v, want it refused", r.operation, err)
 		}
 		if before.Cursor > 0 {
-			m.load(t, store)
+			m.checkLoad(t, store)
 		}
 		if !id.Valid {
 			_, err := store.Receipt(context.Background(), r.operation)
-			refused(t, fmt.Sprintf("receipt of %q", r.operation), err, authority.ClassFailed, h.Differences.invalidReceiptID())
+			requireError(t, fmt.Sprintf("receipt of %q", r.operation), err, authority.ClassFailed, h.Differences.invalidReceiptID())
 		}
 	}
-	m.reads(t, store)
-	view := viewOf(t, store)
-	m.operations(t, view)
-	m.reads(t, view)
+	m.checkReads(t, store)
+	view := openView(t, store)
+	m.checkOperations(t, view)
+	m.checkReads(t, view)
 	if err := view.Close(); err != nil {
 		t.Fatalf("close of a view: %v", err)
 	}
@@ -59,11 +59,11 @@ func (d Differences) refusesDocument(canonical string) bool {
 	return d.RefusesNULAndSurrogates && (strings.Contains(canonical, `\u0000`) || strings.Contains(canonical, `\ud`))
 }
 
-// documents puts LoopX's canonical examples (keys like integers, odd numbers,
+// testCanonicalExamples puts LoopX's canonical examples (keys like integers, odd numbers,
 // twin keys, lone surrogates, deep nesting) into all three values of commits,
 // fifty at a time, so that the delta formats have to change some of them.
-func documents(t testing.TB, h Harness) {
-	store := open(t, h)
+func testCanonicalExamples(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
 	type document struct{ Input, Canonical string }
 	var inputs, wants []string
@@ -78,8 +78,8 @@ func documents(t testing.TB, h Harness) {
 		}
 	}
 	m.commitDocuments(t, store, inputs, wants)
-	m.reads(t, store)
-	m.audit(t, store, nil)
+	m.checkReads(t, store)
+	m.checkAudit(t, store, nil)
 }
 
 func (m *model) commitDocuments(t testing.TB, store authority.Store, inputs, wants []string) {
@@ -95,31 +95,31 @@ func (m *model) commitDocuments(t testing.TB, store authority.Store, inputs, wan
 	want := row{operation: fmt.Sprintf("documents-%d", len(m.rows)), events: list(wants), projection: object(wants), receipts: list(wants)}
 	request := m.request(want)
 	request.Events, request.Projection, request.Receipts = []byte(list(inputs)), []byte(object(inputs)), []byte(list(inputs))
-	m.applied(t, store, request, want)
+	m.commitRequest(t, store, request, want)
 }
 
-// nesting stays a hundred levels away from the limit on either side, since a
+// testNestingLimit stays a hundred levels away from the limit on either side, since a
 // store may wrap the value in levels of its own.
-func nesting(t testing.TB, h Harness) {
-	store := open(t, h)
+func testNestingLimit(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
-	m.commit(t, store, nested(canonical.MaxDepth-100))
-	m.reads(t, store)
-	m.audit(t, store, nil)
+	m.commit(t, store, nestedRow(canonical.MaxDepth-100))
+	m.checkReads(t, store)
+	m.checkAudit(t, store, nil)
 	for _, levels := range []int{canonical.MaxDepth + 100, 100_000} {
-		request := m.request(nested(levels))
+		request := m.request(nestedRow(levels))
 		for verb, err := range map[string]error{"check": store.CheckCommit(context.Background(), request), "commit": commitError(store, request)} {
 			class, reason := authority.ReasonOf(err)
 			if class != authority.ClassFailed || reason != authority.ReasonDepth && reason != authority.ReasonInvalidCommit {
 				t.Fatalf("%s of %d levels: %v, want failed with %s or %s", verb, levels, err, authority.ReasonDepth, authority.ReasonInvalidCommit)
 			}
 		}
-		m.reads(t, store)
+		m.checkReads(t, store)
 	}
 }
 
-func nested(levels int) row {
-	r := plain(fmt.Sprintf("op-nested-%d", levels))
+func nestedRow(levels int) row {
+	r := sampleRow(fmt.Sprintf("op-nested-%d", levels))
 	r.projection = `{"deep":` + strings.Repeat("[", levels) + strings.Repeat("]", levels) + `}`
 	return r
 }
@@ -129,27 +129,27 @@ func commitError(store authority.Store, request authority.CommitRequest) error {
 	return err
 }
 
-// capacity meets the declared limit to the byte, or passes 17 MiB where there is none.
-func capacity(t testing.TB, h Harness) {
-	store := open(t, h)
+// testCapacity meets the declared limit to the byte, or passes 17 MiB where there is none.
+func testCapacity(t testing.TB, h Harness) {
+	store := openEmpty(t, h)
 	m := &model{}
 	limit := h.Differences.CapacityBytes
 	if limit == 0 {
-		m.commit(t, store, sized(17<<20))
-		m.load(t, store)
+		m.commit(t, store, rowOfSize(17<<20))
+		m.checkLoad(t, store)
 		return
 	}
-	request := m.request(sized(limit + 1))
-	refused(t, "check one byte over capacity", store.CheckCommit(context.Background(), request), authority.ClassFailed, authority.ReasonCapacity)
-	refused(t, "one byte over capacity", commitError(store, request), authority.ClassFailed, authority.ReasonCapacity)
-	m.load(t, store)
-	m.commit(t, store, sized(limit))
-	m.load(t, store)
+	request := m.request(rowOfSize(limit + 1))
+	requireError(t, "check one byte over capacity", store.CheckCommit(context.Background(), request), authority.ClassFailed, authority.ReasonCapacity)
+	requireError(t, "one byte over capacity", commitError(store, request), authority.ClassFailed, authority.ReasonCapacity)
+	m.checkLoad(t, store)
+	m.commit(t, store, rowOfSize(limit))
+	m.checkLoad(t, store)
 }
 
-// sized makes a first commit whose canonical request has n bytes.
-func sized(n int) row {
-	r := plain("op-large")
+// rowOfSize makes a first commit whose canonical request has n bytes.
+func rowOfSize(n int) row {
+	r := sampleRow("op-large")
 	frame := fixture.Canonical(map[string]any{"events": json.RawMessage(r.events), "expected_provider_revision": nil,
 		"next_projection": map[string]string{"text": ""}, "operation_id": r.operation, "receipts": json.RawMessage(r.receipts)})
 	r.projection = `{"text":"` + string(bytes.Repeat([]byte{'x'}, n-len(frame))) + `"}`
