@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// fileStamp is what changes when anybody writes to a file. The zero stamp is that of a file whose next
-// write might not change it.
+// fileStamp is the file metadata that changes with every write. It is zero if the next write might not change it,
+// for example because the file was modified within the current clock tick.
 type fileStamp struct {
 	device, inode     uint64
 	size              int64
@@ -27,15 +27,14 @@ func stampOf(info fs.FileInfo) fileStamp {
 	return fileStamp{file.Device, file.Inode, info.Size(), modified, changed}
 }
 
-// wasModified reports whether the file's status shows a write since the document was opened.
+// wasModified reports whether the file's metadata shows a write since the document was opened.
 func (v *view) wasModified() bool {
 	info, err := v.document.file.Stat()
 	return err != nil || v.checkUnchanged() != nil || v.document.stamp != (fileStamp{}) && v.document.stamp != stampOf(info)
 }
 
-// replayCachedAudit shows the rows of a journal whose bytes this process has audited, without computing their
-// digests again. The bytes are compared by checksum first. done is false where the journal has
-// to be audited.
+// replayCachedAudit passes a journal's rows to visit without recomputing their digests, if this process has
+// already audited a journal with the same checksum. done is false if a full audit is needed.
 func (s *Store) replayCachedAudit(ctx context.Context, visit func(authority.Row) error) (lineage authority.Lineage, done bool, err error) {
 	if visit == nil || ctx.Err() != nil {
 		return lineage, false, nil
@@ -64,7 +63,8 @@ func (s *Store) replayCachedAudit(ctx context.Context, visit func(authority.Row)
 	return lineage, true, nil
 }
 
-// isUnchanged reports whether an open document that had this checksum has not been written since.
+// isUnchanged reports whether the open document still has the given checksum. It rereads the file only if the
+// metadata is inconclusive.
 func (d *document) isUnchanged(ctx context.Context, sum authority.Digest) bool {
 	if info, err := d.file.Stat(); err == nil && d.stamp != (fileStamp{}) && d.stamp == stampOf(info) {
 		return true
@@ -73,8 +73,8 @@ func (d *document) isUnchanged(ctx context.Context, sum authority.Digest) bool {
 	return ok && now == sum
 }
 
-// Recall reads the journal and returns a view of it if this process has audited the same bytes.
-// Otherwise it returns false, and only an audit says whether anything is wrong.
+// Recall returns a view of the journal if this process has already audited the same bytes. Otherwise it returns
+// false, which does not mean that the journal is damaged.
 func (s *Store) Recall(ctx context.Context) (authority.View, bool) {
 	v, ok := s.cachedAuditedView(ctx)
 	if !ok {

@@ -16,20 +16,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 )
 
-// MaxUnits is the longest string of Node's V8 in UTF-16 units. LoopX reads a
-// journal into one string, so that a longer one is lost to it.
+// MaxUnits is the maximum length of a string in Node.js, in UTF-16 code units. LoopX reads a journal into one
+// string, so it cannot read a longer journal.
 const MaxUnits = 1<<29 - 24
 
-// errNoRows ends an append of no rows before anything is replaced.
+// errNoRows aborts an append of zero rows before the file is replaced.
 var errNoRows = errors.New("nothing to append")
 
-// appendResult is what an append comes to.
+// appendResult is the new head and the revisions of the appended rows.
 type appendResult struct {
 	head      authority.Applied
 	revisions []authority.Revision
 }
 
-// replaceFile writes the document anew: what it holds, and rows.
+// replaceFile atomically rewrites the journal with its existing rows followed by the new ones.
 func (s *Store) replaceFile(ctx context.Context, b *commitBase, rows iter.Seq2[*row, error]) (appendResult, error) {
 	a, sum := s.newAppender(b), checksum.New()
 	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error {
@@ -45,12 +45,12 @@ func (s *Store) replaceFile(ctx context.Context, b *commitBase, rows iter.Seq2[*
 	return a.appendResult, nil
 }
 
-// checkSizeLimit refuses what replace would refuse by its size alone.
+// checkSizeLimit fails if appending next would make the journal longer than MaxUnits. It writes nothing.
 func (s *Store) checkSizeLimit(ctx context.Context, b *commitBase, next *row) error {
 	longest := int64(2*len(next.projection) + len(next.entry.events) + len(next.entry.receipts) + len(next.operation))
 	const frame = 4 << 10 // header and keys, with room to spare
 	if b.document != nil {
-		longest += 2 * b.document.size // a respelled document may grow; a canonical one never doubles
+		longest += 2 * b.document.size // a non-canonical document may grow; a canonical one never doubles
 	}
 	if longest+frame <= MaxUnits {
 		return nil
@@ -66,12 +66,12 @@ type appender struct {
 	out    *unitWriter
 	state  []byte // the newest projection
 	text   []byte
-	end    int64 // byte offset behind the rows
+	end    int64 // byte offset of the end of the rows
 	appendResult
 }
 
 func (s *Store) newAppender(b *commitBase) *appender {
-	b.rowIndex = b.clone() // a commit adds its own, and may fail
+	b.rowIndex = b.clone() // appending changes the index, and may then fail
 	a := &appender{store: s, base: b, format: s.options.NewFormat, hasher: newRevisionHasher(s.options.GoalID, b.identity)}
 	if b.document != nil {
 		a.format = b.document.header.format
@@ -89,7 +89,7 @@ func (a *appender) write(ctx context.Context, out io.Writer, rows iter.Seq2[*row
 	return a.writeRowsAndHeader(ctx, rows)
 }
 
-// writeRowsAndHeader writes what follows the rows that were there.
+// writeRowsAndHeader writes the new rows and then the header.
 func (a *appender) writeRowsAndHeader(ctx context.Context, rows iter.Seq2[*row, error]) error {
 	for next, err := range rows {
 		if err == nil {
@@ -105,8 +105,8 @@ func (a *appender) writeRowsAndHeader(ctx context.Context, rows iter.Seq2[*row, 
 	return a.writeHeader()
 }
 
-// writeExistingRows writes the document up to the end of its rows: the bytes it has where
-// they are in canonical form, which was proved.
+// writeExistingRows writes the document up to the end of its existing rows. It copies them byte for byte if they
+// were verified as canonical, and converts them otherwise.
 func (a *appender) writeExistingRows(ctx context.Context) error {
 	d := a.base.document
 	if d == nil {
@@ -157,7 +157,7 @@ func (a *appender) writeRow(next *row) error {
 	return a.writeBytes(text)
 }
 
-// encodeRow prints a row in the document's format, its keys in canonical order.
+// encodeRow appends a row in the journal's format, with its keys in canonical order.
 func (a *appender) encodeRow(b []byte, r *row) ([]byte, error) {
 	if r.number > 1 {
 		b = append(b, ',')
@@ -182,8 +182,8 @@ func (a *appender) encodeRow(b []byte, r *row) ([]byte, error) {
 	return append(b, '}'), nil
 }
 
-// encodeState prints the state of a v1 row. A delta is replayed before it is
-// believed, as LoopX's writer does.
+// encodeState appends the checkpoint or delta of a v1 row. Like LoopX's writer, it verifies a delta by applying
+// it.
 func (a *appender) encodeState(b []byte, r *row) ([]byte, error) {
 	if isCheckpoint(r.number) {
 		b = append(b, `{"kind":"checkpoint","projection":`...)
@@ -233,14 +233,14 @@ func (a *appender) writeBytes(text []byte) error {
 	return err
 }
 
-// unitWriter passes UTF-8 on until it would be more than MaxUnits units of UTF-16.
+// unitWriter counts the UTF-16 code units of the UTF-8 text written through it, and fails beyond MaxUnits.
 type unitWriter struct {
 	out   io.Writer
 	units int64
 	bytes int64
 }
 
-// Write counts one unit a character, two for those of four bytes.
+// Write counts one unit per character, or two for a four-byte character.
 func (u *unitWriter) Write(text []byte) (int, error) {
 	rest := text
 	for ; len(rest) >= 8; rest = rest[8:] {

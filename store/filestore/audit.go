@@ -8,12 +8,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// resumePoint is this store's own note in a bookmark, and the bookmark's proof with it.
+// resumePoint is a decoded bookmark. Its exported fields are stored as JSON in Bookmark.Position.
 type resumePoint struct {
 	Format     authority.Format `json:"format"`
 	Row        int64            `json:"row"`        // byte offset of the row
-	Checkpoint int64            `json:"checkpoint"` // format v1: of the checkpoint that covers it
-	Events     uint64           `json:"events"`     // up to the row
+	Checkpoint int64            `json:"checkpoint"` // format v1: byte offset of the row's checkpoint
+	Events     uint64           `json:"events"`     // total up to and including the row
 	Receipts   uint64           `json:"receipts"`
 
 	cursor   authority.Cursor
@@ -22,7 +22,7 @@ type resumePoint struct {
 	logical  authority.LogicalState
 }
 
-// parseBookmark reads a bookmark; nil is the beginning.
+// parseBookmark decodes a bookmark. It returns nil if the audit starts at the beginning.
 func parseBookmark(from *authority.Bookmark) (*resumePoint, error) {
 	if from == nil || from.Cursor == 0 {
 		return nil, nil
@@ -34,13 +34,12 @@ func parseBookmark(from *authority.Bookmark) (*resumePoint, error) {
 	return p, nil
 }
 
-// Audit proves the whole document, or from a bookmark on. A resumed audit reads
-// the remembered row (in format v1 from the checkpoint that covers it), all that
-// follows, and the header. It trusts that the rows before are what they were: an
-// operation id that stands there is not found to be repeated after it. A document
-// that is not in LoopX's own spelling is framed from its beginning in any case.
+// Audit verifies the whole journal, or resumes from a bookmark. A resumed audit reads the bookmarked row (in
+// format v1, starting at its checkpoint), all later rows and the header. It assumes that earlier rows are
+// unchanged, and does not detect that a later row repeats one of their operation ids. A non-canonical journal is
+// always scanned from its beginning to find its layout.
 //
-// Findings name the first row that has an oddity and how many rows have it.
+// Each finding names the first row that has the irregularity, and counts the rows that have it.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	if from == nil || from.Cursor == 0 {
 		if lineage, done, err := s.replayCachedAudit(ctx, visit); done {
@@ -71,8 +70,8 @@ func newAuditWalk(visit func(authority.Row) error) *walk {
 	return w
 }
 
-// auditedView audits the document from its first row, unless its bytes were audited before and
-// nobody wants to see the rows.
+// auditedView audits the journal from its first row. It uses a cached audit instead if there is one and visit is
+// nil.
 func (s *Store) auditedView(ctx context.Context, visit func(authority.Row) error) (*view, error) {
 	if visit == nil && ctx.Err() == nil {
 		if v, ok := s.cachedAuditedView(ctx); ok {
@@ -95,7 +94,7 @@ func (s *Store) auditedView(ctx context.Context, visit func(authority.Row) error
 	return v, nil
 }
 
-// audit returns the proved document, nil when there is none.
+// audit returns the verified document, still open, or nil if the journal does not exist.
 func (s *Store) audit(ctx context.Context, from *authority.Bookmark, w *walk) (*document, authority.Lineage, error) {
 	var err error
 	if w.resume, err = parseBookmark(from); err != nil {
@@ -115,7 +114,7 @@ func (s *Store) audit(ctx context.Context, from *authority.Bookmark, w *walk) (*
 	return d, lineage, err
 }
 
-// emptyLineage is that of a folder without the document.
+// emptyLineage returns the audit result for a journal that does not exist.
 func (s *Store) emptyLineage() (authority.Lineage, error) {
 	identity, err := readIdentity(s.identityPath)
 	if err != nil && !isMissing(err) {

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// CandidateOptions says where a candidate is built. Its identity file is its own: no
-// other journal may stand in that folder under another identity.
+// CandidateOptions says where a candidate is built. Its folder must not contain a journal with another identity,
+// because all journals in a folder share the identity file.
 type CandidateOptions struct {
 	Path         string
 	IdentityPath string
@@ -21,23 +21,23 @@ type CandidateOptions struct {
 	Identity     authority.Identity
 }
 
-// Candidate is a journal under construction, in format v1. The rows appended between two
-// flushes become one durable replace of the document, so that it is whole at any moment;
-// what was not flushed is gone with the process. It is used by one goroutine at a time.
-// After an error only Close is of use.
+// Candidate is a v1 journal that is being loaded. Each Flush writes the rows appended since the previous one by
+// atomically replacing the file, so the journal is always valid; unflushed rows are lost if the process dies. It
+// is not safe for concurrent use. After an error, only Close may be called.
 type Candidate struct {
 	store      *Store
 	end        authority.Applied // the last durable row
-	endDigest  authority.Digest  // of its state
-	lastDigest authority.Digest  // of the last row that was appended
+	endDigest  authority.Digest  // state digest of that row
+	lastDigest authority.Digest  // state digest of the last appended row
 	pending    *pendingAppend
 }
 
-// pendingAppend is an append in progress: it takes one row at a time and gives it back used.
+// pendingAppend is a Store.Append running in a goroutine. It receives one row at a time on rows, and signals on
+// used when it no longer needs the row's bytes.
 type pendingAppend struct {
 	rows      chan authority.Transaction
 	used      chan struct{}
-	stop      chan struct{} // closed to give the append up
+	stop      chan struct{} // closed to abort the append
 	done      chan struct{}
 	revisions []authority.Revision
 	err       error
@@ -45,9 +45,8 @@ type pendingAppend struct {
 
 var errCandidateClosed = errors.New("the candidate was closed")
 
-// OpenCandidate takes a candidate up again at its last durable row, or begins one. A
-// place whose identity is another one is ReasonForeignStore and stays as it is. The
-// document that is there is verified as a commit would verify it.
+// OpenCandidate resumes a candidate at its last durable row, or starts a new one. If the folder has another
+// identity, it fails with ReasonForeignStore and changes nothing. An existing journal is verified as for a commit.
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	store, err := OpenDocument(o.Path, o.IdentityPath, Options{GoalID: o.GoalID})
 	if err != nil {
@@ -74,8 +73,8 @@ func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 	return c, nil
 }
 
-// AdoptIdentity writes an identity file where there is none. One that is there must say
-// the same: all journals of a folder share it. The refusal is ReasonForeignStore.
+// AdoptIdentity creates the identity file if it does not exist. An existing file must contain the same identity,
+// because all journals in a folder share it; otherwise the error is ReasonForeignStore.
 func AdoptIdentity(identityPath string, identity authority.Identity) error {
 	err := ensureIdentity(identityPath, identity)
 	if errors.Is(err, fs.ErrExist) { // another process was first
@@ -111,15 +110,14 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 	return c.end.Cursor, c.endDigest, nil
 }
 
-// Append takes the next row; its bytes are not kept. A row out of turn, an operation id
-// that was there before and a document that would grow past what LoopX can read
-// (ReasonCapacity) are refused.
+// Append adds the next row and does not keep its bytes. It refuses a row with the wrong cursor, a repeated
+// operation id, and a row that would make the journal too long for LoopX to read (ReasonCapacity).
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if c.pending == nil {
-		c.startAppend(context.WithoutCancel(ctx)) // what was taken can still be made durable when ctx ends
+		c.startAppend(context.WithoutCancel(ctx)) // accepted rows can still be flushed after ctx ends
 	}
 	select {
 	case c.pending.rows <- row.Transaction:
@@ -187,10 +185,10 @@ func (c *Candidate) Flush(context.Context) error {
 	return nil
 }
 
-// Seal flushes: a journal is one file always.
+// Seal is the same as Flush, because a journal is always a single file.
 func (c *Candidate) Seal(ctx context.Context) error { return c.Flush(ctx) }
 
-// Close gives up what was not flushed.
+// Close discards the rows that were not flushed.
 func (c *Candidate) Close() error {
 	if c.pending == nil {
 		return nil
@@ -203,15 +201,14 @@ func (c *Candidate) Close() error {
 	return nil
 }
 
-// Measure is how long a journal would be: rows are printed as an append prints them, and
-// written nowhere.
+// Measure computes how long a journal would become. It encodes rows as an append does, but discards the output.
 type Measure struct {
 	appender *appender
 	err      error
 }
 
-// NewMeasure measures a journal of a format that is size bytes long and whose newest row
-// is at end with this projection; all of them are zero for one that is begun.
+// NewMeasure starts from an existing journal: its format, its size in bytes, its last commit and that commit's
+// projection. For a new journal, size, end and projection are zero.
 func NewMeasure(goal string, identity authority.Identity, format authority.Format, size int64, end authority.Applied, projection authority.Canonical) (*Measure, error) {
 	store, err := OpenDocument("", "", Options{GoalID: goal, NewFormat: format})
 	if err != nil {
@@ -224,11 +221,11 @@ func NewMeasure(goal string, identity authority.Identity, format authority.Forma
 
 type discard struct{}
 
-// Write keeps nothing.
+// Write discards text.
 func (discard) Write(text []byte) (int, error) { return len(text), nil }
 
-// Add measures one more row. ReasonCapacity once the journal is longer than LoopX can
-// read, then and always.
+// Add counts one more row. Once the journal is too long for LoopX to read, this and all later calls fail with
+// ReasonCapacity.
 func (m *Measure) Add(t authority.Transaction) error {
 	if m.err != nil {
 		return m.err
@@ -249,7 +246,7 @@ func (m *Measure) Add(t authority.Transaction) error {
 // Rows is the length of all rows so far, in UTF-16 units.
 func (m *Measure) Rows() int64 { return m.appender.out.units }
 
-// headerLength is the length of what follows the rows, the head for the greater part.
+// headerLength estimates the length of the header that follows the rows. Most of it is the head.
 func (m *Measure) headerLength() int64 {
 	const keys = 256
 	return int64(len(m.appender.state)) + keys + int64(len(m.appender.hasher.goal))
@@ -258,7 +255,7 @@ func (m *Measure) headerLength() int64 {
 // FindingDepth names a value that is nested deeper than LoopX reads back from a journal.
 const FindingDepth = "nested_too_deep"
 
-// CheckRow names what a journal cannot hold of a row that another store holds.
+// CheckRow returns the reasons why a journal cannot hold a row from another store.
 func CheckRow(row authority.Row) authority.Findings {
 	var found authority.Findings
 	for _, part := range []struct {
@@ -269,7 +266,7 @@ func CheckRow(row authority.Row) authority.Findings {
 			found = append(found, authority.Finding{Code: FindingDepth, Cursor: row.Cursor, Field: part.field, Detail: "nested deeper than LoopX reads back from a journal"})
 		}
 	}
-	const keys = 1 << 10 // and the cursor and revision
+	const keys = 1 << 10 // allowance for the keys, the cursor and the revision
 	if size := keys + len(row.OperationID) + len(row.Projection) + len(row.Events) + len(row.Receipts); size > largestCommit {
 		found = append(found, authority.Finding{Code: "commit_too_large", Cursor: row.Cursor, Field: "projection", Detail: "the commit exceeds the limit of " + system.MiB(largestCommit)})
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// Commit appends one transaction under LoopX's lock, as one durable replace.
+// Commit appends one transaction under LoopX's lock, by atomically replacing the file.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	next, err := rowFromRequest(request)
 	if err != nil {
@@ -39,8 +39,7 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 	return applied, nil
 }
 
-// CheckCommit decides as Commit does, the size of the result included, and
-// writes nothing.
+// CheckCommit runs the checks of Commit, including the size limit, and writes nothing.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	next, err := rowFromRequest(request)
 	if err != nil {
@@ -54,20 +53,18 @@ func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest
 	return s.wrapError("commit", s.checkWritable(ctx, base, next))
 }
 
-// checkWritable refuses what a commit would be refused for that met no conflict.
+// checkWritable runs the checks that follow the conflict check: the store's mode and the size limit.
 func (s *Store) checkWritable(ctx context.Context, base *commitBase, next *row) error {
-	if s.options.Mode == ReadOnly { // a conflict is an answer that a handle for reading can give too
+	if s.options.Mode == ReadOnly { // checked this late so that a read-only store still reports conflicts
 		return authority.ReadOnly()
 	}
 	return s.checkSizeLimit(ctx, base, next)
 }
 
-// Append appends many transactions under this store's own revisions, as one
-// durable replace in the format the document has: all of them or none. The head
-// must be at expected, in cursor and revision. Cursors of the transactions, where
-// given, must run on from there; their revisions are those of another store and
-// not looked at. It returns the new revisions in order. Without a transaction
-// nothing is written.
+// Append appends many transactions by one atomic replacement of the file, in the journal's existing format. The
+// head's cursor and revision must equal expected. The transactions' cursors, if set, must continue from there.
+// Their revisions belong to another store and are ignored; Append returns the new revisions in order. With no
+// transactions, it writes nothing.
 func (s *Store) Append(ctx context.Context, expected authority.Applied, transactions iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error) {
 	var revisions []authority.Revision
 	err := s.withLock(ctx, func() error {
@@ -89,7 +86,7 @@ func (s *Store) Append(ctx context.Context, expected authority.Applied, transact
 	return revisions, nil
 }
 
-// rowsOf normalises transactions as if each were a commit.
+// rowsOf validates and converts each transaction like a commit request.
 func rowsOf(transactions iter.Seq2[authority.Transaction, error]) iter.Seq2[*row, error] {
 	return func(yield func(*row, error) bool) {
 		for t, err := range transactions {
@@ -109,7 +106,7 @@ func rowsOf(transactions iter.Seq2[authority.Transaction, error]) iter.Seq2[*row
 	}
 }
 
-// rowFromRequest brings a request into canonical form.
+// rowFromRequest validates a commit request and converts it to a canonical row.
 func rowFromRequest(request authority.CommitRequest) (*row, error) {
 	o, err := authority.OfferOf(request, nil)
 	for _, part := range []struct {
@@ -138,8 +135,8 @@ func rowFromRequest(request authority.CommitRequest) (*row, error) {
 	return r, nil
 }
 
-// checkDepth proves that a value is not nested so deep that it could not be read
-// back from inside a journal, where up to eight levels stand around it.
+// checkDepth fails if a value is nested too deeply to be read back from a journal, which adds up to eight levels
+// around it.
 func checkDepth(value []byte) error {
 	const levels = 8
 	if bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) < canonical.MaxDepth-levels {
@@ -165,15 +162,15 @@ func (s *Store) withLock(ctx context.Context, change func() error) error {
 		return classifyLockError(err)
 	}
 	err = change()
-	// A lock file that could not be removed names this process and is reclaimed
-	// when it ended. It must not turn a commit that is in place into a failure.
+	// A lock file that cannot be removed names this process and is reclaimed after it exits. Ignore the error, so
+	// that a successful commit is not reported as failed.
 	_ = lock.Release()
 	return err
 }
 
-// commitBase is what a commit stands on: a proved document, or none.
+// commitBase is the verified journal to which a commit appends.
 type commitBase struct {
-	document   *document // nil when there is none
+	document   *document // nil if the journal does not exist yet
 	identity   authority.Identity
 	head       authority.Applied
 	projection authority.Canonical
@@ -186,8 +183,8 @@ func (b *commitBase) close() {
 	}
 }
 
-// prepareCommit makes LoopX's checks of a commit, in its order. next is nil where many
-// operations follow. The caller closes the base.
+// prepareCommit verifies the journal and runs LoopX's checks of a commit, in LoopX's order. next is nil for an
+// append of many rows. The caller must close the result.
 func (s *Store) prepareCommit(ctx context.Context, expected func(authority.Applied) bool, next *row) (*commitBase, error) {
 	identity, err := readIdentity(s.identityPath)
 	switch {
@@ -213,8 +210,8 @@ func (s *Store) prepareCommit(ctx context.Context, expected func(authority.Appli
 	return b, nil
 }
 
-// checkConflict compares the revision first and the operation id next, as LoopX's
-// file store does: an exact replay is a conflict.
+// checkConflict checks the revision first and the operation id second, as LoopX's file store does. Even an exact
+// repetition of a commit is a conflict.
 func (b *commitBase) checkConflict(expected func(authority.Applied) bool, next *row) error {
 	if !expected(b.head) {
 		return b.conflictError(authority.ReasonRevisionMismatch, "", "the head changed since the caller read it")
@@ -238,8 +235,8 @@ func (b *commitBase) conflictError(reason authority.Reason, operation, detail st
 	return d
 }
 
-// classifyWriteError is what an error of the durable replace comes to: before its
-// rename nothing has changed.
+// classifyWriteError converts an error from replacing the file to a store error. A failure before the rename has
+// changed nothing; from the rename on, the outcome is unknown.
 func classifyWriteError(err error) error {
 	var r *refusal
 	var link *os.LinkError

@@ -9,18 +9,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// checkpointEvery is the distance of checkpoints in format v1.
+// checkpointEvery is the number of rows from one checkpoint to the next in format v1.
 const checkpointEvery = 64
 
 // isCheckpoint reports whether format v1 holds the whole projection at a cursor.
 func isCheckpoint(cursor authority.Cursor) bool { return cursor%checkpointEvery == 1 }
 
-// elementReader walks the elements of `committed`, whatever their spelling.
+// elementReader iterates over the raw elements of the `committed` array, canonical or not.
 type elementReader struct {
 	*window
-	strict     bool // blanks are not skipped
-	first      bool // no comma stands before the next element
-	lastLength int  // length of the newest element, by which the next is expected
+	strict     bool // white space is not allowed
+	first      bool // no comma precedes the next element
+	lastLength int  // length of the previous element, to estimate that of the next
 }
 
 func (d *document) newElementReader(from int64) *elementReader {
@@ -31,7 +31,7 @@ func (d *document) newElementReader(from int64) *elementReader {
 	}
 }
 
-// peekToken returns the next byte, after blanks where they may be.
+// peekToken returns the next byte, after skipping white space if it is allowed.
 func (e *elementReader) peekToken() (byte, error) {
 	if e.strict {
 		return e.peek()
@@ -39,7 +39,7 @@ func (e *elementReader) peekToken() (byte, error) {
 	return e.skipSpace()
 }
 
-// seekNext stands the window at the next element; io.EOF when there is none.
+// seekNext moves the window to the next element. It returns io.EOF after the last.
 func (e *elementReader) seekNext() error {
 	c, err := e.peekToken()
 	if err != nil {
@@ -62,7 +62,7 @@ func (e *elementReader) seekNext() error {
 	return err
 }
 
-// next returns the next element as it is spelled, valid until the window moves.
+// next returns the raw text of the next element, which is valid until the window moves.
 func (e *elementReader) next() ([]byte, span, error) {
 	if err := e.seekNext(); err != nil {
 		return nil, span{}, err
@@ -71,10 +71,10 @@ func (e *elementReader) next() ([]byte, span, error) {
 	return e.readCurrent()
 }
 
-// prefetch brings in as much as the next element is likely to have.
+// prefetch reads as many bytes as the next element is likely to need.
 func (e *elementReader) prefetch() { e.ensure(e.lastLength + e.lastLength/8) }
 
-// readCurrent returns the element that the window stands at.
+// readCurrent consumes and returns the element at the window's position.
 func (e *elementReader) readCurrent() ([]byte, span, error) {
 	start := e.offset()
 	element, err := e.readValue()
@@ -82,25 +82,26 @@ func (e *elementReader) readCurrent() ([]byte, span, error) {
 	return element, span{start, start + int64(len(element))}, err
 }
 
-// errNeedsDiagnosis ends a pass over a document whose defect diagnose will name, if it has one.
+// errNeedsDiagnosis stops a pass that met unexpected text. The document is then read again by a slower method, and
+// diagnose names the defect if there is one.
 var errNeedsDiagnosis = errors.New("the document is not what this pass reads")
 
-// rowReader makes rows of the elements of a document, one by one: canonical text,
-// and in format v1 the projections replayed.
+// rowReader converts the elements of a journal to rows of canonical text, one at a time. In format v1 it applies
+// the deltas to rebuild the projections.
 type rowReader struct {
 	*elementReader
 	format         authority.Format
 	nonCanonical   bool
 	next           authority.Cursor
-	previous       string // revision that the newest row claims
-	previousUnread bool   // no row was read before the next
-	verified       bool   // the document was proved and is the same: the form of its rows is not looked at
+	previous       string // stored revision of the last row read
+	previousUnread bool   // reading starts mid-journal, so the next row's predecessor is unknown
+	verified       bool   // these bytes were verified before, so canonical form is not checked
 	tracker        canonical.Tracker
 	rebuild        *rebuilder
 	state          *canonical.State // format v1: the newest projection
 	mark           []byte
-	length         int   // format v0: of the newest projection
-	checkpointAt   int64 // format v1: where the newest checkpoint stands
+	length         int   // format v0: length of the newest projection
+	checkpointAt   int64 // format v1: byte offset of the newest checkpoint
 }
 
 func newRowReader(d *document, from startRow) *rowReader {
@@ -112,13 +113,13 @@ func newRowReader(d *document, from startRow) *rowReader {
 	return c
 }
 
-// startRow is where a pass begins: at row 1, or at a row whose place is remembered.
+// startRow is where a pass begins: row 1, or a row whose byte offset is known.
 type startRow struct {
 	cursor authority.Cursor
-	offset int64 // of the element; of no meaning for cursor 1
+	offset int64 // byte offset of the element; ignored for cursor 1
 }
 
-// readRow makes the next row, its text held by arena; io.EOF when there is none.
+// readRow reads the next row and stores its text in arena. It returns io.EOF after the last.
 func (c *rowReader) readRow(arena *[]byte) (*row, error) {
 	r := &row{number: c.next, previous: c.previous, previousUnread: c.previousUnread}
 	var err error
@@ -137,15 +138,15 @@ func (c *rowReader) readRow(arena *[]byte) (*row, error) {
 	return r, nil
 }
 
-// copyToArena copies text into the arena. Older slices of the arena stay valid when it
-// grows, since they keep the array they were cut from.
+// copyToArena appends text to the arena and returns the copy. Earlier slices stay valid when the arena grows,
+// because they still refer to the old array.
 func copyToArena(arena *[]byte, text []byte) []byte {
 	start := len(*arena)
 	*arena = append(*arena, text...)
 	return (*arena)[start:len(*arena):len(*arena)]
 }
 
-// readAnyRow cuts an element of any format and spelling.
+// readAnyRow reads an element in either format, canonical or not.
 func (c *rowReader) readAnyRow(r *row, arena *[]byte) error {
 	if err := c.seekNext(); err != nil {
 		return err
@@ -170,7 +171,8 @@ func (c *rowReader) readAnyRow(r *row, arena *[]byte) error {
 	return c.replayState(r, arena)
 }
 
-// readWithRebuilder cuts a v0 element by what the one before was, if that can be done.
+// readWithRebuilder is the fast path for a non-canonical v0 element: it reuses the conversion of the previous row.
+// It returns false if the slow path is needed.
 func (c *rowReader) readWithRebuilder(r *row, arena *[]byte) bool {
 	if c.rebuild == nil {
 		c.rebuild = &rebuilder{canonical.NewRebuilder()}
@@ -186,7 +188,7 @@ func (c *rowReader) readWithRebuilder(r *row, arena *[]byte) bool {
 	return true
 }
 
-// parseElement brings an element into canonical form and takes it apart.
+// parseElement converts an element to canonical form and splits it into its members.
 func (c *rowReader) parseElement(r *row, raw []byte, arena *[]byte) error {
 	var err error
 	if r.odd, err = canonical.Inspect(raw); err != nil {
@@ -208,7 +210,7 @@ func (c *rowReader) parseElement(r *row, raw []byte, arena *[]byte) error {
 	return nil
 }
 
-// replayState turns the state of a v1 entry into its projection.
+// replayState computes the projection of a v1 row from its checkpoint or delta.
 func (c *rowReader) replayState(r *row, arena *[]byte) error {
 	if isCheckpoint(r.number) {
 		projection, ok := stateValue(r.entry.state, "checkpoint", "projection")
@@ -216,8 +218,8 @@ func (c *rowReader) replayState(r *row, arena *[]byte) error {
 			return r.errorAt(violation("file authority store checkpoint is missing or invalid"), "state")
 		}
 		r.projection, c.checkpointAt = projection, r.span.start
-		// A projection that is not an object is refused when the row is checked, and
-		// the first delta after it is refused here.
+		// Ignore the error: if the projection is not an object, row.validate refuses this row, and applyDelta
+		// refuses the next.
 		c.state, _ = canonical.NewState(bytes.Clone(projection))
 		return nil
 	}
@@ -251,7 +253,7 @@ func (c *rowReader) applyDelta(r *row, delta canonical.Delta, arena *[]byte) err
 	return nil
 }
 
-// deltaError is what a delta that cannot be read or replayed comes to.
+// deltaError converts an error from parsing or applying a delta to a store error.
 func deltaError(err error) *refusal {
 	if delta, is := errors.AsType[*canonical.DeltaError](err); is {
 		return violation(delta.Reason).Because(err)
@@ -259,8 +261,7 @@ func deltaError(err error) *refusal {
 	return jsonError(err)
 }
 
-// stateValue takes the value out of {"kind":kind,name:value}, which must have
-// exactly these keys.
+// stateValue extracts the value from {"kind":kind,name:value}, which must have exactly these keys.
 func stateValue(state []byte, kind, name string) (value []byte, ok bool) {
 	if canonical.Kind(state) != canonical.Object {
 		return nil, false

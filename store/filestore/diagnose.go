@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// diagnose reads a document that a pass gave up on, plainly and in LoopX's order
-// of checks (stores.md 2.4 and 2.6), and returns the refusal that LoopX would
-// give; nil when there is nothing to refuse.
+// diagnose rereads a document after the fast verification failed. It runs LoopX's checks sequentially and in
+// LoopX's order, and returns the error that LoopX would give, or nil if it finds no defect.
 func (d *document) diagnose(ctx context.Context) error {
 	o, err := d.scanTopLevel(ctx)
 	if err != nil {
@@ -26,7 +25,7 @@ func (d *document) diagnose(ctx context.Context) error {
 	return classifyReadError(d.diagnoseRows(ctx))
 }
 
-// classifyReadError is an error of a plain reading as a refusal.
+// classifyReadError converts a syntax or I/O error to a store error.
 func classifyReadError(err error) error {
 	var r *refusal
 	var syntax *canonical.SyntaxError
@@ -39,12 +38,12 @@ func classifyReadError(err error) error {
 	return unreadableError(err)
 }
 
-// largestScalar bounds what is read of a document that is not an object, and so no
-// journal whatever its syntax.
+// largestScalar limits how much is read of a document that is not a JSON object. Such a document is not a journal,
+// whatever its syntax.
 const largestScalar = 64 << 20
 
-// checkSyntax proves that the whole document is JSON. What only the later checks
-// refuse, numbers out of range and too deep a nesting, passes.
+// checkSyntax checks that the whole document is JSON. It leaves out-of-range numbers and excessive nesting to the
+// later checks.
 func (d *document) checkSyntax(ctx context.Context, o topLevel) error {
 	if o.notObject {
 		if o.whole.end-o.whole.start > largestScalar {
@@ -87,7 +86,7 @@ func findSyntaxError(text []byte) error {
 	return nil
 }
 
-// eachRawRow shows the elements of `committed` as they are spelled.
+// eachRawRow calls see with the raw text of each element of `committed`.
 func (d *document) eachRawRow(ctx context.Context, see func(authority.Cursor, []byte, span) error) error {
 	e := d.newElementReader(d.rows.start)
 	for place := authority.Cursor(1); ; place++ {
@@ -107,8 +106,8 @@ func (d *document) eachRawRow(ctx context.Context, see func(authority.Cursor, []
 	}
 }
 
-// diagnoseRows takes format v0 row by row twice, since LoopX decodes every entry before it looks
-// at how they hang together; in v1 it does all of a row at once.
+// diagnoseRows checks the rows. It reads a v0 journal twice, because LoopX decodes every entry before it checks
+// the chain; in v1, LoopX checks each row completely before the next.
 func (d *document) diagnoseRows(ctx context.Context) error {
 	var replayer *rowReader
 	if d.header.format == authority.FormatFileV1 {
@@ -141,7 +140,8 @@ func (d *document) diagnoseRows(ctx context.Context) error {
 	return checkHead(d.header, chain.previous, chain.projection)
 }
 
-// decodeRow makes the checks of one entry by itself. In format v1 the replayer gives its projection.
+// decodeRow parses and validates one entry on its own. For format v1, replayer rebuilds the projection; for v0 it
+// is nil.
 func decodeRow(place authority.Cursor, raw []byte, at span, replayer *rowReader) (*row, error) {
 	r := &row{number: place, span: at}
 	text, err := canonical.Append(nil, raw)
@@ -163,7 +163,8 @@ func decodeRow(place authority.Cursor, raw []byte, at span, replayer *rowReader)
 	return r, r.validate()
 }
 
-// chainChecker is how rows hang together, checked one after the other.
+// chainChecker checks consecutive rows against each other: cursor order, unique operation ids and the revision
+// chain.
 type chainChecker struct {
 	hasher     *revisionHasher
 	operations map[operationKey]bool

@@ -12,15 +12,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// entry is one element of `committed`, as canonical text of its members. Nil
-// stands for a member that is not there.
+// entry is one element of `committed`, split into the canonical text of its members. A missing member is nil.
 type entry struct {
 	cursor, events, operation, projection, revision, receipts []byte
-	state                                                     []byte // v1 in place of the projection
-	malformed                                                 bool   // not an object, or with a key of none of these names
+	state                                                     []byte // format v1: replaces projection
+	malformed                                                 bool   // not an object, or has an unknown key
 }
 
-// fieldFor returns the place for a key's value, nil for a key that none has.
+// fieldFor returns a pointer to the field for a key, or nil for an unknown key.
 func (e *entry) fieldFor(key string) *[]byte {
 	switch key {
 	case "cursor":
@@ -41,7 +40,7 @@ func (e *entry) fieldFor(key string) *[]byte {
 	return nil
 }
 
-// parseEntry takes an element apart, which must be canonical text.
+// parseEntry splits a canonical element into its members.
 func parseEntry(element []byte) entry {
 	var e entry
 	if canonical.Kind(element) != canonical.Object {
@@ -59,16 +58,16 @@ func parseEntry(element []byte) entry {
 	return e
 }
 
-// row is an entry at its place in the history.
+// row is an entry together with its position in the journal and the results of checking it.
 type row struct {
 	entry
-	number           authority.Cursor // by count, 1 for the first
-	span             span             // of the element in the document
-	previous         string           // the revision that the row before claims; "" for the first
-	checkedByTracker bool             // the projection's form was proved by comparison, and not inspected
-	previousUnread   bool             // the row before was not read, so that the revision cannot be recomputed
+	number           authority.Cursor // position in the journal, from 1
+	span             span             // byte range of the element
+	previous         string           // stored revision of the previous row; "" for the first
+	checkedByTracker bool             // only a Tracker checked the projection, so odd omits its oddities
+	previousUnread   bool             // the previous row was not read, so the revision cannot be recomputed
 
-	// What check and seal find out.
+	// Results of validating and hashing the row.
 	operationID    string
 	storedRevision string
 	digest         authority.Digest // of the projection
@@ -77,11 +76,11 @@ type row struct {
 	receipts       uint64
 	odd            canonical.Oddities
 	modelFault     string // member of todo_read_model that is wrong
-	checkpointAt   int64  // format v1: where the covering checkpoint stands
+	checkpointAt   int64  // format v1: byte offset of the row's checkpoint
 	err            error
 }
 
-// operationKey stands for an operation id in sets: 128 bits of its SHA-256.
+// operationKey is a compact map key for an operation id: the first 128 bits of its SHA-256.
 type operationKey [16]byte
 
 func operationKeyOf(operation string) operationKey {
@@ -89,7 +88,7 @@ func operationKeyOf(operation string) operationKey {
 	return operationKey(sum[:16])
 }
 
-// errorAt names a member of this row in a refusal.
+// errorAt adds this row's cursor, operation id and JSON path to an error.
 func (r *row) errorAt(refusal *refusal, field string) *refusal {
 	name := fmt.Sprintf("committed[%d]", r.number-1)
 	if field != "" {
@@ -98,7 +97,7 @@ func (r *row) errorAt(refusal *refusal, field string) *refusal {
 	return refusal.Operation(r.operationID).At(uint64(r.number)).Field(name)
 }
 
-// validate makes the checks of one entry by itself, in LoopX's order.
+// validate runs the checks that need only this entry, in LoopX's order.
 func (r *row) validate() error {
 	for _, part := range [][]byte{r.cursor, r.entry.events, r.operation, r.projection, r.revision, r.entry.receipts} {
 		if part == nil || r.malformed {
@@ -144,7 +143,7 @@ func (r *row) countObjects(name string, text []byte) (uint64, error) {
 	return n, nil
 }
 
-// parseID reads a string that is equal to its own trim.
+// parseID decodes a JSON string and reports whether it is a valid id: not empty, with no surrounding white space.
 func parseID(literal []byte) (string, bool) {
 	if canonical.Kind(literal) != canonical.String {
 		return "", false
@@ -158,7 +157,7 @@ func isCursor(text string) bool {
 	return text != "" && text[0] != '0' && len(bytes.Trim([]byte(text), "0123456789")) == 0
 }
 
-// checkCursor compares the cursor with the count.
+// checkCursor checks that the stored cursor equals the row's position.
 func (r *row) checkCursor() error {
 	if string(r.cursor) != `"`+r.number.String()+`"` {
 		return r.errorAt(violation("file authority store cursor lineage is invalid"), "cursor")
@@ -173,7 +172,7 @@ func (r *row) checkRevision(seal *revisionHasher) error {
 	return r.errorAt(violation("file authority store revision lineage is invalid"), "provider_revision")
 }
 
-// revisionHasher computes revisions. One is for one goroutine.
+// revisionHasher computes the revisions of rows. It is not safe for concurrent use.
 type revisionHasher struct {
 	goal, identity []byte // canonical literals
 	sum            hash.Hash
@@ -188,10 +187,9 @@ func newRevisionHasher(goal string, identity authority.Identity) *revisionHasher
 	}
 }
 
-// revision is `file:<cursor>:` and 24 digits of the SHA-256 over the canonical
-// {goal_id, previous_provider_revision, store_identity, transaction}. The parts
-// are canonical already and their keys stand in order here, so that the text is
-// put together and the projection hashed where it lies.
+// revision returns `file:<cursor>:` and 24 digits of the SHA-256 over the canonical {goal_id,
+// previous_provider_revision, store_identity, transaction}. The parts are already canonical and are written here
+// in key order, so the projection is hashed without being copied.
 func (s *revisionHasher) revision(r *row) string {
 	b := append(s.text[:0], `{"goal_id":`...)
 	b = append(b, s.goal...)

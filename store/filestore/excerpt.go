@@ -20,21 +20,20 @@ type excerpt struct {
 	receipts  authority.Canonical
 }
 
-// What follows the projection of a v0 row in LoopX's own spelling.
+// The keys that follow the projection in a canonical v0 row.
 const (
 	revisionName = `,"provider_revision":`
 	receiptsName = `,"receipts":`
 )
 
-// tailLength is the length of what follows the projection, for a row in that spelling.
+// tailLength returns the length of the text after the projection in a canonical v0 row.
 func (r *row) tailLength() uint32 {
 	n := len(revisionName) + len(r.revision) + len(receiptsName) + len(r.entry.receipts) + len("}")
-	return uint32(min(n, math.MaxUint32)) // a journal that LoopX can read is shorter
+	return uint32(min(n, math.MaxUint32)) // cannot overflow in a journal that LoopX can read
 }
 
-// readExcerpt cuts what it wants out of a row that was proved. Where the spelling
-// allows it, the row's beginning and its tail are all that is read: in format v1
-// the receipts stand before the state, in v0 behind the projection.
+// readExcerpt reads verified row i without its projection. In a canonical journal it reads only the row's start
+// and, in format v0, its tail: the receipts precede the state in v1, and follow the projection in v0.
 func (v *view) readExcerpt(i int) (excerpt, error) {
 	var found excerpt
 	if v.document.nonCanonical {
@@ -54,7 +53,7 @@ func (v *view) readExcerpt(i int) (excerpt, error) {
 	return found, err
 }
 
-// parseEventsAndOperation reads the beginning of a row of either format.
+// parseEventsAndOperation parses the start of a row, which is the same in both formats.
 func (e *excerpt) parseEventsAndOperation(s *splitter) {
 	s.expect(`{"cursor":`)
 	s.readValue()
@@ -73,7 +72,7 @@ func (e *excerpt) parseRevisionAndReceipts(s *splitter) {
 	e.receipts = s.text[at[0]:at[1]:at[1]]
 }
 
-// readID takes a value that must be an identifier.
+// readID consumes a value that must be a valid id.
 func (s *splitter) readID() string {
 	at := s.readValue()
 	if s.failed() {
@@ -84,10 +83,10 @@ func (s *splitter) readID() string {
 	return text
 }
 
-// prefixSize is how much of a row is read at first to find what stands at its beginning.
+// prefixSize returns how many bytes of a row readRowStart reads on its first try.
 func (v *view) prefixSize() int64 { return max(256, v.ahead.prefix.Load()) }
 
-// readRowStart reads as much of a row as take needs.
+// readRowStart reads ever longer prefixes of row i until take can parse one.
 func (v *view) readRowStart(i int, take func(*splitter)) error {
 	length := v.rowEnd(i) - v.at[i]
 	for size := v.prefixSize(); ; size *= 8 {
@@ -96,7 +95,7 @@ func (v *view) readRowStart(i int, take func(*splitter)) error {
 			return err
 		}
 		if take(s); !s.failed() {
-			// Enough for the longest of the recent rows, so that few are read twice.
+			// Adapt to the longest of the recent rows, so that few rows need a second read.
 			v.ahead.prefix.Store(max(int64(s.pos+s.pos/4), v.prefixSize()*7/8))
 			return nil
 		}
@@ -106,7 +105,8 @@ func (v *view) readRowStart(i int, take func(*splitter)) error {
 	}
 }
 
-// readRowTail reads what follows the projection of a v0 row, and in the same system call the beginning of the next.
+// readRowTail reads the text after the projection of v0 row i, and prefetches the start of the next row in the
+// same system call.
 func (v *view) readRowTail(i int, take func(*splitter)) error {
 	s, err := v.readRange(v.rowEnd(i)-int64(v.tails[i]), int64(v.tails[i]), 1+v.prefixSize()*9/8)
 	if err != nil {
@@ -118,7 +118,8 @@ func (v *view) readRowTail(i int, take func(*splitter)) error {
 	return nil
 }
 
-// readRange returns length bytes. If it has to read them, it reads some more for the next call.
+// readRange returns length bytes at an offset. If they are not buffered, it reads them and buffers more bytes for
+// the next call.
 func (v *view) readRange(at, length, more int64) (*splitter, error) {
 	if at < v.document.rows.start {
 		return nil, modifiedError()
@@ -139,7 +140,7 @@ func (v *view) readRange(at, length, more int64) (*splitter, error) {
 	return &splitter{text: v.ahead.text[at-v.ahead.at:][:length:length]}, nil
 }
 
-// readAhead is the part of a journal that was read last. With short rows it saves a system call for each.
+// readAhead buffers the last range read from the journal. With short rows it saves a system call per row.
 type readAhead struct {
 	sync.Mutex
 	at   int64
@@ -150,8 +151,7 @@ type readAhead struct {
 
 const readAheadSize = 32 << 10
 
-// rowEnd is where a row ends that is spelled as LoopX spells it: a comma is between
-// two rows and nothing behind the last.
+// rowEnd returns the end offset of row i in a canonical journal, where a single comma separates two rows.
 func (v *view) rowEnd(i int) int64 {
 	if i+1 < len(v.at) {
 		return v.at[i+1] - 1
@@ -159,7 +159,7 @@ func (v *view) rowEnd(i int) int64 {
 	return v.document.rows.end
 }
 
-// readNonCanonicalExcerpt reads a row in any spelling. Of a repeated key the last one counts.
+// readNonCanonicalExcerpt is readExcerpt for a non-canonical journal. The last of any repeated keys counts.
 func (v *view) readNonCanonicalExcerpt(i int, found *excerpt) error {
 	s, err := v.readRange(v.at[i], v.rowEnd(i)-v.at[i], 0)
 	if err != nil {
@@ -195,7 +195,7 @@ func (v *view) readNonCanonicalExcerpt(i int, found *excerpt) error {
 	return nil
 }
 
-// Outline reads what stands before and behind the projection of each row.
+// Outline reads each row of the page without its projection.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
 	page, states, err := v.outline(ctx, after, limit)
 	return page, states, v.store.wrapError("scan", err)
@@ -216,13 +216,14 @@ func (v *view) outline(ctx context.Context, after authority.Cursor, limit int) (
 			return authority.Page{}, nil, err
 		}
 		rows = append(rows, authority.Transaction{Cursor: cursor, Revision: authority.Revision(found.revision), OperationID: found.operation,
-			Events: bytes.Clone(found.events), Receipts: bytes.Clone(found.receipts)}) // of a text that may be much longer
+			// Cloned so as not to retain the larger buffer.
+			Events: bytes.Clone(found.events), Receipts: bytes.Clone(found.receipts)})
 	}
 	return b.Page(rows), v.states[after:b.Last], nil
 }
 
-// Operations reads the beginning of each row. Its cursor, events and operation id
-// come first in both formats, so that projections are not read.
+// Operations reads only the start of each row. The cursor, events and operation id come first in both formats, so
+// no projection is read.
 func (v *view) Operations(ctx context.Context) ([]string, error) {
 	operations := make([]string, 0, len(v.at))
 	if v.document == nil {

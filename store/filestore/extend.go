@@ -12,11 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// Extend appends transactions, as Append does, to a document that was proved up to its end. Only what
-// follows its rows is written, in place, so that it takes as long as the new rows, however many there
-// are before. A process that dies meanwhile leaves a document that does not verify: it is for a copy
-// that nobody else has opened and that can be made again. That an operation id stands before the end
-// already is not seen. ReasonRewritten for a document that does not end there; nothing is written then.
+// Extend is a faster Append for a journal that was verified up to the bookmark end. It overwrites the file in
+// place after the existing rows, so its cost depends only on the new rows. It is not atomic: if the process dies,
+// the journal is left invalid. Use it only on a copy that nobody else has open and that can be made again. It does
+// not detect an operation id that the existing rows already contain. If the journal does not end at the bookmark,
+// it fails with ReasonRewritten and writes nothing.
 func (s *Store) Extend(ctx context.Context, end authority.Bookmark, transactions iter.Seq2[authority.Transaction, error]) ([]authority.Revision, error) {
 	d, lineage, err := s.audit(ctx, &end, newAuditWalk(nil))
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *Store) Extend(ctx context.Context, end authority.Bookmark, transactions
 	if lineage.End.Cursor != end.Cursor {
 		return nil, s.wrapError("commit", rewrittenError(end.Cursor))
 	}
-	if d.nonCanonical || 2*d.size > MaxUnits { // it has to be written, or counted, from its beginning
+	if d.nonCanonical || 2*d.size > MaxUnits { // the whole journal must be rewritten, or its length counted
 		return s.Append(ctx, authority.Applied{Cursor: end.Cursor, Revision: end.Revision}, transactions)
 	}
 	a := s.newAppender(&commitBase{document: d, identity: d.identity, projection: d.header.head,
@@ -41,7 +41,7 @@ func (s *Store) Extend(ctx context.Context, end authority.Bookmark, transactions
 	return a.revisions, nil
 }
 
-// writeInPlace writes rows and header behind the rows that are there.
+// writeInPlace writes the new rows and the header after the existing rows.
 func (a *appender) writeInPlace(ctx context.Context, path string, rows iter.Seq2[*row, error]) (err error) {
 	file, err := faultio.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -51,14 +51,14 @@ func (a *appender) writeInPlace(ctx context.Context, path string, rows iter.Seq2
 	const buffer = 256 << 10
 	d := a.base.document
 	out := bufio.NewWriterSize(io.NewOffsetWriter(file, d.rows.end), buffer)
-	a.out = &unitWriter{out: out, units: d.rows.end, bytes: d.rows.end} // there are no more units than bytes
+	a.out = &unitWriter{out: out, units: d.rows.end, bytes: d.rows.end} // the byte count is an upper bound of the units
 	if err := a.writeRowsAndHeader(ctx, rows); err != nil {
 		return err
 	}
 	if err := out.Flush(); err != nil {
 		return err
 	}
-	if a.out.bytes < d.size { // the head became shorter by more than the rows are long
+	if a.out.bytes < d.size { // the head shrank by more than the length of the new rows
 		if err := file.Truncate(a.out.bytes); err != nil {
 			return err
 		}

@@ -19,8 +19,7 @@ const (
 // formats maps schema_version to format.
 var formats = map[string]authority.Format{schemaV0: authority.FormatFileV0, schemaV1: authority.FormatFileV1}
 
-// document is an open journal. Its file may be replaced meanwhile; what is read
-// here is the file that was opened.
+// document is an open journal file. If the path is replaced meanwhile, reads still see the file that was opened.
 type document struct {
 	file     *os.File
 	goal     string
@@ -32,13 +31,13 @@ type document struct {
 }
 
 func (d *document) close() {
-	// Nothing was written through this descriptor, so that closing cannot lose anything.
+	// The file was opened read-only, so a failure to close it loses nothing.
 	_ = d.file.Close()
 }
 
-// layout says where the parts of a document stand.
+// layout is the parsed header of a document and the byte range of its rows.
 type layout struct {
-	nonCanonical bool // not LoopX's own spelling, as far as the frame shows
+	nonCanonical bool // the document is not, or may not be, in canonical form
 	rows         span // between the brackets of `committed`
 	header       header
 }
@@ -53,10 +52,9 @@ type header struct {
 // rowsOpen is how a document in canonical form begins.
 const rowsOpen = `{"committed":[`
 
-// findCanonicalLayout finds the frame of a document in LoopX's own spelling without
-// reading the rows: the header follows them, and nothing that can stand in a row
-// looks like a header that reaches the end of the file. It says false when the
-// document is not spelled so, or is wrong in any way.
+// findCanonicalLayout finds the layout of a canonical document without reading its rows. It searches for the
+// header from the end; no text inside a row can look like a header that extends to the end of the file. It returns
+// false if the document is not canonical or has any defect.
 func (d *document) findCanonicalLayout(ctx context.Context) (layout, bool) {
 	none := layout{}
 	closing := []byte(`,"store_identity":` + string(canonical.AppendString(nil, string(d.identity))) + `}`)
@@ -83,17 +81,17 @@ func (d *document) hasAt(offset int64, text []byte) bool {
 	if offset < 0 {
 		return false
 	}
-	n, _ := d.file.ReadAt(got, offset) // an error shows in what is missing
+	n, _ := d.file.ReadAt(got, offset) // on an error, the short read fails the comparison
 	return bytes.Equal(got[:n], text)
 }
 
-// lastIndex finds the last mark that ends at or before an offset.
+// lastIndex returns the offset of the last occurrence of mark that ends at or before the given offset.
 func (d *document) lastIndex(mark []byte, before int64) (int64, bool) {
 	const block = 256 << 10
 	buf := make([]byte, min(block, max(0, before)))
 	for end := before; end >= int64(len(mark)); end -= block - int64(len(mark)) {
 		start := max(0, end-block)
-		n, _ := d.file.ReadAt(buf[:end-start], start) // an error shows in what is missing
+		n, _ := d.file.ReadAt(buf[:end-start], start) // on an error, the short read finds no match
 		if i := bytes.LastIndex(buf[:n], mark); i >= 0 {
 			return start + int64(i), true
 		}
@@ -104,10 +102,10 @@ func (d *document) lastIndex(mark []byte, before int64) (int64, bool) {
 	return 0, false
 }
 
-// parseCanonicalHeader reads what would be the header around a mark.
+// parseCanonicalHeader tries to parse a header around the occurrence of mark at offset at.
 func (d *document) parseCanonicalHeader(at int64, mark, closing []byte) (layout, bool) {
 	none := layout{}
-	const longest = 64 // no cursor that counts rows is longer
+	const longest = 64 // more than the key and digits of any real cursor
 	before := make([]byte, min(at, longest))
 	if _, err := d.file.ReadAt(before, at-int64(len(before))); err != nil {
 		return none, false
@@ -132,7 +130,7 @@ func (d *document) parseCanonicalHeader(at int64, mark, closing []byte) (layout,
 	return f, ok
 }
 
-// cutStringMember takes a name and the string that follows it off text.
+// cutStringMember removes the prefix name and the JSON string after it from text, and returns the decoded string.
 func cutStringMember(text []byte, name string) (value string, rest []byte, ok bool) {
 	text, ok = bytes.CutPrefix(text, []byte(name))
 	if !ok || canonical.Kind(text) != canonical.String {
@@ -143,13 +141,13 @@ func cutStringMember(text []byte, name string) (value string, rest []byte, ok bo
 	return value, text[n:], err == nil && canonical.Check(text[:n]) == nil
 }
 
-// topLevel is the top level of a document in any spelling: where the value of
-// each of the seven keys stands. Of a repeated key it is the last.
+// topLevel locates the values of a document's seven top-level keys, in canonical or non-canonical text. The last
+// of any repeated keys counts.
 type topLevel struct {
 	members   map[string]span
-	unknown   bool   // another key is there
-	repeated  string // a key that is there twice
-	notObject bool   // the document is a list, a string or the like: where it stands
+	unknown   bool   // the document has an unknown key
+	repeated  string // a key that occurs twice
+	notObject bool   // the document is not an object; whole is then its byte range
 	whole     span
 }
 
@@ -159,8 +157,8 @@ var documentKeys = map[string]bool{
 	"cursor": true, "head": true, "committed": true,
 }
 
-// scanTopLevel reads the top level of the document, all of it. Errors are of reading,
-// or *canonical.SyntaxError.
+// scanTopLevel scans the whole document to locate its top-level members. It fails with an I/O error or a
+// *canonical.SyntaxError.
 func (d *document) scanTopLevel(ctx context.Context) (topLevel, error) {
 	o := topLevel{members: map[string]span{}}
 	w := newWindow(d.file, span{0, d.size})
@@ -255,7 +253,7 @@ func errOrSyntaxError(err error, w *window, reason string) error {
 	return w.syntaxError(reason)
 }
 
-// readValue reads one value of the document in canonical form.
+// readValue reads the JSON value in a byte range and converts it to canonical form.
 func (d *document) readValue(at span) (authority.Canonical, error) {
 	if at.end-at.start > largestValue {
 		return nil, unreadableError(errValueTooLarge)
@@ -271,7 +269,7 @@ func (d *document) readValue(at span) (authority.Canonical, error) {
 	return value, nil
 }
 
-// checkHeader makes the checks of a document's header, in LoopX's order.
+// checkHeader validates a document's header in LoopX's order, and returns the layout.
 func (d *document) checkHeader(o topLevel) (layout, error) {
 	f := layout{nonCanonical: true}
 	if o.notObject || o.unknown || len(o.members) != len(documentKeys) {
@@ -316,7 +314,7 @@ func (d *document) checkHeadAndRows(o topLevel, f layout) (layout, error) {
 	return f, nil
 }
 
-// readString reads a string, "" when the value is not one.
+// readString reads the JSON string in a byte range. It returns "" for any other value.
 func (d *document) readString(at span) (string, error) {
 	value, err := d.readValue(at)
 	if err != nil || canonical.Kind(value) != canonical.String {
@@ -325,7 +323,7 @@ func (d *document) readString(at span) (string, error) {
 	return canonical.ParseString(value)
 }
 
-// firstError returns err, or the refusal when there is none.
+// firstError returns err if it is not nil, and otherwise refusal.
 func firstError(err error, refusal *refusal) error {
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 // identityLength is `file:` and 32 digits, without a newline.
 const identityLength = 37
 
-// readIdentity reads the identity file and writes nothing. Absent is ClassMissing.
+// readIdentity reads the identity file. A missing file is ClassMissing.
 func readIdentity(path string) (authority.Identity, error) {
 	file, err := system.Open(path)
 	if os.IsNotExist(err) {
@@ -38,8 +38,8 @@ func missingIdentityError(reason authority.Reason) *refusal {
 	return authority.Refuse(authority.ClassUnavailable, reason, "existing store identity is missing")
 }
 
-// Identity returns the identity of the folder. It never mints one: where there is
-// none it is ClassUnavailable, also where LoopX would write a fresh one.
+// Identity returns the store identity of the journal's folder. If there is none, it fails with ClassUnavailable,
+// even in cases where LoopX would create one.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	if err := ctx.Err(); err != nil {
 		return "", s.wrapError("identity", err)
@@ -60,7 +60,7 @@ func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	return "", s.wrapError("identity", err)
 }
 
-// classifyLockError is what a lock that could not be acquired comes to.
+// classifyLockError converts a failure to take the journal's lock to a store error.
 func classifyLockError(err error) error {
 	if _, is := errors.AsType[*lockfile.BusyError](err); is {
 		return failedError(authority.ReasonLockTimeout, "Effect runtime mutation lock timed out").Because(err)

@@ -12,40 +12,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Mode says what a handle may do.
+// Mode says which operations a Store allows.
 type Mode int
 
-// What a handle may do.
+// The modes of a Store.
 const (
-	// Create reads and commits; the first commit writes the document, under the identity that
-	// is there.
+	// Create allows reads and commits. The first commit creates the journal, with the folder's existing identity.
 	Create Mode = iota
-	// ReadWrite reads and commits; the document must be there.
+	// ReadWrite allows reads, and commits to a journal that already exists.
 	ReadWrite
-	// ReadOnly refuses every commit before it looks at anything.
+	// ReadOnly refuses every commit without accessing the file.
 	ReadOnly
 )
 
 // DefaultLockWait is how long LoopX waits for a document's lock.
 const DefaultLockWait = 5 * time.Second
 
-// Options names a journal and how it is used.
+// Options says which journal to open, and how.
 type Options struct {
 	Dir      string // the folder of the document and its store-identity
 	GoalID   string
 	Mode     Mode
 	LockWait time.Duration // zero means DefaultLockWait
-	// NewFormat is the format of a document that a commit begins: FormatFileV1
-	// when empty, which LoopX 2.1.1 writes, or FormatFileV0. A document that is
-	// there keeps its format.
+	// NewFormat is the format of a newly created journal: FormatFileV0 or FormatFileV1. The default is
+	// FormatFileV1, which LoopX 2.1.1 writes. An existing journal keeps its format.
 	NewFormat authority.Format
-	// Proofs is shared with other stores of the process; nil means one of its own.
+	// Proofs is a verification cache to share with other stores. If nil, the store has its own.
 	Proofs *Proofs
 }
 
-// Store is one Goal's journal. It holds no descriptor between calls and may be
-// used by several goroutines. Each call reads the whole document, and proves it unless
-// its bytes were proved or written before, by their checksum ([Proofs]).
+// Store is one Goal's journal. It keeps no file open between calls and is safe for concurrent use. Each call reads
+// the whole document, and verifies it unless its checksum shows that the same bytes were verified or written
+// before ([Proofs]).
 type Store struct {
 	authority.Named
 	path         string
@@ -61,22 +59,21 @@ var (
 	_ authority.Glancer = (*Store)(nil)
 )
 
-// DocumentPath is the place of a Goal's journal in a folder.
+// DocumentPath returns the path of a Goal's journal in a folder.
 func DocumentPath(dir, goal string) string {
 	return filepath.Join(dir, "authority-store-"+authority.GoalHash16(goal)+".json")
 }
 
-// IdentityPath is the place of the identity that all journals of a folder share.
+// IdentityPath returns the path of the identity file, which all journals in a folder share.
 func IdentityPath(dir string) string { return filepath.Join(dir, "store-identity") }
 
-// Open names a journal at LoopX's place. Nothing is looked up: a store that is
-// not there answers ClassMissing when it is asked.
+// Open returns the journal under LoopX's file name in options.Dir. It does not access the file; reads of a missing
+// journal fail with ClassMissing.
 func Open(options Options) (*Store, error) {
 	return OpenDocument(DocumentPath(options.Dir, options.GoalID), IdentityPath(options.Dir), options)
 }
 
-// OpenDocument names a journal that was moved elsewhere, with its identity file;
-// options.Dir is not used.
+// OpenDocument is Open for a journal and an identity file at any paths. It ignores options.Dir.
 func OpenDocument(path, identityPath string, options Options) (*Store, error) {
 	options.LockWait = cmp.Or(options.LockWait, DefaultLockWait)
 	options.NewFormat = cmp.Or(options.NewFormat, authority.FormatFileV1)
@@ -91,14 +88,14 @@ func OpenDocument(path, identityPath string, options Options) (*Store, error) {
 	return s, nil
 }
 
-// Path is the place of the document.
+// Path returns the path of the journal.
 func (s *Store) Path() string { return s.path }
 
-// Close does nothing: a Store holds nothing between calls.
+// Close does nothing, because a Store keeps no file open between calls.
 func (s *Store) Close() error { return nil }
 
-// open returns the document and the identity beside it. Absent is ClassMissing,
-// and then the identity is not looked at, as in LoopX.
+// open opens the journal and reads its identity file. A missing journal is ClassMissing; as in LoopX, the identity
+// is then not read.
 func (s *Store) open() (*document, error) {
 	file, err := system.Open(s.path)
 	if os.IsNotExist(err) {
@@ -121,7 +118,7 @@ func (s *Store) readMetadata(d *document) error {
 		return unreadableError(err)
 	}
 	d.size, d.modified, d.stamp = info.Size(), info.ModTime(), stampOf(info)
-	// A directory opens without complaint; LoopX meets it when it reads.
+	// Opening a directory succeeds. Read one byte, so that it fails here as it does in LoopX.
 	if _, err := d.file.ReadAt(make([]byte, 1), 0); err != nil && d.size > 0 {
 		return unreadableError(err)
 	}
@@ -131,7 +128,7 @@ func (s *Store) readMetadata(d *document) error {
 	return err
 }
 
-// openVerified opens and proves the document for one of LoopX's reads.
+// openVerified opens the journal and verifies it. The caller must close it.
 func (s *Store) openVerified(ctx context.Context, w *walk) (*document, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

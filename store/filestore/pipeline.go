@@ -10,24 +10,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// The pipeline's bounds: batches of rows in flight, text in a batch, goroutines
-// that hash. A batch may be longer by one row.
+// The pipeline's limits: the number of batches in flight, the bytes per batch, and the number of hashing
+// goroutines. A batch may exceed its size by one row.
 const (
 	batches   = 4
 	batchSize = 512 << 10
 	hashers   = 2
 )
 
-// batch is a run of rows on its way through the pipeline.
+// batch is a group of consecutive rows in the pipeline.
 type batch struct {
 	rows []*row
-	text []byte // what the rows are cut from
-	err  error  // why no row follows; io.EOF at the end
+	text []byte // the buffer that holds the rows' text
+	err  error  // the error that ended this batch; io.EOF after the last row
 	done chan struct{}
 }
 
-// verify verifies the document from its first row, or from where the walk
-// resumes, to its head. The refusal is LoopX's, by diagnose.
+// verify verifies the document up to its head, from its first row or from w.resume. For a defect it returns
+// LoopX's error, as determined by diagnose.
 func (d *document) verify(ctx context.Context, w *walk) error {
 	err := d.verifyFast(ctx, w)
 	var halt *stopError
@@ -47,7 +47,8 @@ func (d *document) verify(ctx context.Context, w *walk) error {
 	return violation("the document changed while it was read").Because(err)
 }
 
-// verifyFast tries LoopX's own spelling first and any other next.
+// verifyFast runs the pipeline, first assuming that the document is canonical and, if that fails, without that
+// assumption.
 func (d *document) verifyFast(ctx context.Context, w *walk) error {
 	if found, ok := d.findCanonicalLayout(ctx); ok {
 		d.layout = found
@@ -71,7 +72,7 @@ func (d *document) verifyFast(ctx context.Context, w *walk) error {
 	return nil
 }
 
-// addTopLevel adds the oddities of the top level.
+// addTopLevel adds the findings about the document's top level.
 func (f *findings) addTopLevel(o topLevel) {
 	if o.repeated != "" {
 		f.add(authority.Finding{Code: authority.FindingDuplicateKey, Field: o.repeated})
@@ -84,7 +85,7 @@ func (f *findings) addTopLevel(o topLevel) {
 	f.add(authority.Finding{Code: authority.FindingSpelling})
 }
 
-// verifyRows proves the rows of a document whose frame is known.
+// verifyRows verifies the rows of a document whose layout is known.
 func (d *document) verifyRows(ctx context.Context, w *walk) error {
 	if w.resume != nil && w.resume.Format != d.header.format {
 		return &stopError{rewrittenError(w.resume.cursor)}
@@ -109,14 +110,13 @@ func (d *document) verifyRows(ctx context.Context, w *walk) error {
 	return p.collectInOrder(ctx, w, d.header)
 }
 
-// pipeline carries batches from the goroutine that cuts rows through those that
-// hash them to the one that checks the chain. Each channel holds all batches
-// there are, so that no send ever waits.
+// pipeline passes batches from the goroutine that reads rows, through those that hash them, to the one that checks
+// the chain. Each channel has room for all batches, so no send blocks.
 type pipeline struct {
 	free, hash, order chan *batch
 }
 
-// readBatches fills batches until the rows end, something is wrong or ctx is done.
+// readBatches fills batches until the rows end, an error occurs or ctx is done.
 func (p *pipeline) readBatches(ctx context.Context, c *rowReader) {
 	defer close(p.hash)
 	defer close(p.order)
@@ -126,7 +126,7 @@ func (p *pipeline) readBatches(ctx context.Context, c *rowReader) {
 			return
 		case b := <-p.free:
 			b.fill(c)
-			ended := b.err != nil // looked at before the batch is another's
+			ended := b.err != nil // read this before other goroutines own the batch
 			p.order <- b
 			p.hash <- b
 			if ended {
@@ -137,7 +137,7 @@ func (p *pipeline) readBatches(ctx context.Context, c *rowReader) {
 }
 
 func (b *batch) fill(c *rowReader) {
-	if b.text == nil { // growing it by steps would copy it many times
+	if b.text == nil { // allocate once, because growing it would copy it many times
 		b.text = make([]byte, 0, min(batchSize+batchSize/4, max(0, c.end-c.offset())))
 	}
 	b.rows, b.text, b.err = b.rows[:0], b.text[:0], nil
@@ -152,7 +152,7 @@ func (b *batch) fill(c *rowReader) {
 	}
 }
 
-// hashBatches makes the checks of each row by itself.
+// hashBatches runs the checks that need only one row at a time.
 func (p *pipeline) hashBatches(s *revisionHasher, w *walk) {
 	var model modelCheck
 	for b := range p.hash {
@@ -167,13 +167,14 @@ func (p *pipeline) hashBatches(s *revisionHasher, w *walk) {
 	}
 }
 
-// useKnownDigest makes of a row that was proved before what an audit shows of it.
+// useKnownDigest parses a row that an earlier audit verified, and takes its state digest from that audit.
 func (r *row) useKnownDigest(state authority.Digest) {
 	r.err = r.validate()
 	r.digest = state
 }
 
-// verify leaves what is wrong in r.err.
+// verify validates the row and checks its revision; for an audit it also computes the digest and findings. It
+// stores any error in r.err.
 func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
 	if r.err = r.validate(); r.err != nil {
 		return
@@ -189,7 +190,7 @@ func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
 	}
 }
 
-// collectInOrder takes the rows in order.
+// collectInOrder passes the hashed rows to the walk in cursor order.
 func (p *pipeline) collectInOrder(ctx context.Context, w *walk, h header) error {
 	var last []byte
 	for b := range p.order {

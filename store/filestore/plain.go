@@ -8,10 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// readCanonicalV0Row cuts a v0 entry in LoopX's own spelling. The projection's end is
-// sought by the cursor that follows it: what is found that way is the projection
-// exactly when it is a canonical value. Its form is proved against the projection
-// before, so that unchanged text is compared and not scanned.
+// readCanonicalV0Row reads a v0 entry in canonical form. It finds the end of the projection by searching for the
+// revision that follows, which contains the cursor; the match is the right one exactly if the text before it is a
+// canonical value. A Tracker checks that against the previous projection, so unchanged text is compared and not
+// parsed.
 func (c *rowReader) readCanonicalV0Row(r *row, arena *[]byte) error {
 	if err := c.seekNext(); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (c *rowReader) readCanonicalV0Row(r *row, arena *[]byte) error {
 	}
 }
 
-// checkCanonical proves that the parts of a plainly cut row are canonical.
+// checkCanonical checks that all members of a row from readCanonicalV0Row are canonical.
 func (c *rowReader) checkCanonical(r *row) error {
 	if err := c.tracker.Check(r.projection); err != nil {
 		return errNeedsDiagnosis
@@ -55,7 +55,7 @@ func (c *rowReader) checkCanonical(r *row) error {
 	return nil
 }
 
-// entrySpans are the places of a plain entry's values.
+// entrySpans holds the byte ranges of the values in a canonical entry.
 type entrySpans struct {
 	cursor, events, operation, projection, revision, receipts [2]int
 	end                                                       int
@@ -69,8 +69,8 @@ func (p *entrySpans) toEntry(text []byte) entry {
 	}
 }
 
-// findParts finds the values of the entry with a cursor at the start of text; ok
-// is false when text ends too early to tell.
+// findParts locates the values of the entry at the start of text, which must have the given cursor. ok is false if
+// text ends before the entry does.
 func (c *rowReader) findParts(text []byte, cursor authority.Cursor) (p entrySpans, ok bool, err error) {
 	s := splitter{text: text}
 	s.expect(`{"cursor":`)
@@ -96,13 +96,13 @@ func (c *rowReader) findParts(text []byte, cursor authority.Cursor) (p entrySpan
 	return p, !s.truncated, nil
 }
 
-// splitter walks over text that is expected to be laid out in one way only. Once
-// it is short or odd it stays where it is.
+// splitter parses text whose key order and punctuation are known in advance. After the first failure, all its
+// methods do nothing.
 type splitter struct {
 	text       []byte
 	pos        int
 	truncated  bool // text ends too early
-	unexpected bool // text is laid out in another way
+	unexpected bool // text differs from the expected layout
 }
 
 func (s *splitter) failed() bool { return s.truncated || s.unexpected }
@@ -124,7 +124,7 @@ func (s *splitter) expectBytes(want []byte) (at [2]int) {
 	return at
 }
 
-// readValue takes a value that something must follow.
+// readValue consumes a value. At least one byte must follow it, or it counts as truncated.
 func (s *splitter) readValue() (at [2]int) {
 	if s.failed() {
 		return at
@@ -137,7 +137,7 @@ func (s *splitter) readValue() (at [2]int) {
 	return at
 }
 
-// readUntil takes text up to a mark, which is likely to stand after so many bytes.
+// readUntil consumes the text before mark, searching first around the offset likely.
 func (s *splitter) readUntil(mark []byte, likely int) (at [2]int) {
 	if s.failed() {
 		return at

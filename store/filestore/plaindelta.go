@@ -6,8 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// readCanonicalDeltaRow cuts a v1 entry that holds a delta in LoopX's own spelling, scanning the delta only once.
-// For any other text it takes nothing, and the general path decides.
+// readCanonicalDeltaRow is the fast path for a canonical v1 entry with a delta, which it scans only once. For any
+// other text it consumes nothing and returns false.
 func (c *rowReader) readCanonicalDeltaRow(r *row, arena *[]byte) (delta canonical.Delta, ok bool) {
 	const ending = `,"kind":"delta"}}`
 	var p entrySpans
@@ -23,7 +23,7 @@ func (c *rowReader) readCanonicalDeltaRow(r *row, arena *[]byte) (delta canonica
 	s.expect(receiptsName)
 	p.receipts = s.readValue()
 	s.expect(`,"state":{"delta":`)
-	at := s.readUntil([]byte(ending[2:]), 0) // a search is faster from a rare byte
+	at := s.readUntil([]byte(ending[2:]), 0) // searching is faster if the pattern starts with a rare byte
 	if s.failed() || at[1]-2 < at[0] {
 		return delta, false
 	}
@@ -50,7 +50,8 @@ func (c *rowReader) readCanonicalDeltaRow(r *row, arena *[]byte) (delta canonica
 	return delta, true
 }
 
-// otherMembersAreCanonical checks the members beside the delta, and that the entry cannot be nested too deeply.
+// otherMembersAreCanonical reports whether the members other than the delta are canonical, and the entry is
+// certainly within the depth limit.
 func otherMembersAreCanonical(raw []byte, e entry) bool {
 	for _, part := range [][]byte{e.cursor, e.events, e.operation, e.revision, e.receipts} {
 		if canonical.Check(part) != nil {

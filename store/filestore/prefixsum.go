@@ -9,16 +9,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// prefixSum hashes texts of which consecutive ones often begin alike. It puts the
-// state of the hash down every so many bytes, and takes it up where the text last
-// hashed and the new one part.
+// prefixSum hashes a sequence of texts that often share a prefix. It saves the hash state at regular intervals,
+// and resumes from the last state before the new text differs from the previous one.
 type prefixSum struct {
 	sum    hash.Hash
-	text   []byte   // last hashed
-	states [][]byte // behind each whole stride of it
+	text   []byte   // the text hashed last
+	states [][]byte // the hash state after each full stride of text
 }
 
-// sumStride weighs what is hashed twice around a change against the states kept.
+// sumStride is the number of bytes between saved states. It balances rehashing before a change against the memory
+// for states.
 const sumStride = 1 << 10
 
 func (p *prefixSum) digest(text []byte) (d authority.Digest) {
@@ -39,7 +39,7 @@ func (p *prefixSum) digest(text []byte) (d authority.Digest) {
 	return d
 }
 
-// commonStrides is how many strides the last text and the new one have in common.
+// commonStrides returns how many leading strides text shares with the previous text.
 func (p *prefixSum) commonStrides(text []byte) int {
 	n := min(len(p.states), len(text)/sumStride)
 	for i := range n {
@@ -56,14 +56,14 @@ func (p *prefixSum) restoreState(strides int) {
 		return
 	}
 	if err := p.sum.(encoding.BinaryUnmarshaler).UnmarshalBinary(p.states[strides-1]); err != nil {
-		panic("filestore: a state of sha256 cannot be taken up: " + err.Error()) // it was put down by the same code
+		panic("filestore: a state of sha256 cannot be taken up: " + err.Error()) // saveState wrote it
 	}
 }
 
 func (p *prefixSum) saveState() {
 	var state []byte
 	if n := len(p.states); n < cap(p.states) {
-		state = p.states[:n+1][n][:0] // one that is not needed any more
+		state = p.states[:n+1][n][:0] // reuse the buffer of a discarded state
 	}
 	state, err := p.sum.(encoding.BinaryAppender).AppendBinary(state)
 	if err != nil {

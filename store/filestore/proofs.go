@@ -11,22 +11,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 )
 
-// Proofs remembers which journals were proved, by a checksum of all their bytes: a file
-// that holds the same bytes under the same identity need not be proved again. Stores that
-// share one, and goroutines, may use it at once. The zero value has met nothing.
+// Proofs caches which journals were verified, by a checksum of all their bytes, so that a file with the same bytes
+// and identity is not verified again. It may be shared by stores and is safe for concurrent use. The zero value is
+// an empty cache.
 //
-// An audit is remembered at once. A plain read, or an audit by a caller that reads only once, is
-// remembered the second time, so that a single question pays for no checksum.
+// An audit is cached at once. An ordinary read, or an audit by a caller that reads only once, is cached the second
+// time, so that a single read does not pay for a checksum.
 type Proofs struct {
 	mu    sync.Mutex
 	seen  []journalKey // the newest last
 	known []*proof
 }
 
-// maxProofs is how many proofs are kept, each with some 70 bytes a row and the head.
+// maxProofs is the number of cache entries. Each holds the head and about 70 bytes per row.
 const maxProofs = 4
 
-// journalKey is what is seen of a journal without reading it.
+// journalKey is the cache key of a journal: what is known about it without reading its rows.
 type journalKey struct {
 	goal     string
 	identity authority.Identity
@@ -35,21 +35,21 @@ type journalKey struct {
 
 func (d *document) key() journalKey { return journalKey{d.goal, d.identity, d.size} }
 
-// proof is a document that was proved, or written on top of one. It is never changed once
-// made.
+// proof is the cache entry of a journal that was verified, or written by appending to a verified one. It is
+// immutable.
 type proof struct {
 	journalKey
-	sum     authority.Digest // of all bytes
+	sum     authority.Digest // checksum of the whole file
 	frame   layout
 	index   rowIndex
-	lineage *authority.Lineage // nil where nobody audited
-	states  []authority.Digest // and what it found the projections to be
+	lineage *authority.Lineage // nil unless the journal was audited
+	states  []authority.Digest // state digests from that audit
 }
 
-// rowIndex says where the rows of a proved document stand.
+// rowIndex locates the rows of a verified journal.
 type rowIndex struct {
 	at         []int64  // byte offset of each row
-	tails      []uint32 // length of what follows its projection, in LoopX's own spelling of v0
+	tails      []uint32 // canonical v0 only: length of the text after each row's projection
 	operations map[operationKey]uint32
 }
 
@@ -58,7 +58,7 @@ func (x *rowIndex) addRow(r *row) {
 	x.tails = append(x.tails, r.tailLength())
 }
 
-// withKey are the proofs of journals that look like this one.
+// withKey returns the cache entries with this key. Their checksums may differ.
 func (p *Proofs) withKey(m journalKey) (found []*proof) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +70,7 @@ func (p *Proofs) withKey(m journalKey) (found []*proof) {
 	return found
 }
 
-// markSeen reports whether a journal that looks like this one was met before.
+// markSeen records the key, and reports whether it was seen recently.
 func (p *Proofs) markSeen(m journalKey) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,7 +81,7 @@ func (p *Proofs) markSeen(m journalKey) bool {
 	return false
 }
 
-// add takes a proof in, in the place of one of the same bytes.
+// add caches an entry, replacing any entry for the same bytes.
 func (p *Proofs) add(made *proof) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,8 +89,8 @@ func (p *Proofs) add(made *proof) {
 	p.known = append(p.known[max(0, len(p.known)-maxProofs+1):], made)
 }
 
-// cacheIfUseful remembers a document that was just proved, where it is worth it. A document that
-// cannot be read again, or that was changed meanwhile, is not remembered.
+// cacheIfUseful caches a journal that was just verified, if it is likely to be read again. It does not if the
+// checksum cannot be computed or the file has changed meanwhile.
 func (p *Proofs) cacheIfUseful(ctx context.Context, v *view, lineage *authority.Lineage) {
 	d := v.document
 	if again := p.markSeen(d.key()); !again && (lineage == nil || checksum.Unwanted(ctx)) && len(p.withKey(d.key())) == 0 {
@@ -101,8 +101,7 @@ func (p *Proofs) cacheIfUseful(ctx context.Context, v *view, lineage *authority.
 	}
 }
 
-// verifiedView opens the document as a view, and proves it unless its bytes were proved before.
-// The caller closes it.
+// verifiedView opens the journal as a view, and verifies it unless it is in the cache. The caller must close it.
 func (s *Store) verifiedView(ctx context.Context) (*view, error) {
 	if v, ok := s.cachedView(ctx); ok {
 		return v, nil
@@ -117,9 +116,8 @@ func (s *Store) verifiedView(ctx context.Context) (*view, error) {
 	return v, nil
 }
 
-// cachedView opens the document as a view, where its bytes were proved before; the view has a
-// lineage if they were audited. Who gets one closes it. False says nothing but that the
-// document has to be proved, whatever the reason: the proof will name it.
+// cachedView opens the journal as a view if it is in the cache; the view has a lineage if it was audited. The
+// caller must close it. On any failure it returns false, and leaves the error for the verification to report.
 func (s *Store) cachedView(ctx context.Context) (*view, bool) {
 	d, err := s.open()
 	if err != nil {
@@ -138,7 +136,7 @@ func (s *Store) cachedView(ctx context.Context) (*view, bool) {
 	return v, true
 }
 
-// lookUp is the proof of the document's bytes, nil where there is none.
+// lookUp returns the cache entry for the document's bytes, or nil.
 func (p *Proofs) lookUp(ctx context.Context, d *document) *proof {
 	among := p.withKey(d.key())
 	if len(among) == 0 {
@@ -152,26 +150,26 @@ func (p *Proofs) lookUp(ctx context.Context, d *document) *proof {
 	return among[i]
 }
 
-// checksum is the checksum of the whole document; false when it cannot be read.
+// checksum computes the checksum of the whole file. It returns false if the file cannot be read.
 func (d *document) checksum(ctx context.Context) (sum authority.Digest, ok bool) {
 	sum, err := checksum.Of(ctx, d.file, d.size)
 	return sum, err == nil
 }
 
-// commitBase is what a commit stands on, for a document that was proved.
+// commitBase returns the verified journal as the base of a commit.
 func (v *view) commitBase() *commitBase {
 	head := v.document.head()
 	return &commitBase{document: v.document, identity: v.document.identity, projection: head.Projection,
 		head: authority.Applied{Cursor: head.Cursor, Revision: head.Revision}, rowIndex: v.rowIndex}
 }
 
-// clone is an index that rows can be added to: what a proof remembers stays as it is.
+// clone returns a copy to which rows can be added without changing the cached index.
 func (x rowIndex) clone() rowIndex {
 	return rowIndex{slices.Clip(x.at), slices.Clip(x.tails), maps.Clone(x.operations)}
 }
 
-// cacheEntry is that of the document as it was written, for the next call; nil where the places
-// of the rows before are not those of the new document, since they were spelled anew.
+// cacheEntry returns the cache entry for the journal just written. It returns nil if the old rows were converted
+// to canonical form, because their offsets in the index are then wrong.
 func (a *appender) cacheEntry(sum authority.Digest) *proof {
 	if d := a.base.document; d != nil && d.nonCanonical {
 		return nil
@@ -183,11 +181,11 @@ func (a *appender) cacheEntry(sum authority.Digest) *proof {
 	}
 }
 
-// indexRow puts a row that is about to be written into the index.
+// indexRow adds a row that is about to be written to the index.
 func (a *appender) indexRow(r *row, text []byte) {
 	start, end := a.out.bytes, a.out.bytes+int64(len(text))
 	if r.number > 1 {
-		start++ // behind the comma
+		start++ // skip the comma
 	}
 	r.span, r.revision = span{start, end}, canonical.AppendString(nil, r.storedRevision)
 	a.base.addRow(r)

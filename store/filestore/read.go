@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Load proves the whole document and returns its head.
+// Load verifies the whole journal and returns its head.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	v, err := s.verifiedView(ctx)
 	if err != nil {
@@ -16,11 +16,11 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	}
 	defer v.document.close()
 	head := v.document.head()
-	head.Projection = bytes.Clone(head.Projection) // what this Store remembers is not the caller's to change
+	head.Projection = bytes.Clone(head.Projection) // the caller must not be able to change the cached head
 	return head, nil
 }
 
-// head is the head of a document that was proved.
+// head returns the head of a verified document.
 func (d *document) head() authority.Head {
 	cursor, err := authority.ParseCursor(d.header.cursor)
 	if err != nil {
@@ -29,7 +29,7 @@ func (d *document) head() authority.Head {
 	return authority.Head{Cursor: cursor, Revision: authority.Revision(d.header.revision), Projection: d.header.head}
 }
 
-// Receipt proves the whole document and returns what the operation got.
+// Receipt verifies the whole journal and returns the operation's receipt.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkOperationID(operationID); err != nil {
 		return authority.Receipt{}, s.wrapError("receipt", err)
@@ -51,7 +51,7 @@ func checkOperationID(id string) error {
 		Field("operation_id")
 }
 
-// Scan proves the whole document and returns a page of it.
+// Scan verifies the whole journal and returns one page of it.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
 		return authority.Page{}, s.wrapError("scan", err)
@@ -69,15 +69,14 @@ func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (au
 	return page, s.wrapError("scan", err)
 }
 
-// Glance reads the identity beside the journal and the journal's frame from its end: what it
-// reads is as long as the head. A journal that somebody spelled in another way than LoopX is
-// passed over from its beginning. Nothing inside a journal stops a writer.
+// Glance reads the identity file and the header at the end of the journal, so its cost depends only on the size of
+// the head. A non-canonical journal is scanned from its beginning. A journal has no fence, so Open is always true.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	g, err := s.glance(ctx)
 	return g, s.wrapError("glance", err)
 }
 
-// Peek is the journal's format and head as its frame states them. Like Glance it verifies no row.
+// Peek returns the format and the head from the journal's header. Like Glance, it verifies no row.
 func (s *Store) Peek(ctx context.Context) (authority.Format, authority.Canonical, error) {
 	d, err := s.readLayout(ctx)
 	if err != nil {
@@ -86,7 +85,7 @@ func (s *Store) Peek(ctx context.Context) (authority.Format, authority.Canonical
 	return d.header.format, d.header.head, nil
 }
 
-// readLayout reads the frame of the document, and closes it.
+// readLayout returns the document with its layout, after closing the file.
 func (s *Store) readLayout(ctx context.Context) (*document, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

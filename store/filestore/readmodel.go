@@ -6,25 +6,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// modelCheck looks at the read models of consecutive rows. It takes a short way
-// where a projection is laid out as LoopX lays it out, todo_read_model and todos
-// being its last two members: the same text as in the row before needs no second
-// look, and records are counted anew only when the count, or the length of their
-// text by the least that a record can have, is another one. Wherever the short way
-// does not end in agreement, head.ModelFault decides. The head is always given to it.
+// modelCheck checks the read models of consecutive rows. It has a fast path for LoopX's usual layout, in which
+// todo_read_model and todos are the projection's last two members. If their text is the same as in the previous
+// row, it is not checked again. The Todos are recounted only if todo_count has changed, or if the length of their
+// text has changed by at least minRecordLength. Whenever the fast path does not confirm the model, head.ModelFault
+// decides; the head always gets that full check.
 type modelCheck struct {
-	lastValid []byte // model and todos of the newest row that was right, as they stand there
-	at        int    // and where they stood
+	lastValid []byte // text of the model and the Todos in the last valid row
+	at        int    // offset of that text in its projection
 	count     string
-	length    int // of the text of its todos
+	length    int // length of the Todos' text
 	sum       prefixSum
 }
 
-// minRecordLength is less than the text of any record of LoopX, which has an id, a
-// schema_version, a role, a status and a text.
+// minRecordLength is a lower bound on the length of a Todo record, which has at least an id, a schema_version, a
+// role, a status and a text.
 const minRecordLength = 64
 
-// findFault returns the member of todo_read_model that is wrong, "" when none is.
+// findFault returns the name of the wrong member of todo_read_model, or "" if there is none.
 func (m *modelCheck) findFault(projection []byte) string {
 	at := indexNear(projection, []byte(`,"todo_read_model":{`), m.at)
 	if at < 0 {
@@ -43,8 +42,8 @@ func (m *modelCheck) findFault(projection []byte) string {
 	return ""
 }
 
-// matchesFast reports whether the end of a projection, from its todo_read_model on, is
-// in LoopX's layout and agrees with itself.
+// matchesFast reports whether the fast path confirms the read model. end is the projection from todo_read_model
+// on.
 func (m *modelCheck) matchesFast(end []byte) bool {
 	const todosName, digestName, countName = `},"todos":[`, `"records_sha256":"`, `"todo_count":`
 	at := bytes.Index(end, []byte(todosName))
@@ -66,8 +65,8 @@ func (m *modelCheck) matchesFast(end []byte) bool {
 	return known
 }
 
-// indexNear is bytes.Index of a mark that is expected near a place, which is
-// looked at first. Where the mark is there several times, it may find another.
+// indexNear is like bytes.Index, but searches around the expected offset first. If mark occurs several times, it
+// may not return the first occurrence.
 func indexNear(text, mark []byte, place int) int {
 	for _, around := range [...]int{128, 4 << 10} {
 		from := max(0, place-around)

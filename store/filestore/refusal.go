@@ -11,15 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// refusal is what the inner layers return; refuse makes it the error of a verb.
+// refusal is the error type of the inner layers. Store.wrapError converts it to an *authority.Error.
 type refusal = authority.Draft
 
 func failedError(reason authority.Reason, detail string) *refusal {
 	return authority.Refuse(authority.ClassFailed, reason, detail)
 }
 
-// violation is what a document that breaks its own rules comes to; detail is
-// LoopX's reason.
+// violation returns the error for a journal that breaks the format's rules. Its argument is LoopX's message.
 var violation = authority.Violation
 
 func unreadableError(err error) *refusal {
@@ -32,8 +31,7 @@ func isMissing(err error) bool {
 	return class == authority.ClassMissing
 }
 
-// jsonError says what an error of the canonical package means for a value inside a
-// document whose syntax was proved before.
+// jsonError converts an error from package canonical to the store error that LoopX would give.
 func jsonError(err error) *refusal {
 	var syntax *canonical.SyntaxError
 	var depth *canonical.DepthError
@@ -51,8 +49,8 @@ func jsonError(err error) *refusal {
 	return violation("file authority store JSON is invalid: " + err.Error()).Because(err)
 }
 
-// wrapError makes the answer of a verb. Errors that are not ours, such as the error
-// of a visit, pass.
+// wrapError converts a refusal or a context error to the *authority.Error of the operation verb. Other errors,
+// such as a visitor's, are returned unchanged.
 func (s *Store) wrapError(verb string, err error) error {
 	r, is := errors.AsType[*refusal](err)
 	if !is {
@@ -63,18 +61,17 @@ func (s *Store) wrapError(verb string, err error) error {
 		r.Made.Detail = "the time limit was reached"
 	}
 	if verb == "commit" && r.Made.Class == authority.ClassUnavailable {
-		r.Made.Class = authority.ClassFailed // a commit never answers unavailable
+		r.Made.Class = authority.ClassFailed // a commit never reports ClassUnavailable
 	}
 	speaker := authority.Speaker{Kind: authority.KindFile, Goal: s.options.GoalID,
 		Share: func(err error) error { return &redactedError{err} }}
 	return speaker.Answer(verb, r, authority.Error{})
 }
 
-// redactedError is an error as it may be shared: what failed and why, and not where on
-// this host. The error itself stays within reach of errors.Is and errors.As.
+// redactedError hides the file paths in an error's message. errors.Is and errors.As still see the original error.
 type redactedError struct{ err error }
 
-// Error leaves out paths.
+// Error returns the message without paths.
 func (c *redactedError) Error() string {
 	var path *fs.PathError
 	var link *os.LinkError
@@ -87,5 +84,5 @@ func (c *redactedError) Error() string {
 	return c.err.Error()
 }
 
-// Unwrap returns the error itself.
+// Unwrap returns the original error.
 func (c *redactedError) Unwrap() error { return c.err }

@@ -6,15 +6,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// rebuilder brings the entries of a v0 document in any spelling into canonical
-// form, their projections by what the one before was.
+// rebuilder converts the entries of a non-canonical v0 journal to canonical form. For each projection it reuses
+// the conversion of the previous one.
 type rebuilder struct {
 	projections *canonical.Rebuilder
 }
 
-// buildEntry makes an entry of the element at the start of text, its own text held by
-// arena, and returns the element's length. False when text ends too early, or
-// when the element has to be taken the slow way, if only to say what is wrong.
+// buildEntry converts the element at the start of text, stores the result in arena, and returns the element's
+// length. It returns false if text is truncated or the element needs the slow path, which also reports any error.
 func (b *rebuilder) buildEntry(text []byte, arena *[]byte, odd *canonical.Oddities) (e entry, length int, ok bool) {
 	*odd = canonical.Oddities{}
 	length, ok = canonical.EachMember(text, func(key string, rest []byte) (n int, ok bool) {
@@ -47,7 +46,7 @@ func (b *rebuilder) buildEntry(text []byte, arena *[]byte, odd *canonical.Odditi
 	return e, length, ok
 }
 
-// matchesCanonical reports whether text is the canonical form of a v0 entry.
+// matchesCanonical reports whether text is exactly the canonical form of this v0 entry.
 func (e *entry) matchesCanonical(text []byte) bool {
 	for _, piece := range [][]byte{
 		[]byte(`{"cursor":`), e.cursor, []byte(`,"events":`), e.events, []byte(`,"operation_id":`), e.operation,

@@ -10,9 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Salvage shows the rows that follow a known history, and ends where no further one verifies. The document need not
-// be JSON before them: each row is searched for by its cursor, in LoopX's spelling. Its revision must follow from
-// the known history, which proves that it was committed on top of exactly that.
+// Salvage passes to visit the rows of a damaged journal that follow a known history, and stops when no further row
+// verifies. The text before them need not be valid JSON: each row is found by searching for its cursor in
+// canonical form. Its revision must chain from the known history, which shows that it was committed on top of
+// exactly that history.
 func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
 	d, err := s.open()
 	if err != nil {
@@ -41,7 +42,8 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	return err
 }
 
-// salvageScanner is a search for rows, and the last one that verified.
+// salvageScanner searches a damaged journal for rows. It keeps the revision and state of the last row that
+// verified.
 type salvageScanner struct {
 	*window
 	hasher   *revisionHasher
@@ -49,7 +51,8 @@ type salvageScanner struct {
 	state    []byte
 }
 
-// findRow returns the row at a place, or io.EOF. A Todo or a receipt can begin as a row does, so each match is tried.
+// findRow returns the row with the given cursor, or io.EOF. A Todo or a receipt can look like the start of a row,
+// so every match is tried.
 func (c *salvageScanner) findRow(ctx context.Context, place authority.Cursor) (*row, error) {
 	mark := []byte(`{"cursor":"` + place.String() + `","events":`)
 	for ctx.Err() == nil {
@@ -73,13 +76,13 @@ func (c *salvageScanner) findRow(ctx context.Context, place authority.Cursor) (*
 	return nil, ctx.Err()
 }
 
-// decodeIfValid decodes a row of either format, since the header that names the format may be damaged. It is nil for
-// anything but the row that follows.
+// decodeIfValid decodes raw as a row of either format, because the header that names the format may be damaged. It
+// returns nil unless the row continues the revision chain.
 func (c *salvageScanner) decodeIfValid(place authority.Cursor, raw []byte) *row {
 	r, err := decodeRow(place, raw, span{}, nil)
 	if err != nil {
 		replayer := &rowReader{format: authority.FormatFileV1}
-		replayer.state, _ = canonical.NewState(bytes.Clone(c.state)) // before the first row there is none, and none is needed
+		replayer.state, _ = canonical.NewState(bytes.Clone(c.state)) // fails only before row 1, which needs no state
 		r, err = decodeRow(place, raw, span{}, replayer)
 	}
 	if err != nil {

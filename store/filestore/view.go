@@ -9,14 +9,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// View audits the document and keeps it open, with the place and the state's digest
-// of each row (44 bytes) and the place of each operation id (20 bytes and a map's overhead). Its answers
-// are read from that open file: a commit that replaces the document does not
-// disturb it. A file that is changed in place, which no writer of LoopX does, is
-// refused as unavailable from then on; that it was not changed is why what the
-// audit proved is not proved again.
+// View audits the journal and keeps the file open. In memory it keeps each row's offset and state digest (44
+// bytes) and each operation id's cursor (20 bytes plus map overhead). It reads from the open file, so a commit
+// that replaces the journal does not affect it, and it does not verify rows again. If the file is modified in
+// place, which LoopX never does, all later reads fail with ClassUnavailable.
 //
-// The view answers CheckCommit, too, for the document as it was proved.
+// The view also implements CheckCommit, against the journal as it was audited.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	v, err := s.auditedView(ctx, nil)
 	if err != nil {
@@ -28,17 +26,17 @@ func (s *Store) View(ctx context.Context) (authority.View, error) {
 type view struct {
 	authority.Named
 	store    *Store
-	document *document // nil when there is none
+	document *document // nil if the journal does not exist
 	lineage  authority.Lineage
-	states   []authority.Digest // of the projections; nil where nobody audited, and there is no lineage
+	states   []authority.Digest // state digests; nil, and lineage empty, unless audited
 	rowIndex
 	ahead readAhead
 
 	mu     sync.Mutex
-	reader *rowReader // behind the last row of the newest page, from which the next one goes on
+	reader *rowReader // positioned after the last page, for the next Scan
 }
 
-// Lineage is what the audit proved that made the view.
+// Lineage returns the result of the view's audit.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
 
 // Close releases the descriptor.
@@ -49,7 +47,7 @@ func (v *view) Close() error {
 	return v.document.file.Close()
 }
 
-// Identity is that of the proved document.
+// Identity returns the store identity of the verified journal.
 func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 	if v.document == nil {
 		return v.store.Identity(ctx)
@@ -57,7 +55,7 @@ func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 	return v.document.identity, nil
 }
 
-// Load returns the proved head; nothing is read.
+// Load returns the verified head from memory.
 func (v *view) Load(context.Context) (authority.Head, error) {
 	if v.document == nil {
 		return authority.Head{}, v.store.wrapError("load", authority.Missing())
@@ -65,7 +63,7 @@ func (v *view) Load(context.Context) (authority.Head, error) {
 	return v.document.head(), nil
 }
 
-// Receipt reads what it needs of the operation's row.
+// Receipt reads the operation's row without its projection.
 func (v *view) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	receipt, err := v.receipt(ctx, operationID)
 	return receipt, v.store.wrapError("receipt", err)
@@ -85,7 +83,8 @@ func (v *view) receipt(ctx context.Context, operationID string) (authority.Recei
 	return v.receiptAt(cursor, operationID)
 }
 
-// Receipts looks up many operations, and checks the file once. It leaves out those that it does not find.
+// Receipts looks up many operations, and checks only once that the file is unchanged. It omits those that it does
+// not find.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
 	if v.document == nil {
@@ -114,7 +113,8 @@ func (v *view) receiptAt(cursor uint32, operationID string) (authority.Receipt, 
 	return authority.Receipt{Cursor: authority.Cursor(cursor), Revision: authority.Revision(found.revision), Receipts: bytes.Clone(found.receipts)}, nil
 }
 
-// Scan reads the rows of the page. The audit proved that there are more, and read them.
+// Scan reads only the rows of the page. It needs no extra row for HasMore, because the audit has verified all
+// rows.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	page, err := v.scan(ctx, after, limit)
 	return page, v.store.wrapError("scan", err)
@@ -132,7 +132,7 @@ func (v *view) scan(ctx context.Context, after authority.Cursor, limit int) (aut
 	return b.Page(rows), nil
 }
 
-// readRows returns the rows first to last, which exist.
+// readRows returns the rows from first to last, which must exist.
 func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows []authority.Transaction, err error) {
 	if err := v.checkUnchanged(); err != nil {
 		return nil, err
@@ -145,9 +145,9 @@ func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows
 	}
 	var arena []byte
 	for c.next <= last {
-		wanted := c.next >= first // the rows before are only replayed
+		wanted := c.next >= first // earlier rows only serve to rebuild the state
 		if arena = arena[:0]; wanted {
-			arena = make([]byte, 0, cap(arena)) // it is the caller's from here on
+			arena = make([]byte, 0, cap(arena)) // the caller will keep this row's text
 		}
 		r, err := c.readRow(&arena)
 		if err != nil {
@@ -165,8 +165,8 @@ func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows
 	return rows, nil
 }
 
-// readerAt is a cutter in front of a row, or in front of the checkpoint that covers
-// it. It is forgotten when it is given away: one that failed is not used again.
+// readerAt returns a reader positioned at a row or, in format v1, at that row's checkpoint. It clears v.reader, so
+// that a reader that fails is never reused.
 func (v *view) readerAt(first authority.Cursor) *rowReader {
 	c := v.reader
 	if v.reader = nil; c != nil && c.next == first {
@@ -181,7 +181,7 @@ func (v *view) readerAt(first authority.Cursor) *rowReader {
 	return c
 }
 
-// checkUnchanged proves that the open file was not written to since the audit.
+// checkUnchanged checks by size and modification time that the file was not written since the audit.
 func (v *view) checkUnchanged() error {
 	info, err := v.document.file.Stat()
 	if err != nil {
@@ -199,8 +199,8 @@ func modifiedError() *refusal {
 	return r
 }
 
-// CheckCommit decides as Commit would on the document as it was proved, from the
-// operation ids that the audit met, and reads no row.
+// CheckCommit runs the checks of Commit against the audited journal. It uses the index of operation ids and reads
+// no row.
 func (v *view) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	if v.document == nil {
 		return v.store.CheckCommit(ctx, request)

@@ -9,48 +9,46 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// walk is one proof of a document: what the caller wants of its rows, and what
-// was found so far.
+// walk is one verification of a journal: its options and its results so far.
 type walk struct {
-	// visit sees each proved row in order, not again when a pass is repeated.
-	// The row's slices are valid until it returns.
+	// visit is called once for each verified row, in order, even if a pass is repeated. The row's slices are valid
+	// until it returns.
 	visit func(*row) error
-	// audited adds what only an audit needs: state digests, the logical digest,
-	// oddities.
+	// audited enables the work that only an audit needs: state digests, the logical digest and findings.
 	audited bool
-	// knownDigests are the state digests that an audit of these very bytes found; nil without one.
+	// knownDigests are the state digests from an earlier audit of the same bytes, or nil.
 	knownDigests []authority.Digest
-	// resume is where to begin, nil for the beginning.
+	// resume is where to start, or nil for the first row.
 	resume *resumePoint
 
-	visited         authority.Cursor // newest row that visit saw
-	visitedRevision string           // and its revision
+	visited         authority.Cursor // the last row passed to visit
+	visitedRevision string           // the revision of that row
 	passResult
 }
 
-// passResult is what one pass over the rows has established.
+// passResult holds the results of one pass over the rows.
 type passResult struct {
 	rows     authority.Cursor
 	events   uint64
 	receipts uint64
 	rowIndex
-	states       []authority.Digest // of the projections, for an audit
+	states       []authority.Digest // state digests; only in an audit
 	logical      *authority.LogicalHash
-	last         row // its slices are gone; revision, digest and places stay
+	last         row // the last row's number, span, ids and digest, without its text
 	checkpointAt int64
 	findings     findings
 }
 
-// stopError is an error that ends a walk and is not about the document.
+// stopError wraps an error that ends a walk at once, without a second pass or a diagnosis.
 type stopError struct{ err error }
 
-// Error is the error itself.
+// Error returns the message of the wrapped error.
 func (s *stopError) Error() string { return s.err.Error() }
 
-// Unwrap returns it.
+// Unwrap returns the wrapped error.
 func (s *stopError) Unwrap() error { return s.err }
 
-// reset forgets what an earlier pass found.
+// reset discards the results of an earlier pass.
 func (w *walk) reset() error {
 	w.passResult = passResult{rowIndex: rowIndex{operations: map[operationKey]uint32{}}}
 	if !w.audited {
@@ -66,7 +64,7 @@ func (w *walk) reset() error {
 	return err
 }
 
-// firstRow is where a pass has to begin for this walk.
+// firstRow returns the row at which a pass must start.
 func (w *walk) firstRow(format authority.Format) startRow {
 	if w.resume == nil {
 		return startRow{cursor: 1}
@@ -77,7 +75,8 @@ func (w *walk) firstRow(format authority.Format) startRow {
 	return startRow{cursor: w.resume.cursor, offset: w.resume.Row}
 }
 
-// acceptRow adds a row whose own checks passed.
+// acceptRow checks the next row's cursor and operation id, reports any error from hashing it, and then counts and
+// visits it.
 func (w *walk) acceptRow(r *row) error {
 	if w.resume != nil && r.number <= w.resume.cursor {
 		return w.checkBookmarkRow(r)
@@ -131,8 +130,8 @@ func (w *walk) countRow(r *row) {
 	}
 }
 
-// checkBookmarkRow compares a remembered row; the rows between its checkpoint and it
-// were only replayed.
+// checkBookmarkRow checks that the bookmarked row is unchanged. It ignores the rows between the checkpoint and
+// that row, which are read only to rebuild the state.
 func (w *walk) checkBookmarkRow(r *row) error {
 	if r.number < w.resume.cursor {
 		return nil
@@ -145,9 +144,9 @@ func (w *walk) checkBookmarkRow(r *row) error {
 	return nil
 }
 
-// duplicateCommittedError refuses a document in which a pass met rows that do not count: a
-// second `committed` follows, which is the one that does. What was shown
-// cannot be taken back, and a revision stands for all rows up to it.
+// duplicateCommittedError is the error for a document with two `committed` keys, if rows of the first were already
+// visited although only the second counts. Visits cannot be undone. Comparing the last visited revision detects
+// this, because a revision covers all rows up to it.
 func duplicateCommittedError() *refusal {
 	return violation("committed stands twice, and rows of the first were read").Field("committed")
 }
@@ -157,7 +156,7 @@ func rewrittenError(cursor authority.Cursor) *refusal {
 		At(uint64(cursor))
 }
 
-// finish makes the checks that need all rows, given the projection of the last.
+// finish runs the checks that need all rows. projection is that of the last row.
 func (w *walk) finish(h header, projection []byte) error {
 	if err := w.checkCount(h); err != nil {
 		return err
@@ -195,7 +194,7 @@ func checkHead(h header, revision string, projection []byte) error {
 	return nil
 }
 
-// transaction is the row in the words of the store contract.
+// transaction converts the row to an authority.Transaction.
 func (r *row) transaction() authority.Transaction {
 	return authority.Transaction{
 		Cursor: r.number, Revision: authority.Revision(r.storedRevision), OperationID: r.operationID,
@@ -207,8 +206,8 @@ func (r *row) authorityRow() authority.Row {
 	return authority.Row{Transaction: r.transaction(), StateDigest: r.digest}
 }
 
-// findings counts harmless oddities: one finding a kind, at the first row that
-// has it, so that a document full of them takes no more room than one with one.
+// findings collects harmless irregularities. It keeps only the first row and a count for each kind, so its size
+// does not grow with the journal.
 type findings struct {
 	kinds []finding
 }
@@ -251,7 +250,7 @@ func (f *findings) addRow(r *row) {
 	}
 }
 
-// addHead looks at the read model of the newest row once more, record by record.
+// addHead checks the read model of the last row again, without modelCheck's fast path.
 func (f *findings) addHead(last row, projection []byte) {
 	for _, kind := range f.kinds {
 		if kind.Code == authority.FindingReadModel {
@@ -263,7 +262,7 @@ func (f *findings) addHead(last row, projection []byte) {
 	}
 }
 
-// list is the findings as an audit gives them.
+// list returns the findings for an authority.Lineage.
 func (f *findings) list() authority.Findings {
 	var list authority.Findings
 	for _, kind := range f.kinds {

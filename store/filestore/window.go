@@ -13,41 +13,40 @@ import (
 // span is a range of bytes of the document.
 type span struct{ start, end int64 }
 
-// windowSize is how much of a document is looked at together. It is kept at
-// twice the length of the value at hand.
+// windowSize is the minimum number of bytes that a window buffers. For a longer value, the buffer doubles until
+// the value fits.
 const windowSize = 1 << 20
 
-// largestValue bounds one commit or head that is read. It is no less than LoopX's limit for the
-// whole journal, because earlier releases wrote commits of any size.
+// largestValue limits the size of a commit or head that is read. It is at least LoopX's limit for the whole
+// journal, because journals from earlier releases may contain commits of any size.
 const largestValue = 512 << 20
 
-// largestCommit bounds one that is written, at four times what LoopX's SQLite store takes.
+// largestCommit limits the size of a commit that is written. It is four times the limit of LoopX's SQLite store.
 const largestCommit = 64 << 20
 
 var errValueTooLarge = &system.LimitError{Name: "the journal", Limit: system.MiB(largestValue) + " a commit"}
 
-// window is the part of a document that is in memory. Slices of it are valid
-// until it moves.
+// window is a sliding buffer over a byte range of a document. Slices of it are valid until it moves.
 type window struct {
 	source io.ReaderAt
 	buf    []byte
-	pos    int   // of the next byte not taken
+	pos    int   // index in buf of the next unread byte
 	base   int64 // offset of buf[0] in the document
-	end    int64 // offset where this window's world ends
+	end    int64 // document offset at which the range ends
 }
 
 func newWindow(source io.ReaderAt, at span) *window {
 	return &window{source: source, base: at.start, end: at.end}
 }
 
-// offset is the place of the next byte in the document.
+// offset returns the document offset of the next unread byte.
 func (w *window) offset() int64 { return w.base + int64(w.pos) }
 
-// rest is what is in memory and not taken.
+// rest returns the buffered bytes that are still unread.
 func (w *window) rest() []byte { return w.buf[w.pos:] }
 
-// fill brings in further bytes behind rest, at least doubling it where there are
-// any; io.EOF when the end is in memory already.
+// fill reads more bytes, at least doubling the unread part if the range allows. It returns io.EOF if the end of
+// the range is already buffered.
 func (w *window) fill() error {
 	if len(w.rest()) >= largestValue {
 		return errValueTooLarge
@@ -75,14 +74,14 @@ func (w *window) fill() error {
 	return nil
 }
 
-// ensure brings in bytes until n are there or the end is; it reports no error,
-// since the next more meets it again.
+// ensure reads until n unread bytes are buffered or the range ends. It ignores errors, because the next fill
+// returns them again.
 func (w *window) ensure(n int) {
 	for len(w.rest()) < n && w.fill() == nil {
 	}
 }
 
-// peek returns the next byte, 0 at the end, which is never part of a JSON structure.
+// peek returns the next byte, or 0 at the end. No JSON token starts with 0.
 func (w *window) peek() (byte, error) {
 	if w.pos == len(w.buf) {
 		if err := w.fill(); err == io.EOF {
@@ -105,11 +104,11 @@ func (w *window) skipSpace() (byte, error) {
 	}
 }
 
-// readValue brings a whole value into memory and takes it.
+// readValue buffers the next whole value and consumes it.
 func (w *window) readValue() ([]byte, error) {
 	for {
 		var f valueScanner
-		// Skip is the faster framer, but a value cut short ends for it where text does.
+		// Skip is faster than valueScanner, but cannot tell a truncated value from one that ends with the buffer.
 		if n := canonical.Skip(w.rest()); n > 0 && n < len(w.rest()) && isSelfDelimiting(w.rest()) {
 			return w.take(n), nil
 		}
@@ -124,13 +123,13 @@ func (w *window) readValue() ([]byte, error) {
 	}
 }
 
-// isSelfDelimiting reports whether a value ends with its own closing mark.
+// isSelfDelimiting reports whether text starts with an object, array or string, which has a closing delimiter.
 func isSelfDelimiting(text []byte) bool {
 	kind := canonical.Kind(text)
 	return kind == canonical.Object || kind == canonical.Array || kind == canonical.String
 }
 
-// finalScalar is a scalar that ends where the text does.
+// finalScalar consumes a number or keyword that ends at the end of the range. Any other value is truncated.
 func (w *window) finalScalar(f *valueScanner) ([]byte, error) {
 	if !f.scalar {
 		return nil, w.syntaxError("unexpected end")
@@ -144,7 +143,7 @@ func (w *window) take(n int) []byte {
 	return taken
 }
 
-// skipValue takes a value without holding it, and returns where it stood.
+// skipValue skips the next value without buffering all of it, and returns its byte range.
 func (w *window) skipValue() (span, error) {
 	place := span{start: w.offset()}
 	var f valueScanner
@@ -171,16 +170,16 @@ func (w *window) syntaxError(reason string) error {
 	return &canonical.SyntaxError{Offset: int(w.offset()), Reason: reason}
 }
 
-// valueScanner finds the end of a JSON value by its quotes and brackets alone. It
-// proves nothing: what it frames is given to the canonical package.
+// valueScanner finds the end of a JSON value incrementally, by its quotes and brackets alone. It leaves validation
+// to package canonical.
 type valueScanner struct {
 	depth    int
 	inString bool
 	escaped  bool
-	scalar   bool // a number or a word, which ends where something else begins
+	scalar   bool // the value is a number or keyword, which has no closing delimiter
 }
 
-// What a byte means outside and inside of strings.
+// Classes of bytes outside strings.
 const (
 	plain = iota
 	opening
@@ -199,8 +198,8 @@ var byteClass = func() (table [256]byte) {
 	return table
 }()
 
-// feed takes text up to the end of the value and returns how many bytes of text
-// belong to it and whether it ended.
+// feed scans the next chunk of a value. It returns how many bytes of text belong to the value, and whether the
+// value has ended.
 func (f *valueScanner) feed(text []byte) (n int, done bool) {
 	for i := 0; i < len(text); i++ {
 		if f.inString {
@@ -236,8 +235,7 @@ func (f *valueScanner) feed(text []byte) (n int, done bool) {
 	return len(text), false
 }
 
-// scanString goes on inside a string and returns the place of the quote that ends
-// it, or the end of text.
+// scanString continues inside a string. It returns the index of the closing quote, or len(text).
 func (f *valueScanner) scanString(text []byte, i int) int {
 	if f.escaped {
 		f.escaped = false

@@ -8,22 +8,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// audit walks the history and sums it up.
+// audit is the state of one running audit.
 type audit struct {
 	store           *Store
 	from            *authority.Bookmark
 	visit           func(authority.Row) error
 	logical         *authority.LogicalHash
 	lineage         authority.Lineage
-	bookmarkMatched bool                // the bookmark's row stands where it stood
-	retainedHead    authority.Canonical // the last head that was retained, nil for none
+	bookmarkMatched bool                // the bookmarked row was found unchanged, or there is no bookmark
+	retainedHead    authority.Canonical // the head of the retained history, or nil
 }
 
 var errRewritten = errors.New("rewritten")
 
-// Audit proves the retained history and reads the files. A bookmark spares no work; it
-// says which row must stand where, and rows up to it are not shown to visit. Its
-// refusals are *authority.Error: ReasonDefect for files that something blocks, ReasonRewritten.
+// Audit verifies the retained history and parses the files. A bookmark saves no work: its row must be unchanged,
+// and rows up to it are not passed to visit. The errors are *authority.Error: ReasonDefect if a hold blocks the
+// files, and ReasonRewritten if the bookmark does not match.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a := &audit{store: s, from: from, visit: visit, logical: authority.NewLogicalHash(), bookmarkMatched: from == nil || from.Cursor == 0}
 	a.lineage.Format, a.lineage.Identity = authority.FormatLegacy, Identity(s.options.GoalID)
@@ -40,7 +40,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 		return authority.Lineage{}, err
 	}
 	if kept, err := s.loadFiles(); err == nil && kept.Files.FirstRules {
-		a.retainedHead = nil // nothing of a retained head was carried over then
+		a.retainedHead = nil // the first release carried nothing over from a retained head
 	}
 	row, err := s.buildRow(a.lineage.End.Cursor, a.retainedHead)
 	if err != nil {
@@ -64,7 +64,7 @@ func (a *audit) wrapError(err error) error {
 	return err
 }
 
-// addRow adds a row.
+// addRow hashes a row and checks it against the bookmark. It counts and visits only rows after the bookmark.
 func (a *audit) addRow(row authority.Row) error {
 	a.logical.Add(row)
 	a.lineage.End = authority.Bookmark{Cursor: row.Cursor, Revision: row.Revision, StateDigest: row.StateDigest, Logical: a.logical.State()}

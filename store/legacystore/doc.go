@@ -1,8 +1,7 @@
-// Package legacystore shows the legacy files of a Goal as a store that can be read: a
-// history of one transaction, whose projection is what the files say and whose event
-// and receipt have the form that LoopX's own import gives them. Where the Goal was in
-// a store before and came back, the history that was retained then comes first.
+// Package legacystore presents a Goal's Markdown files as a read-only store. The store has one transaction, whose
+// projection is the content of the files, and whose event and receipt have the form of LoopX's own import. If the
+// Goal was rolled back from another store, the history retained by that rollback comes first.
 //
-// The files are those kept at a freeze, in one document; while nothing is frozen they
-// are read where they are. Nothing is ever written: the legacy files take no commit.
+// It reads the copy of the files that a freeze saved in one document or, before a freeze, the live files. It never
+// writes.
 package legacystore

@@ -2,9 +2,10 @@ package legacystore
 
 import "github.com/loopx-project/loopx-migrate/legacy"
 
-// OpenFirstRules is Open for a migration that the first release began; see legacy.Files.FirstRules.
+// OpenFirstRules is Open for a migration that was started by the first release of this tool; see
+// legacy.Files.FirstRules.
 func OpenFirstRules(options Options) *Store {
-	options.Heads = nil // they remember heads by the bytes of the files alone
+	options.Heads = nil // the cache key is only the files' bytes, not the rules
 	s := Open(options)
 	read := s.loadFiles
 	s.loadFiles = func() (legacy.Kept, error) {

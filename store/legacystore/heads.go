@@ -9,16 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// Heads remember what files said last. It follows from their bytes alone, and is known again by their SHA-256.
+// Heads caches the head that was last parsed from Markdown files. A head depends only on the files' bytes, so
+// their SHA-256 is the cache key.
 type Heads struct {
 	mu     sync.Mutex
-	files  authority.Digest // of the document that would keep them
+	files  authority.Digest // digest of the files, encoded as a legacy.Kept
 	head   authority.Canonical
 	source authority.Digest
 }
 
-// headFor is the head that files stand for, and the digest of the one that they say, with their own mode. Files that something
-// blocks are never remembered.
+// headFor returns the head of the files, and the digest that this head has with the files' own handoff mode
+// instead of files.Mode. Files that a hold blocks are never cached.
 func (h *Heads) headFor(files legacy.Files) (authority.Canonical, authority.Digest, error) {
 	if h == nil {
 		return parseHead(files)
@@ -40,7 +41,7 @@ func (h *Heads) headFor(files legacy.Files) (authority.Canonical, authority.Dige
 }
 
 func parseHead(files legacy.Files) (authority.Canonical, authority.Digest, error) {
-	goal := legacy.Inspect(files, time.Time{}) // the clock judges leases, which no head depends on
+	goal := legacy.Inspect(files, time.Time{}) // the time affects only the holds on leases, not the head
 	head, err := goal.Projection()
 	if err != nil {
 		return nil, authority.Digest{}, err

@@ -8,10 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// errFound ends an audit that has seen enough.
+// errFound stops an audit early, once the wanted row is found.
 var errFound = errors.New("found")
 
-// Load is what the files say, behind the history that was retained.
+// Load returns the head parsed from the files. Its cursor follows the retained history.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	var head authority.Head
 	_, err := s.Audit(ctx, nil, func(row authority.Row) error {
@@ -40,7 +40,7 @@ func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Rece
 	return receipt, err
 }
 
-// Scan reads the history from its beginning up to the page.
+// Scan audits the whole history and returns one page of it.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	speaker := authority.Speaker{Kind: authority.KindLegacy, Goal: s.options.GoalID}
 	if err := authority.CheckLimit(limit); err != nil {
@@ -63,17 +63,17 @@ func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (au
 	return b.Page(rows), speaker.Answer("scan", err, authority.Error{})
 }
 
-// Commit is refused: the legacy files are written by LoopX's commands and by nothing here.
+// Commit always fails, because only LoopX's commands write the Markdown files.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	return authority.Applied{}, s.CheckCommit(ctx, request)
 }
 
-// CheckCommit refuses.
+// CheckCommit always fails, like Commit.
 func (s *Store) CheckCommit(context.Context, authority.CommitRequest) error {
 	return s.newError("commit", authority.ClassUnavailable, authority.ReasonWriteUnavailable, "the Markdown files take no commit", nil)
 }
 
-// View is the history as it was audited; the files of a store are read once.
+// View audits the history and returns a view of it. The view is stable because a Store reads the files only once.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	lineage, err := s.Audit(ctx, nil, nil)
 	if err != nil {
@@ -87,7 +87,7 @@ type view struct {
 	lineage authority.Lineage
 }
 
-// Lineage is what the audit proved.
+// Lineage returns the result of the view's audit.
 func (v view) Lineage() authority.Lineage { return v.lineage }
 
 // Operations returns every operation id in cursor order.
@@ -99,5 +99,5 @@ func (v view) Operations(ctx context.Context) (ids []string, err error) {
 	return ids, err
 }
 
-// Close keeps the store open, whose files these are.
+// Close does nothing; the view shares the store's files, and the store stays open.
 func (v view) Close() error { return nil }

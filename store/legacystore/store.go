@@ -21,32 +21,33 @@ const (
 	ReceiptSchema = "loopx_cold_source_import_receipt_v0"
 )
 
-// Retained is the history of a store the Goal was in before, as an archive.
+// Retained is an archive of the Goal's history from before a rollback to Markdown files.
 type Retained interface {
 	authority.Auditor
 	io.Closer
 }
 
-// Options name the files.
+// Options says which files to read.
 type Options struct {
 	GoalID string
-	// Kept is the path of a document of kept files. Without it Live reads the files.
+	// Kept is the path of the copy of the files that a freeze saved. If it is empty, Live is called to read the
+	// files.
 	Kept string
 	Live func() (legacy.Files, error)
-	// Retained is what the history begins with, nil for nothing.
+	// Retained is the history that precedes the files, or nil.
 	Retained Retained
-	// Heads are shared by the stores of a process, nil for none: a move reads the same files many times.
+	// Heads is a cache to share with other stores, or nil. A migration reads the same files many times.
 	Heads *Heads
 }
 
-// Store is read only. It reads the files once, when it is first asked.
+// Store is a read-only store over Markdown files. It reads them once, on first use.
 type Store struct {
 	authority.Named
 	options   Options
 	loadFiles func() (legacy.Kept, error)
 }
 
-// Open names the files; nothing is looked up yet.
+// Open returns a Store without reading the files.
 func Open(options Options) *Store {
 	return &Store{Named: authority.Name(authority.KindLegacy, options.GoalID), options: options, loadFiles: sync.OnceValues(func() (legacy.Kept, error) { return readFiles(options) })}
 }
@@ -67,18 +68,19 @@ func readFiles(options Options) (legacy.Kept, error) {
 	return kept, err
 }
 
-// Identity of a Goal's legacy files: a name and no more, since files have no incarnation.
+// Identity returns the store identity of a Goal's Markdown files. Files have no identity of their own, so it is
+// derived from the Goal id.
 func Identity(goal string) authority.Identity {
 	sum := authority.DigestOf([]byte("loopx-migrate legacy files\n" + strconv.Itoa(len(goal)) + ":" + goal))
 	return authority.Identity(string(authority.KindLegacy) + ":" + sum.String()[:32])
 }
 
-// Identity is the same for every reading of this Goal's files.
+// Identity returns the identity that is derived from the Goal id.
 func (s *Store) Identity(context.Context) (authority.Identity, error) {
 	return Identity(s.options.GoalID), nil
 }
 
-// Close gives the retained history back.
+// Close closes the retained history.
 func (s *Store) Close() error {
 	if s.options.Retained == nil {
 		return nil
@@ -86,12 +88,12 @@ func (s *Store) Close() error {
 	return s.options.Retained.Close()
 }
 
-// newError is every error of this store.
+// newError returns an *authority.Error for this store.
 func (s *Store) newError(verb string, class authority.Class, reason authority.Reason, detail string, err error) *authority.Error {
 	return &authority.Error{Verb: verb, Kind: authority.KindLegacy, Goal: s.options.GoalID, Class: class, Reason: reason, Detail: detail, Err: err}
 }
 
-// classifyReadError sorts what kept the files from being read. Of a path only the cause is told.
+// classifyReadError converts a failure to read or parse the files to a store error, without any path.
 func (s *Store) classifyReadError(verb string, err error) error {
 	var path *fs.PathError
 	var held *legacy.HoldError
@@ -108,7 +110,7 @@ func (s *Store) classifyReadError(verb string, err error) error {
 	return s.newError(verb, authority.ClassUnavailable, authority.ReasonReadUnavailable, "", err)
 }
 
-// buildRow is what the files say, as the row after a cursor and the head that stood there, nil for none.
+// buildRow converts the files to the row that follows cursor after. before is the head at that cursor, or nil.
 func (s *Store) buildRow(after authority.Cursor, before authority.Canonical) (authority.Row, error) {
 	kept, err := s.loadFiles()
 	if err != nil {
@@ -131,7 +133,8 @@ func (s *Store) buildRow(after authority.Cursor, before authority.Canonical) (au
 	return authority.Row{Transaction: tx, StateDigest: authority.DigestOf(head)}, nil
 }
 
-// importRecord is a list of one event or receipt. source is the digest of the head as the files say it, with their own mode.
+// importRecord returns a list with the import's single event or receipt. source is the digest of the head with the
+// files' own handoff mode.
 func (s *Store) importRecord(schema string, kept legacy.Kept, source authority.Digest) authority.Canonical {
 	m := canonical.Map{}
 	m.SetText("goal_id", s.options.GoalID)

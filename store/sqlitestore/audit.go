@@ -10,19 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Audit proves the history from an empty root: every delta replayed, every digest,
-// parent and checkpoint, canonical form, the file's own integrity and its objects. What
-// LoopX's audit reports has LoopX's reason and sentence; what only this one sees is
-// ReasonDefect, a version-1 database ReasonFormatUnsupported, nesting beyond what LoopX
-// reads back ReasonDepth. Oddities that change no answer are findings.
+// Audit verifies the history from the empty state: it applies every delta and checks every digest, parent and
+// checkpoint, canonical form, and the database's integrity and schema. A defect that LoopX's audit also reports
+// gets LoopX's reason and message; any other is ReasonDefect. A version 1 database is ReasonFormatUnsupported, and
+// nesting too deep for LoopX is ReasonDepth. Irregularities that do not affect reads are findings.
 //
-// From a bookmark, the row it names is proved from its covering checkpoint (at most 63
-// rows are read again) and the audit goes on behind it; the file as a whole is not checked
-// again, and the findings of the Lineage speak of the rows read. Its counts are those of
-// the whole history.
+// With a bookmark, Audit verifies the bookmarked row from its checkpoint (rereading at most 63 rows) and continues
+// after it. It skips the checks of the whole file, and its findings cover only the rows that it read. The counts
+// still cover the whole history.
 //
-// When an Untouched database is written meanwhile, the audit goes on behind the last row
-// shown, on the database as it is then.
+// If a database in mode Untouched is written meanwhile, the audit reopens it and continues after the last visited
+// row.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
@@ -58,12 +56,12 @@ func (s *Store) auditUntilUnchanged(ctx context.Context, a *audit) error {
 	}
 }
 
-// audit is one audit and how far it has come.
+// audit is the state of one running audit.
 type audit struct {
 	authority.Trail
-	fromStart        bool           // from the beginning: the file itself is checked too
-	lastCommitDigest string         // digest of the last commit; empty from a bookmark of an earlier release
-	findings         map[string]int // how many of each code
+	fromStart        bool           // no bookmark was given, so the file itself is checked too
+	lastCommitDigest string         // empty if an earlier release's bookmark lacks it
+	findings         map[string]int // number of findings by code
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -78,8 +76,8 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 	return a, nil
 }
 
-// A bookmark's position is how many events and receipts the rows up to it have, and the digest of its commit:
-// the revision only counts, and another commit may lead to the same state.
+// formatPosition encodes Bookmark.Position: the numbers of events and receipts so far, and the commit digest. The
+// digest is needed because a SQLite revision is only a counter, and a different commit may lead to the same state.
 
 func formatPosition(l authority.Lineage, mark string) string {
 	return strings.TrimSpace(fmt.Sprintf("%d events, %d receipts %s", l.Events, l.Receipts, mark))
@@ -94,7 +92,7 @@ func parsePosition(text string) (events, receipts uint64, mark string, err error
 	return events, receipts, mark, err
 }
 
-// finishWithoutFile is an audit of a file that is not there.
+// finishWithoutFile completes the audit of a database that does not exist.
 func (a *audit) finishWithoutFile() error {
 	if a.Last.Cursor != 0 {
 		return authority.Rewritten("the database is gone").At(uint64(a.Last.Cursor))
@@ -104,7 +102,7 @@ func (a *audit) finishWithoutFile() error {
 	return nil
 }
 
-// run audits what the session shows, from a.Last to the head.
+// run audits the rows after a.Last up to the head.
 func (a *audit) run(ctx context.Context, s *session) error {
 	if err := s.checkMetadata(); err != nil {
 		return markUpgradeNeeded(err)
@@ -130,7 +128,8 @@ func (a *audit) run(ctx context.Context, s *session) error {
 	return a.finish(s, end)
 }
 
-// markUpgradeNeeded tells a database that LoopX can migrate from one that is broken.
+// markUpgradeNeeded changes the error for a version 1 database to ReasonFormatUnsupported, because LoopX can
+// upgrade it and it is not damaged.
 func markUpgradeNeeded(err error) error {
 	if said, is := errors.AsType[*refusal](err); is && said.Made.Detail == versionOne {
 		said.Made.Reason = authority.ReasonFormatUnsupported
@@ -138,7 +137,7 @@ func markUpgradeNeeded(err error) error {
 	return err
 }
 
-// startReplayer is the replayer that stands on the last row proved, which must stand there still.
+// startReplayer returns a replayer positioned at a.Last, after checking that this row is unchanged.
 func (a *audit) startReplayer(ctx context.Context, s *session, end headState) (*replayer, error) {
 	p := &replayer{identity: s.identity}
 	at := uint64(a.Last.Cursor)
@@ -162,7 +161,7 @@ func (a *audit) startReplayer(ctx context.Context, s *session, end headState) (*
 	return p, err
 }
 
-// finish closes the lineage when the last row is the head.
+// finish checks that the last row is the head, and completes the lineage.
 func (a *audit) finish(s *session, end headState) error {
 	if uint64(a.Last.Cursor) != end.cursor {
 		return violation(notContiguous).Field("commits.cursor").At(uint64(a.Last.Cursor) + 1)
@@ -189,7 +188,7 @@ func (a *audit) finish(s *session, end headState) error {
 	return nil
 }
 
-// maxFindingsPerCode is how many findings of one code are kept; the rest says nothing new.
+// maxFindingsPerCode limits how many findings with the same code are kept.
 const maxFindingsPerCode = 100
 
 func (a *audit) addFinding(finding authority.Finding) {

@@ -9,20 +9,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Codes of harmless oddities that only a SQLite store has.
+// Codes of harmless irregularities that occur only in SQLite.
 const (
 	// FindingExtraObject: an index, a trigger or a view that is neither LoopX's nor this program's.
 	FindingExtraObject = "extra_object"
-	// FindingFence: triggers of this tool's fence stand in the database.
+	// FindingFence: the database contains this tool's fence triggers.
 	FindingFence = "fence_engaged"
-	// FindingSchema: a table of LoopX's is not defined as LoopX defines it.
+	// FindingSchema: the definition of one of LoopX's tables differs from LoopX's.
 	FindingSchema = "schema_differs"
 	// FindingApplicationID: application_id is set; LoopX leaves it at 0.
 	FindingApplicationID = "application_id_set"
 )
 
-// inspectFile checks the file: b-trees, indexes and constraints, foreign keys, operation ids,
-// and whatever stands in it beside LoopX's tables.
+// inspectFile checks the database as a whole: b-trees, indexes, constraints, foreign keys, unique operation ids,
+// and objects other than LoopX's tables.
 func (a *audit) inspectFile(s *session) error {
 	a.Lineage.Findings, a.findings = nil, map[string]int{}
 	for _, check := range []struct{ field, query, fine string }{
@@ -57,7 +57,7 @@ func defectError(field, detail string) *refusal {
 	return r
 }
 
-// queryText is the first column of the only row, empty when there is none.
+// queryText returns the first column of a query's first row, or "" if there is no row.
 func (s *session) queryText(query string) (text string, err error) {
 	err = s.queryRow([]any{&text}, query)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -66,8 +66,8 @@ func (s *session) queryText(query string) (text string, err error) {
 	return text, err
 }
 
-// inspectObjects notes what is not LoopX's. That is no defect: the rows are verified by their digests, whatever
-// has written them. sqlite_ names are SQLite's own.
+// inspectObjects adds a finding for each schema object that is not LoopX's. These are not defects, because the
+// rows are verified by their digests, whatever wrote them. Names that start with sqlite_ are SQLite's own.
 func (a *audit) inspectObjects(s *session) error {
 	fence, err := s.readFence()
 	if err != nil {
@@ -98,7 +98,7 @@ func (a *audit) inspectObjects(s *session) error {
 	}, "SELECT type, name, coalesce(sql, '') FROM sqlite_master WHERE name NOT GLOB 'sqlite_*' ORDER BY name")
 }
 
-// tableDefinition is LoopX's text for a table, empty for a table that is not LoopX's.
+// tableDefinition returns LoopX's CREATE TABLE statement for a table, or "" if the table is not LoopX's.
 func tableDefinition(table string) string {
 	for _, text := range schema {
 		if strings.HasPrefix(text, "CREATE TABLE "+table+" (") {
@@ -108,8 +108,8 @@ func tableDefinition(table string) string {
 	return ""
 }
 
-// unquoteTableNames undoes the quotes that SQLite puts round table names when LoopX's migration
-// from version 1 renames them.
+// unquoteTableNames removes the quotes that SQLite adds to table names when LoopX's upgrade from version 1 renames
+// the tables.
 func unquoteTableNames(text string) string {
 	for _, table := range []string{"commits", "checkpoints", "head"} {
 		text = strings.ReplaceAll(text, `"`+table+`"`, table)
@@ -117,7 +117,7 @@ func unquoteTableNames(text string) string {
 	return text
 }
 
-// inspectCheckpoints notes checkpoints that no read ever looks for.
+// inspectCheckpoints adds a finding for each checkpoint at a cursor where no read looks for one.
 func (a *audit) inspectCheckpoints(s *session) error {
 	return s.eachRow(func(rows *sql.Rows) error {
 		var cursor int64

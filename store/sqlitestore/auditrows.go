@@ -13,23 +13,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// replayedRow is a row whose state was replayed, on its way to the commit digest and the visitor.
+// replayedRow is a row whose projection has been rebuilt, but whose commit digest is not yet checked.
 type replayedRow struct {
 	record
 	parsed     canonical.Delta
 	projection []byte
-	sum        authority.Digest // zero until check has run
+	sum        authority.Digest // state digest; zero until checkState has run
 	findings   authority.Findings
 }
 
-// Rows pass between the goroutines in batches, since handing over a short row costs more than proving it.
-// A batch may be longer by one row.
+// Rows pass between the goroutines in batches, because sending a short row costs more than verifying it. A batch
+// may exceed its size by one row.
 const (
 	auditBatches    = 3
 	auditBatchBytes = 256 << 10
 )
 
-// replayedBatch is a run of rows, and the error that follows them.
+// replayedBatch is a group of consecutive rows, and any error that occurred after them.
 type replayedBatch struct {
 	rows []replayedRow
 	text []byte // holds their projections
@@ -37,8 +37,8 @@ type replayedBatch struct {
 	err  error
 }
 
-// verifyRows replays the rows behind start and shows them. Two goroutines share the work: one reads
-// and replays, the caller's takes the commit digest, the logical digest and the visitor.
+// verifyRows verifies and visits the rows after start. One goroutine reads the rows and applies their deltas; the
+// caller's goroutine checks the commit digests, updates the logical digest and calls the visitor.
 func (a *audit) verifyRows(ctx context.Context, s *session, start *replayer, end headState) error {
 	// Each channel has room for all batches, so no send waits.
 	full, free := make(chan *replayedBatch, auditBatches), make(chan *replayedBatch, auditBatches)
@@ -46,7 +46,7 @@ func (a *audit) verifyRows(ctx context.Context, s *session, start *replayer, end
 		free <- &replayedBatch{}
 	}
 	var reading sync.WaitGroup
-	defer reading.Wait() // the connection is free again
+	defer reading.Wait() // the goroutine must be done with the connection before we return
 	replaying, stop := context.WithCancel(ctx)
 	defer stop()
 	defer close(free)
@@ -103,11 +103,11 @@ func (a *audit) visitRow(id authority.Identity, row replayedRow) error {
 	return nil
 }
 
-// replayRows replays the rows behind p to the end and sends them.
+// replayRows rebuilds the projections of all rows after p, and sends them in batches.
 func (s *session) replayRows(ctx context.Context, p *replayer, end uint64, full chan<- *replayedBatch, free <-chan *replayedBatch) {
 	b := <-free
 	err := s.eachRecord(ctx, p.cursor+1, math.MaxInt64, func(r record) error {
-		// A waiting batch means that the other goroutine is the slower one.
+		// If a batch is waiting, the receiver is the bottleneck, so check the state digest here.
 		if err := s.replayRow(p, r, b, len(full) > 0); err != nil || b.size < auditBatchBytes {
 			return err
 		}
@@ -128,7 +128,8 @@ func (s *session) replayRows(ctx context.Context, p *replayer, end uint64, full 
 
 var errAuditStopped = errors.New("nobody listens any more")
 
-// replayRow adds a row to the batch. Unless it is to check the row, it leaves that to the receiver.
+// replayRow rebuilds one row's projection and adds the row to the batch. Unless check is set or the row has a
+// checkpoint, it leaves checkState to the receiver.
 func (s *session) replayRow(p *replayer, r record, b *replayedBatch, check bool) error {
 	if err := p.applyDelta(r); err != nil {
 		return err
@@ -157,7 +158,7 @@ func (s *session) replayRow(p *replayer, r record, b *replayedBatch, check bool)
 	return nil
 }
 
-// checkState proves the state digest and looks for oddities.
+// checkState verifies the state digest and collects the row's findings.
 func (row *replayedRow) checkState() (err error) {
 	if row.sum = authority.DigestOf(row.projection); !digestEquals(row.sum, row.state) {
 		return stateDigestError(row.record)
@@ -166,7 +167,7 @@ func (row *replayedRow) checkState() (err error) {
 	return err
 }
 
-// verifyCheckpoint proves that a checkpoint holds the state that was replayed.
+// verifyCheckpoint checks that the stored checkpoint equals the state rebuilt from the deltas.
 func (s *session) verifyCheckpoint(r record, state []byte) (respelled bool, err error) {
 	projection, digest, respelled, err := s.readCheckpoint(r.cursor)
 	if err != nil {
@@ -182,9 +183,8 @@ func newFinding(r record, code, field string) authority.Finding {
 	return authority.Finding{Code: code, Cursor: authority.Cursor(r.cursor), OperationID: r.operationID, Field: field}
 }
 
-// findOddities looks at what the row brought: its events, its receipts, and the delta, which
-// holds every value that is new in the projection. A delta may be spelled otherwise than
-// LoopX builds it, since its text enters no digest.
+// findOddities returns the findings for a row's events, receipts and delta. The delta contains every new value of
+// the projection. Its text may differ from LoopX's layout, because no digest covers it.
 func findOddities(r record, delta canonical.Delta) (found authority.Findings, err error) {
 	respelled := strings.Fields(r.nonCanonical)
 	for _, column := range []struct {
@@ -202,7 +202,7 @@ func findOddities(r record, delta canonical.Delta) (found authority.Findings, er
 		if odd.InexactInteger {
 			found = append(found, newFinding(r, authority.FindingInexactInteger, column.name))
 		}
-		if odd.Respelled { // only the delta can still be
+		if odd.Respelled { // only the delta; the other columns were converted already
 			respelled = append(respelled, "delta")
 		}
 	}

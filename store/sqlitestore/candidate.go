@@ -15,17 +15,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// CandidateOptions says where a candidate stands and what it will be.
+// CandidateOptions gives the path, Goal and identity of a candidate.
 type CandidateOptions struct {
 	Path     string
 	GoalID   string
 	Identity authority.Identity
 	// BusyWait is as in Options.
 	BusyWait time.Duration
-	// Proved is a row up to which an audit has proved the candidate, zero for none.
+	// Proved is the last row that an audit has verified, or zero.
 	Proved authority.Cursor
-	// BatchRows is how many rows share a transaction; zero is 4096. A batch also ends at
-	// 16 MiB of text.
+	// BatchRows is the number of rows per SQLite transaction; zero means 4096. A batch also ends at 16 MiB of
+	// text.
 	BatchRows int
 }
 
@@ -34,31 +34,29 @@ const (
 	batchBytes       = 16 << 20
 )
 
-// Candidate is a database under construction, which nobody takes for an authority yet.
-// It is used by one goroutine at a time. After an error of Append, Flush or Seal only
-// Close is of use; what was durable stays so, and OpenCandidate goes on from there.
+// Candidate is a database that is being loaded and is not yet the authority. It is not safe for concurrent use.
+// After Append, Flush or Seal fails, only Close may be called; the durable rows remain, and OpenCandidate resumes
+// after them.
 type Candidate struct {
 	options      CandidateOptions
 	session      *session
 	durable      historyTip    // the last row that is durable
-	lastAppended uint64        // the last row that was appended
-	pipeline     *loadPipeline // the goroutines that load, nil before the first row
+	lastAppended uint64        // cursor of the last appended row
+	pipeline     *loadPipeline // nil before the first Append
 	sealed       bool
 }
 
-// historyTip is a row as far as its successor needs it.
+// historyTip is the part of the newest row that is needed to append the next one.
 type historyTip struct {
 	cursor     uint64
 	projection []byte
 	sum        authority.Digest
 }
 
-// CreateCandidate makes a database with LoopX's schema and the identity, and nothing in
-// it. The path must be free: no file, an empty file, or a database without any content.
-// Anything else stays byte for byte as it is and is refused: ReasonForeignStore for
-// what is no database, somebody else's, another Goal's or this Goal's already,
-// ReasonFormatUnsupported for LoopX's version 1, ReasonFileSystem before a file is made
-// on a network file system.
+// CreateCandidate creates an empty database with LoopX's schema and the given identity. The path must be free: no
+// file, an empty file, or a database with no content. Anything else is left unchanged and refused: with
+// ReasonFormatUnsupported for LoopX's version 1, and otherwise with ReasonForeignStore, even for this Goal's own
+// database. On a network file system it fails with ReasonFileSystem before creating a file.
 func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := createCandidate(ctx, o)
 	return c, wrapErrorFor(verbLoad, o.GoalID, err, writeFailure)
@@ -108,7 +106,7 @@ func createCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 	return startCandidate(ctx, o, store, accessCreate)
 }
 
-// startCandidate opens the database, with its schema installed, where its history ends.
+// startCandidate opens the database, installs the schema if it is new, and finds the end of its history.
 func startCandidate(ctx context.Context, o CandidateOptions, store Options, how access) (*Candidate, error) {
 	in, err := openSession(ctx, o.Path, how, walJournal, store)
 	if err != nil {
@@ -129,9 +127,9 @@ func startCandidate(ctx context.Context, o CandidateOptions, store Options, how 
 	return c, nil
 }
 
-// OpenCandidate takes a candidate up again, at the row Head tells. ClassMissing when
-// there is none yet, also when making it was interrupted; CreateCandidate can then be used.
-// The ends of the history are proved as for a commit, the rest is for an audit.
+// OpenCandidate resumes a candidate after the row that Head returns. It fails with ClassMissing if there is no
+// candidate or its creation was interrupted; use CreateCandidate then. It verifies the head as a commit does, and
+// leaves the other rows to an audit.
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := openCandidate(ctx, o)
 	return c, wrapErrorFor(verbLoad, o.GoalID, err, readFailure)
@@ -171,11 +169,9 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 	return authority.Cursor(c.durable.cursor), c.durable.sum, nil
 }
 
-// Append takes the next row. Its bytes must be canonical, as authority.Row promises, and
-// are copied; a StateDigest that is set is believed, since whoever loads a candidate
-// proves it by an audit afterwards. A row out of turn, or one this store cannot hold, is
-// ReasonInvalidCommit or ReasonCapacity; an operation id that was there before is
-// ClassConflict, maybe only at a later call.
+// Append copies and queues the next row, which must be canonical. A non-zero StateDigest is trusted, because the
+// caller audits the candidate afterwards. A row with the wrong cursor, or one that SQLite cannot hold, is
+// ReasonInvalidCommit or ReasonCapacity. A repeated operation id is ClassConflict, possibly only in a later call.
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	return wrapErrorFor(verbLoad, c.options.GoalID, c.append(ctx, row), writeFailure)
 }
@@ -210,8 +206,8 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	return nil
 }
 
-// Flush makes every appended row durable. A COMMIT that fails is ClassAmbiguous: only
-// OpenCandidate can tell what it left.
+// Flush makes every appended row durable. A failed COMMIT is ClassAmbiguous; call OpenCandidate to learn which
+// rows were saved.
 func (c *Candidate) Flush(ctx context.Context) error {
 	return wrapErrorFor(verbLoad, c.options.GoalID, c.flush(ctx), writeFailure)
 }
@@ -230,9 +226,9 @@ func (c *Candidate) flush(ctx context.Context) error {
 	return err
 }
 
-// Seal flushes, empties the log into the database, closes it and makes file and name
-// durable: afterwards nothing stands beside the file, and it may be moved. Sealing again
-// does nothing. When somebody else has the database open it is ReasonWriteUnavailable.
+// Seal flushes, checkpoints the write-ahead log, closes the database and syncs the file and its folder. The
+// database is then a single file that can be moved. A second call does nothing. If another process has the
+// database open, the error is ReasonWriteUnavailable.
 func (c *Candidate) Seal(ctx context.Context) error {
 	return wrapErrorFor(verbLoad, c.options.GoalID, c.seal(ctx), writeFailure)
 }
@@ -271,7 +267,7 @@ func stillOpenError(detail string) *refusal {
 	return newDraft(authority.ClassFailed, authority.ReasonWriteUnavailable, detail+"; another process has it open")
 }
 
-// truncateWAL moves the whole log into the database and cuts it to nothing.
+// truncateWAL checkpoints the whole write-ahead log into the database and truncates it.
 func (s *session) truncateWAL() error {
 	var busy, frames, moved int64
 	if err := s.queryRow([]any{&busy, &frames, &moved}, "PRAGMA wal_checkpoint(TRUNCATE)"); err != nil {
@@ -294,7 +290,7 @@ func syncFile(path string) error {
 	return faultio.SyncDir(filepath.Dir(path))
 }
 
-// Close gives up what was not flushed. After Seal there is nothing left to do.
+// Close discards the rows that were not flushed. After Seal it does nothing.
 func (c *Candidate) Close() error {
 	c.stopPipeline()
 	if c.session == nil {

@@ -20,15 +20,15 @@ const capacity = 16 << 20
 
 var revisionText = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^sqlite:[0-9a-f]{32}:[1-9][0-9]{0,18}$`) })
 
-// revisionShape is what LoopX's SQLite store takes for a revision at all.
+// revisionShape is the revision syntax that LoopX's SQLite store accepts.
 var revisionShape = &authority.RevisionShape{
 	Fits:    func(revision string) bool { return revisionText().MatchString(revision) },
 	Refusal: "expected revision is not one of a SQLite store",
 }
 
-// Commit appends one transaction. The order of its refusals is LoopX's: request, size,
-// history, revision, operation id. A repeated operation id is a conflict, whatever it
-// carries. ClassAmbiguous means that COMMIT itself failed.
+// Commit appends one transaction. It runs its checks in LoopX's order: request, size, history, revision, operation
+// id. A repeated operation id is a conflict, whatever the request contains. ClassAmbiguous means that COMMIT
+// itself failed.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	var applied authority.Applied
 	offered, err := normalize(request)
@@ -44,8 +44,8 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 	return applied, nil
 }
 
-// CheckCommit decides as Commit does, reading only. Under a fence it answers what the
-// write would.
+// CheckCommit runs the checks of Commit without writing. For a fenced database it returns the error that the write
+// would get.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	offered, err := normalize(request)
 	if err == nil {
@@ -72,7 +72,7 @@ func (s *Store) checkOffer(in *session, offered authority.Offer) error {
 	return err
 }
 
-// withWriteTransaction runs work in a write transaction on the store's own writing session.
+// withWriteTransaction runs work in a write transaction on the store's writer session.
 func (s *Store) withWriteTransaction(ctx context.Context, label string, work func(*session) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +88,7 @@ func (s *Store) withWriteTransaction(ctx context.Context, label string, work fun
 	in := s.writer
 	err := in.inWriteTransaction(ctx, label, func() error { return work(in) })
 	if _, reason := authority.DraftReason(err); reason == authority.ReasonOutcomeUnknown {
-		return errors.Join(err, s.closeConnections()) // the next verb looks at the file afresh
+		return errors.Join(err, s.closeConnections()) // the next call reopens the database
 	}
 	return err
 }
@@ -104,9 +104,8 @@ func normalize(r authority.CommitRequest) (o authority.Offer, err error) {
 	return o, checkCapacity(requestSize(o), r.OperationID)
 }
 
-// checkWritableID refuses ids that LoopX refuses, and ids with a lone surrogate: LoopX
-// binds such an id as U+FFFD while its digest uses the surrogate, says "applied", and
-// cannot read its store from then on.
+// checkWritableID refuses the ids that LoopX refuses, and also ids with a lone surrogate. LoopX stores such a
+// surrogate as U+FFFD but hashes the original; it reports success, and then cannot read its store any more.
 func checkWritableID(id string) error {
 	if !canonical.ValidID(id) {
 		return authority.InvalidCommit("operation_id", id, "must be a non-empty trimmed string")
@@ -125,7 +124,7 @@ func checkCapacity(size int, operation string) error {
 	return nil
 }
 
-// requestSize is the length of the canonical request, with the revision that was expected.
+// requestSize returns the length of the canonical request, including its expected revision.
 func requestSize(o authority.Offer) int {
 	expected := len("null")
 	if o.Expected != "" {
@@ -135,7 +134,7 @@ func requestSize(o authority.Offer) int {
 		len(`"expected_provider_revision":,`) + expected
 }
 
-// checkConflicts proves the head and compares the offer with it.
+// checkConflicts verifies the head, and checks the offer's revision and operation id against the database.
 func (s *session) checkConflicts(o authority.Offer) (headState, error) {
 	e, err := s.verifyHead()
 	if err != nil {
@@ -152,7 +151,7 @@ func (s *session) checkConflicts(o authority.Offer) (headState, error) {
 	return e, o.Meets(now, authority.Cursor(known))
 }
 
-// appendCommit decides and writes, inside a write transaction.
+// appendCommit checks the offer and writes it. It must run in a write transaction.
 func (s *session) appendCommit(o authority.Offer) (authority.Applied, error) {
 	e, err := s.checkConflicts(o)
 	if err != nil {
@@ -172,17 +171,17 @@ func (s *session) appendCommit(o authority.Offer) (authority.Applied, error) {
 	if err := s.updateHead(row); err != nil {
 		return authority.Applied{}, err
 	}
-	s.rows = row.cursor // should COMMIT fail, writing forgets it
+	s.rows = row.cursor // session.commit invalidates this count if COMMIT fails
 	return authority.Applied{Cursor: authority.Cursor(row.cursor), Revision: revisionAt(s.identity, row.cursor)}, nil
 }
 
 // emptyState is what the first delta starts from.
 var emptyState = []byte("{}")
 
-// pendingRow is a row to be written.
+// pendingRow is a row that is about to be inserted.
 type pendingRow struct {
 	request
-	stateDigest authority.Digest // computed when it is not known
+	stateDigest authority.Digest // computed if zero
 	parent      string           // state digest of the row before, empty for the first
 	delta       []byte
 	commit      authority.Digest
@@ -192,16 +191,16 @@ func newRow(id authority.Identity, cursor uint64, operation string, events, proj
 	return &pendingRow{request: request{id, cursor, operation, events, projection, receipts}}
 }
 
-// deltaBuilder computes deltas and commit digests of rows in order.
+// deltaBuilder computes the delta and the digests of each row, in cursor order.
 type deltaBuilder struct {
 	before []byte           // the projection the next row starts from
 	parent string           // its digest, empty for the first row
-	tree   *canonical.State // the same projection, as the stored deltas make it
-	text   []byte           // a buffer for it
+	tree   *canonical.State // the same projection, rebuilt from the stored deltas
+	text   []byte           // buffer for printing tree
 }
 
-// newDeltaBuilder starts behind a state; digest is empty at the beginning of a history. The
-// text must not change while the deriver is in use.
+// newDeltaBuilder starts after the given state; digest is empty at the beginning of a history. state must not
+// change while the builder is in use.
 func newDeltaBuilder(state []byte, digest string) (*deltaBuilder, error) {
 	if digest == "" {
 		state = emptyState
@@ -210,14 +209,14 @@ func newDeltaBuilder(state []byte, digest string) (*deltaBuilder, error) {
 	return &deltaBuilder{before: state, parent: digest, tree: tree}, err
 }
 
-// complete fills in what follows from the row before. The delta is replayed from the text
-// that will be stored, as LoopX does: one that does not make the new state is refused.
+// complete sets the row's delta, parent and digests. Like LoopX, it applies the delta from the text that will be
+// stored, and fails if that does not produce the new state.
 func (d *deltaBuilder) complete(n *pendingRow) error {
 	delta, err := canonical.Diff(d.before, n.projection)
 	if err != nil {
 		return violation("SQLite authority delta cannot be built").At(n.cursor).Operation(n.operation).Because(err)
 	}
-	n.delta = delta.AppendBuilt(n.delta[:0]) // the tree refers to ParseDelta's copy
+	n.delta = delta.AppendBuilt(n.delta[:0]) // safe to reuse, because tree keeps only ParseDelta's copy
 	stored, err := canonical.ParseDelta(n.delta)
 	if err == nil {
 		err = d.tree.Apply(stored)
@@ -235,7 +234,7 @@ func (d *deltaBuilder) complete(n *pendingRow) error {
 	return nil
 }
 
-// insertRow writes the row and, on the grid, its checkpoint.
+// insertRow inserts the row, and its checkpoint if one is due at this cursor.
 func (s *session) insertRow(n *pendingRow) error {
 	var parent any
 	if n.parent != "" {
@@ -252,7 +251,7 @@ func (s *session) insertRow(n *pendingRow) error {
 		int64(n.cursor), textOf(n.projection), state)
 }
 
-// updateHead makes the row the head.
+// updateHead writes the row's state to the head table.
 func (s *session) updateHead(n *pendingRow) error {
 	return s.exec(`INSERT INTO head (singleton, cursor, projection, state_digest) VALUES (1, ?, ?, ?)
 		ON CONFLICT (singleton) DO UPDATE SET

@@ -19,7 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// access is how a connection opens the file, as SQLite's URI spells it.
+// access is the query part of a SQLite URI, which says how the file is opened.
 type access string
 
 const (
@@ -27,30 +27,30 @@ const (
 	accessWrite     access = "mode=rw"
 	accessCreate    access = "mode=rwc"
 	accessImmutable access = "mode=ro&immutable=1"
-	// accessCopy reads a private copy.
+	// accessCopy is not a URI query: it means that a private copy must be read.
 	accessCopy access = ""
 )
 
-// journalMode is what a connection demands of the journal mode.
+// journalMode says whether a connection changes the database's journal mode.
 type journalMode int
 
 const (
-	// keepJournal takes the file as it is: a reader, or a first look at a file
-	// that may be somebody else's, must not turn it into a WAL database.
+	// keepJournal leaves the mode unchanged. A reader, or a first check of a file that may belong to another
+	// program, must not convert it to WAL mode.
 	keepJournal journalMode = iota
 	// walJournal sets WAL and reads it back.
 	walJournal
 )
 
-// pragmas belong to a connection and not to a database, so that a pool must set
-// them on each one it opens. Each is read back.
+// pragmas are settings of a connection, not of the database, so they are set and read back on every new
+// connection.
 var pragmas = []struct {
 	name string
 	want int64
 }{
 	{"foreign_keys", 1},
 	{"synchronous", 2},
-	{"cache_size", -4096}, // KiB: holds a page of the comparison, whose rows are read twice
+	{"cache_size", -4096}, // in KiB; holds one page of a comparison, which reads its rows twice
 }
 
 // connector opens connections that have their pragmas set.
@@ -58,25 +58,23 @@ type connector struct {
 	driver.Connector
 	busy       time.Duration
 	journal    journalMode
-	createPath string // path of a database that connecting may make, else empty
+	createPath string // the database's path if connecting may create it, else empty
 }
 
 var configureDriver sync.Once
 
-// newConnector opens nothing yet.
+// newConnector returns a connector without opening the database.
 //
-// Two switches of the driver hold for the whole process and are thrown before the
-// first database is opened. OFD locks: without them, closing any other descriptor of
-// a database file (and Untouched copies such files) would drop the locks SQLite
-// holds on it. fdatasync: as durable as fsync, and what C builds of SQLite use. Where
-// the platform lacks one of them the default stays, which is correct but for that
-// hazard and slower.
+// On its first call it enables two process-wide driver options. Without OFD locks, closing any other descriptor of
+// a database file (as mode Untouched does when it copies one) would drop SQLite's locks on it. fdatasync is as
+// durable as fsync, and is what C builds of SQLite use. On a platform that lacks an option the default stays,
+// which is slower or keeps that locking hazard, but is otherwise correct.
 func newConnector(path string, how access, busy time.Duration, mode journalMode) (*connector, error) {
 	configureDriver.Do(func() {
 		_, _ = sqlite.OFDLocking(true)
 		_, _ = sqlite.Fdatasync(true)
 	})
-	// Escaped as a whole, so that neither a drive letter nor a share is taken for a host.
+	// Escape the whole path, so that a drive letter or a share is not parsed as a host.
 	dsn := url.URL{Scheme: "file", Opaque: url.PathEscape(system.LongPath(path)), RawQuery: string(how)}
 	base, err := sqlite.NewConnector(dsn.String())
 	if err != nil {
@@ -89,8 +87,7 @@ func newConnector(path string, how access, busy time.Duration, mode journalMode)
 	return link, nil
 }
 
-// Connect opens a connection and refuses to hand it out unless every pragma was
-// read back as it was set.
+// Connect opens a connection, and fails unless every pragma reads back as it was set.
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if c.createPath != "" {
 		if err := faultio.Born(c.createPath); err != nil {
@@ -107,8 +104,8 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, nil
 }
 
-// inheritPermissions gives a database that is still empty the access of its folder, before SQLite
-// makes the files beside it, which get the database's own.
+// inheritPermissions gives a newly created, empty database the permissions of its folder. It must run before
+// SQLite creates the -wal and -shm files, which copy the database's permissions.
 func (c *connector) inheritPermissions() error {
 	if c.createPath == "" {
 		return nil
@@ -124,7 +121,7 @@ func (c *connector) configure(ctx context.Context, conn driver.Conn) error {
 	if err := c.inheritPermissions(); err != nil {
 		return err
 	}
-	// First of all, since the others may wait for a lock.
+	// Set the timeout first, because the other pragmas may wait for a lock.
 	wait := c.busy.Milliseconds()
 	if err := setPragma(ctx, conn, "busy_timeout", wait, wait); err != nil {
 		return err

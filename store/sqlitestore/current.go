@@ -8,10 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// schemaVersion is the schema string of metadata; user_version is 2.
+// schemaVersion is the value of metadata.schema_version; PRAGMA user_version is 2.
 const schemaVersion = "loopx_sqlite_authority_store_v2"
 
-// checkMetadata checks that the database is of the version, the Goal and the identity.
+// checkMetadata checks the database's schema version, Goal id and store identity.
 func (s *session) checkMetadata() error {
 	version, err := s.dataVersion()
 	if err != nil || s.metadataChecked.isValidAt(version) {
@@ -51,8 +51,8 @@ func (s *session) checkMetadata() error {
 	return nil
 }
 
-// countRows proves that the cursors run from 1 without a gap and returns the last. It passes over rows
-// that were counted before, as long as the last of them is there.
+// countRows checks that the cursors run from 1 without a gap, and returns the last. It skips the rows up to
+// countedThrough, provided that this row still exists.
 func (s *session) countRows() (uint64, error) {
 	version, err := s.dataVersion()
 	if err != nil || s.rowsCounted.isValidAt(version) {
@@ -79,12 +79,12 @@ func (s *session) countRows() (uint64, error) {
 	return s.rows, nil
 }
 
-// headState is what LoopX proves of a history before every answer: its ends.
+// headState is the verified head and the last row. LoopX verifies this much of a history before every operation.
 type headState struct {
 	cursor       uint64 // 0: no transaction yet
 	projection   []byte // canonical
 	digest       string // of the projection
-	nonCanonical bool   // the projection was stored in another spelling
+	nonCanonical bool   // the stored projection was not canonical
 	last         record
 }
 
@@ -95,8 +95,8 @@ func (e headState) applied(id authority.Identity) authority.Applied {
 	return authority.Applied{Cursor: authority.Cursor(e.cursor), Revision: revisionAt(id, e.cursor)}
 }
 
-// verifyHead admits the database and proves the head: its digest, its row, that row's
-// parent and commit digest, and that the covering checkpoint exists.
+// verifyHead checks the metadata and then the head: its digest, its row, that row's parent and commit digest, and
+// that the row's checkpoint exists.
 func (s *session) verifyHead() (e headState, err error) {
 	if err := s.checkMetadata(); err != nil {
 		return e, err
@@ -170,7 +170,7 @@ func (s *session) readCommit(cursor uint64) (r record, err error) {
 	return r, err
 }
 
-// findOperation returns the cursor of an operation, 0 when it was never committed.
+// findOperation returns the cursor of an operation, or 0 if it was never committed.
 func (s *session) findOperation(operationID string) (uint64, error) {
 	var cursor int64
 	err := s.queryRow([]any{&cursor}, "SELECT cursor FROM commits WHERE operation_id = ?", operationID)

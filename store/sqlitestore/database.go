@@ -9,10 +9,9 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// Database opens a database for a reader that brings its own statements and shares
-// nothing with this store: a verifier. Nothing is written beside it: with a log it is read
-// from a private copy, else as a file that does not change, so nobody may write to it
-// meanwhile. release closes it and removes the copy.
+// Database opens a database for an independent verifier, which runs its own SQL and shares no code with this
+// store. It creates no file beside the database: one with a log is read from a private copy, and any other is
+// opened as immutable, so nobody may write to it meanwhile. release closes it and removes the copy.
 func Database(path string) (db *sql.DB, release func() error, err error) {
 	if err := requireFiles(path); err != nil {
 		return nil, nil, err
@@ -40,18 +39,17 @@ func Database(path string) (db *sql.DB, release func() error, err error) {
 // connection has one of its own.
 func Memory() (*sql.DB, error) { return sql.Open("sqlite", ":memory:") }
 
-// Linked is the SQLite that this program carries.
+// Linked identifies the SQLite library that is built into this program.
 type Linked struct {
 	Version  string `json:"version"`   // "3.54.1"
 	SourceID string `json:"source_id"` // check-in time and hash
 }
 
-// Version is that of the driver's translation of SQLite.
+// Version returns the version of the built-in SQLite library.
 func Version() Linked { return Linked{Version: lib.SQLITE_VERSION, SourceID: lib.SQLITE_SOURCE_ID} }
 
-// AdmittedByLoopX reports whether LoopX agrees to open databases with that SQLite.
-// Older ones have a fault in resetting the write-ahead log: from 3.51.3 on, and in
-// the lines 3.50 from 3.50.7 and 3.44 from 3.44.6, it is repaired.
+// AdmittedByLoopX reports whether LoopX accepts that version of SQLite. Older versions have a bug in resetting the
+// write-ahead log. It is fixed in 3.51.3 and later, and backported to 3.50.7 and 3.44.6.
 func AdmittedByLoopX(version string) bool {
 	var major, minor, patch int
 	_, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch)

@@ -1,41 +1,35 @@
-// Package sqlitestore reads, writes, proves, bulk-loads and fences LoopX's SQLite
-// authority store, version 2, to the byte. No code of LoopX is in it; the format
-// is described in docs/formats.md.
+// Package sqlitestore reads, writes, verifies, bulk-loads and fences LoopX's SQLite store (schema version 2). It
+// stores the same bytes as LoopX, but contains none of LoopX's code; docs/formats.md describes the format.
 //
 // # The file
 //
-// One database per Goal, `authority-<SHA-256 of the Goal id>.sqlite`
-// ([DatabaseName]), in WAL mode, user_version 2. The table commits holds a row per
-// transaction with a delta to the state before it, checkpoints the whole state at
-// cursors 1, 65, 129, ..., head the newest state, metadata the Goal and the identity.
+// Each Goal has one database, `authority-<SHA-256 of the Goal id>.sqlite` ([DatabaseName]), in WAL mode with
+// user_version 2. The table commits has one row per transaction, with a delta from the previous state. The table
+// checkpoints has the whole state at cursors 1, 65, 129, ..., head has the newest state, and metadata has the Goal
+// id and the store identity.
 //
-// # Three ways in
+// # Stores, candidates and fences
 //
-// A [Store] answers LoopX's verbs with LoopX's classes, reasons and sentences. It
-// can also prove a whole history ([Store.Audit]) and keep a proved snapshot at hand
-// ([Store.View]). A [Candidate] is a database that is not yet anybody's authority:
-// it is loaded in batches, can be taken up again after a crash, and is sealed into
-// one file that may be moved. The fence ([Store.EngageFence]) makes every writer's
-// transaction fail inside the database while reads go on.
+// A [Store] implements LoopX's store operations, with LoopX's error classes, reasons and messages. It can also
+// verify a whole history ([Store.Audit]) and keep a verified snapshot open ([Store.View]). A [Candidate] is a
+// database that is not yet the authority: it is loaded in batches, can be resumed after a crash, and is finally
+// sealed into one file that can be moved. The fence ([Store.EngageFence]) is a set of triggers that make every
+// write fail while reads continue.
 //
 // # How a store is opened
 //
-// [Mode] says what the store may do and what it may leave behind. The zero Mode,
-// [Untouched], changes no byte and leaves no -wal or -shm: as long as no -wal or
-// -journal with content stands beside the database it is opened immutable, otherwise
-// the database and its log are copied to a private folder and read there. An
-// immutable database must not change while it is read, so size, times and inode
-// of all three files are taken before and again after every answer; when they
-// differ the answer is thrown away, and the store reads in mode Live from then on: a
-// database that agents are writing may never rest. [Live] is an ordinary read-only
-// connection, which sees every commit at once and, like LoopX's own reads, leaves
-// -wal and -shm behind.
+// [Mode] says whether the store may write, and which files it may leave behind. The zero Mode, [Untouched],
+// changes no byte and leaves no -wal or -shm file. It opens the database as immutable, unless there is a non-empty
+// -wal or -journal file; then it copies the database and its log to a private folder and reads the copy. An
+// immutable database must not change while it is read, so the size, times and inode of all three files are
+// compared before and after every read. If they differ, the result is discarded and the store switches to mode
+// Live for good, because a database that agents use may never be idle. [Live] uses an ordinary read-only
+// connection, which sees every commit at once and, like LoopX's own reads, leaves -wal and -shm files behind.
 //
-// # What a read proves
+// # What a read verifies
 //
-// Load, Receipt, Scan and Commit look exactly as far as LoopX looks: the ends of the
-// history, and the rows from the covering checkpoint to the row asked for. That the
-// cursors run from 1 without a gap is counted once a connection and again only when
-// another connection has committed (PRAGMA data_version), so that no answer takes
-// longer because the history is longer. Audit looks at everything.
+// Load, Receipt, Scan and Commit verify exactly what LoopX verifies: the head, and the rows from the preceding
+// checkpoint to the requested row. The check that the cursors run from 1 without a gap runs once per connection,
+// and again only after another connection has committed (PRAGMA data_version), so reads do not slow down as the
+// history grows. Audit verifies everything.
 package sqlitestore

@@ -12,19 +12,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// fencePrefix starts the name of every object of ours in LoopX's database.
+// fencePrefix starts the name of every object that this tool creates in LoopX's database.
 const fencePrefix = "loopx_migrate_fence_"
 
-// fenced are the tables and operations that a fence stops. LoopX's commit inserts
-// into the first two and writes the third.
+// The tables and operations that a fence blocks. LoopX's commit inserts into the first two tables and updates the
+// third.
 var (
 	fencedTables     = []string{"commits", "checkpoints", "head"}
 	fencedOperations = []string{"INSERT", "UPDATE", "DELETE"}
 	fenceTriggers    = len(fencedTables) * len(fencedOperations)
 )
 
-// fenceIDPattern finds the fence id in a trigger. Compiling it takes longer than a command that has
-// nothing to do with fences may start.
+// fenceIDPattern extracts the fence id from a trigger's SQL. It is compiled on first use, so that it does not slow
+// the start of commands that use no fence.
 var fenceIDPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`RAISE\(ABORT, '` + authority.FenceMessage + `([A-Za-z0-9._:-]{1,200})'\)`)
 })
@@ -34,11 +34,10 @@ func fenceTriggerSQL(table, operation, fenceID string) string {
 		fencePrefix, table, strings.ToLower(operation), operation, table, authority.FenceMessage, fenceID)
 }
 
-// EngageFence makes every write to the store's tables fail with the fence id, in the
-// transaction that proves that the head still is the expected one: whoever committed
-// before is in that head, whoever comes later fails. A fence of the same id is left as
-// it is. Errors: ReasonFenceID; ClassConflict with ReasonFenceHeld for another fence,
-// or ReasonRevisionMismatch; else those of Commit.
+// EngageFence makes every write to the store's tables fail with the fence id. In the same transaction it checks
+// that the head is the expected one, so each commit either is part of that head or fails. An existing fence with
+// the same id is kept. The errors are ReasonFenceID, ClassConflict with ReasonFenceHeld (another fence) or
+// ReasonRevisionMismatch, and those of Commit.
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
 	err := authority.CheckFenceID(fenceID)
 	if err == nil {
@@ -72,8 +71,8 @@ func (s *session) engageFence(ctx context.Context, fenceID string, expected auth
 	return nil
 }
 
-// LiftFence drops the triggers of that fence; afterwards sqlite_master holds what it
-// held before. Without a fence there is nothing to do. Another fence is ReasonFenceHeld.
+// LiftFence drops the triggers of that fence, which restores sqlite_master to its earlier content. Without a fence
+// it does nothing. A fence with another id is ReasonFenceHeld.
 func (s *Store) LiftFence(ctx context.Context, fenceID string) error {
 	err := authority.CheckFenceID(fenceID)
 	if err == nil {
@@ -104,8 +103,8 @@ func (s *session) liftFence(ctx context.Context, fenceID string) error {
 	return nil
 }
 
-// Fence reads which fence stands in the database, if any. Triggers of ours that do not
-// make one whole fence are ReasonFenceHeld. An absent database has none.
+// Fence returns the id of the database's fence, if it has one. An incomplete or inconsistent set of fence triggers
+// is ReasonFenceHeld. A missing database has no fence.
 func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err error) {
 	err = s.withReadTransaction(ctx, func(in *session) (err error) {
 		if in == nil {
@@ -120,7 +119,7 @@ func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err er
 	return fenceID, fenceID != "", nil
 }
 
-// readFence returns the id of the fence that stands whole, empty when none does.
+// readFence returns the id of the database's fence, or "" if it has none. It fails if the fence is incomplete.
 func (s *session) readFence() (fenceID string, err error) {
 	found := 0
 	err = s.eachRow(func(rows *sql.Rows) error {
@@ -145,8 +144,8 @@ func (s *session) readFence() (fenceID string, err error) {
 	return fenceID, nil
 }
 
-// isExactFenceTrigger reports whether a trigger is, to the letter, one of a fence: one that does more besides
-// would change what is committed.
+// isExactFenceTrigger reports whether text is exactly the SQL of one of the fence's triggers. A trigger that does
+// anything more could change what is committed.
 func isExactFenceTrigger(text, fenceID string) bool {
 	return slices.ContainsFunc(fencedTables, func(table string) bool {
 		return slices.ContainsFunc(fencedOperations, func(operation string) bool { return text == fenceTriggerSQL(table, operation, fenceID) })

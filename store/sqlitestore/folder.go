@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// CheckFolder refuses a folder on a network file system with ReasonFileSystem; of a
-// folder that does not exist, the nearest one above it that does is looked at.
+// CheckFolder fails with ReasonFileSystem if the folder is on a network file system. If it does not exist, its
+// nearest existing parent is checked.
 func CheckFolder(folder string) error {
 	return wrapErrorFor("open", "", checkFileSystem(folder), readFailure)
 }
@@ -30,7 +30,7 @@ func checkFileSystem(folder string) error {
 	if err != nil {
 		return err
 	}
-	if name != "" { // its index is shared memory, which other hosts do not share: it loses data without a message
+	if name != "" { // the WAL index is shared memory that other hosts cannot see, so data can be lost silently
 		return newDraft(authority.ClassFailed, authority.ReasonFileSystem,
 			"the folder is on a "+name+" file system, where SQLite's write-ahead log is not safe").Field("file_system")
 	}

@@ -11,10 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Glance reads identity, newest cursor and fence as LoopX would read them, whatever mode the
-// store was opened in. No file appears beside the database and none is changed; an index
-// (-shm) that is there already may be. Only a log without an index, which no writer leaves
-// behind, is read from a private copy.
+// Glance reads the identity, the newest cursor and the fence as LoopX would, regardless of the store's mode. It
+// creates no file beside the database and changes none, except perhaps an existing WAL index (-shm). It reads a
+// private copy only if there is a log without an index, which no writer leaves behind.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	g, err := s.glance(ctx)
 	return g, s.wrapError("glance", err, readFailure)
@@ -36,11 +35,11 @@ func (s *Store) glance(ctx context.Context) (authority.Glance, error) {
 		}
 		wait := mark.timestampWait()
 		if how == accessImmutable && wait != 0 && time.Until(deadline) < s.options.BusyWait/2 {
-			how = accessRead // others open it all the time, and leave the same files
+			how = accessRead // the database is busy, and its other users leave the same files behind
 		}
-		if how == accessRead || wait == 0 { // a writer that opens or leaves has a log and no index for a moment
+		if how == accessRead || wait == 0 { // otherwise wait: an opening or closing writer briefly has a log but no index
 			g, err := s.glanceWith(ctx, how)
-			// Without a log SQLite takes no locks: what was read counts if nobody wrote meanwhile.
+			// An immutable connection takes no locks, so its result is valid only if the files are unchanged.
 			if now, looked := statDatabase(s.options.Path); looked == nil &&
 				(now == mark || err == nil && how != accessImmutable) {
 				return g, err
@@ -53,9 +52,9 @@ func (s *Store) glance(ctx context.Context) (authority.Glance, error) {
 	}
 }
 
-// chooseGlanceAccess says how a database with these files beside it is opened without leaving any. (Had
-// the last writer gone since, a log and an index would be made anew, empty, as by a read of
-// LoopX. SQLite's readonly_shm prevents that, and makes every writer of this process fail.)
+// chooseGlanceAccess returns how to open the database without leaving new files beside it. If the last writer
+// closes in between, the read recreates an empty log and index, as a read by LoopX would. SQLite's readonly_shm
+// would prevent that, but it makes every writer in this process fail.
 func (s *Store) chooseGlanceAccess(mark databaseStamp) (access, error) {
 	if !mark.hasLog() {
 		return accessImmutable, nil
@@ -87,7 +86,7 @@ func (s *Store) glanceWith(ctx context.Context, how access) (g authority.Glance,
 	return g, errors.Join(err, in.close())
 }
 
-// glanceWithDigests is a glance with the digests of two transactions.
+// glanceWithDigests adds the commit digests of the newest and of the requested transaction to a glance.
 func (s *Store) glanceWithDigests(in *session) (authority.Glance, error) {
 	g, err := in.glance()
 	if err == nil {
@@ -99,7 +98,8 @@ func (s *Store) glanceWithDigests(in *session) (authority.Glance, error) {
 	return g, err
 }
 
-// commitDigestAt is the digest of a transaction, empty for none. It stands before what is long in its row.
+// commitDigestAt returns a transaction's commit digest, or "" if there is none at that cursor. The query is cheap,
+// because the digest precedes the row's large columns.
 func commitDigestAt(in *session, cursor authority.Cursor) (digest string, err error) {
 	err = in.queryRow([]any{&digest}, "SELECT commit_digest FROM commits WHERE cursor = ?", int64(cursor))
 	if errors.Is(err, sql.ErrNoRows) {
@@ -108,8 +108,8 @@ func commitDigestAt(in *session, cursor authority.Cursor) (digest string, err er
 	return digest, err
 }
 
-// glance reads three small rows. The cursor stands before the state in the row of the head,
-// so that SQLite does not follow the state's pages.
+// glance reads the metadata, the fence and the head's cursor. The cursor precedes the state in the head's row, so
+// SQLite does not read the state's overflow pages.
 func (s *session) glance() (g authority.Glance, err error) {
 	if s == nil {
 		return g, authority.Missing()

@@ -7,13 +7,14 @@ import (
 	"os"
 )
 
-// reader is a session that shows the database, directly or as it was at one moment.
+// reader is a session for reading. It is either an ordinary connection, or a snapshot that is read without
+// SQLite's locks.
 type reader struct {
 	*session
 	path     string
-	snapshot bool          // the session shows the files as mark describes them
-	stamp    databaseStamp // of the files, when fixed
-	copy     *tempCopy     // the private copy that is read, nil when the database itself is
+	snapshot bool          // the session is valid only while the files match stamp
+	stamp    databaseStamp // the files' metadata when the snapshot was opened
+	copy     *tempCopy     // the private copy that is read; nil if the original is read
 }
 
 func (l *reader) close() error {
@@ -27,8 +28,8 @@ func (l *reader) close() error {
 	return err
 }
 
-// isUnchanged reports whether what was read still is what stands there. A lens that is
-// not fixed reads under SQLite's own locks and is always steady.
+// isUnchanged reports whether the files are the same as when the snapshot was opened. It is always true for an
+// ordinary connection, which SQLite's locks protect.
 func (l *reader) isUnchanged() bool {
 	if !l.snapshot {
 		return true
@@ -37,7 +38,7 @@ func (l *reader) isUnchanged() bool {
 	return err == nil && now == l.stamp
 }
 
-// isCurrent reports whether the lens still shows the file at path.
+// isCurrent reports whether the reader still reflects the file at path.
 func (l *reader) isCurrent(path string) bool {
 	if l.snapshot {
 		return l.isUnchanged()
@@ -45,11 +46,11 @@ func (l *reader) isCurrent(path string) bool {
 	return l.isSameFile(path)
 }
 
-// readsWithoutLocks reports whether the database is still read without SQLite's locks and files.
+// readsWithoutLocks reports whether the store is in mode Untouched and has not yet seen a write.
 func (s *Store) readsWithoutLocks() bool { return s.options.Mode == Untouched && !s.sawWrite.Load() }
 
-// detectWrite reports whether the files changed under a fixed lens. Whatever it found or failed on
-// then means nothing, and every later lens is an ordinary connection.
+// detectWrite reports whether the files changed under a snapshot. If so, the caller must discard the snapshot's
+// results and errors, and the store uses ordinary connections from then on.
 func (s *Store) detectWrite(l *reader) bool {
 	if l.isUnchanged() {
 		return false
@@ -58,7 +59,8 @@ func (s *Store) detectWrite(l *reader) bool {
 	return true
 }
 
-// withReadTransaction runs work on one state of the database; nil stands for a file that is absent.
+// withReadTransaction runs work on one consistent state of the database. The session is nil if the file does not
+// exist.
 func (s *Store) withReadTransaction(ctx context.Context, work func(*session) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +84,7 @@ func (s *Store) withReadTransaction(ctx context.Context, work func(*session) err
 	}
 }
 
-// ensureReader makes s.held a lens on the file that stands at the path now, nil when none does.
+// ensureReader points s.cachedReader at the file that is now at the path, or sets it to nil if there is none.
 func (s *Store) ensureReader(ctx context.Context) error {
 	if s.cachedReader != nil && s.cachedReader.isCurrent(s.options.Path) {
 		return nil
@@ -95,7 +97,7 @@ func (s *Store) ensureReader(ctx context.Context) error {
 	return err
 }
 
-// openReader opens a lens of its own, nil when the file is absent.
+// openReader opens a new reader. It returns nil if the file does not exist.
 func (s *Store) openReader(ctx context.Context) (*reader, error) {
 	if s.readsWithoutLocks() {
 		if l, err := s.openSnapshot(ctx); l != nil || err != nil || s.readsWithoutLocks() {
@@ -123,7 +125,7 @@ func ignoreNotExist(err error) error {
 	return err
 }
 
-// closeConnections closes every connection that is held between verbs.
+// closeConnections closes the connections that the store keeps between calls.
 func (s *Store) closeConnections() error {
 	err := s.cachedReader.close()
 	s.cachedReader = nil

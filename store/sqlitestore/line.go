@@ -11,28 +11,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// loadPipeline loads rows with two goroutines behind the caller's: one computes deltas and
-// commit digests, the other writes. Rows stay in order all the way.
+// loadPipeline loads rows in two background goroutines: one computes deltas and commit digests, and the other
+// writes. Rows keep their order.
 type loadPipeline struct {
 	toDerive, toWrite chan *loadItem
 	free              chan *loadItem
-	large             chan *loadItem // all parcels for large rows that are not under way
-	failed            chan struct{}  // closed with the first fault
+	large             chan *loadItem // the free items for large rows
+	failed            chan struct{}  // closed on the first error
 	err               error
 	once              sync.Once
 	running           sync.WaitGroup
 	stopped           bool
 }
 
-// loadItem is a row on its way, or a question when all before it will be durable.
+// loadItem is either a row in the pipeline, or a request to flush all rows before it.
 type loadItem struct {
 	pendingRow
-	flushed  chan<- historyTip // set for the question
+	flushed  chan<- historyTip // set only in a flush request; receives the result
 	freeList chan<- *loadItem
 }
 
-// Up to inLine rows wait between two stages, so that the others go on while one waits for the disk.
-// To bound the memory, only largeInLine rows above largeRow bytes are under way at a time.
+// Up to queueLength rows wait between two stages, so that the other stages continue while one waits for the disk.
+// To bound memory, at most maxLargeRows rows of more than largeRow bytes are in the pipeline at a time.
 const (
 	queueLength  = 64
 	largeRow     = 32 << 10
@@ -70,7 +70,7 @@ func startPipeline(s *session, from historyTip, batchRows int) (*loadPipeline, e
 	return l, nil
 }
 
-// fail ends the line with its first fault.
+// fail stops the pipeline, and keeps only the first error.
 func (l *loadPipeline) fail(err error) {
 	l.once.Do(func() {
 		l.err = err
@@ -78,7 +78,8 @@ func (l *loadPipeline) fail(err error) {
 	})
 }
 
-// getItem is a parcel to fill, with the buffers of one that has arrived.
+// getItem returns an item to fill, reusing the buffers of a written one if possible. For a large row it waits
+// until an item is free.
 func (l *loadPipeline) getItem(ctx context.Context, size int) *loadItem {
 	if size > largeRow {
 		select {
@@ -98,7 +99,7 @@ func (l *loadPipeline) getItem(ctx context.Context, size int) *loadItem {
 	}
 }
 
-// copyRow copies the row into the parcel's buffers.
+// copyRow copies the row into the item's buffers.
 func (p *loadItem) copyRow(id authority.Identity, row authority.Row) {
 	p.request = request{
 		identity: id, cursor: uint64(row.Cursor), operation: row.OperationID,
@@ -144,7 +145,7 @@ func (l *loadPipeline) flush(ctx context.Context) (historyTip, error) {
 	}
 }
 
-// stop ends the goroutines; rows that are not durable are given up.
+// stop ends the goroutines and discards the rows that are not yet durable.
 func (l *loadPipeline) stop() {
 	if !l.stopped {
 		l.stopped = true
@@ -153,8 +154,8 @@ func (l *loadPipeline) stop() {
 	}
 }
 
-// runDeltaStage is the first stage. A row is compared with the one before, whose buffers the
-// second stage leaves alone until this row has reached it.
+// runDeltaStage is the first stage. It diffs each row against the previous one, so the second stage must not
+// recycle a row's buffers until the next row has reached it.
 func (l *loadPipeline) runDeltaStage(d *deltaBuilder) {
 	for p := range l.toDerive {
 		if p.flushed == nil {
@@ -171,7 +172,7 @@ func (l *loadPipeline) runDeltaStage(d *deltaBuilder) {
 	}
 }
 
-// runWriteStage is the second stage.
+// runWriteStage is the second stage, which inserts the rows.
 func (l *loadPipeline) runWriteStage(w *batchWriter) {
 	var before *loadItem
 	for p := range l.toWrite {
@@ -194,15 +195,15 @@ func (l *loadPipeline) runWriteStage(w *batchWriter) {
 	}
 }
 
-// batchWriter writes rows, many to a transaction. The head moves once a transaction.
+// batchWriter inserts many rows per SQLite transaction, and updates the head once per transaction.
 type batchWriter struct {
 	session *session
 	limit   int
 	open    bool
 	rows    int
 	bytes   int
-	newest  *pendingRow // in this transaction
-	last    historyTip  // that is durable
+	newest  *pendingRow // the last row in the open transaction
+	last    historyTip  // the last durable row
 }
 
 func (w *batchWriter) add(n *pendingRow) error {
@@ -245,12 +246,12 @@ func (w *batchWriter) commit() error {
 // rollBack rolls back what is not committed.
 func (w *batchWriter) rollBack() {
 	if w.open {
-		// Nothing hangs on it: closing the connection rolls back as well.
+		// Ignore the error, because closing the connection also rolls back.
 		_ = w.session.exec("ROLLBACK")
 	}
 }
 
-// classifyInsertError tells the unique index's refusal from other errors.
+// classifyInsertError converts a violation of the unique index on operation_id to a conflict.
 func classifyInsertError(err error, n *pendingRow) error {
 	if said, is := errors.AsType[*sqlite.Error](err); is && said.Code() == sqlite3.SQLITE_CONSTRAINT_UNIQUE {
 		r := newDraft(authority.ClassConflict, authority.ReasonOperationExists, "").

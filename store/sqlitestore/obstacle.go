@@ -13,7 +13,7 @@ import (
 // schemaObject is a row of sqlite_master.
 type schemaObject struct{ kind, name, text string }
 
-// mayBlockCommit reports whether the object can refuse a commit, and is neither LoopX's nor this program's.
+// mayBlockCommit reports whether the object is neither LoopX's nor this tool's, and could make a commit fail.
 func (o schemaObject) mayBlockCommit() bool {
 	switch o.kind {
 	case "trigger":
@@ -24,7 +24,7 @@ func (o schemaObject) mayBlockCommit() bool {
 	return tableDefinition(o.name) != "" && unquoteTableNames(o.text) != tableDefinition(o.name)
 }
 
-// trialCommit repeats the last commit under another cursor, id and digests.
+// trialCommit is the SQL of a test commit: a copy of the last one with a new cursor, operation id and digests.
 var trialCommit = []string{
 	`INSERT INTO commits (` + commitColumns + `) SELECT cursor + 1, 'loopx-migrate:trial', lower(hex(randomblob(32))), ` +
 		`lower(hex(randomblob(32))), state_digest,
@@ -33,8 +33,8 @@ var trialCommit = []string{
 		ON CONFLICT (singleton) DO UPDATE SET cursor = excluded.cursor, projection = excluded.projection, state_digest = excluded.state_digest`,
 }
 
-// Obstacle says how a trigger or constraint that somebody added would refuse the next commit, and is
-// empty if none would. It only reads: the commit is tried on a small copy in memory.
+// Obstacle returns the message with which a trigger or constraint added by someone else would refuse the next
+// commit, or "" if none would. It does not write to the database: the commit is tried on a small copy in memory.
 func (s *Store) Obstacle(ctx context.Context) (string, error) {
 	return runRead(ctx, s, "glance", s.withReadTransaction, func(in *session) (obstacle string, err error) {
 		if in == nil {
@@ -67,7 +67,7 @@ func (s *session) tryCommit(ctx context.Context, objects []schemaObject) (obstac
 		if err == nil && o.kind == "table" {
 			err = s.copyRows(ctx, memory, o.name)
 		}
-		if err != nil && (o.mayBlockCommit() || tableDefinition(o.name) != "") { // a virtual table has made its own tables already
+		if err != nil && (o.mayBlockCommit() || tableDefinition(o.name) != "") { // ignore tables that a virtual table has already created
 			return "", err
 		}
 	}
@@ -86,7 +86,8 @@ func (s *session) tryCommit(ctx context.Context, objects []schemaObject) (obstac
 	return "", nil
 }
 
-// copyRows copies the last row of a table of LoopX, and the first rows of another one, where a trigger may look something up.
+// copyRows copies the last row of one of LoopX's tables, or the first rows of any other table, in which a trigger
+// may look something up.
 func (s *session) copyRows(ctx context.Context, to *sql.DB, table string) error {
 	quoted, which := `"`+strings.ReplaceAll(table, `"`, `""`)+`"`, " LIMIT 1000"
 	if tableDefinition(table) != "" {

@@ -11,24 +11,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Mode says what a store may do to its file, and what it may leave behind.
+// Mode says whether a store may write to its database, and which files it may leave behind.
 type Mode int
 
 const (
-	// Untouched reads only, changes no byte of any file and leaves none behind.
-	// Once it finds that somebody is writing the database, it reads as Live does.
+	// Untouched only reads; it changes no file and leaves none behind. Once it detects that the database is being
+	// written, it behaves like Live.
 	Untouched Mode = iota
 	// Live reads only, over an ordinary connection. It follows a database that is
 	// being written and leaves -wal and -shm behind, as LoopX's own reads do.
 	Live
-	// ReadWrite reads and commits. It never makes a database: that is a Candidate's part.
+	// ReadWrite reads and commits. It never creates a database; use a Candidate for that.
 	ReadWrite
 )
 
-// DefaultBusyWait is how long LoopX waits for another writer, and so do we.
+// DefaultBusyWait is how long to wait for another writer. It is the same as LoopX's.
 const DefaultBusyWait = 5 * time.Second
 
-// Options says which database, whose, and how.
+// Options says which database to open, and how.
 type Options struct {
 	// Path is the database file.
 	Path string
@@ -37,14 +37,14 @@ type Options struct {
 	// ExpectedIdentity, when not empty, is the only identity accepted.
 	ExpectedIdentity authority.Identity
 	Mode             Mode
-	// Marked is the transaction whose digest a glance answers beside that of the newest.
+	// Marked is the cursor of the transaction whose digest Glance returns in its Marked field.
 	Marked authority.Cursor
-	// Proved is a row up to which the database was proved, or for a quick look only seen, zero for none. The verbs
-	// do not count the rows before it again; an audit from the beginning does.
+	// Proved is the last row that was verified earlier (for a quick check: that was seen), or zero. Reads and
+	// commits do not recount the rows before it; a full audit does.
 	Proved authority.Cursor
 	// BusyWait is how long to wait for another writer; zero is DefaultBusyWait.
 	BusyWait time.Duration
-	// Proofs is shared with other stores of the process; with nil every view audits.
+	// Proofs is an audit cache to share with other stores. If nil, every View runs an audit.
 	Proofs *Proofs
 }
 
@@ -53,15 +53,15 @@ func DatabaseName(goal string) string {
 	return "authority-" + authority.GoalHash(goal) + ".sqlite"
 }
 
-// Store is one Goal's SQLite authority. It is safe for concurrent use; verbs run
-// one at a time, audits and views beside them on connections of their own.
+// Store is one Goal's SQLite database. It is safe for concurrent use. Reads and commits run one at a time; audits
+// and views run concurrently with them, on their own connections.
 type Store struct {
 	authority.Named
 	options  Options
 	sawWrite atomic.Bool // the database changed under an Untouched read
 
 	mu           sync.Mutex
-	cachedReader *reader // what the last verb read through, if it can serve the next
+	cachedReader *reader // kept from the last read, for reuse
 	writer       *session
 	closed       bool
 }
@@ -73,9 +73,9 @@ var (
 	_ authority.Glancer = (*Store)(nil)
 )
 
-// Open names a store. Nothing is looked up: an absent database is an answer of the
-// verbs. A Goal id that is no trimmed non-empty text, or holds a lone surrogate, which
-// SQLite cannot keep, is ClassFailed/ReasonProtocolViolation.
+// Open returns a Store without accessing the file; later calls report a missing database. The Goal id must be
+// non-empty, trimmed and free of lone surrogates, which SQLite cannot store; otherwise the error is ClassFailed
+// with ReasonProtocolViolation.
 func Open(options Options) (*Store, error) {
 	path, err := filepath.Abs(options.Path)
 	if err != nil {
@@ -95,8 +95,8 @@ func Open(options Options) (*Store, error) {
 	return s, nil
 }
 
-// Close ends the store's connections. In the writing modes the last connection to a
-// database empties its log into it and removes -wal and -shm.
+// Close closes the store's connections. In mode ReadWrite, the last connection to a database checkpoints its log
+// and removes the -wal and -shm files.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

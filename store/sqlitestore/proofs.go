@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Proofs remembers the last database file that was audited at rest, by a checksum of its bytes,
-// so that the same bytes need no second audit. Stores and goroutines may share it.
+// Proofs caches the last audit of an idle database by a checksum of its file, so that the same bytes are not
+// audited again. It may be shared by stores and is safe for concurrent use.
 type Proofs struct {
 	mu      sync.Mutex
 	size    int64
@@ -20,7 +20,8 @@ type Proofs struct {
 	lineage authority.Lineage
 }
 
-// checksumIfUnchanged reads a database that has no log, and so is all in its one file. The mark must still describe it afterwards.
+// checksumIfUnchanged computes the checksum of the database file. It fails if there is a log, which may hold more
+// data, or if the files no longer match mark afterwards.
 func checksumIfUnchanged(ctx context.Context, path string, mark databaseStamp) (sum authority.Digest, ok bool) {
 	if mark.hasLog() {
 		return sum, false
@@ -49,7 +50,8 @@ func (p *Proofs) add(ctx context.Context, l *reader, lineage authority.Lineage) 
 	}
 }
 
-// lookUp returns the audit of the file's present bytes, and the mark under which they were read.
+// lookUp returns the cached audit if the file still has the same bytes, together with the stamp under which they
+// were read.
 func (p *Proofs) lookUp(ctx context.Context, path string) (lineage authority.Lineage, mark databaseStamp, ok bool) {
 	if p == nil {
 		return lineage, mark, false
@@ -66,8 +68,8 @@ func (p *Proofs) lookUp(ctx context.Context, path string) (lineage authority.Lin
 	return lineage, mark, ok && sum == audited
 }
 
-// Recall reads the database and returns a view of it if this process has audited the same bytes.
-// Otherwise it returns false, and only an audit says whether anything is wrong.
+// Recall returns a view of the database if this process has already audited the same bytes. Otherwise it returns
+// false, which does not mean that the database is damaged.
 func (s *Store) Recall(ctx context.Context) (authority.View, bool) {
 	s.mu.Lock()
 	connected := !s.readsWithoutLocks() && (s.cachedReader != nil || s.writer != nil)

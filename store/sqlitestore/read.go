@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Load returns the head. Absent file and empty history are ClassMissing; the rest of
-// its refusals are in refusal.go, in LoopX's words.
+// Load returns the head. A missing file or an empty history is ClassMissing; other errors have LoopX's messages
+// (errors.go).
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	return runRead(ctx, s, "load", s.withReadTransaction, (*session).load)
 }
@@ -25,7 +25,7 @@ func (s *session) load() (head authority.Head, err error) {
 	return e.toHead(s)
 }
 
-// toHead is the ending as a head, of the session that read it.
+// toHead converts e to an authority.Head, with the store identity from the session that read it.
 func (e headState) toHead(in *session) (authority.Head, error) {
 	if e.cursor == 0 {
 		return authority.Head{}, authority.Missing()
@@ -34,8 +34,8 @@ func (e headState) toHead(in *session) (authority.Head, error) {
 	return authority.Head{Cursor: now.Cursor, Revision: now.Revision, Projection: e.projection}, nil
 }
 
-// Receipt proves the rows from the covering checkpoint to the operation's and returns
-// what it got. A malformed id is ReasonProtocolViolation here, as LoopX has it.
+// Receipt verifies the rows from the preceding checkpoint to the operation's row, and returns its receipt. As in
+// LoopX's SQLite store, a malformed id is ReasonProtocolViolation.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkOperationID(operationID); err != nil {
 		return authority.Receipt{}, s.wrapError("receipt", err, readFailure)
@@ -76,7 +76,7 @@ func (s *session) receipt(ctx context.Context, operationID string) (receipt auth
 	return receipt, err
 }
 
-// Scan proves the rows of the page, one more, and those before them to the checkpoint.
+// Scan verifies the rows from the preceding checkpoint to one row past the page, and returns the page.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
 		return authority.Page{}, s.wrapError("scan", err, readFailure)
@@ -94,7 +94,7 @@ func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (
 	return s.readPage(ctx, after, limit, end)
 }
 
-// readPage reads a page of a history whose end is known, and the row behind it.
+// readPage reads and verifies one page, and the row after it, in a history whose head is known.
 func (s *session) readPage(ctx context.Context, after authority.Cursor, limit int, end headState) (
 	authority.Page, error) {
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(end.cursor))
@@ -132,7 +132,7 @@ func (s *session) transaction(r record, projection []byte) authority.Transaction
 	}
 }
 
-// Identity returns the incarnation, ReasonIdentityUnavailable where no database stands.
+// Identity returns the store identity, or ReasonIdentityUnavailable if the database does not exist.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	return runRead(ctx, s, "identity", s.withReadTransaction, func(in *session) (authority.Identity, error) {
 		if in == nil {

@@ -16,13 +16,13 @@ import (
 // checkpointInterval is how many cursors share a checkpoint: 1..64, 65..128, ...
 const checkpointInterval = 64
 
-// checkpointFor is the cursor of the checkpoint that covers a cursor, itself from 1 on.
+// checkpointFor returns the cursor of the last checkpoint at or before cursor, which must be at least 1.
 func checkpointFor(cursor uint64) uint64 { return (cursor-1)/checkpointInterval*checkpointInterval + 1 }
 
 const commitColumns = `cursor, operation_id, commit_digest, state_digest, parent_state_digest, delta, events, receipts`
 
-// record is a row of commits, decoded. Text points into what the driver handed out,
-// which is never written again.
+// record is a decoded row of the commits table. Its byte slices share memory with the driver's strings and must
+// not be modified.
 type record struct {
 	cursor       uint64
 	operationID  string
@@ -32,10 +32,10 @@ type record struct {
 	delta        []byte // as stored
 	events       []byte // canonical
 	receipts     []byte // canonical
-	nonCanonical string // the columns that were not in canonical form, a space between
+	nonCanonical string // space-separated names of the columns that were not canonical
 }
 
-// scanRecord decodes the row that rows stands on.
+// scanRecord decodes the current row of rows.
 func scanRecord(rows *sql.Rows) (record, error) {
 	var column [8]any
 	dest := make([]any, len(column))
@@ -65,7 +65,7 @@ func decodeRecord(column [8]any) (record, error) {
 		return fault(violation("SQLite operation id is invalid").Field("commits.operation_id"))
 	}
 	if !utf8.ValidString(id) {
-		// LoopX reads each bad byte as U+FFFD, so that its digest cannot agree.
+		// LoopX reads each invalid byte as U+FFFD, so it reports a digest mismatch.
 		return fault(violation(rowDigest).Field("commits.operation_id"))
 	}
 	r.operationID = id
@@ -119,7 +119,7 @@ func (r *record) markNonCanonical(column string) {
 	r.nonCanonical += column
 }
 
-// textColumn takes a TEXT value; a BLOB of the same bytes is refused, as by LoopX.
+// textColumn returns a TEXT value. Like LoopX, it refuses a BLOB with the same bytes.
 func textColumn(name string, from any) ([]byte, error) {
 	text, isText := from.(string)
 	if !isText {
@@ -128,7 +128,7 @@ func textColumn(name string, from any) ([]byte, error) {
 	return bytesOf(text), nil
 }
 
-// columnInWords is how LoopX's sentences name a column: "head projection".
+// columnInWords formats a column name as LoopX's messages do: "head.projection" becomes "head projection".
 func columnInWords(column string) string {
 	name := []byte(column)
 	for i, c := range name {
@@ -139,7 +139,7 @@ func columnInWords(column string) string {
 	return string(name)
 }
 
-// jsonColumn takes a TEXT value and returns it in canonical form.
+// jsonColumn returns a TEXT value as canonical JSON, and reports whether it had to be converted.
 func jsonColumn(name string, from any) (text []byte, respelled bool, err error) {
 	if text, err = textColumn(name, from); err != nil {
 		return nil, false, err
@@ -168,10 +168,10 @@ func digestColumn(name string, from any) (string, error) {
 	return text, nil
 }
 
-// bytesOf is the bytes of a text that the driver made for us; nobody may write them.
+// bytesOf returns the bytes of a string without copying them. They must not be modified.
 func bytesOf(text string) []byte { return unsafe.Slice(unsafe.StringData(text), len(text)) }
 
-// textOf is a text without a copy, for bytes that will not change while it is used.
+// textOf returns bytes as a string without copying them. They must not change while the string is in use.
 func textOf(bytes []byte) string { return unsafe.String(unsafe.SliceData(bytes), len(bytes)) }
 
 // digestEquals compares a digest with its stored form.
@@ -181,23 +181,24 @@ func digestEquals(d authority.Digest, stored string) bool {
 	return string(text[:]) == stored
 }
 
-// revisionAt is `<identity>:<cursor>`: SQLite revisions count and prove nothing.
+// revisionAt returns `<identity>:<cursor>`. A SQLite revision is only a counter, and says nothing about the
+// content.
 func revisionAt(id authority.Identity, cursor uint64) authority.Revision {
 	return authority.Revision(string(id) + ":" + strconv.FormatUint(cursor, 10))
 }
 
-// request is what a commit digest is made of: the canonical object
-// {events, expected_provider_revision, next_projection, operation_id, receipts}.
+// request is the input of a commit digest: the canonical object {events, expected_provider_revision,
+// next_projection, operation_id, receipts}.
 type request struct {
 	identity   authority.Identity
-	cursor     uint64 // the place the commit takes; its expected revision is the one before
+	cursor     uint64 // the commit's cursor; its expected revision is that of cursor-1
 	operation  string
 	events     []byte
 	projection []byte
 	receipts   []byte
 }
 
-// pieces are the texts whose sequence is the canonical form.
+// pieces returns the fragments that, concatenated, make up the canonical request.
 func (q request) pieces() [10][]byte {
 	expected := []byte("null")
 	if q.cursor > 1 {

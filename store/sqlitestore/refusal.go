@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// LoopX's fixed sentences, as observed.
+// LoopX's error messages, verbatim.
 const (
 	sentenceUnreadable  = "SQLite authority store could not be read; check database availability and lock contention"
 	sentenceTransaction = "SQLite transaction failed before COMMIT"
@@ -28,12 +28,12 @@ const (
 	rowDigest           = "SQLite committed row digest mismatch"
 )
 
-// refusal is what the inner layers return; answerAs makes it the error of a verb.
+// refusal is the error type of the inner layers. wrapErrorFor converts it to an *authority.Error.
 type refusal = authority.Draft
 
 var newDraft, violation = authority.Refuse, authority.Violation
 
-// unreadable and unwritten are what an error of the driver comes to.
+// readFailure and writeFailure are how a driver error is reported in a read and in a write.
 var (
 	readFailure = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
 		Detail: sentenceUnreadable}
@@ -41,8 +41,8 @@ var (
 		Detail: sentenceTransaction}
 )
 
-// wrapError turns an error into the *authority.Error of a verb; otherwise is what an
-// error that is not a refusal comes to. Nil stays nil.
+// wrapError converts err to the *authority.Error of the operation verb. An error that is not a refusal is reported
+// as otherwise. Nil stays nil.
 func (s *Store) wrapError(verb string, err error, otherwise authority.Error) error {
 	return wrapErrorFor(verb, s.options.GoalID, err, otherwise)
 }
@@ -51,7 +51,7 @@ func wrapErrorFor(verb, goal string, err error, otherwise authority.Error) error
 	return authority.Speaker{Kind: authority.KindSQLite, Goal: goal, Share: markFullDisk}.Answer(verb, err, otherwise)
 }
 
-// runRead puts a question to one state of the database, which read gives, and words the refusal.
+// runRead runs question on the session that read provides, and wraps any error for the operation verb.
 func runRead[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
 	question func(*session) (T, error)) (answer T, err error) {
 	err = read(ctx, func(in *session) (err error) {
@@ -61,9 +61,8 @@ func runRead[T any](ctx context.Context, s *Store, verb string, read func(contex
 	return answer, s.wrapError(verb, err, readFailure)
 }
 
-// invalidJSONError is the refusal of stored text that does not parse. LoopX gives its
-// parser's message here; text nested too deep exhausts its stack, which it reports
-// as a store that cannot be read.
+// invalidJSONError returns the error for stored text that does not parse. LoopX reports its parser's message here,
+// except for text nested too deeply, which overflows its stack and is reported as an unreadable store.
 func invalidJSONError(name string, err error) *refusal {
 	if _, is := errors.AsType[*canonical.DepthError](err); is {
 		return newDraft(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnreadable).

@@ -9,18 +9,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// replayer rebuilds states row by row and proves each row against the one before.
+// replayer rebuilds the state row by row, and verifies each row against the previous one.
 type replayer struct {
 	identity authority.Identity
 	cursor   uint64           // of the last row
 	state    []byte           // canonical projection after it
 	digest   string           // its digest, as stored
-	tree     *canonical.State // the same projection, taken apart
+	tree     *canonical.State // the same projection, parsed for applying deltas
 	spare    []byte           // a buffer for the next projection
-	delta    canonical.Delta  // of the last row that was followed
+	delta    canonical.Delta  // the delta that was applied last
 }
 
-// reset puts the replayer behind a row with that state. The text is copied.
+// reset positions the replayer after the row with this cursor, digest and state. It copies state.
 func (p *replayer) reset(cursor uint64, digest string, state []byte) (err error) {
 	p.cursor, p.digest = cursor, digest
 	p.state = append([]byte(nil), state...)
@@ -28,8 +28,8 @@ func (p *replayer) reset(cursor uint64, digest string, state []byte) (err error)
 	return err
 }
 
-// startAtCheckpoint starts from a checkpoint: the row's digest must be the checkpoint's and its
-// commit digest must come out. Its own delta and parent are not looked at, as in LoopX.
+// startAtCheckpoint positions the replayer at a checkpoint, after checking it against the row's state digest and
+// commit digest. As in LoopX, the row's own delta and parent are not checked.
 func (p *replayer) startAtCheckpoint(r record, checkpoint []byte, digest string) error {
 	sum := authority.DigestOf(checkpoint)
 	if !digestEquals(sum, digest) || digest != r.state {
@@ -41,7 +41,7 @@ func (p *replayer) startAtCheckpoint(r record, checkpoint []byte, digest string)
 	return p.reset(r.cursor, digest, checkpoint)
 }
 
-// verifyNext proves the next row: cursor, parent, replayed state and commit digest.
+// verifyNext applies the next row and verifies its cursor, parent, state digest and commit digest.
 func (p *replayer) verifyNext(r record) error {
 	next, err := p.nextState(r)
 	if err != nil {
@@ -54,7 +54,7 @@ func (p *replayer) verifyNext(r record) error {
 		return err
 	}
 	p.advance(r, next)
-	p.spare = next // shown until the next row only
+	p.spare = next // the next row overwrites this state
 	return nil
 }
 
@@ -62,7 +62,7 @@ func stateDigestError(r record) *refusal {
 	return violation(rowState).Field("commits.state_digest").At(r.cursor).Operation(r.operationID)
 }
 
-// nextState replays the row and returns the state that it makes.
+// nextState applies the row's delta and returns the resulting state.
 func (p *replayer) nextState(r record) ([]byte, error) {
 	if err := p.applyDelta(r); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (p *replayer) nextState(r record) ([]byte, error) {
 	return p.tree.AppendTo(p.spare[:0]), nil
 }
 
-// applyDelta checks cursor and parent and brings the tree to the state that the row's delta makes.
+// applyDelta checks the row's cursor and parent, and applies its delta to p.tree.
 func (p *replayer) applyDelta(r record) error {
 	if r.cursor != p.cursor+1 {
 		return violation(notContiguous).Field("commits.cursor").At(r.cursor)
@@ -93,7 +93,7 @@ func (p *replayer) advance(r record, next []byte) {
 	p.cursor, p.digest, p.state = r.cursor, r.state, next
 }
 
-// verifyCommitDigest recomputes the commit digest over the state the row leads to.
+// verifyCommitDigest recomputes the row's commit digest from its projection, and compares it with the stored one.
 func (p *replayer) verifyCommitDigest(r record, projection []byte) error {
 	q := request{p.identity, r.cursor, r.operationID, r.events, projection, r.receipts}
 	if !digestEquals(q.digest(), r.commit) {
@@ -136,7 +136,7 @@ func withCursor(err error, cursor uint64) error {
 	return err
 }
 
-// objectColumn takes a TEXT value that must be a JSON object.
+// objectColumn is jsonColumn for a value that must be a JSON object.
 func objectColumn(name string, from any) ([]byte, bool, error) {
 	text, respelled, err := jsonColumn(name, from)
 	if err != nil {
@@ -148,8 +148,8 @@ func objectColumn(name string, from any) ([]byte, bool, error) {
 	return text, respelled, nil
 }
 
-// verifyRange proves the rows from the checkpoint that covers the first wanted one to the
-// last, and shows the wanted ones. What visit is shown is valid until it returns.
+// verifyRange passes the rows from first to last to visit, verifying every row from the preceding checkpoint on.
+// visit's arguments are valid only until it returns.
 func (s *session) verifyRange(ctx context.Context, first, last uint64, visit func(record, []byte) error) (err error) {
 	start := checkpointFor(first)
 	projection, digest, _, err := s.readCheckpoint(start)
@@ -174,7 +174,7 @@ func (s *session) verifyRange(ctx context.Context, first, last uint64, visit fun
 	return err
 }
 
-// eachRecord decodes the rows first to last, as far as they are there.
+// eachRecord decodes and visits the existing rows from first to last.
 func (s *session) eachRecord(ctx context.Context, first, last uint64, visit func(record) error) error {
 	return s.eachRow(func(rows *sql.Rows) error {
 		if err := ctx.Err(); err != nil {

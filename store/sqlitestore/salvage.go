@@ -7,8 +7,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Salvage shows the rows that follow a known history, without reading the database's own rows up to there. Each is
-// replayed on the state before it and checked against its digests. The first one that fails ends it with an error.
+// Salvage passes to visit the rows of a damaged database that follow a known history, without reading the earlier
+// rows. It applies each row to the previous state and checks its digests. It stops with an error at the first row
+// that fails.
 func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
 	var state []byte
 	lineage, err := known.Audit(ctx, nil, func(row authority.Row) error {
@@ -18,7 +19,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	if err != nil {
 		return err
 	}
-	var p replayer // outlives a read that is repeated, so that no row is shown twice
+	var p replayer // declared outside the read, which may be retried, so that no row is visited twice
 	if end := lineage.End; end.Cursor == 0 {
 		err = p.reset(0, "", emptyState)
 	} else {

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// schema is LoopX's, character for character: SQLite keeps the text, and a database
-// of ours shows the same text as one of LoopX's.
+// schema is LoopX's SQL, character for character. SQLite stores this text, so databases from this tool and from
+// LoopX have the same sqlite_master.
 var schema = []string{
 	`CREATE TABLE metadata (
   singleton INTEGER PRIMARY KEY CHECK(singleton = 1),
@@ -38,8 +38,8 @@ var schema = []string{
 	`PRAGMA user_version = 2`,
 }
 
-// isEmpty reports whether the database is new: version 0 and not one object in it.
-// Objects without a version are somebody else's and refused.
+// isEmpty reports whether the database is new: user_version 0 and no objects. A database with objects but no
+// version belongs to another program, and is an error.
 func (s *session) isEmpty() (bool, error) {
 	var user, objects int64
 	if err := s.queryRow([]any{&user}, "PRAGMA user_version"); err != nil || user != 0 {
@@ -54,7 +54,7 @@ func (s *session) isEmpty() (bool, error) {
 	return true, nil
 }
 
-// installSchema makes the tables and mints the identity, unless it is there already.
+// installSchema creates the tables and stores the identity, unless the database already has a schema.
 func (s *session) installSchema(ctx context.Context, id authority.Identity) error {
 	return s.inWriteTransaction(ctx, "install schema", func() error {
 		vacant, err := s.isEmpty()
@@ -71,7 +71,7 @@ func (s *session) installSchema(ctx context.Context, id authority.Identity) erro
 	})
 }
 
-// ensureWriter makes s.writer a writing session on the database that stands there.
+// ensureWriter makes s.writer a write session on the file that is now at the path.
 func (s *Store) ensureWriter(ctx context.Context) error {
 	o := s.options
 	if s.writer != nil && s.writer.isSameFile(o.Path) {
@@ -93,8 +93,8 @@ func (s *Store) ensureWriter(ctx context.Context) error {
 
 func missingStoreError() error { return violation("SQLite authority store is missing").Field("path") }
 
-// checkBeforeWriting decides whether the database is one to write to, before a connection
-// that would turn it into a WAL database is opened.
+// checkBeforeWriting checks that the database is this Goal's. It must run before the writer connects, because that
+// converts the file to WAL mode.
 func checkBeforeWriting(ctx context.Context, o Options) error {
 	in, err := openSession(ctx, o.Path, accessWrite, keepJournal, o)
 	if err != nil {
@@ -103,7 +103,7 @@ func checkBeforeWriting(ctx context.Context, o Options) error {
 	return errors.Join(in.inReadTransaction(ctx, func() error { return checkOwnDatabase(in) }), in.close())
 }
 
-// checkOwnDatabase refuses what is not to be written to, somebody else's tables first.
+// checkOwnDatabase fails if the database belongs to another program, or has the wrong version, Goal or identity.
 func checkOwnDatabase(in *session) error {
 	if _, err := in.isEmpty(); err != nil {
 		return err

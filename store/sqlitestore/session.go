@@ -14,26 +14,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// session is one connection, its prepared statements and what it remembers. It is
-// used by one goroutine at a time.
+// session is one connection with its prepared statements and cached checks. It is not safe for concurrent use.
 type session struct {
 	pool *sql.DB
 	conn *sql.Conn
 	stmt map[string]*sql.Stmt
 
-	file     os.FileInfo // what was opened, to notice that another stands there now
+	file     os.FileInfo // the opened file, to detect that the path was replaced
 	goal     string
 	expected authority.Identity
 	identity authority.Identity
 
-	metadataChecked cachedCheck // when the identity was checked
-	rowsCounted     cachedCheck // when the rows were counted
-	rows            uint64      // how many there were, 1..rows without a gap
-	countedThrough  uint64      // a row up to which they were counted before this connection, zero for none
+	metadataChecked cachedCheck // when checkMetadata last passed
+	rowsCounted     cachedCheck // when countRows last passed
+	rows            uint64      // its result: the cursors are 1..rows, without a gap
+	countedThrough  uint64      // the caller has already checked the cursors up to here; may be zero
 }
 
-// cachedCheck is something proved at one PRAGMA data_version, which changes when, and
-// only when, another connection has committed.
+// cachedCheck records that a check passed at one PRAGMA data_version. That number changes if and only if another
+// connection commits.
 type cachedCheck struct {
 	known   bool
 	version int64
@@ -41,8 +40,8 @@ type cachedCheck struct {
 
 func (m cachedCheck) isValidAt(version int64) bool { return m.known && m.version == version }
 
-// openSession opens one connection. The file must belong to the Goal and, where an
-// identity is expected, be of it; that is checked with the first transaction.
+// openSession opens one connection. The Goal id and any expected identity are checked later, in the first
+// transaction.
 func openSession(ctx context.Context, path string, how access, mode journalMode, o Options) (*session, error) {
 	if err := requireFiles(path); err != nil {
 		return nil, err
@@ -64,8 +63,8 @@ func openSession(ctx context.Context, path string, how access, mode journalMode,
 	return s, nil
 }
 
-// requireFiles refuses a named pipe or a device in the place of a database or of what SQLite keeps
-// beside it: SQLite would wait for it for ever.
+// requireFiles fails if the database or one of its side files is not a regular file. SQLite would block forever on
+// a named pipe or a device.
 func requireFiles(path string) error {
 	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
 		info, err := os.Stat(path + suffix)
@@ -82,8 +81,7 @@ func (s *session) isSameFile(path string) bool {
 	return err == nil && os.SameFile(now, s.file)
 }
 
-// close ends statements first: a connection with a live statement would linger, and
-// its -wal with it.
+// close closes the statements first, because an open statement would keep the connection and its -wal file alive.
 func (s *session) close() error {
 	var errs []error
 	for _, stmt := range s.stmt {
@@ -92,7 +90,7 @@ func (s *session) close() error {
 	return errors.Join(append(errs, s.conn.Close(), s.pool.Close())...)
 }
 
-// prepared returns the statement for a text, compiled once a connection.
+// prepared returns the prepared statement for text, compiling it once per connection.
 func (s *session) prepared(text string) (*sql.Stmt, error) {
 	if stmt := s.stmt[text]; stmt != nil {
 		return stmt, nil
@@ -105,8 +103,8 @@ func (s *session) prepared(text string) (*sql.Stmt, error) {
 	return stmt, nil
 }
 
-// Statements run without the caller's context: an interrupted statement would cost
-// the connection, and none runs long. Loops ask the context between rows.
+// exec runs a statement. Statements do not use the caller's context, because an interruption would close the
+// connection and none of them runs long. Loops check the context between rows instead.
 
 func (s *session) exec(text string, args ...any) error {
 	stmt, err := s.prepared(text)
@@ -134,7 +132,7 @@ func (s *session) queryRow(dest []any, text string, args ...any) error {
 	return stmt.QueryRow(args...).Scan(dest...)
 }
 
-// eachRow shows the rows of a query, one after the other.
+// eachRow calls show for each row of a query.
 func (s *session) eachRow(show func(*sql.Rows) error, text string, args ...any) (err error) {
 	rows, err := s.query(text, args...)
 	if err != nil {
@@ -149,7 +147,7 @@ func (s *session) eachRow(show func(*sql.Rows) error, text string, args ...any) 
 	return rows.Err()
 }
 
-// inReadTransaction runs work in a read transaction: everything work sees is one state.
+// inReadTransaction runs work in a read transaction, so that it sees one consistent state.
 func (s *session) inReadTransaction(ctx context.Context, work func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -160,13 +158,12 @@ func (s *session) inReadTransaction(ctx context.Context, work func() error) erro
 	return errors.Join(work(), s.exec("ROLLBACK"))
 }
 
-// inWriteTransaction runs work in a write transaction and commits it. The wait for another
-// writer ends with ctx. An error before COMMIT rolls back and nothing was written;
-// an error of COMMIT is uncertain.
+// inWriteTransaction runs work in a write transaction and commits it. ctx limits the wait for another writer. An
+// error before COMMIT rolls everything back; after an error from COMMIT the outcome is unknown.
 func (s *session) inWriteTransaction(ctx context.Context, label string, work func() error) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN IMMEDIATE"); err != nil {
-		// A context that ends just as the lock is had leaves the transaction open; when
-		// there is none this fails and means nothing.
+		// If ctx ends just as the lock is acquired, the transaction is left open. Otherwise this ROLLBACK fails
+		// harmlessly.
 		_ = s.exec("ROLLBACK")
 		return err
 	}
@@ -176,28 +173,28 @@ func (s *session) inWriteTransaction(ctx context.Context, label string, work fun
 	return s.commit(label)
 }
 
-// commit ends the transaction. Whether a COMMIT that failed has happened all the same
-// is not known, so nothing is remembered and the answer is ambiguous.
+// commit commits the transaction. A failed COMMIT may still have taken effect, so it clears the cached checks and
+// returns ClassAmbiguous.
 func (s *session) commit(label string) error {
 	err := faultio.Commit(label, func() error { return s.exec("COMMIT") })
 	if err == nil {
 		return nil
 	}
 	s.metadataChecked, s.rowsCounted = cachedCheck{}, cachedCheck{}
-	// SQLite may have rolled back already; then this fails and means nothing.
+	// If SQLite has already rolled back, this fails harmlessly.
 	_ = s.exec("ROLLBACK")
 	return newDraft(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, outcomeUnknown).Because(err)
 }
 
 const outcomeUnknown = "SQLite COMMIT outcome is unknown; read the operation receipt before any retry"
 
-// dataVersion is PRAGMA data_version; inside a transaction it stands still.
+// dataVersion returns PRAGMA data_version, which is constant within a transaction.
 func (s *session) dataVersion() (version int64, err error) {
 	err = s.queryRow([]any{&version}, "PRAGMA data_version")
 	return version, err
 }
 
-// pause waits a little before another try, unless the context or the deadline ends it.
+// pause waits before a retry. It fails if ctx ends or the deadline has passed.
 func pause(ctx context.Context, wait time.Duration, deadline time.Time) error {
 	left := time.Until(deadline)
 	if left <= 0 {

@@ -13,11 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// retryDelay is how long a database that was written meanwhile is left alone before it is read again.
+// retryDelay is how long to wait before rereading a database that changed during a read.
 const retryDelay = 20 * time.Millisecond
 
-// databaseStamp is what changes when a database is written: its file and, while they hold
-// anything, its logs.
+// databaseStamp is the metadata that changes when a database is written: that of its file and of its non-empty
+// logs.
 type databaseStamp struct{ main, wal, journal fileStamp }
 
 type fileStamp struct {
@@ -26,7 +26,7 @@ type fileStamp struct {
 	modified, changed int64 // nanoseconds
 }
 
-// statDatabase takes the stamp; an absent database is fs.ErrNotExist.
+// statDatabase returns the database's stamp, or fs.ErrNotExist if it does not exist.
 func statDatabase(path string) (mark databaseStamp, err error) {
 	if mark.main, err = statFile(path); err != nil {
 		return mark, err
@@ -36,7 +36,7 @@ func statDatabase(path string) (mark databaseStamp, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return mark, err
 		}
-		// An empty log says nothing, and any reader may have left it.
+		// Ignore an empty log: it holds no data, and any reader may have created it.
 		if found.size > 0 {
 			*to = found
 		}
@@ -54,23 +54,25 @@ func statFile(path string) (fileStamp, error) {
 	return fileStamp{device: file.Device, inode: file.Inode, size: info.Size(), modified: modified, changed: changed}, nil
 }
 
-// hasLog reports whether a log may hold what the database file does not.
+// hasLog reports whether a log may contain data that the database file lacks.
 func (m databaseStamp) hasLog() bool { return m.wal.size > 0 || m.journal.size > 0 }
 
-// timestampWait is how long to wait until the next write gives a file another time, zero if it does so now.
+// timestampWait returns how long to wait until a new write would change the files' timestamps. Before that, a
+// write could go unnoticed.
 func (m databaseStamp) timestampWait() time.Duration {
 	var wait time.Duration
 	now := system.FileTime()
 	for _, f := range []fileStamp{m.main, m.wal, m.journal} {
 		left := time.Duration(max(f.modified, f.changed) - now)
-		if left >= 0 && left <= retryDelay { // a time that is further ahead is not the clock's
+		if left >= 0 && left <= retryDelay { // a timestamp further in the future is not from this clock
 			wait = max(wait, left+time.Millisecond)
 		}
 	}
 	return wait
 }
 
-// openSnapshot opens a lens on one moment of the database. It returns nil when the file is absent, or is being written.
+// openSnapshot opens a reader on the database as it is now, without SQLite's locks. It returns nil if the file
+// does not exist or is being written.
 func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
 	mark, err := statDatabase(s.options.Path)
 	if err != nil {
@@ -82,7 +84,7 @@ func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
 		}
 	}
 	unchanged := &reader{path: s.options.Path, snapshot: true, stamp: mark}
-	if s.detectWrite(unchanged) { // before a large database is copied in vain
+	if s.detectWrite(unchanged) { // check first, to avoid copying a large database in vain
 		return nil, nil
 	}
 	l, err := s.openSnapshotAt(ctx, mark)
@@ -112,8 +114,7 @@ func (s *Store) openSnapshotAt(ctx context.Context, mark databaseStamp) (*reader
 	return l, nil
 }
 
-// tempCopy is a private copy of a database and its logs. It is thrown away after use,
-// so none of it is synced.
+// tempCopy is a private copy of a database and its logs. It is deleted after use, so it is never synced.
 type tempCopy struct{ folder, database string }
 
 func (c *tempCopy) remove() error { return system.RemoveAll(c.folder) }

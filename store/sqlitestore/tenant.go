@@ -12,16 +12,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// occupant is who has a place already.
+// occupant says what is at a candidate's path.
 type occupant int
 
 const (
 	noOccupant occupant = iota // no file, an empty file, or a database without version or object
-	thisGoal                   // an authority of this Goal, version 2
+	thisGoal                   // this Goal's store, in version 2
 )
 
-// occupantOf looks who has the path, without a byte of it or beside it changing. Whatever
-// is neither free nor an authority of this Goal is refused, each with its own sentence.
+// occupantOf finds out what is at the path, without changing or creating any file. Anything but a free path or
+// this Goal's store is an error that says what was found.
 func occupantOf(ctx context.Context, o Options) (occupant, authority.Identity, error) {
 	info, err := os.Stat(o.Path)
 	if err != nil {
@@ -50,7 +50,7 @@ func foreignStoreError(detail string) *refusal {
 	return newDraft(authority.ClassFailed, authority.ReasonForeignStore, detail).Field("path")
 }
 
-// classifyNotADatabase gives a sentence to the driver's complaint about a file that is none.
+// classifyNotADatabase converts SQLITE_NOTADB to ReasonForeignStore.
 func classifyNotADatabase(err error) error {
 	var said *sqlite.Error
 	if errors.As(err, &said) && said.Code()&0xff == sqlite3.SQLITE_NOTADB {
@@ -87,8 +87,8 @@ func (s *session) occupant(goal string) (occupant, authority.Identity, error) {
 	return thisGoal, id, nil
 }
 
-// readOwner reads the Goal and the identity out of metadata of either version, empty when
-// there is no such table or row.
+// readOwner returns the Goal id and the identity from the metadata table of either schema version. Both are empty
+// if there is no such table or row.
 func (s *session) readOwner() (goal string, id authority.Identity, err error) {
 	var tables int
 	err = s.queryRow([]any{&tables}, "SELECT COUNT(*) FROM pragma_table_info('metadata') WHERE name IN ('singleton', 'schema_version', 'goal_id', 'store_identity')")

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// view is a snapshot that was audited once. Over a connection it is a read transaction
-// that stays open, which keeps the log from being emptied; in mode Untouched it is the
-// file itself, and every answer after the file was written is ReasonReadUnavailable.
+// view is an audited snapshot. On an ordinary connection it is an open read transaction, which prevents the log
+// from being truncated. In mode Untouched it reads the file without locks, and fails with ReasonReadUnavailable
+// once the file has been written.
 type view struct {
 	authority.Named
 	store   *Store
@@ -22,14 +22,14 @@ type view struct {
 	head    headState
 
 	mu           sync.Mutex
-	reader       *reader   // nil when the database was absent
-	lastReplayer *replayer // the last row of the newest page, from which the next one goes on
+	reader       *reader   // nil if the database does not exist
+	lastReplayer *replayer // positioned after the last page, for the next Scan
 	closed       bool
 }
 
 var errModified = errors.New("the database was written after the view was made")
 
-// View audits the history and keeps the snapshot it audited. Close it.
+// View audits the history and keeps the audited snapshot open. The caller must close it.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	if known, ok := s.Recall(ctx); ok {
 		return known, nil
@@ -67,7 +67,7 @@ func (s *Store) auditedView(ctx context.Context) (*view, error) {
 	}
 }
 
-// runAudit begins the read transaction that lasts as long as the view, and audits in it.
+// runAudit begins the read transaction that lasts as long as the view, and runs the audit in it.
 func (v *view) runAudit(ctx context.Context, a *audit) (err error) {
 	if err := v.reader.exec("BEGIN"); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (v *view) runAudit(ctx context.Context, a *audit) (err error) {
 	return err
 }
 
-// Lineage is what the audit proved.
+// Lineage returns the result of the view's audit.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
 
 // Close ends the snapshot.
@@ -94,7 +94,7 @@ func (v *view) Close() error {
 	return v.reader.close()
 }
 
-// withSnapshot runs work on the snapshot, nil for an absent database.
+// withSnapshot runs work on the view's session, which is nil if the database does not exist.
 func (v *view) withSnapshot(ctx context.Context, work func(*session) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -114,7 +114,7 @@ func (v *view) withSnapshot(ctx context.Context, work func(*session) error) erro
 	return err
 }
 
-// Identity is the incarnation that was audited.
+// Identity returns the identity of the audited store.
 func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 	return runRead(ctx, v.store, "identity", v.withSnapshot, func(in *session) (authority.Identity, error) {
 		if in == nil {
@@ -124,12 +124,12 @@ func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 	})
 }
 
-// Load is the head that was audited.
+// Load returns the audited head.
 func (v *view) Load(ctx context.Context) (authority.Head, error) {
 	return runRead(ctx, v.store, "load", v.withSnapshot, func(in *session) (authority.Head, error) { return v.head.toHead(in) })
 }
 
-// Receipt looks the operation up by its index; its row was proved by the audit.
+// Receipt looks the operation up in the index. It does not verify the row again.
 func (v *view) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkOperationID(operationID); err != nil {
 		return authority.Receipt{}, v.store.wrapError("receipt", err, readFailure)
@@ -157,8 +157,8 @@ func (s *session) lookUpReceipt(operationID string) (receipt authority.Receipt, 
 	return receipt, err
 }
 
-// Receipts looks many operations up by the same index in one statement. It answers for
-// those that it finds so; about another one Receipt has the word.
+// Receipts looks up many operations in one statement. It omits those that it does not find; call Receipt for a
+// definite answer on them.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
 	err := v.withSnapshot(ctx, func(in *session) error {
@@ -185,8 +185,8 @@ func (s *session) lookUpReceipts(operationIDs []string, found map[string]authori
 		textOf(canonical.ListOfTexts(operationIDs)))
 }
 
-// Scan goes on from the page before, or rebuilds from the covering checkpoint. The
-// audit proved the rows, and that there are more.
+// Scan continues from the previous page, or rebuilds the state from the preceding checkpoint. It checks no digests
+// and reads no extra row, because the audit has verified all rows.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	return runRead(ctx, v.store, "scan", v.withSnapshot, func(in *session) (authority.Page, error) {
 		return v.readPage(ctx, in, after, limit)
@@ -205,16 +205,16 @@ func (v *view) readPage(ctx context.Context, in *session, after authority.Cursor
 		return authority.Page{}, err
 	}
 	err = in.eachRecord(ctx, from, wanted, func(r record) error {
-		if r.cursor != p.cursor { // a replayer on a checkpoint has the row's state already
+		if r.cursor != p.cursor { // at a checkpoint, the replayer already has this row's state
 			if err := p.applyDelta(r); err != nil {
 				return err
 			}
 			p.cursor, p.digest = r.cursor, r.state
 		}
-		if r.cursor < first { // its state is not wanted as text
+		if r.cursor < first { // before the page, so there is no need to print the state
 			return nil
 		}
-		// The text is the caller's. It is hardly longer than the one before.
+		// The caller keeps this text, so allocate a new buffer, slightly larger than the previous state.
 		p.state = p.tree.AppendTo(make([]byte, 0, len(p.state)+len(p.state)/16))
 		rows = append(rows, in.transaction(r, p.state))
 		return nil
@@ -229,7 +229,7 @@ func (v *view) readPage(ctx context.Context, in *session, after authority.Cursor
 	return b.Page(rows), nil
 }
 
-// Outline reads the rows as they are stored: the states of most are not, but the digests of all.
+// Outline reads the rows without rebuilding their states. Every row stores its state digest.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, states []authority.Digest, err error) {
 	page, err = runRead(ctx, v.store, "scan", v.withSnapshot, func(in *session) (authority.Page, error) {
 		b, err := authority.BoundsOf(after, limit, authority.Cursor(v.head.cursor))
@@ -250,9 +250,9 @@ func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (
 	return page, states, err
 }
 
-// replayerFor is one that leads to a row, and the row to go on with. It stands on the row
-// before, or on the checkpoint that covers it, which is then continued. The view forgets
-// it meanwhile: one that failed is not used again.
+// replayerFor returns a replayer for reaching row to, and the first row to read. The replayer is positioned at the
+// previous row or at the preceding checkpoint. It clears v.lastReplayer, so that a replayer that fails is never
+// reused.
 func (v *view) replayerFor(in *session, to uint64) (p *replayer, from uint64, err error) {
 	p = v.lastReplayer
 	if v.lastReplayer = nil; p != nil && p.cursor == to-1 {

@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// Answers asks a store, or a view of it, everything that LoopX was asked of the same history, and
-// compares what it says.
+// Answers repeats on a store or view the reads that a fixture recorded from LoopX for the same history, and
+// compares the results.
 func Answers(t testing.TB, reader authority.Reader, want fixture.Answers) {
 	t.Helper()
 	ctx := context.Background()
@@ -77,7 +77,7 @@ func checkPage(t testing.TB, reader authority.Reader, asked fixture.ScanAnswer) 
 	}
 }
 
-// encodeRows prints rows as the canonical list whose digest the fixtures give.
+// encodeRows encodes rows as the canonical list whose digest the fixtures record.
 func encodeRows(transactions []authority.Transaction) []byte {
 	out := []byte{'['}
 	for i, tx := range transactions {
@@ -106,8 +106,8 @@ func parseCursor(t testing.TB, text string) authority.Cursor {
 	return cursor
 }
 
-// requireSameJSON compares with what LoopX printed; its JSON went through a file of answers, so that it
-// is brought into the canonical form that the fixtures of package canonical prove.
+// requireSameJSON compares got with LoopX's recorded output. That output was reformatted in the fixture file, so
+// it is first converted by package canonical, which has its own fixtures.
 func requireSameJSON(t testing.TB, what string, got authority.Canonical, printed []byte) {
 	t.Helper()
 	want, err := canonical.Append(nil, printed)

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// checkCommit: it answers what Commit then answers, and writes nothing.
+// testCheckCommit checks that CheckCommit predicts the result of Commit and writes nothing.
 func testCheckCommit(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -37,7 +37,7 @@ func testCheckCommit(t testing.TB, h Harness) {
 	}
 }
 
-// readsChangeNothing: no read writes, also not the ones that fail.
+// testReadsChangeNothing checks that no read changes the store, not even one that fails.
 func testReadsChangeNothing(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -75,7 +75,7 @@ func requireUnchanged(t testing.TB, before, after fixture.Tree, what string) {
 	}
 }
 
-// viewIsSnapshot: a view shows the history as it was when it was made.
+// testViewIsSnapshot checks that a view does not see later commits.
 func testViewIsSnapshot(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	then := &model{}
@@ -102,7 +102,7 @@ func testViewIsSnapshot(t testing.TB, h Harness) {
 	}
 }
 
-// bookmarks: an audit that goes on from where another ended proves the same.
+// testBookmarks checks that an audit resumed from a bookmark gives the same result as a full audit.
 func testBookmarks(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -145,7 +145,7 @@ func testBookmarks(t testing.TB, h Harness) {
 	}
 }
 
-// roundTripJSON is the bookmark as a manifest gives it back.
+// roundTripJSON encodes and decodes a bookmark, as saving it in a manifest does.
 func roundTripJSON(t testing.TB, mark authority.Bookmark) authority.Bookmark {
 	t.Helper()
 	text, err := json.Marshal(mark)
@@ -161,7 +161,7 @@ func roundTripJSON(t testing.TB, mark authority.Bookmark) authority.Bookmark {
 
 func ptr(mark authority.Bookmark) *authority.Bookmark { return &mark }
 
-// rewrittenHistory: a bookmark whose row does not stand there any more is refused.
+// testRewrittenHistory checks that an audit refuses a bookmark whose row has changed or is gone.
 func testRewrittenHistory(t testing.TB, h Harness) {
 	store, other, short := openEmpty(t, h), openEmpty(t, h), openEmpty(t, h)
 	m, elsewhere := &model{}, &model{}

@@ -65,7 +65,7 @@ func testFirstCommit(t testing.TB, h Harness) {
 	}
 }
 
-// foreignRevision is a revision of the right shape that belongs to another store.
+// foreignRevision returns a well-formed revision of another store.
 func foreignRevision(t testing.TB, h Harness) string {
 	t.Helper()
 	other := openEmpty(t, h)
@@ -126,7 +126,7 @@ var requestCorruptions = map[string]func(*authority.CommitRequest){
 	"a byte-order mark":            func(r *authority.CommitRequest) { r.Events = []byte("\ufeff[]") },
 }
 
-// testConflicts tries the orders in which a revision and an operation id can be wrong.
+// testConflicts tries combinations of a stale revision and a repeated operation id.
 func testConflicts(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -161,7 +161,7 @@ func testConflicts(t testing.TB, h Harness) {
 	m.checkReads(t, store)
 }
 
-// currentHead is what a conflict must say of the head.
+// currentHead returns the head that a conflict error must report.
 func (m *model) currentHead() authority.Applied {
 	return authority.Applied{Cursor: authority.Cursor(len(m.rows)), Revision: m.headRevision()}
 }
@@ -178,7 +178,7 @@ func requireConflict(t reporter, what string, err error, reason authority.Reason
 	}
 }
 
-// testNonCanonicalInput offers values in other spellings; they come back in canonical form.
+// testNonCanonicalInput checks that non-canonical JSON in a commit is read back in canonical form.
 func testNonCanonicalInput(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}

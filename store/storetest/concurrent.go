@@ -10,7 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// twoHandles: what one handle commits the other sees at once, and is held against it.
+// testTwoHandles checks that a commit through one handle is at once visible to the other, and causes conflicts
+// there.
 func testTwoHandles(t testing.TB, h Harness) {
 	one := openEmpty(t, h)
 	two := reopen(t, h, one)
@@ -40,7 +41,7 @@ func testTwoHandles(t testing.TB, h Harness) {
 	}
 }
 
-// committers is how many commit from one revision at the same time.
+// committers is the number of goroutines that commit concurrently on the same revision.
 const committers = 16
 
 func testConcurrentCommitsOneHandle(t testing.TB, h Harness) {
@@ -57,8 +58,8 @@ func testConcurrentCommitsManyHandles(t testing.TB, h Harness) {
 	raceCommits(t, store, func(i int) authority.Store { return handles[i] })
 }
 
-// raceCommits lets all committers go at once, first on the empty store and then on a
-// head: one is applied, every other gets a conflict that names that one.
+// raceCommits starts all committers at once, first on the empty store and then on an existing head. Exactly one
+// must succeed, and all others must get a conflict that names the winner's commit.
 func raceCommits(t testing.TB, store authority.Store, handle func(int) authority.Store) {
 	m := &model{}
 	for round := range 3 {
@@ -109,7 +110,7 @@ func (m *model) requireOneWinner(t testing.TB, rows []row, applied []authority.A
 	}
 }
 
-// cancelled: a verb under a cancelled context answers with that and leaves no trace.
+// testCancelledContext checks that every operation fails under a cancelled context and changes nothing.
 func testCancelledContext(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}

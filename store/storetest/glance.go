@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// testGlance asks the cheap question beside two open handles, of which one goes on to commit.
+// testGlance checks Glance after each commit, on the writing handle and on a second one.
 func testGlance(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}

@@ -13,7 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// longTransactions is past two checkpoints of the delta formats (1, 65), and in the long run past the third (129).
+// longTransactions is enough commits to pass two checkpoints of the delta formats (1, 65), and in the long test
+// run a third (129).
 var longTransactions = fixture.Scale(70, 140)
 
 // testLongHistory commits a realistic history and reads it in every way.
@@ -40,7 +41,7 @@ func testLongHistory(t testing.TB, h Harness) {
 	}
 }
 
-// checkPages walks the history at several limits, then asks at and beyond its ends.
+// checkPages pages through the history with several limits, and then scans at and beyond its ends.
 func (m *model) checkPages(t reporter, reader authority.Reader) {
 	t.Helper()
 	limits := []int{1, 2, 7, 64, 1000}
@@ -61,7 +62,7 @@ func (m *model) checkPages(t reporter, reader authority.Reader) {
 	}
 }
 
-// checkOutlines asks a view that can leave out projections for pages without them.
+// checkOutlines checks Outline against the model, if the view implements it.
 func (m *model) checkOutlines(t reporter, view authority.View) {
 	t.Helper()
 	outliner, can := view.(authority.Outliner)
@@ -108,7 +109,7 @@ func (m *model) checkOperations(t reporter, view authority.View) {
 	}
 }
 
-// checkCounts compares the numbers of a lineage that was proved from the beginning.
+// checkCounts compares the counts from a full audit with the model.
 func (m *model) checkCounts(t reporter, lineage authority.Lineage) {
 	t.Helper()
 	var events, receipts int
@@ -137,7 +138,7 @@ func openView(t testing.TB, store authority.Store) authority.View {
 	return view
 }
 
-// testRandomCommits lets rapid choose values and mistakes, and shrink what fails.
+// testRandomCommits is a property test with random values and random conflicts.
 func testRandomCommits(t testing.TB, h Harness) {
 	rapid.Check(t, func(r *rapid.T) {
 		store := h.New(t)
@@ -151,7 +152,7 @@ func testRandomCommits(t testing.TB, h Harness) {
 	})
 }
 
-// randomStep offers a good commit, or one with a mistake that leaves no trace.
+// randomStep makes either a valid commit, or a conflicting one that must change nothing.
 func (m *model) randomStep(r *rapid.T, store authority.Store, i int) {
 	fresh := randomRow(r, fmt.Sprintf("op-%d", i))
 	request := m.request(fresh)
@@ -190,13 +191,13 @@ func randomRow(r *rapid.T, operation string) row {
 		receipts: string(fixture.Canonical(nonNilList(receipts))), projection: string(fixture.Canonical(objectGenerator(3).Draw(r, "projection")))}
 }
 
-// nonNilList never is nil, which would print as null.
+// nonNilList returns a non-nil copy of values, because a nil slice would be encoded as null.
 func nonNilList(values []map[string]any) []map[string]any {
 	return append([]map[string]any{}, values...)
 }
 
-// objectGenerator generates values within what fixture.Canonical prints rightly: no
-// floats, no keys like array indexes, no U+2028 and U+2029.
+// objectGenerator generates objects that fixture.Canonical encodes correctly: no floats, no keys like array
+// indexes, no U+2028 and U+2029.
 func objectGenerator(depth int) *rapid.Generator[map[string]any] {
 	key := rapid.StringMatching(`[a-zé～😀_][a-z0-9é～😀<&"\\]{0,5}`)
 	return rapid.MapOfN(key, valueGenerator(depth-1), 0, 4)
@@ -213,7 +214,7 @@ func valueGenerator(depth int) *rapid.Generator[any] {
 	return rapid.OneOf(leaves...)
 }
 
-// indentJSON is the same object over many lines.
+// indentJSON pretty-prints canonical JSON, which makes it non-canonical.
 func indentJSON(canonical string) []byte {
 	var out strings.Builder
 	var value json.RawMessage = []byte(canonical)

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// SmallRows are that many rows of a few hundred bytes.
+// SmallRows yields the given number of rows, of a few hundred bytes each.
 func SmallRows(transactions int) iter.Seq[authority.Row] {
 	return func(yield func(authority.Row) bool) {
 		for n := 1; n <= transactions; n++ {
@@ -27,8 +27,9 @@ func SmallRows(transactions int) iter.Seq[authority.Row] {
 	}
 }
 
-// HistoryLength asks a long history and a short one, both of SmallRows and the short one of 1,000
-// at least, in turns. xshort, at the 95th percentile, is to be at most 1.5.
+// HistoryLength benchmarks reads of a long and a short history alternately. Both must consist of SmallRows, and
+// the short one needs at least 1,000 rows. The metric xshort/p95 is the ratio of their 95th percentiles, and
+// should be at most 1.5.
 func HistoryLength(b *testing.B, long, short authority.Reader) {
 	ctx := context.Background()
 	for name, ask := range map[string]func(authority.Reader, int) error{
@@ -63,7 +64,7 @@ func timeCall(b *testing.B, ask func() error) time.Duration {
 	return time.Since(start)
 }
 
-// Percentile is the time that p percent of these do not exceed.
+// Percentile returns the p-th percentile of times.
 func Percentile(times []time.Duration, p int) time.Duration {
 	sorted := slices.Sorted(slices.Values(times))
 	return sorted[(len(sorted)-1)*p/100]

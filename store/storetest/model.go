@@ -11,14 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// reporter is what a comparison needs of a test: a testing.TB or a *rapid.T.
+// reporter is the part of testing.TB that *rapid.T also implements.
 type reporter interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
-// row is one transaction as the model keeps it: canonical text, worked out
-// without the code under test.
+// row is one transaction in the model. Its canonical text is produced without the code under test.
 type row struct {
 	operation  string
 	events     string
@@ -26,10 +25,10 @@ type row struct {
 	receipts   string
 	nEvents    int
 	nReceipts  int
-	revision   authority.Revision // as the store gave it
+	revision   authority.Revision // as returned by the store
 }
 
-// model is the naive store that answers are compared with: a slice of rows.
+// model is the reference store against which results are compared: a slice of rows.
 type model struct{ rows []row }
 
 func (m *model) headRevision() authority.Revision {
@@ -39,7 +38,7 @@ func (m *model) headRevision() authority.Revision {
 	return m.rows[len(m.rows)-1].revision
 }
 
-// request offers the row on top of what the model has.
+// request returns the commit request for r on top of the model's head.
 func (m *model) request(r row) authority.CommitRequest {
 	return authority.CommitRequest{Expected: m.headRevision(), OperationID: r.operation,
 		Events: []byte(r.events), Projection: []byte(r.projection), Receipts: []byte(r.receipts)}
@@ -51,7 +50,7 @@ func (m *model) commit(t reporter, store authority.Store, r row) {
 	m.commitRequest(t, store, m.request(r), r)
 }
 
-// commitRequest commits a request, which must be taken, and remembers the row it stands for.
+// commitRequest commits a request, which must succeed, and adds r to the model as its expected result.
 func (m *model) commitRequest(t reporter, store authority.Store, request authority.CommitRequest, r row) {
 	t.Helper()
 	got, err := store.Commit(context.Background(), request)
@@ -65,7 +64,7 @@ func (m *model) commitRequest(t reporter, store authority.Store, request authori
 	m.rows = append(m.rows, r)
 }
 
-// expectedPage is the model's own reading of the rules of a scan.
+// expectedPage returns what a scan should return, according to the model.
 func (m *model) expectedPage(after authority.Cursor, limit int) (rows []row, more bool, reason authority.Reason) {
 	n := authority.Cursor(len(m.rows))
 	switch {
@@ -89,7 +88,7 @@ func (m *model) checkRow(t reporter, where string, cursor authority.Cursor, got 
 	}
 }
 
-// compareRow names the first field in which a transaction is not the model's row.
+// compareRow returns an error that names the first field in which got differs from the model's row.
 func (m *model) compareRow(cursor authority.Cursor, got authority.Transaction) error {
 	if cursor < 1 || int(cursor) > len(m.rows) {
 		return fmt.Errorf("row at cursor %d, the history has %d", cursor, len(m.rows))
@@ -151,7 +150,7 @@ func (m *model) checkReceipt(t reporter, reader authority.Reader, cursor authori
 	}
 }
 
-// checkAbsent asks for ids that were never committed.
+// checkAbsent checks that Receipt reports ClassMissing for those ids that were never committed.
 func (m *model) checkAbsent(t reporter, reader authority.Reader, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
@@ -175,7 +174,7 @@ func (m *model) hasOperation(id string) bool {
 	return false
 }
 
-// checkScan compares one page with the model, refusals included, and returns where it ends.
+// checkScan compares one page, or its error, with the model, and returns where the page ends.
 func (m *model) checkScan(t reporter, reader authority.Reader, after authority.Cursor, limit int) (next authority.Cursor, more bool) {
 	t.Helper()
 	where := fmt.Sprintf("scan after %d limit %d", after, limit)
@@ -199,8 +198,8 @@ func (m *model) checkScan(t reporter, reader authority.Reader, after authority.C
 	return page.Next, page.HasMore
 }
 
-// logicalDigest is the logical digest after n rows, from its definition: SHA-256 over
-// a line [cursor, events, operation_id, receipts, state_digest] a row.
+// logicalDigest computes the logical digest of the first n rows from its definition: SHA-256 over one line
+// [cursor, events, operation_id, receipts, state_digest] per row.
 func (m *model) logicalDigest(n int) authority.Digest {
 	h := sha256.New()
 	for i, r := range m.rows[:n] {
@@ -210,7 +209,7 @@ func (m *model) logicalDigest(n int) authority.Digest {
 	return authority.Digest(h.Sum(nil))
 }
 
-// checkAudit audits from a place and compares the rows shown and what was proved.
+// checkAudit runs an audit from a bookmark, and compares the visited rows and the lineage with the model.
 func (m *model) checkAudit(t reporter, store authority.Reader, from *authority.Bookmark) authority.Lineage {
 	t.Helper()
 	auditor, ok := store.(authority.Auditor)
@@ -241,7 +240,7 @@ func (m *model) checkAudit(t reporter, store authority.Reader, from *authority.B
 	return lineage
 }
 
-// checkLineage compares what an audit or a view says it proved.
+// checkLineage compares the end and the logical digest of a lineage with the model.
 func (m *model) checkLineage(t reporter, where string, lineage authority.Lineage) {
 	t.Helper()
 	n := len(m.rows)
@@ -258,7 +257,7 @@ func (m *model) checkLineage(t reporter, where string, lineage authority.Lineage
 	}
 }
 
-// requireError demands a refusal of a class and reason, as *authority.Error.
+// requireError fails the test unless err is an *authority.Error with this class and reason.
 func requireError(t reporter, what string, err error, class authority.Class, reason authority.Reason) {
 	t.Helper()
 	var refusal *authority.Error

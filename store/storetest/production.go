@@ -11,21 +11,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// The Goal of production's size: a state of some 800 kB, past the second checkpoint of the delta
-// formats (the fourth in the long run), and the last rows by ordinary commits.
+// The production-size Goal has a state of about 800 kB. Its history passes the second checkpoint of the delta
+// formats (the fourth in the long test run), and its last rows are ordinary commits.
 var (
 	productionRows      = fixture.Scale(70, 200)
-	productionWholeRows = fixture.Scale(10, 40) // where each row holds the whole state
+	productionWholeRows = fixture.Scale(10, 40) // for stores in which each row holds the whole state
 )
 
 const (
 	productionTodos   = 2000
 	productionLeases  = 300
 	productionCommits = 3
-	productionBytes   = 1 << 20 // a state has less
+	productionBytes   = 1 << 20 // upper bound on the size of one state
 )
 
-// rowDigests is what is kept of a large row to know it again.
+// rowDigests identifies a large row without keeping its text.
 type rowDigests struct {
 	operation                    string
 	events, projection, receipts authority.Digest
@@ -36,11 +36,11 @@ func digestsOf(operation string, events, projection, receipts []byte) rowDigests
 		authority.DigestOf(receipts)}
 }
 
-// history makes the rows once, and remembers of each only its trace.
+// history generates its rows once, and keeps only their digests.
 type history struct {
 	length  int
 	digests []rowDigests
-	logical authority.Digest // by its definition, as in model.logical
+	logical authority.Digest // computed from the definition, as in model.logicalDigest
 }
 
 func (p *history) rows() iter.Seq[authority.Row] {
@@ -68,8 +68,7 @@ func (p *history) checkRow(t testing.TB, where string, at authority.Cursor, got 
 	}
 }
 
-// testProductionSize loads a Goal of production's size as an import does, lets it go on by commits,
-// and reads all of it back.
+// testProductionSize loads a production-size Goal as an import does, adds some commits, and reads everything back.
 func testProductionSize(t testing.TB, h Harness) {
 	p := &history{length: productionRows}
 	if h.Differences.WholeStates {

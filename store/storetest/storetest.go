@@ -1,9 +1,7 @@
-// Package storetest is the conformance suite that every store passes: the
-// comments of authority/store.go, made to fail.
+// Package storetest is the conformance test suite for the store interfaces of package authority.
 //
-// A store's test calls Run with a Harness that makes empty stores of its kind.
-// What a kind really does differently is declared in Differences, with the
-// reason beside it; nothing is skipped in silence.
+// A store's test calls Run with a Harness that creates empty stores of its kind. Where kinds of store really
+// behave differently, Differences declares it and gives the reason; no check is skipped silently.
 package storetest
 
 import (
@@ -16,7 +14,7 @@ import (
 
 // Harness makes the stores under test. The suite closes every store it is given.
 type Harness struct {
-	// Kind is what the stores must say of themselves.
+	// Kind is the kind that the stores must report.
 	Kind authority.Kind
 
 	// New returns an empty store of any Goal, open for writing.
@@ -26,34 +24,31 @@ type Harness struct {
 	// one stays open and is used further.
 	Reopen func(t testing.TB, store authority.Store) authority.Store
 
-	// Load returns a store that was given these rows, from the first on, in the way of an
-	// import, and is open for writing. Nil: the suite commits them.
+	// Load returns a store that was bulk-loaded with these rows, as by an import, and is open for writing. If it
+	// is nil, the suite commits the rows one by one.
 	Load func(t testing.TB, rows iter.Seq[authority.Row]) authority.Store
 
-	// Snapshot describes all that the store keeps durably, so that two snapshots
-	// are equal when nothing was written. For a store in a folder that is
-	// fixture.TreeHash, without what a mere reader of a database may touch.
+	// Snapshot describes the store's durable content, so that two snapshots are equal if nothing was written. For
+	// a store in a folder it is fixture.TreeHash, without the files that a reader of a database may change.
 	Snapshot func(t testing.TB, store authority.Store) fixture.Tree
 
-	// Rewrite replaces the newest transaction of the store by another one with
-	// the same cursor and operation id, all its digests made right, as if history
-	// had been rewritten underneath. Nil where no such forgery is at hand; the
-	// suite then only tries bookmarks of another store.
+	// Rewrite replaces the store's newest transaction by another with the same cursor and operation id and with
+	// valid digests, to simulate a rewritten history. If it is nil, the suite tests only bookmarks from another
+	// store and altered bookmarks.
 	Rewrite func(t testing.TB, store authority.Store)
 
 	Differences Differences
 }
 
-// Differences are the declared real differences between kinds of stores.
+// Differences declares the ways in which a kind of store legitimately differs from the others.
 type Differences struct {
-	// InvalidReceiptID is the reason given to a receipt asked by a malformed id.
-	// LoopX's file and PostgreSQL stores say invalid_operation_id, its SQLite
-	// store provider_protocol_violation. Empty means invalid_operation_id.
+	// InvalidReceiptID is the reason with which Receipt refuses a malformed id. LoopX's file and PostgreSQL stores
+	// use invalid_operation_id, and its SQLite store uses provider_protocol_violation. Empty means
+	// invalid_operation_id.
 	InvalidReceiptID authority.Reason
 
-	// ExpectedMustHaveShape: an expected revision that is not spelled as this
-	// kind spells revisions is invalid_commit_request. The file store takes any
-	// text as a token and answers with a conflict.
+	// ExpectedMustHaveShape: an expected revision with the wrong syntax for this kind is invalid_commit_request.
+	// The file store instead accepts any text and reports a conflict.
 	ExpectedMustHaveShape bool
 
 	// CapacityBytes is the largest canonical request the store takes, counted over
@@ -65,13 +60,12 @@ type Differences struct {
 	// history of a large Goal takes gigabytes; the suite then makes a shorter one.
 	WholeStates bool
 
-	// HoldsBytes is how much the states of a whole history may have together, 0 for no limit. The
-	// Goal of production's size is then a smaller one.
+	// HoldsBytes limits the total size of all states in a history; 0 means no limit. With a limit, the
+	// production-size Goal gets a shorter history.
 	HoldsBytes int
 
-	// RefusesLoneSurrogateIDs: an operation id with a lone surrogate is refused.
-	// LoopX's SQLite store applies it and cannot read itself from then on; the file
-	// store keeps it.
+	// RefusesLoneSurrogateIDs: an operation id with a lone surrogate is refused. LoopX's SQLite store accepts it
+	// and then cannot read the database any more; the file store preserves it.
 	RefusesLoneSurrogateIDs bool
 
 	// RefusesNULAndSurrogates: a NUL or a lone surrogate in any string or key is
@@ -92,7 +86,7 @@ type check struct {
 	run  func(t testing.TB, h Harness)
 }
 
-// checks is the suite, in the order in which a new store is best made to pass it.
+// checks is the suite, ordered from the basics up, which is a good order for implementing a new store.
 var checks = []check{
 	{"empty store", testEmptyStore},
 	{"first commit", testFirstCommit},

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// testOperationIDs commits under every id that LoopX takes of fixture canonical/ids.jsonl
-// and offers every one that it refuses.
+// testOperationIDs tries every id in the fixture canonical/ids.jsonl, and checks that the store accepts and
+// refuses the same ones as LoopX, apart from its declared Differences.
 func testOperationIDs(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -59,9 +59,9 @@ func (d Differences) refusesDocument(canonical string) bool {
 	return d.RefusesNULAndSurrogates && (strings.Contains(canonical, `\u0000`) || strings.Contains(canonical, `\ud`))
 }
 
-// testCanonicalExamples puts LoopX's canonical examples (keys like integers, odd numbers,
-// twin keys, lone surrogates, deep nesting) into all three values of commits,
-// fifty at a time, so that the delta formats have to change some of them.
+// testCanonicalExamples commits LoopX's canonical examples (integer-like keys, unusual numbers, duplicate keys,
+// lone surrogates, deep nesting) as events, projections and receipts. It commits fifty at a time, so that the
+// delta formats must replace some of them.
 func testCanonicalExamples(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -98,8 +98,8 @@ func (m *model) commitDocuments(t testing.TB, store authority.Store, inputs, wan
 	m.commitRequest(t, store, request, want)
 }
 
-// testNestingLimit stays a hundred levels away from the limit on either side, since a
-// store may wrap the value in levels of its own.
+// testNestingLimit tests depths 100 levels below and above the limit, because a store may add levels of its own
+// around a value.
 func testNestingLimit(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -129,7 +129,7 @@ func commitError(store authority.Store, request authority.CommitRequest) error {
 	return err
 }
 
-// testCapacity meets the declared limit to the byte, or passes 17 MiB where there is none.
+// testCapacity checks the declared size limit to the byte. If there is none, it commits 17 MiB.
 func testCapacity(t testing.TB, h Harness) {
 	store := openEmpty(t, h)
 	m := &model{}
@@ -147,7 +147,7 @@ func testCapacity(t testing.TB, h Harness) {
 	m.checkLoad(t, store)
 }
 
-// rowOfSize makes a first commit whose canonical request has n bytes.
+// rowOfSize returns a first commit whose canonical request is exactly n bytes long.
 func rowOfSize(n int) row {
 	r := sampleRow("op-large")
 	frame := fixture.Canonical(map[string]any{"events": json.RawMessage(r.events), "expected_provider_revision": nil,
