@@ -72,7 +72,7 @@ func TestNineBrokenLineages(t *testing.T) {
 // An integer beyond 2^53 is found in LoopX's own spelling too, in both formats.
 func TestInexactIntegerInCanonicalText(t *testing.T) {
 	eachFormat(t, func(t *testing.T, format authority.Format) {
-		store := begin(t, filestore.Options{GoalID: "g", NewFormat: format})
+		store := newEmptyStore(t, filestore.Options{GoalID: "g", NewFormat: format})
 		for projection, rows := range map[string]int{
 			`{"a":9007199254740991,"b":"12345678901234567890"}`: 0,
 			`{"a":12345678901234567000}`:                        1,

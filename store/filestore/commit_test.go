@@ -255,7 +255,7 @@ func TestRepeatedOperationIsAConflict(t *testing.T) {
 func TestLiveHolderTimesOut(t *testing.T) {
 	const name = "file-v0-small"
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
-	store := begin(t, filestore.Options{GoalID: string(want.Goal), LockWait: 60 * time.Millisecond})
+	store := newEmptyStore(t, filestore.Options{GoalID: string(want.Goal), LockWait: 60 * time.Millisecond})
 	lock, err := lockfile.AcquireMarker(context.Background(), store.Path(), time.Second)
 	must(t, err)
 	_, err = store.Commit(context.Background(), request(commits[0]))
@@ -266,7 +266,7 @@ func TestLiveHolderTimesOut(t *testing.T) {
 	must(t, lock.Release())
 	_, err = store.Commit(context.Background(), request(commits[0]))
 	must(t, err)
-	names, err := os.ReadDir(folder(store))
+	names, err := os.ReadDir(storeDir(store))
 	must(t, err)
 	if len(names) != 2 {
 		t.Errorf("left behind: %v", names)

@@ -24,12 +24,12 @@ func TestConformance(t *testing.T) {
 			}
 			storetest.Run(t, storetest.Harness{
 				Kind: authority.KindFile,
-				New:  func(t testing.TB) authority.Store { return begin(t, options("")) },
+				New:  func(t testing.TB) authority.Store { return newEmptyStore(t, options("")) },
 				Reopen: func(t testing.TB, store authority.Store) authority.Store {
-					return open(t, options(folder(store)))
+					return open(t, options(storeDir(store)))
 				},
 				Load: func(t testing.TB, rows iter.Seq[authority.Row]) authority.Store {
-					store := begin(t, options(""))
+					store := newEmptyStore(t, options(""))
 					_, err := store.Append(context.Background(), authority.Applied{},
 						func(yield func(authority.Transaction, error) bool) {
 							for row := range rows {
@@ -42,7 +42,7 @@ func TestConformance(t *testing.T) {
 					return store
 				},
 				Snapshot: func(t testing.TB, store authority.Store) fixture.Tree {
-					return fixture.TreeHash(t, folder(store))
+					return fixture.TreeHash(t, storeDir(store))
 				},
 				Differences: storetest.Differences{WholeStates: format == authority.FormatFileV0},
 				Rewrite: func(t testing.TB, store authority.Store) {
@@ -53,13 +53,13 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func folder(store authority.Store) string { return filepath.Dir(store.(*filestore.Store).Path()) }
+func storeDir(store authority.Store) string { return filepath.Dir(store.(*filestore.Store).Path()) }
 
 // rewriteNewest writes the store's history a second time, with another newest
 // projection, under the same identity.
 func rewriteNewest(t testing.TB, store authority.Store, options filestore.Options) {
 	t.Helper()
-	identity, err := os.ReadFile(filestore.IdentityPath(folder(store)))
+	identity, err := os.ReadFile(filestore.IdentityPath(storeDir(store)))
 	must(t, err)
 	must(t, os.WriteFile(filestore.IdentityPath(options.Dir), identity, 0o600))
 	forged, page := open(t, options), scanAll(t, store)

@@ -82,7 +82,7 @@ func runChild(dir, verb string) int {
 func faultFolder(t *testing.T, verb string) string {
 	t.Helper()
 	if verb == "bootstrap" {
-		return folder(begin(t, filestore.Options{GoalID: "goal-small"}))
+		return storeDir(newEmptyStore(t, filestore.Options{GoalID: "goal-small"}))
 	}
 	return filepath.Join(fixture.Copy(t, "file-v0-small"), "store")
 }

@@ -36,8 +36,8 @@ func open(t testing.TB, options filestore.Options) *filestore.Store {
 	return store
 }
 
-// begin opens a folder of its own, with an identity and no document.
-func begin(t testing.TB, options filestore.Options) *filestore.Store {
+// newEmptyStore opens a folder of its own, with an identity and no document.
+func newEmptyStore(t testing.TB, options filestore.Options) *filestore.Store {
 	t.Helper()
 	options.Dir = t.TempDir()
 	must(t, filestore.AdoptIdentity(filestore.IdentityPath(options.Dir), authority.Identity(fmt.Sprintf("file:%032x", begun.Add(1)))))
