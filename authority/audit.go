@@ -32,7 +32,7 @@ func NewTrail(from *Bookmark, visit func(Row) error) (Trail, error) {
 	}
 	var err error
 	if t.logical, err = ResumeLogicalHash(t.Last.Logical); err != nil {
-		return t, Rewritten("the bookmark is not one of this tool").Because(err)
+		return t, Rewritten("the bookmark was not made by this tool").Because(err)
 	}
 	return t, nil
 }

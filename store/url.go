@@ -99,7 +99,7 @@ func (l Location) Ref(goal string, place *authority.Place) (side.Ref, error) {
 	if l.Own() {
 		if place == nil {
 			return ref, hold.Refuse(hold.KindUsage, "runtime_root_required",
-				"this means LoopX's own place, but neither --runtime-root nor --registry says where that is")
+				"this means LoopX's default location, but neither --runtime-root nor --registry says where that is")
 		}
 		if l.Kind == authority.KindFile {
 			ref.Path, ref.IdentityFile = place.Journal(), place.StoreIdentity()

@@ -136,7 +136,7 @@ func (a *appender) writeExistingRows(ctx context.Context) error {
 func (a *appender) writeRow(next *row) error {
 	place := a.head.Cursor + 1
 	if next.number != 0 && next.number != place {
-		return failedError(authority.ReasonInvalidCommit, "the transactions to append do not run on").
+		return failedError(authority.ReasonInvalidCommit, "the transactions to append do not have consecutive cursors").
 			At(uint64(next.number)).Field("cursor")
 	}
 	if err := a.base.checkOperationIsNew(next); err != nil {

@@ -56,7 +56,7 @@ func (p *prefixSum) restoreState(strides int) {
 		return
 	}
 	if err := p.sum.(encoding.BinaryUnmarshaler).UnmarshalBinary(p.states[strides-1]); err != nil {
-		panic("filestore: a state of sha256 cannot be taken up: " + err.Error()) // saveState wrote it
+		panic("filestore: a state of sha256 cannot be restored: " + err.Error()) // saveState wrote it
 	}
 }
 
@@ -67,7 +67,7 @@ func (p *prefixSum) saveState() {
 	}
 	state, err := p.sum.(encoding.BinaryAppender).AppendBinary(state)
 	if err != nil {
-		panic("filestore: the state of sha256 cannot be put down: " + err.Error()) // crypto/sha256 documents that it can
+		panic("filestore: the state of sha256 cannot be saved: " + err.Error()) // crypto/sha256 documents that it can
 	}
 	p.states = append(p.states, state)
 }

@@ -24,7 +24,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 func (d *document) head() authority.Head {
 	cursor, err := authority.ParseCursor(d.header.cursor)
 	if err != nil {
-		panic("filestore: a proved header has no cursor: " + err.Error())
+		panic("filestore: a verified header has no cursor: " + err.Error())
 	}
 	return authority.Head{Cursor: cursor, Revision: authority.Revision(d.header.revision), Projection: d.header.head}
 }

@@ -195,7 +195,7 @@ func (v *view) checkUnchanged() error {
 
 func modifiedError() *refusal {
 	r := unreadableError(nil)
-	r.Made.Detail = "the journal was changed in place after it was proved"
+	r.Made.Detail = "the journal was changed in place after it was verified"
 	return r
 }
 

@@ -148,11 +148,11 @@ func (w *walk) checkBookmarkRow(r *row) error {
 // visited although only the second counts. Visits cannot be undone. Comparing the last visited revision detects
 // this, because a revision covers all rows up to it.
 func duplicateCommittedError() *refusal {
-	return violation("committed stands twice, and rows of the first were read").Field("committed")
+	return violation("the key committed occurs twice, and rows of the first were read").Field("committed")
 }
 
 func rewrittenError(cursor authority.Cursor) *refusal {
-	return failedError(authority.ReasonRewritten, "the remembered row no longer stands where it stood").
+	return failedError(authority.ReasonRewritten, "a commit that was verified earlier has changed or moved").
 		At(uint64(cursor))
 }
 

@@ -59,7 +59,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 
 func (a *audit) wrapError(err error) error {
 	if errors.Is(err, errRewritten) {
-		return a.store.newError("audit", authority.ClassFailed, authority.ReasonRewritten, "what was read before no longer stands there", nil)
+		return a.store.newError("audit", authority.ClassFailed, authority.ReasonRewritten, "the history has changed since it was last read", nil)
 	}
 	return err
 }

@@ -71,7 +71,7 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 	}
 	a := &audit{Trail: trail, fromStart: from == nil, findings: map[string]int{}}
 	if a.Lineage.Events, a.Lineage.Receipts, a.lastCommitDigest, err = parsePosition(a.Last.Position); err != nil {
-		return nil, authority.Rewritten("the bookmark is not one of this store").Because(err)
+		return nil, authority.Rewritten("the bookmark does not belong to this store").Because(err)
 	}
 	return a, nil
 }
@@ -145,15 +145,15 @@ func (a *audit) startReplayer(ctx context.Context, s *session, end headState) (*
 		return p, p.reset(0, "", emptyState)
 	}
 	if a.Last.Revision != revisionAt(s.identity, at) || at > end.cursor {
-		return nil, authority.Rewritten("the remembered row is not in this history").At(at)
+		return nil, authority.Rewritten("a commit that was verified earlier is not in this history").At(at)
 	}
 	err := s.verifyRange(ctx, at, at, func(r record, state []byte) error {
 		if !digestEquals(a.Last.StateDigest, r.state) {
-			return authority.Rewritten("the remembered state is not the one that is there").At(at).
+			return authority.Rewritten("the state of a commit that was verified earlier has changed").At(at).
 				Operation(r.operationID)
 		}
 		if a.lastCommitDigest != "" && a.lastCommitDigest != r.commit {
-			return authority.Rewritten("another commit stands at the remembered place").At(at).Operation(r.operationID)
+			return authority.Rewritten("a commit that was verified earlier was replaced by another").At(at).Operation(r.operationID)
 		}
 		a.lastCommitDigest = r.commit
 		return p.reset(at, r.state, state)

@@ -126,7 +126,7 @@ func (s *session) replayRows(ctx context.Context, p *replayer, end uint64, full 
 	}
 }
 
-var errAuditStopped = errors.New("nobody listens any more")
+var errAuditStopped = errors.New("the audit was stopped")
 
 // replayRow rebuilds one row's projection and adds the row to the batch. Unless check is set or the row has a
 // checkpoint, it leaves checkState to the receiver.

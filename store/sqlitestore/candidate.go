@@ -148,7 +148,7 @@ func openCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 		return nil, authority.Missing()
 	}
 	if id != o.Identity {
-		return nil, foreignStoreError("the database is another incarnation of this Goal's authority")
+		return nil, foreignStoreError("the database belongs to this Goal, but has another store identity")
 	}
 	return startCandidate(ctx, o, store, accessWrite)
 }
@@ -250,7 +250,7 @@ func (c *Candidate) seal(ctx context.Context) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
 		_, err := os.Lstat(c.options.Path + suffix)
 		if err == nil {
-			return stillOpenError("a " + suffix + " stands beside the closed candidate")
+			return stillOpenError("a " + suffix + " file remains beside the closed candidate")
 		}
 		if err := ignoreNotExist(err); err != nil {
 			return err
