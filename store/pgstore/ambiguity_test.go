@@ -13,7 +13,7 @@ import (
 )
 
 // through opens a Goal behind a proxy.
-func (b *bench) through(t testing.TB, p *pgtest.Proxy, goal string) *Store {
+func (b *testDB) through(t testing.TB, p *pgtest.Proxy, goal string) *Store {
 	t.Helper()
 	return openStore(t, Options{Server: Server{DSN: b.URL(b.operator, p.Port()), SettleWait: 20 * time.Second}, Tenant: "tenant-a", GoalID: goal, Mode: ReadWrite})
 }
@@ -21,7 +21,7 @@ func (b *bench) through(t testing.TB, p *pgtest.Proxy, goal string) *Store {
 // TestCommitAnswerLost is case 60: the connection breaks before, during and after COMMIT.
 // The outcome is looked up, told as it is, and a retry finds it.
 func TestCommitAnswerLost(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for name, try := range map[string]struct {
 		fate      pgtest.Fate
 		committed bool
@@ -34,8 +34,8 @@ func TestCommitAnswerLost(t *testing.T) {
 				return pgtest.Deliver
 			})
 			s := b.through(t, p, freshGoal())
-			on := history(t, s, 1)
-			applied, err := s.Commit(t.Context(), request(on, "op-x"))
+			on := commitHistory(t, s, 1)
+			applied, err := s.Commit(t.Context(), newCommitRequest(on, "op-x"))
 			if name == "during" && err != nil {
 				try.committed = false // the server may have noticed the broken connection first
 			}
@@ -50,13 +50,13 @@ func TestCommitAnswerLost(t *testing.T) {
 			if try.committed != (err == nil) || try.committed && receipt.Cursor != applied.Cursor {
 				t.Errorf("the receipt says %+v, %v", receipt, err)
 			}
-			_, err = s.Commit(t.Context(), request(on, "op-x"))
+			_, err = s.Commit(t.Context(), newCommitRequest(on, "op-x"))
 			if try.committed {
 				requireReason(t, "retry", err, authority.ClassConflict, authority.ReasonRevisionMismatch)
 			} else if err != nil {
 				t.Errorf("retry: %v", err)
 			}
-			if end := audited(t, direct).End; end.Cursor != 2 {
+			if end := requireAudit(t, direct).End; end.Cursor != 2 {
 				t.Errorf("the history ends at %s", end.Cursor)
 			}
 		})
@@ -65,7 +65,7 @@ func TestCommitAnswerLost(t *testing.T) {
 
 // TestOutcomeUnknown: when nobody can be asked, the answer is ambiguous and nothing else.
 func TestOutcomeUnknown(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	var p *pgtest.Proxy
 	p = pgtest.NewProxy(t, b.Cluster, func(n int) pgtest.Fate {
 		if n == 2 {
@@ -76,12 +76,12 @@ func TestOutcomeUnknown(t *testing.T) {
 	})
 	s := openStore(t, Options{Server: Server{DSN: b.URL(b.operator, p.Port()), SettleWait: 500 * time.Millisecond, ConnectWait: time.Second},
 		Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 1)
-	_, err := s.Commit(t.Context(), request(on, "op-x"))
+	on := commitHistory(t, s, 1)
+	_, err := s.Commit(t.Context(), newCommitRequest(on, "op-x"))
 	if e := requireReason(t, "commit", err, authority.ClassAmbiguous, authority.ReasonOutcomeUnknown); e.OperationID != "op-x" {
 		t.Errorf("it names %q", e.OperationID)
 	}
-	_, err = s.Commit(t.Context(), request(on, "op-y"))
+	_, err = s.Commit(t.Context(), newCommitRequest(on, "op-y"))
 	requireReason(t, "commit without a server", err, authority.ClassFailed, authority.ReasonConnectionUnavailable)
 	_, err = s.Load(t.Context())
 	requireReason(t, "load without a server", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
@@ -96,7 +96,7 @@ func TestOutcomeUnknown(t *testing.T) {
 // commit, starts it again, and expects the truth.
 func TestServerKilledAroundCommit_Slow(t *testing.T) {
 	c := pgtest.Own(t)
-	b := installedOn(t, c.Database(t))
+	b := newTestDBOn(t, c.Database(t))
 	for name, fate := range map[string]pgtest.Fate{"before": pgtest.LoseCommit, "after": pgtest.LoseAnswer} {
 		t.Run(name, func(t *testing.T) {
 			var restarted sync.WaitGroup
@@ -113,8 +113,8 @@ func TestServerKilledAroundCommit_Slow(t *testing.T) {
 				return fate
 			})
 			s := b.through(t, p, freshGoal())
-			on := history(t, s, 1)
-			applied, err := s.Commit(t.Context(), request(on, "op-x"))
+			on := commitHistory(t, s, 1)
+			applied, err := s.Commit(t.Context(), newCommitRequest(on, "op-x"))
 			restarted.Wait()
 			receipt, looked := b.store(t, s.GoalID()).Receipt(t.Context(), "op-x")
 			switch {
@@ -129,7 +129,7 @@ func TestServerKilledAroundCommit_Slow(t *testing.T) {
 			if _, err := s.Load(t.Context()); err != nil {
 				t.Errorf("load after the restart: %v", err)
 			}
-			audited(t, s)
+			requireAudit(t, s)
 		})
 	}
 }
@@ -137,16 +137,16 @@ func TestServerKilledAroundCommit_Slow(t *testing.T) {
 // TestBackendKilled is case 65: the backend that holds the locks of a commit is
 // terminated. The run ends with a typed error and no lock stays behind.
 func TestBackendKilled(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 1)
-	w := b.loopx(t, s.GoalID(), "")
+	on := commitHistory(t, s, 1)
+	w := b.newLoopXWriter(t, s.GoalID(), "")
 	if err := w.run(stepBegin, stepCommit, 2, "holder"); err != nil {
 		t.Fatal(err)
 	}
 	outcome := make(chan error, 1)
 	go func() {
-		_, err := s.Commit(context.Background(), request(on, "op-2"))
+		_, err := s.Commit(context.Background(), newCommitRequest(on, "op-2"))
 		outcome <- err
 	}()
 	awaitBlocked(t, b, w.conn)
@@ -173,14 +173,14 @@ func TestBackendKilled(t *testing.T) {
 // TestImporterKilled_Slow is case 65 for an importer: its backends are terminated in the middle
 // of a load. It ends with a typed error, leaves no lock, and another goes on.
 func TestImporterKilled_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	c := createCandidate(t, o)
 	load(t, c, historyRows(64))
 	if err := c.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	w := b.loopx(t, o.GoalID, "") // holds the head, so that the importer waits
+	w := b.newLoopXWriter(t, o.GoalID, "") // holds the head, so that the importer waits
 	if err := w.run(stepBegin, stepOperation, 65, "holder"); err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestImporterKilled_Slow(t *testing.T) {
 		t.Fatal(err)
 	}
 	fill(t, c, 128)
-	if lineage := audited(t, b.store(t, o.GoalID)); lineage.Logical != logicalOf(historyRows(128)) {
+	if lineage := requireAudit(t, b.store(t, o.GoalID)); lineage.Logical != logicalOf(historyRows(128)) {
 		t.Error("the candidate holds something else")
 	}
 	if left := b.Text(t, "SELECT count(*)::text FROM pg_locks WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"); left != "0" {
@@ -206,14 +206,14 @@ func TestImporterKilled_Slow(t *testing.T) {
 
 // TestLockWait: a commit that waits too long for another writer fails and leaves nothing.
 func TestLockWait(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator), LockWait: 50 * time.Millisecond}, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 1)
-	w := b.loopx(t, s.GoalID(), "")
+	on := commitHistory(t, s, 1)
+	w := b.newLoopXWriter(t, s.GoalID(), "")
 	if err := w.run(stepBegin, stepOperation, 2, "holder"); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Commit(t.Context(), request(on, "op-2"))
+	_, err := s.Commit(t.Context(), newCommitRequest(on, "op-2"))
 	requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	requireReason(t, "fence", s.EngageFence(t.Context(), "fence-1", on), authority.ClassFailed, authority.ReasonTransactionFailed)
 	if err := w.run(stepOperation, stepsEnd, 2, "holder"); err != nil {
@@ -226,17 +226,17 @@ func TestLockWait(t *testing.T) {
 
 // TestPoolExhausted: views hold connections; who gets none in time is told so.
 func TestPoolExhausted(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator), Connections: 1, ConnectWait: 100 * time.Millisecond},
 		Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 1)
+	on := commitHistory(t, s, 1)
 	view, err := s.View(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = s.Load(t.Context())
 	requireReason(t, "load", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
-	_, err = s.Commit(t.Context(), request(on, "op-2"))
+	_, err = s.Commit(t.Context(), newCommitRequest(on, "op-2"))
 	requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonConnectionUnavailable)
 	if err := view.Close(); err != nil {
 		t.Fatal(err)
@@ -247,17 +247,17 @@ func TestPoolExhausted(t *testing.T) {
 // TestCancelledWhileWaiting: a context that ends before COMMIT leaves nothing, one that
 // ends behind it changes nothing.
 func TestCancelledWhileWaiting(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 1)
-	w := b.loopx(t, s.GoalID(), "")
+	on := commitHistory(t, s, 1)
+	w := b.newLoopXWriter(t, s.GoalID(), "")
 	if err := w.run(stepBegin, stepOperation, 2, "holder"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	outcome := make(chan error, 1)
 	go func() {
-		_, err := s.Commit(ctx, request(on, "op-2"))
+		_, err := s.Commit(ctx, newCommitRequest(on, "op-2"))
 		outcome <- err
 	}()
 	awaitBlocked(t, b, w.conn)
@@ -279,21 +279,21 @@ func TestCancelledWhileWaiting(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := b.through(t, p, s.GoalID())
-	if _, err := late.Commit(behind, request(authority.Applied{Cursor: head.Cursor, Revision: head.Revision}, "op-3")); err != nil {
+	if _, err := late.Commit(behind, newCommitRequest(authority.Applied{Cursor: head.Cursor, Revision: head.Revision}, "op-3")); err != nil {
 		t.Errorf("a context that ended with COMMIT on its way: %v", err)
 	}
-	if end := audited(t, s).End; end.Cursor != 3 {
+	if end := requireAudit(t, s).End; end.Cursor != 3 {
 		t.Errorf("the history ends at %s", end.Cursor)
 	}
 }
 
 // TestRestoredIncarnation is case 62: the tables are set back to an earlier cursor.
 func TestRestoredIncarnation(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 2)
+	on := commitHistory(t, s, 2)
 	on = commit(t, s, commit(t, s, on, "op-3"), "op-4")
-	seen := audited(t, s).End
+	seen := requireAudit(t, s).End
 	goal := s.GoalID()
 	for _, how := range []string{"rows", "rows and seals"} {
 		sql := fmt.Sprintf(`DELETE FROM loopx_control_plane.authority_commits WHERE goal_id = '%s' AND cursor > 2;
@@ -306,7 +306,7 @@ func TestRestoredIncarnation(t *testing.T) {
 		b.Exec(t, sql)
 		_, err := s.Audit(t.Context(), &seen, nil)
 		requireReason(t, "audit from what was seen, after "+how, err, authority.ClassFailed, authority.ReasonRewritten)
-		_, err = s.Commit(t.Context(), request(on, "op-5"))
+		_, err = s.Commit(t.Context(), newCommitRequest(on, "op-5"))
 		requireReason(t, "commit on a revision from before the restore", err, authority.ClassConflict, authority.ReasonRevisionMismatch)
 		if how == "rows" {
 			_, err = s.Audit(t.Context(), nil, nil)
@@ -324,10 +324,10 @@ func TestRestoredIncarnation(t *testing.T) {
 		t.Fatalf("load after the rotation: %+v, %v", head, err)
 	}
 	old := authority.Applied{Cursor: 2, Revision: authority.Revision(string(testIdentity) + ":2")}
-	_, err = s.Commit(t.Context(), request(old, "op-5"))
+	_, err = s.Commit(t.Context(), newCommitRequest(old, "op-5"))
 	requireReason(t, "commit on the old identity's revision of the same cursor", err, authority.ClassConflict, authority.ReasonRevisionMismatch)
 	pinned := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: "tenant-a", GoalID: goal, ExpectedIdentity: testIdentity})
 	_, err = pinned.Load(t.Context())
 	requireReason(t, "load that expects the old identity", err, authority.ClassFailed, ReasonIdentityMismatch)
-	audited(t, s)
+	requireAudit(t, s)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestAnswersOfLoopX(t *testing.T) {
-	b := fixtureBench(t)
+	b := newFixtureDB(t)
 	want := fixture.Expected(t, "postgresql-v0-small")
 	for name, role := range map[string]string{"operator": b.operator, "runtime": b.runtime} {
 		t.Run(name, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestAnswersOfLoopX(t *testing.T) {
 
 // A view leaves out what its audit proved; the store itself reads all of it.
 func TestViewAnswersAsTheStore_Slow(t *testing.T) {
-	b, ctx := fixtureBench(t), context.Background()
+	b, ctx := newFixtureDB(t), context.Background()
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: fixtureTenant, GoalID: fixtureGoal})
 	opened, err := s.View(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func absentReceipts(want fixture.Answers) (n int) {
 
 // TestRefusalsOfLoopX offers what LoopX was offered beside the good history.
 func TestRefusalsOfLoopX(t *testing.T) {
-	b := fixtureBench(t)
+	b := newFixtureDB(t)
 	want := fixture.Decode[map[string]any](t, "postgresql-v0-small", "answers.json")
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: fixtureTenant, GoalID: fixtureGoal, Mode: ReadWrite})
 	rev := func(id string, n int) authority.Revision {
@@ -157,7 +157,7 @@ func TestBeforeInstall(t *testing.T) {
 	requireSaid(t, "load before install", want["load before install"].(map[string]any), err)
 	_, err = s.Audit(context.Background(), nil, nil)
 	requireReason(t, "audit", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
-	_, err = s.Commit(context.Background(), request(authority.Applied{}, "op-1"))
+	_, err = s.Commit(context.Background(), newCommitRequest(authority.Applied{}, "op-1"))
 	requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 }
 
@@ -168,7 +168,7 @@ func TestUnsealedIsNeverPassed(t *testing.T) {
 	s := openStore(t, Options{Server: Server{DSN: db.DSN(pgtest.Admin)}, Tenant: fixtureTenant, GoalID: fixtureGoal, Mode: ReadWrite})
 	_, err := s.Audit(context.Background(), nil, nil)
 	requireReason(t, "audit without this tool's objects", err, authority.ClassFailed, ReasonUnsealed)
-	b := installedOn(t, db)
+	b := newTestDBOn(t, db)
 	s = b.store(t, fixtureGoal)
 	_, err = s.Audit(context.Background(), nil, nil)
 	if e := requireReason(t, "audit of rows from before", err, authority.ClassFailed, ReasonUnsealed); e.Cursor != 1 || e.OperationID != "bootstrap-1" {
@@ -182,7 +182,7 @@ func TestUnsealedIsNeverPassed(t *testing.T) {
 	_, err = s.Audit(context.Background(), nil, nil)
 	requireReason(t, "audit after a sealed row", err, authority.ClassFailed, ReasonUnsealed)
 	adopt(t, b.Database, pgtest.Admin, fixtureTenant, fixtureGoal)
-	lineage := audited(t, s)
+	lineage := requireAudit(t, s)
 	if len(lineage.Findings) != 1 || lineage.Findings[0].Code != FindingAdopted || lineage.End.Cursor != on.Cursor {
 		t.Errorf("after adoption: %+v", lineage)
 	}

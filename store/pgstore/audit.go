@@ -26,12 +26,12 @@ import (
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.link.reading(ctx, streaming, func(in *session) error {
-			in.how.once = true
+		err = s.runner.withReadTx(ctx, streamingTx, func(in *session) error {
+			in.options.singleFlush = true
 			return a.run(ctx, in)
 		})
 	}
-	return a.Lineage, s.answer("audit", err, unreadable)
+	return a.Lineage, s.wrapError("audit", err, defaultReadError)
 }
 
 // Codes of findings of this store that change no answer.
@@ -45,15 +45,15 @@ const (
 // audit is one audit and how far it has come.
 type audit struct {
 	authority.Trail
-	from    *authority.Bookmark // until its row was recognised
-	behind  authority.Cursor    // where it began
-	seal    []byte              // the last one proved
-	deltas  bool                // the last row was one of v1
-	moved   []byte              // updated_at of the head when it moved to the last row
-	states  projections
-	adopted uint64
-	head    *headRow
-	policy  string // a foreign one that can hide rows, which then only seem to be missing
+	from              *authority.Bookmark // until its row was recognised
+	startCursor       authority.Cursor    // where it began
+	seal              []byte              // the last one proved
+	lastWasV1         bool                // the last row was one of v1
+	headMovedAt       []byte              // updated_at of the head when it moved to the last row
+	states            stateReader
+	adoptedRows       uint64
+	head              *headRow
+	restrictingPolicy string // a foreign one that can hide rows, which then only seem to be missing
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -63,23 +63,23 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 	trail, err := authority.NewTrail(from, visit)
 	if from != nil {
 		_, counts, _ := strings.Cut(from.Position, " ")
-		_, _ = fmt.Sscanf(counts, countsForm, &trail.Lineage.Events, &trail.Lineage.Receipts) // an earlier release counted none
+		_, _ = fmt.Sscanf(counts, countsFormat, &trail.Lineage.Events, &trail.Lineage.Receipts) // an earlier release counted none
 	}
-	return &audit{Trail: trail, from: from, behind: trail.Last.Cursor}, err
+	return &audit{Trail: trail, from: from, startCursor: trail.Last.Cursor}, err
 }
 
-// countsForm is what a bookmark's position says, behind the seal, of the rows up to it.
-const countsForm = "%d events, %d receipts"
+// countsFormat is what a bookmark's position says, behind the seal, of the rows up to it.
+const countsFormat = "%d events, %d receipts"
 
-func (l *line) defect(field, detail string) *refusal {
-	return defect(field, detail).At(uint64(l.cursor)).Operation(l.operation)
+func (l *auditRow) defectError(field, detail string) *refusal {
+	return defectError(field, detail).At(uint64(l.cursor)).Operation(l.operation)
 }
 
-func defect(field, detail string) *refusal {
+func defectError(field, detail string) *refusal {
 	return refuse(authority.ClassFailed, authority.ReasonDefect, detail).Field(field)
 }
 
-func unsealed(l *line) *refusal {
+func unsealedError(l *auditRow) *refusal {
 	return refuse(authority.ClassFailed, ReasonUnsealed, "the row has no seal, so nothing proves that it is what was committed").
 		Field("loopx_migrate_seals").At(uint64(l.cursor)).Operation(l.operation)
 }
@@ -87,19 +87,19 @@ func unsealed(l *line) *refusal {
 // run audits what the session shows, from the bookmark to the head, in one round trip.
 func (a *audit) run(ctx context.Context, s *session) error {
 	a.Lineage.Format, a.head = s.format, s.queueHead()
-	s.check(func() error {
+	s.queueCheck(func() error {
 		a.Lineage.Identity = s.identity
-		return a.atStart(s, *a.head)
+		return a.checkBookmarkCursor(s, *a.head)
 	})
 	var bypass bool
 	s.queueScan([]any{&bypass}, "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = current_user")
-	prove := a.sealed
+	verify := a.verifySealed
 	if !s.installed {
-		prove = a.bare
+		verify = a.requireEmptyWithoutSeals
 	}
-	if err := prove(ctx, s); err != nil {
-		if _, ours := errors.AsType[*refusal](err); ours && a.policy != "" && !bypass {
-			return refuse(authority.ClassFailed, authority.ReasonReadUnavailable, "the "+a.policy+" may hide rows from this role; "+
+	if err := verify(ctx, s); err != nil {
+		if _, ours := errors.AsType[*refusal](err); ours && a.restrictingPolicy != "" && !bypass {
+			return refuse(authority.ClassFailed, authority.ReasonReadUnavailable, "the "+a.restrictingPolicy+" may hide rows from this role; "+
 				"drop it, or connect as a role with BYPASSRLS")
 		}
 		return err
@@ -108,27 +108,27 @@ func (a *audit) run(ctx context.Context, s *session) error {
 	return nil
 }
 
-// sealed proves the rows, and then what surrounds them.
-func (a *audit) sealed(ctx context.Context, s *session) error {
-	around := s.queueSurroundings(a.behind)
+// verifySealed proves the rows, and then what surrounds them.
+func (a *audit) verifySealed(ctx context.Context, s *session) error {
+	around := s.queueOrphanReport(a.startCursor)
 	s.queueForeignObjects(func(name string, _ bool) {
-		if a.note("extra_object", "pg_catalog", name); strings.HasPrefix(name, restrictivePolicy) {
-			a.policy = name
+		if a.addFinding("extra_object", "pg_catalog", name); strings.HasPrefix(name, restrictivePolicy) {
+			a.restrictingPolicy = name
 		}
 	})
-	if err := a.stream(ctx, s); err != nil {
+	if err := a.streamAndVerifyRows(ctx, s); err != nil {
 		return err
 	}
 	if a.from != nil {
 		return authority.Rewritten("the remembered row is gone").At(uint64(a.from.Cursor)).
 			Field("authority_commits.cursor")
 	}
-	return cmp.Or(around.noSealBeyond(*a.head), a.meetsHead(*a.head, around.moved), around.noStrayRows())
+	return cmp.Or(around.checkNoOrphanSeal(*a.head), a.verifyHead(*a.head, around.headMovedAt), around.checkNoOrphanRows())
 }
 
-// atStart refuses a bookmark that cannot stand in this history.
-func (a *audit) atStart(s *session, h headRow) error {
-	a.seal = firstLink(s.tenant, s.goal)
+// checkBookmarkCursor refuses a bookmark that cannot stand in this history.
+func (a *audit) checkBookmarkCursor(s *session, h headRow) error {
+	a.seal = initialSeal(s.tenant, s.goal)
 	if a.from == nil {
 		return nil
 	}
@@ -140,42 +140,42 @@ func (a *audit) atStart(s *session, h headRow) error {
 	return nil
 }
 
-// bare is a database without seals: empty it is fine, else nothing in it is proved.
-func (a *audit) bare(ctx context.Context, s *session) error {
+// requireEmptyWithoutSeals is a database without seals: empty it is fine, else nothing in it is proved.
+func (a *audit) requireEmptyWithoutSeals(ctx context.Context, s *session) error {
 	if err := s.flush(ctx); err != nil || a.head.cursor == 0 {
 		return err
 	}
 	return refuse(authority.ClassFailed, ReasonUnsealed, "the database has no seals; run pg install").Field("loopx_migrate_seals")
 }
 
-// proved is a line on its way to the visitor.
-type proved struct {
-	line   *line
+// streamedRow is a line on its way to the visitor.
+type streamedRow struct {
+	line   *auditRow
 	buffer []byte
 	err    error
 }
 
-// inFlight is how many rows may be on their way; it bounds the memory.
-const inFlight = 3
+// maxRowsInFlight is how many rows may be on their way; it bounds the memory.
+const maxRowsInFlight = 3
 
-// stream reads and proves the rows. One goroutine reads them off the wire and hashes what
+// streamAndVerifyRows reads and proves the rows. One goroutine reads them off the wire and hashes what
 // the server printed, the caller's brings them into canonical form and shows them.
-func (a *audit) stream(ctx context.Context, s *session) error {
+func (a *audit) streamAndVerifyRows(ctx context.Context, s *session) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	rows, free := make(chan proved, inFlight), make(chan []byte, inFlight+2)
+	rows, free := make(chan streamedRow, maxRowsInFlight), make(chan []byte, maxRowsInFlight+2)
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
 		defer close(rows)
-		if err := s.lines(reading, a.first(), rows, free); err != nil {
+		if err := s.streamRows(reading, a.firstCursor(), rows, free); err != nil {
 			select {
-			case rows <- proved{err: err}:
+			case rows <- streamedRow{err: err}:
 			case <-reading.Done():
 			}
 		}
 	}()
-	err := a.take(rows, free)
+	err := a.verifyRows(rows, free)
 	if err != nil {
 		stop() // breaks the connection: nobody wants the rest
 	}
@@ -186,21 +186,21 @@ func (a *audit) stream(ctx context.Context, s *session) error {
 	return err
 }
 
-// first is where reading begins: at the bookmark's row, or at the last one before it with a whole state.
-func (a *audit) first() int64 {
+// firstCursor is where reading begins: at the bookmark's row, or at the last one before it with a whole state.
+func (a *audit) firstCursor() int64 {
 	from := int64(a.Last.Cursor)
 	if a.Lineage.Format == FormatV1 && from > 0 {
-		from -= (from - 1) % grid
+		from -= (from - 1) % checkpointInterval
 	}
 	return from
 }
 
-func (a *audit) take(rows <-chan proved, free chan<- []byte) error {
+func (a *audit) verifyRows(rows <-chan streamedRow, free chan<- []byte) error {
 	for row := range rows {
 		if row.err != nil {
 			return row.err
 		}
-		if err := a.follow(row.line); err != nil {
+		if err := a.verifyRow(row.line); err != nil {
 			return err
 		}
 		select {
@@ -211,16 +211,16 @@ func (a *audit) take(rows <-chan proved, free chan<- []byte) error {
 	return nil
 }
 
-// lines sends the rows from a cursor on.
-func (s *session) lines(ctx context.Context, from int64, to chan<- proved, free <-chan []byte) error {
+// streamRows sends the rows from a cursor on.
+func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamedRow, free <-chan []byte) error {
 	s.queueEach(func(values [][]byte) error {
-		p := proved{line: &line{}}
+		p := streamedRow{line: &auditRow{}}
 		select {
 		case p.buffer = <-free:
 		default:
 		}
 		var raw [][]byte
-		raw, p.buffer = keep(values, p.buffer)
+		raw, p.buffer = copyValues(values, p.buffer)
 		if err := p.line.scan(raw); err != nil {
 			return err
 		}
@@ -230,71 +230,71 @@ func (s *session) lines(ctx context.Context, from int64, to chan<- proved, free 
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}, lineQuery, s.tenant, s.goal, from)
+	}, auditRowQuery, s.tenant, s.goal, from)
 	return s.flush(ctx)
 }
 
-// follow proves one row and shows it. The bookmark's own row comes first and is only
+// verifyRow proves one row and shows it. The bookmark's own row comes first and is only
 // recognised.
-func (a *audit) follow(l *line) error {
+func (a *audit) verifyRow(l *auditRow) error {
 	if a.from != nil && l.cursor < int64(a.from.Cursor) {
-		_, err := a.states.next(&l.record) // it was proved before, and leads to the state of the bookmark
-		return placed(err, l.cursor, l.operation)
+		_, err := a.states.stateAfter(&l.commitRow) // it was proved before, and leads to the state of the bookmark
+		return withRowPosition(err, l.cursor, l.operation)
 	}
 	if a.from != nil {
-		return a.recognise(l)
+		return a.verifyBookmarkRow(l)
 	}
 	if uint64(l.cursor) != uint64(a.Last.Cursor)+1 {
-		return gap(uint64(a.Last.Cursor) + 1)
+		return missingRowError(uint64(a.Last.Cursor) + 1)
 	}
-	if err := l.prove(a.seal); err != nil {
+	if err := l.verifySeal(a.seal); err != nil {
 		return err
 	}
-	if a.deltas && l.projection != nil {
-		return l.defect("authority_commits.projection", "the row has the form of an earlier release of LoopX, and rows before it have not")
+	if a.lastWasV1 && l.projection != nil {
+		return l.defectError("authority_commits.projection", "the row has the form of an earlier release of LoopX, and rows before it have not")
 	}
-	row, err := l.row(a.Lineage.Identity, &a.states)
+	row, err := l.canonicalRow(a.Lineage.Identity, &a.states)
 	if err != nil {
 		return err
 	}
 	if err := a.Show(row); err != nil {
 		return err
 	}
-	a.remember(l)
-	if l.seal.maker == adopted {
-		a.adopted++
+	a.recordVerifiedRow(l)
+	if l.seal.maker == makerAdopted {
+		a.adoptedRows++
 	}
 	return nil
 }
 
-func gap(cursor uint64) *refusal {
-	return defect("authority_commits.cursor", "the row is missing").At(cursor)
+func missingRowError(cursor uint64) *refusal {
+	return defectError("authority_commits.cursor", "the row is missing").At(cursor)
 }
 
-func (a *audit) remember(l *line) {
+func (a *audit) recordVerifiedRow(l *auditRow) {
 	a.seal = append(a.seal[:0], l.seal.seal...)
-	a.deltas = l.projection == nil
-	a.moved = append(a.moved[:0], l.seal.movedAt...)
+	a.lastWasV1 = l.projection == nil
+	a.headMovedAt = append(a.headMovedAt[:0], l.seal.movedAt...)
 	a.Lineage.Bytes += int64(len(l.projection) + len(l.delta))
 	for _, value := range append(l.events[:len(l.events):len(l.events)], l.receipts...) {
 		a.Lineage.Bytes += int64(len(value))
 	}
 }
 
-// row is the row in canonical form.
-func (l *line) row(id authority.Identity, states *projections) (authority.Row, error) {
-	t, err := l.transaction(id, states)
+// canonicalRow is the row in canonical form.
+func (l *auditRow) canonicalRow(id authority.Identity, states *stateReader) (authority.Row, error) {
+	t, err := l.toTransaction(id, states)
 	return authority.Row{Transaction: t, StateDigest: authority.DigestOf(t.Projection)}, err
 }
 
 const (
-	adopted    = "adopted"
-	sealPrefix = "seal:"
+	makerAdopted = "adopted"
+	sealPrefix   = "seal:"
 )
 
-// recognise finds the bookmark's row as it was: revision, state, and the seal over all
+// verifyBookmarkRow finds the bookmark's row as it was: revision, state, and the seal over all
 // that stood before.
-func (a *audit) recognise(l *line) error {
+func (a *audit) verifyBookmarkRow(l *auditRow) error {
 	at := func(detail, field string) error {
 		return authority.Rewritten(detail).At(uint64(l.cursor)).Operation(l.operation).Field(field)
 	}
@@ -305,106 +305,106 @@ func (a *audit) recognise(l *line) error {
 	if a.from.Revision != revisionOf(a.Lineage.Identity, l.revision) {
 		return at("the remembered row is not in this history", "authority_commits.provider_revision")
 	}
-	row, err := l.row(a.Lineage.Identity, &a.states)
+	row, err := l.canonicalRow(a.Lineage.Identity, &a.states)
 	if err != nil {
 		return err
 	}
 	if row.StateDigest != a.from.StateDigest {
 		return at("the remembered state is not the one that is there", "authority_commits.projection")
 	}
-	if !l.seal.there {
-		return unsealed(l)
+	if !l.seal.exists {
+		return unsealedError(l)
 	}
 	position, _, _ := strings.Cut(a.from.Position, " ")
 	if anchor, found := strings.CutPrefix(position, sealPrefix); found && anchor != hex.EncodeToString(l.seal.seal) {
 		return at("the remembered seal is not the one that stands there: rows or seals before it were rewritten", "loopx_migrate_seals.seal")
 	}
-	a.remember(l)
+	a.recordVerifiedRow(l)
 	a.from = nil
 	return nil
 }
 
-// surroundings is what an audit reads besides the rows. Each pointer is nil in a sound history.
-type surroundings struct {
-	moved      []byte    // updated_at of the head
-	sealBeyond *int64    // the first seal behind the last row: there was a row once
-	strays     [2]*int64 // in each of listTables, the first row that belongs to no commit
+// orphanReport is what an audit reads besides the rows. Each pointer is nil in a sound history.
+type orphanReport struct {
+	headMovedAt []byte    // updated_at of the head
+	orphanSeal  *int64    // the first seal behind the last row: there was a row once
+	orphanRows  [2]*int64 // in each of listTables, the first row that belongs to no commit
 }
 
 var listTables = [2]string{"authority_events", "authority_receipts"}
 
-// queueSurroundings looks for strays only behind a cursor: what was proved before is not read again.
-func (s *session) queueSurroundings(behind authority.Cursor) *surroundings {
-	found := &surroundings{}
-	s.queueScan([]any{&found.moved}, `SELECT timestamptz_send(updated_at) FROM loopx_control_plane.authority_heads AS h
+// queueOrphanReport looks for strays only behind a cursor: what was proved before is not read again.
+func (s *session) queueOrphanReport(behind authority.Cursor) *orphanReport {
+	found := &orphanReport{}
+	s.queueScan([]any{&found.headMovedAt}, `SELECT timestamptz_send(updated_at) FROM loopx_control_plane.authority_heads AS h
 		WHERE tenant_id = $1 AND goal_id = $2`, s.tenant, s.goal)
-	s.queueScan([]any{&found.sealBeyond}, `SELECT min(s.cursor) FROM loopx_control_plane.loopx_migrate_seals AS s
+	s.queueScan([]any{&found.orphanSeal}, `SELECT min(s.cursor) FROM loopx_control_plane.loopx_migrate_seals AS s
 		WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor > coalesce((SELECT c.cursor FROM loopx_control_plane.authority_commits AS c
 			WHERE c.tenant_id = $1 AND c.goal_id = $2 ORDER BY c.cursor DESC LIMIT 1), 0)`, s.tenant, s.goal)
 	for i, table := range listTables {
-		s.queueScan([]any{&found.strays[i]}, `SELECT min(x.cursor) FROM loopx_control_plane.`+table+` AS x WHERE x.tenant_id = $1 AND x.goal_id = $2 AND x.cursor > $3
+		s.queueScan([]any{&found.orphanRows[i]}, `SELECT min(x.cursor) FROM loopx_control_plane.`+table+` AS x WHERE x.tenant_id = $1 AND x.goal_id = $2 AND x.cursor > $3
 			AND (SELECT TRUE FROM loopx_control_plane.authority_commits AS c WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = x.cursor LIMIT 1) IS NULL`,
 			s.tenant, s.goal, int64(behind))
 	}
 	return found
 }
 
-func (s *surroundings) noSealBeyond(h headRow) error {
+func (s *orphanReport) checkNoOrphanSeal(h headRow) error {
 	switch {
-	case s.sealBeyond == nil:
+	case s.orphanSeal == nil:
 		return nil
-	case *s.sealBeyond <= h.cursor:
-		return gap(uint64(*s.sealBeyond))
+	case *s.orphanSeal <= h.cursor:
+		return missingRowError(uint64(*s.orphanSeal))
 	}
-	return defect("authority_heads.cursor", "the database was restored or rewound: this cursor was sealed once").At(uint64(*s.sealBeyond))
+	return defectError("authority_heads.cursor", "the database was restored or rewound: this cursor was sealed once").At(uint64(*s.orphanSeal))
 }
 
-// noStrayRows refuses events and receipts that belong to no commit.
-func (s *surroundings) noStrayRows() error {
-	for i, cursor := range s.strays {
+// checkNoOrphanRows refuses events and receipts that belong to no commit.
+func (s *orphanReport) checkNoOrphanRows() error {
+	for i, cursor := range s.orphanRows {
 		if cursor != nil {
-			return defect(listTables[i], "the row belongs to no commit").At(uint64(*cursor))
+			return defectError(listTables[i], "the row belongs to no commit").At(uint64(*cursor))
 		}
 	}
 	return nil
 }
 
-// meetsHead holds the head row against the last row.
-func (a *audit) meetsHead(h headRow, moved []byte) error {
+// verifyHead holds the head row against the last row.
+func (a *audit) verifyHead(h headRow, moved []byte) error {
 	last := uint64(a.Last.Cursor)
 	switch {
 	case uint64(h.cursor) > last:
-		return gap(last + 1)
+		return missingRowError(last + 1)
 	case uint64(h.cursor) < last:
-		return defect("authority_heads.cursor", "the head stands before the last row").At(last)
+		return defectError("authority_heads.cursor", "the head stands before the last row").At(last)
 	case h.cursor == 0:
 		return nil
 	case revisionOf(a.Lineage.Identity, h.revision) != a.Last.Revision:
-		return defect("authority_heads.provider_revision", "it is not the last row's").At(last)
+		return defectError("authority_heads.provider_revision", "it is not the last row's").At(last)
 	}
 	if authority.DigestOf(h.projection) != a.Last.StateDigest {
-		return defect("authority_heads.head", "it is not the last row's projection").At(last)
+		return defectError("authority_heads.head", "it is not the last row's projection").At(last)
 	}
-	if !bytes.Equal(moved, a.moved) {
-		return defect("authority_heads.updated_at", "it is not what was sealed when the head moved").At(last)
+	if !bytes.Equal(moved, a.headMovedAt) {
+		return defectError("authority_heads.updated_at", "it is not what was sealed when the head moved").At(last)
 	}
 	return nil
 }
 
 // finish closes the lineage.
 func (a *audit) finish(bypass bool) {
-	a.Finish(sealPrefix + hex.EncodeToString(a.seal) + " " + fmt.Sprintf(countsForm, a.Lineage.Events, a.Lineage.Receipts))
-	if a.adopted > 0 {
-		a.note(FindingAdopted, "loopx_migrate_seals.made_by", fmt.Sprintf(
-			"%d rows were sealed after the fact; nothing proves what they were before", a.adopted))
+	a.Finish(sealPrefix + hex.EncodeToString(a.seal) + " " + fmt.Sprintf(countsFormat, a.Lineage.Events, a.Lineage.Receipts))
+	if a.adoptedRows > 0 {
+		a.addFinding(FindingAdopted, "loopx_migrate_seals.made_by", fmt.Sprintf(
+			"%d rows were sealed after the fact; nothing proves what they were before", a.adoptedRows))
 	}
 	if bypass {
-		a.note(FindingBypass, "pg_roles",
+		a.addFinding(FindingBypass, "pg_roles",
 			"this connection's role bypasses row-level security; use one that does not")
 	}
 }
 
-func (a *audit) note(code, field, detail string) {
+func (a *audit) addFinding(code, field, detail string) {
 	found := authority.Finding{Code: code, Field: field, Detail: detail}
 	a.Lineage.Findings = append(a.Lineage.Findings, found)
 }

@@ -15,12 +15,12 @@ import (
 type batch struct {
 	first, last                            int64 // cursors
 	rows                                   int
-	checkpoints, commits, events, receipts *table
+	checkpoints, commits, events, receipts *tableRows
 	head                                   []byte // projection of the last row
-	sum                                    authority.Digest
+	headDigest                             authority.Digest
 
-	before <-chan struct{} // closed when the batch before is durable
-	done   chan struct{}   // closed when this one is
+	previousDone <-chan struct{} // closed when the batch before is durable
+	done         chan struct{}   // closed when this one is
 }
 
 func newBatch(format authority.Format) *batch {
@@ -29,10 +29,10 @@ func newBatch(format authority.Format) *batch {
 		commits = append(commits[:3], "delta::jsonb", "projection_digest::text")
 	}
 	return &batch{
-		checkpoints: newTable("authority_checkpoints", "cursor::bigint", "projection::jsonb", "projection_digest::text"),
-		commits:     newTable("authority_commits", commits...),
-		events:      newTable("authority_events", "cursor::bigint", "event_index::integer", "event::jsonb"),
-		receipts:    newTable("authority_receipts", "cursor::bigint", "receipt_index::integer", "receipt::jsonb"),
+		checkpoints: newTableRows("authority_checkpoints", "cursor::bigint", "projection::jsonb", "projection_digest::text"),
+		commits:     newTableRows("authority_commits", commits...),
+		events:      newTableRows("authority_events", "cursor::bigint", "event_index::integer", "event::jsonb"),
+		receipts:    newTableRows("authority_receipts", "cursor::bigint", "receipt_index::integer", "receipt::jsonb"),
 	}
 }
 
@@ -43,9 +43,9 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 		b.first = b.last
 	}
 	b.rows++
-	b.head, b.sum = append(b.head[:0], row.Projection...), row.StateDigest
-	if b.sum.IsZero() {
-		b.sum = authority.DigestOf(row.Projection)
+	b.head, b.headDigest = append(b.head[:0], row.Projection...), row.StateDigest
+	if b.headDigest.IsZero() {
+		b.headDigest = authority.DigestOf(row.Projection)
 	}
 	cursor := []byte(row.Cursor.String())
 	b.events.addList(cursor, row.Events)
@@ -54,12 +54,12 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 		b.commits.add(cursor, cursor, []byte(row.OperationID), row.Projection)
 		return nil
 	}
-	delta, err := changed(b.last, c.state, row.Projection)
+	delta, err := computeDelta(b.last, c.state, row.Projection)
 	if err != nil {
 		return err
 	}
 	c.state = slices.Clone(row.Projection)
-	digest := []byte(b.sum.String())
+	digest := []byte(b.headDigest.String())
 	b.commits.add(cursor, cursor, []byte(row.OperationID), delta, digest)
 	if delta == nil {
 		b.checkpoints.add(cursor, row.Projection, digest)
@@ -67,36 +67,36 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 	return nil
 }
 
-// inserts are the tables that have rows, parents first.
-func (b *batch) inserts() (all []insert) {
-	for _, t := range []*table{b.checkpoints, b.commits, b.events, b.receipts} {
+// buildInserts are the tables that have rows, parents first.
+func (b *batch) buildInserts() (all []insert) {
+	for _, t := range []*tableRows{b.checkpoints, b.commits, b.events, b.receipts} {
 		if t.size > 0 {
-			all = append(all, t.insert())
+			all = append(all, t.buildInsert())
 		}
 	}
 	return all
 }
 
-// table is the rows for one of LoopX's tables, without tenant and Goal.
-type table struct {
+// tableRows is the rows for one of LoopX's tables, without tenant and Goal.
+type tableRows struct {
 	name    string
 	columns []string // name::type
 	values  []textArray
 	size    int // bytes
 }
 
-func newTable(name string, columns ...string) *table {
-	return &table{name: name, columns: columns, values: make([]textArray, len(columns))}
+func newTableRows(name string, columns ...string) *tableRows {
+	return &tableRows{name: name, columns: columns, values: make([]textArray, len(columns))}
 }
 
-func (t *table) add(values ...[]byte) {
+func (t *tableRows) add(values ...[]byte) {
 	for i, value := range values {
 		t.values[i].add(value)
 		t.size += len(value)
 	}
 }
 
-func (t *table) addList(cursor, list []byte) {
+func (t *tableRows) addList(cursor, list []byte) {
 	i := int64(0)
 	for element := range canonical.Elements(list) {
 		t.add(cursor, strconv.AppendInt(nil, i, 10), element)
@@ -110,8 +110,8 @@ type insert struct {
 	args                  []any
 }
 
-// insert unnests in the select list, where the server reads the arrays in step and spools nothing.
-func (t *table) insert() insert {
+// buildInsert unnests in the select list, where the server reads the arrays in step and spools nothing.
+func (t *tableRows) buildInsert() insert {
 	var names, selected []string
 	var args []any
 	for i, column := range t.columns {

@@ -83,7 +83,7 @@ func BenchmarkImport(b *testing.B) {
 
 func importAgainstCopy(b *testing.B, rows []authority.Row) {
 	b.Helper()
-	bench := installed(b)
+	bench := newTestDB(b)
 	plainTables(b, bench.Database)
 	var copying, loading time.Duration
 	var copyingCPU, loadingCPU int
@@ -121,7 +121,7 @@ func importAgainstCopy(b *testing.B, rows []authority.Row) {
 }
 
 // ticks is the processor time of the server's processes that serve a role, in Linux's clock ticks.
-func (b *bench) ticks(t testing.TB, role string) int {
+func (b *testDB) ticks(t testing.TB, role string) int {
 	t.Helper()
 	n, err := strconv.Atoi(b.Text(t, `SELECT coalesce(sum(stat[14]::int + stat[15]::int), 0)::text FROM pg_stat_activity AS a,
 		string_to_array(pg_read_file('/proc/' || a.pid || '/stat'), ' ') AS stat WHERE a.usename = $1 AND a.pid <> pg_backend_pid()
@@ -135,7 +135,7 @@ func (b *bench) ticks(t testing.TB, role string) int {
 // BenchmarkCommit measures durable commits of 64 KiB projections against bare transactions
 // that write the same rows, head included; bare-ratio, at the 95th percentile, is to be at most 2.
 func BenchmarkCommit(b *testing.B) {
-	bench := installed(b)
+	bench := newTestDB(b)
 	plainTables(b, bench.Database)
 	rows := benchRows(200)
 	conn := bench.Connect(b, pgtest.Admin)
@@ -190,7 +190,7 @@ func bareInsert(b *testing.B, conn *pgx.Conn, cursor authority.Cursor, operation
 
 // BenchmarkAudit proves 1,000 rows.
 func BenchmarkAudit(b *testing.B) {
-	bench := installed(b)
+	bench := newTestDB(b)
 	o := bench.candidate(bench.operator, freshGoal())
 	c := createCandidate(b, o)
 	size := 0

@@ -38,41 +38,41 @@ func bindingSQL(bind, unbind []Binding) string {
 	for _, one := range bind {
 		fmt.Fprintf(&b, `INSERT INTO loopx_control_plane.loopx_migrate_bindings (role, tenant_id)
     SELECT r.rolname, %s FROM pg_catalog.pg_roles AS r WHERE r.oid = '%s'::regrole ON CONFLICT DO NOTHING;
-`, literal(one.Tenant), quoted(one.Role))
+`, quoteLiteral(one.Tenant), quoteIdentifier(one.Role))
 	}
 	if len(unbind) > 0 {
 		b.WriteString("-- A role whose last binding goes may name every tenant again.\n")
 	}
 	for _, one := range unbind {
-		fmt.Fprintf(&b, "DELETE FROM loopx_control_plane.loopx_migrate_bindings WHERE role = '%s' AND tenant_id = %s;\n", one.Role, literal(one.Tenant))
+		fmt.Fprintf(&b, "DELETE FROM loopx_control_plane.loopx_migrate_bindings WHERE role = '%s' AND tenant_id = %s;\n", one.Role, quoteLiteral(one.Tenant))
 	}
 	return b.String()
 }
 
-// literal is a text in SQL, whatever standard_conforming_strings says.
-func literal(text string) string {
+// quoteLiteral is a text in SQL, whatever standard_conforming_strings says.
+func quoteLiteral(text string) string {
 	return "E'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(text) + "'"
 }
 
 // boundPolicy is the name of our policy, and boundText what the server prints of it.
 const (
-	boundPolicy = "loopx_migrate_bound"
-	boundText   = "COALESCE((tenant_id = ANY (( SELECT loopx_control_plane.loopx_migrate_bound() AS loopx_migrate_bound)::text[])), true)"
+	bindingPolicyName = "loopx_migrate_bound"
+	bindingPolicyText = "COALESCE((tenant_id = ANY (( SELECT loopx_control_plane.loopx_migrate_bound() AS loopx_migrate_bound)::text[])), true)"
 )
 
-// bindings looks whether every table with a tenant's rows holds bound roles, and to what the roles are bound.
-func (d *doctor) bindings(ctx context.Context) error {
-	open, err := d.texts(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c
+// checkBindings looks whether every table with a tenant's rows holds bound roles, and to what the roles are bound.
+func (d *doctor) checkBindings(ctx context.Context) error {
+	open, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c
 		JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname = 'tenant_id' AND NOT a.attisdropped
 		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r' AND c.relname <> 'loopx_migrate_bindings'
 			AND NOT (c.relrowsecurity AND EXISTS (SELECT 1 FROM pg_catalog.pg_policies AS p WHERE p.schemaname = 'loopx_control_plane'
 				AND p.tablename = c.relname AND p.policyname = $1 AND p.permissive = 'RESTRICTIVE' AND p.cmd = 'ALL' AND p.roles = '{public}'
-				AND p.qual = $2 AND p.with_check = $2)) ORDER BY 1`, boundPolicy, boundText)
+				AND p.qual = $2 AND p.with_check = $2)) ORDER BY 1`, bindingPolicyName, bindingPolicyText)
 	if err != nil {
 		return err
 	}
-	d.note("row_security_bound", len(open) == 0, "run pg install", "tables that do not hold bound roles to their tenants: %s", strings.Join(open, ", "))
-	readable, err := d.texts(ctx, `SELECT 'yes' WHERE has_table_privilege(to_regclass('loopx_control_plane.loopx_migrate_bindings'), 'SELECT')
+	d.addCheck("row_security_bound", len(open) == 0, "run pg install", "tables that do not hold bound roles to their tenants: %s", strings.Join(open, ", "))
+	readable, err := d.queryStrings(ctx, `SELECT 'yes' WHERE has_table_privilege(to_regclass('loopx_control_plane.loopx_migrate_bindings'), 'SELECT')
 		AND to_regproc('loopx_control_plane.loopx_migrate_bound') IS NOT NULL`)
 	if err != nil {
 		return err
@@ -82,9 +82,9 @@ func (d *doctor) bindings(ctx context.Context) error {
 		switch {
 		case role == "":
 		case len(readable) == 0:
-			d.note(name, false, "run pg install with the role that you connect as", "what %s is bound to cannot be read", role)
+			d.addCheck(name, false, "run pg install with the role that you connect as", "what %s is bound to cannot be read", role)
 		default:
-			if err := d.tenantsOf(ctx, name, role); err != nil {
+			if err := d.checkTenantsOfRole(ctx, name, role); err != nil {
 				return err
 			}
 		}
@@ -92,25 +92,25 @@ func (d *doctor) bindings(ctx context.Context) error {
 	return nil
 }
 
-// tenantsOf says what a role is bound to. A bound role that row-level security does not hold is free.
-func (d *doctor) tenantsOf(ctx context.Context, name, role string) error {
-	tenants, err := d.texts(ctx, "SELECT tenant_id FROM loopx_control_plane.loopx_migrate_bindings WHERE role = $1 ORDER BY 1", role)
+// checkTenantsOfRole says what a role is bound to. A bound role that row-level security does not hold is free.
+func (d *doctor) checkTenantsOfRole(ctx context.Context, name, role string) error {
+	tenants, err := d.queryStrings(ctx, "SELECT tenant_id FROM loopx_control_plane.loopx_migrate_bindings WHERE role = $1 ORDER BY 1", role)
 	if err != nil {
 		return err
 	}
 	if len(tenants) == 0 {
-		hidden, err := d.texts(ctx, "SELECT session_user::text WHERE session_user <> $1 AND loopx_control_plane.loopx_migrate_bound() IS NOT NULL", role)
+		hidden, err := d.queryStrings(ctx, "SELECT session_user::text WHERE session_user <> $1 AND loopx_control_plane.loopx_migrate_bound() IS NOT NULL", role)
 		if len(hidden) > 0 {
-			d.note(name, true, "", "what %s is bound to is not shown to %s, which is bound itself", role, hidden[0])
+			d.addCheck(name, true, "", "what %s is bound to is not shown to %s, which is bound itself", role, hidden[0])
 		} else if err == nil {
-			d.note(name, true, "", "%s is not bound: it may name every tenant", role)
+			d.addCheck(name, true, "", "%s is not bound: it may name every tenant", role)
 		}
 		return err
 	}
-	free, err := d.texts(ctx, `SELECT r.rolname::text FROM pg_catalog.pg_roles AS r, pg_catalog.pg_roles AS o WHERE o.rolname = $1
+	free, err := d.queryStrings(ctx, `SELECT r.rolname::text FROM pg_catalog.pg_roles AS r, pg_catalog.pg_roles AS o WHERE o.rolname = $1
 		AND pg_has_role(o.oid, r.oid, 'MEMBER') AND (r.rolsuper OR r.rolbypassrls
 			OR r.oid = (SELECT relowner FROM pg_catalog.pg_class WHERE oid = to_regclass('loopx_control_plane.loopx_migrate_bindings'))) ORDER BY 1`, role)
-	d.note(name, len(free) == 0, "bind a role that is not a superuser, has no BYPASSRLS, does not own the tables and is in no such role",
+	d.addCheck(name, len(free) == 0, "bind a role that is not a superuser, has no BYPASSRLS, does not own the tables and is in no such role",
 		"%s is bound to %s; row-level security does not hold %d roles that it is or may become", role, strings.Join(tenants, ", "), len(free))
 	return err
 }

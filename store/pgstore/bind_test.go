@@ -11,7 +11,7 @@ import (
 )
 
 // bind binds roles of the bench, as install does.
-func (b *bench) bind(t testing.TB, owner string, bind, unbind []Binding) {
+func (b *testDB) bind(t testing.TB, owner string, bind, unbind []Binding) {
 	t.Helper()
 	_, err := Install(context.Background(), Server{DSN: b.DSN(owner)}, InstallOptions{Identity: testIdentity, Bind: bind, Unbind: unbind,
 		Runtime: []string{b.runtime}, Operators: []string{b.operator}})
@@ -20,7 +20,7 @@ func (b *bench) bind(t testing.TB, owner string, bind, unbind []Binding) {
 	}
 }
 
-func (b *bench) within(t testing.TB, role, tenant, goal string) *Store {
+func (b *testDB) within(t testing.TB, role, tenant, goal string) *Store {
 	t.Helper()
 	return openStore(t, Options{Server: Server{DSN: b.DSN(role)}, Tenant: tenant, GoalID: goal, Mode: ReadWrite})
 }
@@ -29,7 +29,7 @@ func (b *bench) within(t testing.TB, role, tenant, goal string) *Store {
 func TestBoundRole_Slow(t *testing.T) {
 	for _, owner := range []string{"", "owner"} {
 		t.Run("owner "+owner, func(t *testing.T) {
-			b := withRoles(t, pgtest.New(t))
+			b := newTestDBWithRoles(t, pgtest.New(t))
 			free := b.Role(t, "free")
 			by := pgtest.Admin
 			if owner != "" {
@@ -44,7 +44,7 @@ func TestBoundRole_Slow(t *testing.T) {
 			b.livesIn(t, "tenant-a")
 			goal := freshGoal()
 			theirs := b.within(t, free, "tenant-b", goal)
-			on := history(t, theirs, 3)
+			on := commitHistory(t, theirs, 3)
 			if err := theirs.Use(t.Context(), true); err != nil {
 				t.Fatal(err)
 			}
@@ -54,7 +54,7 @@ func TestBoundRole_Slow(t *testing.T) {
 				}
 			}
 			gone := b.within(t, free, "tenant-b", freshGoal())
-			if err := gone.EngageFence(t.Context(), "fence-2", history(t, gone, 1)); err != nil {
+			if err := gone.EngageFence(t.Context(), "fence-2", commitHistory(t, gone, 1)); err != nil {
 				t.Fatal(err)
 			}
 			setAside(t, gone, "fence-2")
@@ -74,29 +74,29 @@ func TestBoundRole_Slow(t *testing.T) {
 }
 
 // livesIn does everything there is to do with a Goal, an import included.
-func (b *bench) livesIn(t *testing.T, tenant string) {
+func (b *testDB) livesIn(t *testing.T, tenant string) {
 	t.Helper()
 	o := b.candidate(b.operator, freshGoal())
 	o.Tenant = tenant
 	fill(t, createCandidate(t, o), 10)
 	s := b.within(t, b.operator, tenant, o.GoalID)
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(audited(t, s))); err != nil {
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
-	commit(t, b.within(t, b.runtime, tenant, o.GoalID), at(audited(t, s)), "by-loopx")
-	if err := s.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+	commit(t, b.within(t, b.runtime, tenant, o.GoalID), lastApplied(requireAudit(t, s)), "by-loopx")
+	if err := s.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.BringBack(t.Context(), setAside(t, s, "fence-1")); err != nil {
 		t.Fatal(err)
 	}
-	if end := audited(t, s); end.End.Cursor != 11 || len(end.Findings) != 0 {
+	if end := requireAudit(t, s); end.End.Cursor != 11 || len(end.Findings) != 0 {
 		t.Errorf("it ends at %v with %v", end.End, end.Findings)
 	}
 }
 
 // isShutOut tries to read and change a Goal of a tenant that the roles are not bound to.
-func (b *bench) isShutOut(t *testing.T, theirs *Store, on authority.Applied) {
+func (b *testDB) isShutOut(t *testing.T, theirs *Store, on authority.Applied) {
 	t.Helper()
 	tenant, goal := theirs.options.Tenant, theirs.GoalID()
 	before := contents(t, theirs)
@@ -105,7 +105,7 @@ func (b *bench) isShutOut(t *testing.T, theirs *Store, on authority.Applied) {
 		_, err := s.Load(t.Context())
 		requireReason(t, "load", err, authority.ClassMissing, authority.ReasonNone)
 		for _, expected := range []authority.Applied{{}, on} {
-			if _, err := s.Commit(t.Context(), request(expected, "intruder")); err == nil {
+			if _, err := s.Commit(t.Context(), newCommitRequest(expected, "intruder")); err == nil {
 				t.Errorf("%s commits in another tenant", role)
 			}
 		}
@@ -132,7 +132,7 @@ func (b *bench) isShutOut(t *testing.T, theirs *Store, on authority.Applied) {
 }
 
 // seesNothing reads every table of a tenant as the bound operator, also in a statement that changes the tenant as it runs.
-func (b *bench) seesNothing(t *testing.T, tenant string) {
+func (b *testDB) seesNothing(t *testing.T, tenant string) {
 	t.Helper()
 	conn := b.Connect(t, b.operator)
 	for _, table := range strings.Fields(b.Text(t, `SELECT string_agg(c.relname, ' ') FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid
@@ -156,9 +156,9 @@ func (b *bench) seesNothing(t *testing.T, tenant string) {
 
 // The table that came with LoopX's upgrade is covered by the next install.
 func TestBoundRoleAfterUpgrade(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for _, tenant := range []string{"tenant-a", "tenant-b"} {
-		history(t, b.within(t, b.runtime, tenant, "g"), 1)
+		commitHistory(t, b.within(t, b.runtime, tenant, "g"), 1)
 	}
 	b.Exec(t, fixture.UpgradePostgreSQL, `INSERT INTO loopx_control_plane.authority_checkpoints (tenant_id, goal_id, cursor, projection, projection_digest)
 		VALUES ('tenant-b', 'g', 1, '{}', repeat('0', 64)), ('tenant-a', 'g', 1, '{}', repeat('0', 64))`)
@@ -177,7 +177,7 @@ func TestBoundRoleAfterUpgrade(t *testing.T) {
 
 // The binding is asked for once per statement, and rows are found by the index as without it.
 func TestBindingCostsLittle(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	conn := b.Connect(t, b.runtime)
 	rows, err := conn.Query(t.Context(), `EXPLAIN (COSTS OFF) SELECT * FROM loopx_control_plane.authority_commits
 		WHERE tenant_id = 'tenant-a' AND goal_id = 'g' AND cursor > 5`)
@@ -201,7 +201,7 @@ func TestBindingCostsLittle(t *testing.T) {
 // The doctor names what a role is bound to, misses our policy on a table that LoopX made since, and
 // knows a policy that only has our name.
 func TestDoctorOnBindings_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	ask := func(role, check string) Check {
 		t.Helper()
 		found, err := Doctor(t.Context(), Server{DSN: b.DSN(role)}, DoctorOptions{Runtime: b.runtime, Operator: b.operator})

@@ -35,21 +35,21 @@ const (
 // released. It is used by one goroutine at a time. After an error of Append, Flush or Seal
 // only Close is of use; what was durable stays so, and OpenCandidate goes on from there.
 type Candidate struct {
-	options CandidateOptions
-	link    *link
-	durable newest // the last row that is durable
-	taken   int64  // the last row that was appended
-	loader  *loader
-	closed  bool
+	options      CandidateOptions
+	runner       *txRunner
+	durable      rowSummary // the last row that is durable
+	lastAppended int64      // the last row that was appended
+	loader       *loader
+	closed       bool
 
 	format authority.Format    // of the database
 	state  authority.Canonical // after the last row that was appended, where a row says what changed in it
 }
 
-// newest is a row as far as its successor needs it.
-type newest struct {
-	cursor int64
-	sum    authority.Digest // of the projection
+// rowSummary is a row as far as its successor needs it.
+type rowSummary struct {
+	cursor      int64
+	stateDigest authority.Digest // of the projection
 }
 
 // CreateCandidate takes the Goal's place for a candidate. It must be empty: no row, or a
@@ -63,7 +63,7 @@ func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 		err = c.claim(ctx)
 	}
 	if err != nil {
-		return nil, c.give(err, unwritten)
+		return nil, c.closeWithError(err, defaultWriteError)
 	}
 	return c, nil
 }
@@ -73,16 +73,16 @@ func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := newCandidate(o)
 	if err == nil {
-		err = c.link.reading(ctx, snapshot, func(in *session) error { return c.resume(ctx, in) })
+		err = c.runner.withReadTx(ctx, snapshotTx, func(in *session) error { return c.resume(ctx, in) })
 	}
 	if err != nil {
-		return nil, c.give(err, unreadable)
+		return nil, c.closeWithError(err, defaultReadError)
 	}
 	return c, nil
 }
 
 func newCandidate(o CandidateOptions) (*Candidate, error) {
-	o.Server.fill()
+	o.Server.setDefaults()
 	if o.BatchRows <= 0 {
 		o.BatchRows = defaultBatchRows
 	}
@@ -94,55 +94,55 @@ func newCandidate(o CandidateOptions) (*Candidate, error) {
 		return c, err
 	}
 	var err error
-	if c.link, err = newLink(o.Server); err != nil {
+	if c.runner, err = newTxRunner(o.Server); err != nil {
 		return c, err
 	}
-	c.link.tenant, c.link.goal, c.link.expected, c.link.lead = o.Tenant, o.GoalID, o.Identity, o.Lead
+	c.runner.tenant, c.runner.goal, c.runner.expectedIdentity, c.runner.lead = o.Tenant, o.GoalID, o.Identity, o.Lead
 	return c, nil
 }
 
-// give closes a candidate that could not be opened and says why.
-func (c *Candidate) give(err error, otherwise authority.Error) error {
-	if c.link != nil {
-		c.link.close()
+// closeWithError closes a candidate that could not be opened and says why.
+func (c *Candidate) closeWithError(err error, otherwise authority.Error) error {
+	if c.runner != nil {
+		c.runner.close()
 	}
-	return c.answer(err, otherwise)
+	return c.wrapError(err, otherwise)
 }
 
-func (c *Candidate) answer(err error, otherwise authority.Error) error {
-	err = unsure(err, "PostgreSQL COMMIT outcome is unknown; open the candidate again to see what is there")
-	return answerAs(verbLoad, c.options.GoalID, err, otherwise)
+func (c *Candidate) wrapError(err error, otherwise authority.Error) error {
+	err = translateAmbiguousCommit(err, "PostgreSQL COMMIT outcome is unknown; open the candidate again to see what is there")
+	return wrapStoreError(verbLoad, c.options.GoalID, err, otherwise)
 }
 
-func (c *Candidate) stance() stance {
-	how := change
-	how.pass = c.options.CandidateID
+func (c *Candidate) txOptions() txOptions {
+	how := writeTx
+	how.passID = c.options.CandidateID
 	return how
 }
 
 func (c *Candidate) claim(ctx context.Context) error {
-	return c.link.writing(ctx, c.stance(), "claim candidate", func(_ context.Context, in *session) error {
+	return c.runner.withWriteTx(ctx, c.txOptions(), "claim candidate", func(_ context.Context, in *session) error {
 		c.format = in.format
 		in.requireTriggers()
-		h := in.queuePlace("NULL::text", " FOR UPDATE")
-		in.check(func() error {
+		h := in.queueHeadRow("NULL::text", " FOR UPDATE")
+		in.queueCheck(func() error {
 			if h.cursor == 0 {
 				return nil
 			}
 			return refuse(authority.ClassFailed, authority.ReasonForeignStore,
 				"there is already an authority of this Goal").Field("authority_heads").At(uint64(h.cursor))
 		})
-		now, want := in.queueLeading(), Standing{FenceCandidate, c.options.CandidateID}
+		now, want := in.queueOwnerCheck(), Standing{FenceCandidate, c.options.CandidateID}
 		var vacant bool
 		in.queueScan([]any{&vacant}, vacantQuery, in.tenant, in.goal)
-		in.check(func() error {
+		in.queueCheck(func() error {
 			if *now == want || now.State == FenceOpen || vacant {
 				return nil
 			}
-			return fenceHeld(*now)
+			return fenceHeldError(*now)
 		})
-		in.setStanding(want, ifDifferent)
-		in.queue(emptyHead, in.tenant, in.goal)
+		in.queueFenceUpdate(want, ifDifferent)
+		in.queue(insertEmptyHeadSQL, in.tenant, in.goal)
 		return nil
 	})
 }
@@ -156,7 +156,7 @@ const vacantQuery = `SELECT NOT EXISTS (SELECT 1 FROM loopx_control_plane.author
 // resume finds where the candidate stands.
 func (c *Candidate) resume(ctx context.Context, in *session) error {
 	h := in.queueHead()
-	now, err := in.standing(ctx)
+	now, err := in.readFenceRow(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -166,11 +166,11 @@ func (c *Candidate) resume(ctx context.Context, in *session) error {
 		return refuse(authority.ClassFailed, authority.ReasonForeignStore,
 			"there is already an authority of this Goal").Field("authority_heads").At(uint64(h.cursor))
 	case now != Standing{FenceCandidate, c.options.CandidateID}:
-		return fenceHeld(now)
+		return fenceHeldError(now)
 	}
-	c.taken, c.format, c.state = h.cursor, in.format, h.projection
+	c.lastAppended, c.format, c.state = h.cursor, in.format, h.projection
 	if h.cursor != 0 {
-		c.durable = newest{cursor: h.cursor, sum: authority.DigestOf(h.projection)}
+		c.durable = rowSummary{cursor: h.cursor, stateDigest: authority.DigestOf(h.projection)}
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (c *Candidate) resume(ctx context.Context, in *session) error {
 // Head returns the newest durable row and the digest of its state, zero values when
 // there is none. Rows appended since the last Flush may be durable already.
 func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, error) {
-	return authority.Cursor(c.durable.cursor), c.durable.sum, nil
+	return authority.Cursor(c.durable.cursor), c.durable.stateDigest, nil
 }
 
 // Append takes the next row. Its bytes must be canonical, as authority.Row promises, and
@@ -187,14 +187,14 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 // of CheckRow; an operation id that was there before is ClassConflict, maybe only at a
 // later call.
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
-	return c.answer(c.append(ctx, row), unwritten)
+	return c.wrapError(c.append(ctx, row), defaultWriteError)
 }
 
 func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	if c.closed {
 		return fs.ErrClosed
 	}
-	if uint64(row.Cursor) != uint64(c.taken)+1 {
+	if uint64(row.Cursor) != uint64(c.lastAppended)+1 {
 		return authority.InvalidCommit("cursor", row.OperationID, "rows must be loaded in cursor order").
 			At(uint64(row.Cursor))
 	}
@@ -209,17 +209,17 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	if c.loader == nil {
 		c.loader = startLoader(ctx, c)
 	}
-	if err := c.loader.take(ctx, row); err != nil {
+	if err := c.loader.addRow(ctx, row); err != nil {
 		return err
 	}
-	c.taken++
+	c.lastAppended++
 	return nil
 }
 
 // Flush makes every appended row durable. A COMMIT without an answer is ClassAmbiguous:
 // only OpenCandidate can tell what it left.
 func (c *Candidate) Flush(ctx context.Context) error {
-	return c.answer(c.flush(ctx), unwritten)
+	return c.wrapError(c.flush(ctx), defaultWriteError)
 }
 
 func (c *Candidate) flush(ctx context.Context) error {
@@ -248,13 +248,13 @@ func (c *Candidate) Close() error {
 	if c.loader != nil {
 		c.loader.stop()
 	}
-	c.link.close()
+	c.runner.close()
 	return nil
 }
 
-// repeated tells the unique index's refusal from other errors.
-func repeated(err error) error {
-	if codeOf(err) != codeUniqueViolation {
+// translateDuplicateOperation tells the unique index's refusal from other errors.
+func translateDuplicateOperation(err error) error {
+	if sqlStateOf(err) != codeUniqueViolation {
 		return err
 	}
 	return refuse(authority.ClassConflict, authority.ReasonOperationExists, "an operation id appears twice in the history").

@@ -14,7 +14,7 @@ import (
 
 var _ bootstrap.Candidate = (*Candidate)(nil)
 
-func (b *bench) candidate(role, goal string) CandidateOptions {
+func (b *testDB) candidate(role, goal string) CandidateOptions {
 	return CandidateOptions{Server: Server{DSN: b.DSN(role)}, Tenant: "tenant-a", GoalID: goal, CandidateID: "loopx-migrate:m1", BatchRows: 64}
 }
 
@@ -72,7 +72,7 @@ func logicalOf(rows iter.Seq[authority.Row]) authority.Digest {
 // TestCandidate loads in batches, dies, goes on, and is audited; as a role under row-level
 // security and as one that passes it.
 func TestCandidate(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for name, role := range map[string]string{"operator": b.operator, "superuser": pgtest.Admin} {
 		t.Run(name, func(t *testing.T) {
 			o := b.candidate(role, freshGoal())
@@ -112,18 +112,18 @@ func TestCandidate(t *testing.T) {
 }
 
 // requireLoaded audits a candidate, sees that only its importer can write it, and releases it.
-func requireLoaded(t *testing.T, b *bench, o CandidateOptions, n int) {
+func requireLoaded(t *testing.T, b *testDB, o CandidateOptions, n int) {
 	t.Helper()
 	s := b.store(t, o.GoalID)
-	lineage := audited(t, s)
+	lineage := requireAudit(t, s)
 	if lineage.Logical != logicalOf(historyRows(n)) || int(lineage.Transactions) != n {
 		t.Errorf("the candidate holds %d rows with digest %s", lineage.Transactions, lineage.Logical)
 	}
 	on := authority.Applied{Cursor: lineage.End.Cursor, Revision: lineage.End.Revision}
-	if err := b.loopx(t, o.GoalID, "").commit(int64(n)+1, "too-early"); !fencedBy(err, o.CandidateID) {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(int64(n)+1, "too-early"); !fencedBy(err, o.CandidateID) {
 		t.Errorf("LoopX's commit into a candidate: %v", err)
 	}
-	_, err := s.Commit(t.Context(), request(on, "too-early"))
+	_, err := s.Commit(t.Context(), newCommitRequest(on, "too-early"))
 	requireReason(t, "our commit into a candidate", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	requireReason(t, "a fence over a candidate", s.EngageFence(t.Context(), "fence-1", on),
 		authority.ClassConflict, authority.ReasonFenceHeld)
@@ -135,10 +135,10 @@ func requireLoaded(t *testing.T, b *bench, o CandidateOptions, n int) {
 			t.Fatal(err)
 		}
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(int64(n)+1, "in-time"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(int64(n)+1, "in-time"); err != nil {
 		t.Errorf("LoopX's commit after the release: %v", err)
 	}
-	audited(t, s)
+	requireAudit(t, s)
 	_, err = CreateCandidate(t.Context(), o)
 	requireReason(t, "a candidate over an authority", err, authority.ClassFailed, authority.ReasonForeignStore)
 	_, err = OpenCandidate(t.Context(), o)
@@ -148,7 +148,7 @@ func requireLoaded(t *testing.T, b *bench, o CandidateOptions, n int) {
 // TestCandidateRefusals: rows out of turn, rows that PostgreSQL cannot hold, ids that stand
 // twice, a place that is taken, a role that may not.
 func TestCandidateRefusals(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	row := func(cursor int, id, receipts string) authority.Row {
 		return authority.Row{Transaction: authority.Transaction{Cursor: authority.Cursor(cursor), OperationID: id, Events: []byte(`[]`), Projection: []byte(`{}`), Receipts: []byte(receipts)}}
@@ -200,13 +200,13 @@ func TestCandidateRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireReason(t, "two importers", three.Flush(t.Context()), authority.ClassFailed, authority.ReasonForeignStore)
-	audited(t, b.store(t, o.GoalID))
+	requireAudit(t, b.store(t, o.GoalID))
 }
 
 // TestThereAndBack sets a candidate aside, loads again, releases, goes on with LoopX's
 // statements, fences, sets aside, brings back, sets aside again, and loads a third time.
 func TestThereAndBack(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	s := b.store(t, o.GoalID)
 	_, err := s.SetAside(t.Context(), o.CandidateID)
@@ -217,23 +217,23 @@ func TestThereAndBack(t *testing.T) {
 		t.Errorf("behind a candidate that was set aside: %+v, %v", now, err)
 	}
 	fill(t, createCandidate(t, o), 30)
-	lineage := audited(t, s)
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(lineage)); err != nil {
+	lineage := requireAudit(t, s)
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(lineage)); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(31, "by-loopx"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(31, "by-loopx"); err != nil {
 		t.Fatal(err)
 	}
-	lineage = audited(t, s)
+	lineage = requireAudit(t, s)
 	before := contents(t, s)
-	if err := s.EngageFence(t.Context(), "fence-back", at(lineage)); err != nil {
+	if err := s.EngageFence(t.Context(), "fence-back", lastApplied(lineage)); err != nil {
 		t.Fatal(err)
 	}
 	fenced := contents(t, s)
 	_, err = s.SetAside(t.Context(), "other-fence")
 	requireReason(t, "set aside under another fence", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	second := setAside(t, s, "fence-back")
-	if err := b.loopx(t, o.GoalID, "").commit(1, "second-lineage"); !fencedBy(err, "fence-back") {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(1, "second-lineage"); !fencedBy(err, "fence-back") {
 		t.Errorf("a writer that found the place empty: %v", err)
 	}
 	for range 2 {
@@ -250,12 +250,12 @@ func TestThereAndBack(t *testing.T) {
 	if after := contents(t, s); after != before {
 		t.Error("after lifting it is not what it was")
 	}
-	if err := s.EngageFence(t.Context(), "fence-again", at(audited(t, s))); err != nil {
+	if err := s.EngageFence(t.Context(), "fence-again", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	third := setAside(t, s, "fence-again")
 	fill(t, createCandidate(t, o), 40)
-	audited(t, s)
+	requireAudit(t, s)
 	_, err = s.BringBack(t.Context(), third)
 	requireReason(t, "bring back where a candidate stands", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	if ids := strings.Join([]string{first, second, third}, " "); first == second || second == third {
@@ -267,7 +267,7 @@ func TestThereAndBack(t *testing.T) {
 	}
 }
 
-func at(lineage authority.Lineage) authority.Applied {
+func lastApplied(lineage authority.Lineage) authority.Applied {
 	return authority.Applied{Cursor: lineage.End.Cursor, Revision: lineage.End.Revision}
 }
 

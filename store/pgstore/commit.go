@@ -14,11 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-var revisionText = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^postgresql:[0-9a-f]{32}:[1-9][0-9]*$`) })
+var revisionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^postgresql:[0-9a-f]{32}:[1-9][0-9]*$`) })
 
 // revisionShape is what LoopX's PostgreSQL store takes for a revision at all.
 var revisionShape = &authority.RevisionShape{
-	Fits:    func(revision string) bool { return revisionText().MatchString(revision) },
+	Fits:    func(revision string) bool { return revisionPattern().MatchString(revision) },
 	Refusal: "expected PostgreSQL provider revision is invalid",
 }
 
@@ -29,11 +29,11 @@ var revisionShape = &authority.RevisionShape{
 // ClassAmbiguous means that this could not be done within SettleWait.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	applied, err := s.commit(ctx, request)
-	return applied, s.answer("commit", err, unwritten)
+	return applied, s.wrapError("commit", err, defaultWriteError)
 }
 
 func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
-	offered, err := normalize(request)
+	offered, err := normalizeRequest(request)
 	if err != nil {
 		return authority.Applied{}, err
 	}
@@ -41,12 +41,12 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 		return authority.Applied{}, authority.ReadOnly()
 	}
 	var applied authority.Applied
-	err = s.link.writing(ctx, change, "commit", func(ctx context.Context, in *session) (err error) {
-		applied, err = in.append(ctx, offered)
+	err = s.runner.withWriteTx(ctx, writeTx, "commit", func(ctx context.Context, in *session) (err error) {
+		applied, err = in.appendCommit(ctx, offered)
 		return err
 	})
-	if unknown, is := errors.AsType[*uncertain](err); is {
-		return s.settle(ctx, offered, applied, unknown)
+	if unknown, is := errors.AsType[*ambiguousCommitError](err); is {
+		return s.resolveAmbiguousCommit(ctx, offered, applied, unknown)
 	}
 	if err != nil {
 		return authority.Applied{}, err
@@ -57,39 +57,39 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 // CheckCommit decides as Commit does, reading only and without a lock. Under a fence it
 // answers what the write would.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
-	return s.checkCommit(ctx, request, s.read)
+	return s.checkCommit(ctx, request, s.withSnapshot)
 }
 
 func (s *Store) checkCommit(ctx context.Context, request authority.CommitRequest, read func(context.Context, func(*session) error) error) error {
-	offered, err := normalize(request)
+	offered, err := normalizeRequest(request)
 	if err == nil {
 		err = read(ctx, func(in *session) error {
-			in.decide(offered, forChecking)
+			in.queueConflictCheck(offered, withoutLock)
 			return in.checkFence(ctx)
 		})
 	}
-	return s.answer("commit", err, unwritten)
+	return s.wrapError("commit", err, defaultWriteError)
 }
 
-// offer is a commit request in canonical form, and what it was decided on.
-type offer struct {
+// pendingCommit is a commit request in canonical form, and what it was decided on.
+type pendingCommit struct {
 	authority.Offer
 	head *headRow
 }
 
-// normalize brings a request into canonical form or refuses it, before any I/O.
-func normalize(r authority.CommitRequest) (*offer, error) {
+// normalizeRequest brings a request into canonical form or refuses it, before any I/O.
+func normalizeRequest(r authority.CommitRequest) (*pendingCommit, error) {
 	offered, err := authority.OfferOf(r, revisionShape)
 	if err != nil {
 		return nil, err
 	}
-	o := &offer{Offer: offered}
-	return o, o.fits()
+	o := &pendingCommit{Offer: offered}
+	return o, o.checkStorable()
 }
 
-// fits refuses what PostgreSQL cannot hold. LoopX finds that out from the server, and
+// checkStorable refuses what PostgreSQL cannot hold. LoopX finds that out from the server, and
 // stores a lone surrogate in an operation id silently as another character.
-func (o *offer) fits() error {
+func (o *pendingCommit) checkStorable() error {
 	if n := authority.CommitSize(o.OperationID, o.Events, o.Projection, o.Receipts); n > Capacity {
 		return refuse(authority.ClassFailed, authority.ReasonCapacity,
 			fmt.Sprintf("PostgreSQL authority commit is %d canonical bytes; configured maximum is %d", n,
@@ -106,39 +106,39 @@ func (o *offer) fits() error {
 	return nil
 }
 
-const findQuery = `SELECT cursor FROM loopx_control_plane.authority_commits AS c WHERE tenant_id = $1 AND goal_id = $2 AND operation_id = $3`
+const findOperationQuery = `SELECT cursor FROM loopx_control_plane.authority_commits AS c WHERE tenant_id = $1 AND goal_id = $2 AND operation_id = $3`
 
-// decide queues the comparison of the offer with the head and the operations that were.
+// queueConflictCheck queues the comparison of the offer with the head and the operations that were.
 // To decide for writing makes the head row if there is none, and locks it.
-func (s *session) decide(o *offer, how decision) {
-	if how == forWriting {
-		s.queue(emptyHead, s.tenant, s.goal)
+func (s *session) queueConflictCheck(o *pendingCommit, how lockClause) {
+	if how == withHeadLock {
+		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
 	state := "NULL::text"
-	if how == forWriting && s.format == FormatV1 {
+	if how == withHeadLock && s.format == FormatV1 {
 		state = "head::text" // the row says what changes in it
 	}
-	o.head = s.queuePlace(state, string(how))
+	o.head = s.queueHeadRow(state, string(how))
 	var known int64
-	s.queueScan([]any{&known}, findQuery, s.tenant, s.goal, o.OperationID)
-	s.check(func() error { return o.Meets(o.head.applied(s.identity), authority.Cursor(known)) })
+	s.queueScan([]any{&known}, findOperationQuery, s.tenant, s.goal, o.OperationID)
+	s.queueCheck(func() error { return o.Meets(o.head.toApplied(s.identity), authority.Cursor(known)) })
 }
 
-// decision is what a decision is for: the locking clause of the head's query.
-type decision string
+// lockClause is what a decision is for: the locking clause of the head's query.
+type lockClause string
 
 const (
-	forChecking decision = ""
-	forWriting  decision = " FOR UPDATE"
+	withoutLock  lockClause = ""
+	withHeadLock lockClause = " FOR UPDATE"
 )
 
-const emptyHead = `INSERT INTO loopx_control_plane.authority_heads (tenant_id, goal_id, provider_revision, cursor, head)
+const insertEmptyHeadSQL = `INSERT INTO loopx_control_plane.authority_heads (tenant_id, goal_id, provider_revision, cursor, head)
 	VALUES ($1, $2, 0, 0, NULL) ON CONFLICT (tenant_id, goal_id) DO NOTHING`
 
-// append decides under the head row's lock and writes, commit before events and receipts
+// appendCommit decides under the head row's lock and writes, commit before events and receipts
 // before head: the update of the head seals what stands then.
-func (s *session) append(ctx context.Context, o *offer) (authority.Applied, error) {
-	s.decide(o, forWriting)
+func (s *session) appendCommit(ctx context.Context, o *pendingCommit) (authority.Applied, error) {
+	s.queueConflictCheck(o, withHeadLock)
 	if err := s.flush(ctx); err != nil {
 		return authority.Applied{}, err
 	}
@@ -159,7 +159,7 @@ func (s *session) append(ctx context.Context, o *offer) (authority.Applied, erro
 }
 
 // queueRow queues the insert of the row itself, in the format of the database.
-func (s *session) queueRow(cursor, revision int64, o *offer) error {
+func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	if s.format != FormatV1 {
 		s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)
 			VALUES ($1, $2, $3, $4, $5, $6::jsonb)`,
@@ -168,15 +168,15 @@ func (s *session) queueRow(cursor, revision int64, o *offer) error {
 	}
 	var delta []byte
 	digest := authority.DigestOf(o.Projection).String()
-	if onGrid(cursor) {
+	if hasCheckpoint(cursor) {
 		s.queue(`INSERT INTO loopx_control_plane.authority_checkpoints (tenant_id, goal_id, cursor, projection, projection_digest)
 			VALUES ($1, $2, $3, $4::jsonb, $5)`, s.tenant, s.goal, cursor, []byte(o.Projection), digest)
 	} else {
-		before, err := objectOf("authority_heads.head", sentenceHeadObject, o.head.text)
+		before, err := canonicalObject("authority_heads.head", sentenceHeadObject, o.head.text)
 		if err != nil {
 			return err
 		}
-		if delta, err = changed(cursor, before, o.Projection); err != nil {
+		if delta, err = computeDelta(cursor, before, o.Projection); err != nil {
 			return err
 		}
 	}
@@ -199,50 +199,50 @@ func (s *session) queueList(table, column string, cursor int64, list []byte) {
 		s.tenant, s.goal, cursor, values)
 }
 
-// settle finds out what a COMMIT without an answer did. The head row's lock makes it wait
+// resolveAmbiguousCommit finds out what a COMMIT without an answer did. The head row's lock makes it wait
 // until the transaction in question has ended, whichever way; only then does an absent
 // receipt mean that nothing was written.
-func (s *Store) settle(ctx context.Context, o *offer, hoped authority.Applied, unknown *uncertain) (authority.Applied, error) {
-	wait, cancel := s.settling(ctx)
+func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, expected authority.Applied, unknown *ambiguousCommitError) (authority.Applied, error) {
+	wait, cancel := s.settleContext(ctx)
 	defer cancel()
 	for {
-		err := s.link.reading(wait, change, func(in *session) error { return in.landed(wait, o, hoped) })
+		err := s.runner.withReadTx(wait, writeTx, func(in *session) error { return in.checkCommitApplied(wait, o, expected) })
 		if err == nil {
-			return hoped, nil
+			return expected, nil
 		}
 		if class, _ := authority.DraftReason(err); class != "" {
 			return authority.Applied{}, err
 		}
-		if lockfile.Pause(wait, settleStep) != nil {
+		if lockfile.Pause(wait, pollInterval) != nil {
 			return authority.Applied{}, refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, sentenceUnknown).
 				Operation(o.OperationID).Because(errors.Join(unknown, err))
 		}
 	}
 }
 
-const settleStep = 100 * time.Millisecond
+const pollInterval = 100 * time.Millisecond
 
-// settling is the time for finding out what a COMMIT did, whether or not the caller still waits.
-func (s *Store) settling(ctx context.Context) (context.Context, context.CancelFunc) {
+// settleContext is the time for finding out what a COMMIT did, whether or not the caller still waits.
+func (s *Store) settleContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limited, release := deadline.Apply(context.WithoutCancel(ctx))
-	wait, cancel := context.WithTimeout(limited, s.link.server.SettleWait)
+	wait, cancel := context.WithTimeout(limited, s.runner.server.SettleWait)
 	return wait, func() {
 		cancel()
 		release()
 	}
 }
 
-// landed is nil if the offer was committed as hoped, and a refusal if it was not.
-func (s *session) landed(ctx context.Context, o *offer, hoped authority.Applied) error {
-	h := s.queuePlace("NULL::text", " FOR UPDATE")
-	rows, err := s.written(ctx, o.OperationID)
+// checkCommitApplied is nil if the offer was committed as hoped, and a refusal if it was not.
+func (s *session) checkCommitApplied(ctx context.Context, o *pendingCommit, expected authority.Applied) error {
+	h := s.queueHeadRow("NULL::text", " FOR UPDATE")
+	rows, err := s.readFullCommit(ctx, o.OperationID)
 	switch {
 	case err != nil:
 		return err
 	case len(rows) == 0:
-		return &refusal{Made: unwritten}
-	case rows[0].Cursor == hoped.Cursor && rows[0].Revision == hoped.Revision && o.IsIn(rows[0]):
+		return &refusal{Made: defaultWriteError}
+	case rows[0].Cursor == expected.Cursor && rows[0].Revision == expected.Revision && o.IsIn(rows[0]):
 		return nil
 	}
-	return authority.Conflict(authority.ReasonOperationExists, o.OperationID, h.applied(s.identity)).At(uint64(rows[0].Cursor))
+	return authority.Conflict(authority.ReasonOperationExists, o.OperationID, h.toApplied(s.identity)).At(uint64(rows[0].Cursor))
 }

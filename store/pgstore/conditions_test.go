@@ -32,7 +32,7 @@ func requireCondition(t *testing.T, what string, err error, condition diagnosis.
 
 func TestConditionsOfAServer(t *testing.T) {
 	t.Parallel()
-	b, empty := installed(t), pgtest.New(t)
+	b, empty := newTestDB(t), pgtest.New(t)
 	url := b.URL(b.operator, 0)
 	b.Exec(t, "ALTER ROLE "+b.runtime+" CONNECTION LIMIT 0")
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
@@ -75,14 +75,14 @@ func TestConditionsOfAServer(t *testing.T) {
 func TestConditionsOfTLSAndAStandby(t *testing.T) {
 	t.Parallel()
 	primary := pgtest.Own(t)
-	b := installedOn(t, primary.Database(t))
+	b := newTestDBOn(t, primary.Database(t))
 	standby := b.On(primary.Standby(t))
 	primary.WaitForNobody(t)
 	if g, err := glanceAt(t, Server{DSN: standby.URL(b.operator, 0)}); err != nil || !g.Standby {
 		t.Errorf("a standby: %+v, %v", g, err)
 	}
 	s := openStore(t, Options{Server: Server{DSN: standby.URL(b.operator, 0)}, Tenant: "t", GoalID: "g", Mode: ReadWrite})
-	_, err := s.Commit(t.Context(), request(authority.Applied{}, "op-1"))
+	_, err := s.Commit(t.Context(), newCommitRequest(authority.Applied{}, "op-1"))
 	requireCondition(t, "a commit to a standby", err, diagnosis.ReadOnly, false, "standby")
 	_, err = glanceAt(t, Server{DSN: (&pgtest.Database{Cluster: standby.Cluster, Name: "postgres"}).URL(b.operator, 0)})
 	requireCondition(t, "a standby that lacks the schema", err, diagnosis.ReadOnly, false, "standby")
@@ -109,7 +109,7 @@ func TestConditionsOfTLSAndAStandby(t *testing.T) {
 // query that waits.
 func TestGlanceWaitsForADatabaseThatWakes(t *testing.T) {
 	t.Parallel()
-	b := installed(t)
+	b := newTestDB(t)
 	const wakes = GlanceWait + 500*time.Millisecond
 	var attempts, requests atomic.Int64
 	for name, network := range map[string]*pgtest.Network{
@@ -138,7 +138,7 @@ func TestGlanceWaitsForADatabaseThatWakes(t *testing.T) {
 
 func TestGlanceAtASilentServer(t *testing.T) {
 	t.Parallel()
-	b := installed(t)
+	b := newTestDB(t)
 	var silent atomic.Int64 // so many requests go unanswered
 	network := &pgtest.Network{OnRequest: func() pgtest.Silence {
 		if silent.Add(-1) >= 0 {
@@ -165,14 +165,14 @@ func TestGlanceAtASilentServer(t *testing.T) {
 	_, err = s.Glance(t.Context())
 	requireReason(t, "silent", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
 	requireCondition(t, "the connection limit", err, diagnosis.NoAnswer, true, "connect_timeout")
-	if !s.link.wasJustSilent() {
+	if !s.runner.wasJustSilent() {
 		t.Error("the command's next glance would wait again")
 	}
 }
 
 func TestConnectTimeoutRaisesTheLimit(t *testing.T) {
 	for query, want := range map[string]time.Duration{"": 10 * time.Second, "?connect_timeout=45": 45 * time.Second} {
-		e := openStore(t, Options{Server: Server{DSN: "postgres://127.0.0.1/db" + query}, Tenant: "t", GoalID: "g"}).link.endpoint
+		e := openStore(t, Options{Server: Server{DSN: "postgres://127.0.0.1/db" + query}, Tenant: "t", GoalID: "g"}).runner.endpoint
 		if e.connectWait != want || e.config.ConnConfig.ConnectTimeout != want {
 			t.Errorf("%q: %s and %s, want %s", query, e.connectWait, e.config.ConnConfig.ConnectTimeout, want)
 		}
@@ -181,7 +181,7 @@ func TestConnectTimeoutRaisesTheLimit(t *testing.T) {
 
 func TestANewConnectionReadsThePasswordAgain(t *testing.T) {
 	t.Parallel()
-	b := installed(t)
+	b := newTestDB(t)
 	file := filepath.Join(t.TempDir(), "pgpass")
 	server := Server{DSN: fmt.Sprintf("postgres://%s@127.0.0.1:%d/%s?passfile=%s", b.runtime, b.Port(), b.Name, file)}
 	s := openStore(t, Options{Server: server, Tenant: "t", GoalID: "g"})

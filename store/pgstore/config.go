@@ -17,8 +17,8 @@ import (
 // PgBouncer accepts all three as startup parameters.
 var sessionSettings = map[string]string{"client_encoding": "UTF8", "datestyle": "ISO", "standard_conforming_strings": "on"}
 
-// configure reads a connection string. Statements are unnamed, so that a pooler in transaction mode works.
-func configure(server Server) (*pgxpool.Config, error) {
+// buildPoolConfig reads a connection string. Statements are unnamed, so that a pooler in transaction mode works.
+func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	invalid := func(why string) error { return refuse(authority.ClassFailed, ReasonDSN, why).Field("dsn") }
 	at, err := pgurl.Parse(cmp.Or(server.DSN, "postgres://"))
 	if err != nil {
@@ -38,7 +38,7 @@ func configure(server Server) (*pgxpool.Config, error) {
 	}
 	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
 		// The files with the password and the certificates may have changed. If one is unreadable just now, its last content is still worth a try.
-		if now, err := configure(server); err == nil {
+		if now, err := buildPoolConfig(server); err == nil {
 			*next = *now.ConnConfig
 		}
 		return nil

@@ -17,7 +17,7 @@ import (
 
 func TestConformance_Slow(t *testing.T) {
 	// Two databases in turn, so that "another store" is of another identity, and each of LoopX's formats is met.
-	databases := []*bench{installed(t), withRoles(t, pgtest.New(t))}
+	databases := []*testDB{newTestDB(t), newTestDBWithRoles(t, pgtest.New(t))}
 	databases[1].install(t, "postgresql:22222222222222222222222222222222")
 	databases[1].Exec(t, fixture.UpgradePostgreSQL)
 	databases[1].install(t, "postgresql:22222222222222222222222222222222")
@@ -78,7 +78,7 @@ func openFor(t testing.TB, o Options) authority.Store {
 // asAdmin connects the superuser to a store's database.
 func asAdmin(t testing.TB, s *Store) *pgx.Conn {
 	t.Helper()
-	config := s.link.config.ConnConfig.Copy()
+	config := s.runner.config.ConnConfig.Copy()
 	config.User = pgtest.Admin
 	conn, err := pgx.ConnectConfig(context.Background(), config)
 	if err != nil {

@@ -29,12 +29,12 @@ func (s *Store) Tenant() string { return s.options.Tenant }
 func Adopt(ctx context.Context, server Server, tenant, goal string) error {
 	err := checkNames(tenant, goal, "")
 	if err == nil {
-		err = administer(ctx, server, "adopt", func(ctx context.Context, conn *pgx.Conn) error {
+		err = runAdminTransaction(ctx, server, "adopt", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, "SELECT loopx_control_plane.loopx_migrate_adopt($1, $2)", tenant, goal)
 			return err
 		})
 	}
-	return answerAs("adopt", goal, uncertainAdmin(err), unwritten)
+	return wrapStoreError("adopt", goal, translateAdminCommitError(err), defaultWriteError)
 }
 
 // AdoptPlan seals what stands in a Goal as it stands, also rows that LoopX committed
@@ -42,5 +42,5 @@ func Adopt(ctx context.Context, server Server, tenant, goal string) error {
 //
 // Deprecated: Use Store.AdoptRows.
 func AdoptPlan(tenant, goal string) Plan {
-	return Plan{Title: "adopt", SQL: []string{fmt.Sprintf("SELECT loopx_control_plane.loopx_migrate_adopt(%s, %s);\n", literal(tenant), literal(goal))}}
+	return Plan{Title: "adopt", SQL: []string{fmt.Sprintf("SELECT loopx_control_plane.loopx_migrate_adopt(%s, %s);\n", quoteLiteral(tenant), quoteLiteral(goal))}}
 }

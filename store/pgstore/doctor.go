@@ -46,13 +46,13 @@ func Doctor(ctx context.Context, server Server, o DoctorOptions) (Checkup, error
 	}
 	d := &doctor{options: o}
 	err := d.run(ctx, server)
-	return d.found, answerAs("doctor", "", err, unreadable)
+	return d.checks, wrapStoreError("doctor", "", err, defaultReadError)
 }
 
 type doctor struct {
 	options DoctorOptions
 	conn    *pgx.Conn
-	found   Checkup
+	checks  Checkup
 	tables  []string // of a tenant's Goals
 }
 
@@ -68,13 +68,13 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	if err := requireVersion(ctx, conn); err != nil {
 		return err // every other check would judge by the wrong release
 	}
-	if err := d.pooler(ctx, l); err != nil {
+	if err := d.detectPooler(ctx, l); err != nil {
 		return err
 	}
 	if _, err := d.conn.Exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"); err != nil {
 		return err
 	}
-	for _, look := range []func(context.Context) error{d.server, d.clock, d.schema, d.rowSecurity, d.role, d.objects, d.rights, d.bindings} {
+	for _, look := range []func(context.Context) error{d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole, d.checkFunctionsAndTriggers, d.checkRequiredPrivileges, d.checkBindings} {
 		if err := look(ctx); err != nil {
 			return err
 		}
@@ -83,16 +83,16 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	return err
 }
 
-func (d *doctor) note(name string, ok bool, fix, detail string, args ...any) {
+func (d *doctor) addCheck(name string, ok bool, fix, detail string, args ...any) {
 	c := Check{Name: name, OK: ok, Detail: fmt.Sprintf(detail, args...)}
 	if !ok {
 		c.Fix = fix
 	}
-	d.found = append(d.found, c)
+	d.checks = append(d.checks, c)
 }
 
-// texts returns the first column of a query.
-func (d *doctor) texts(ctx context.Context, query string, args ...any) ([]string, error) {
+// queryStrings returns the first column of a query.
+func (d *doctor) queryStrings(ctx context.Context, query string, args ...any) ([]string, error) {
 	rows, err := d.conn.Query(ctx, query, args...)
 	if err != nil {
 		return nil, err
@@ -100,8 +100,8 @@ func (d *doctor) texts(ctx context.Context, query string, args ...any) ([]string
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-// each scans the rows of a query into dest, one after the other, and calls see for each.
-func (d *doctor) each(ctx context.Context, dest []any, see func(), query string, args ...any) error {
+// forEachRow scans the rows of a query into dest, one after the other, and calls see for each.
+func (d *doctor) forEachRow(ctx context.Context, dest []any, see func(), query string, args ...any) error {
 	rows, err := d.conn.Query(ctx, query, args...)
 	if err != nil {
 		return err
@@ -110,10 +110,10 @@ func (d *doctor) each(ctx context.Context, dest []any, see func(), query string,
 	return err
 }
 
-// pooler compares the process that answers with the one that was introduced, and asks over
+// detectPooler compares the process that answers with the one that was introduced, and asks over
 // a second connection who answers there: two connections that share a backend are pooled
 // by the transaction. Both modes work, since nothing here outlives a transaction.
-func (d *doctor) pooler(ctx context.Context, l *link) error {
+func (d *doctor) detectPooler(ctx context.Context, l *txRunner) error {
 	var first, second uint32
 	if err := d.conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&first); err != nil {
 		return err
@@ -128,22 +128,22 @@ func (d *doctor) pooler(ctx context.Context, l *link) error {
 	}
 	switch {
 	case first == second:
-		d.note("pooler", true, "", "there is a pooler in transaction mode before the server")
+		d.addCheck("pooler", true, "", "there is a pooler in transaction mode before the server")
 	case first != d.conn.PgConn().PID():
-		d.note("pooler", true, "", "there is a pooler before the server")
+		d.addCheck("pooler", true, "", "there is a pooler before the server")
 	default:
-		d.note("pooler", true, "", "connected to the server itself")
+		d.addCheck("pooler", true, "", "connected to the server itself")
 	}
 	return nil
 }
 
-// oldestServer is the first major version with what the schema uses.
-const oldestServer = 14
+// minServerVersion is the first major version with what the schema uses.
+const minServerVersion = 14
 
-func (d *doctor) server(ctx context.Context) error {
+func (d *doctor) checkServerSettings(ctx context.Context) error {
 	settings := map[string]string{}
 	var name, value string
-	err := d.each(ctx, []any{&name, &value}, func() { settings[name] = value },
+	err := d.forEachRow(ctx, []any{&name, &value}, func() { settings[name] = value },
 		`SELECT name, setting FROM pg_catalog.pg_settings WHERE name IN ('server_version', 'server_version_num',
 		'server_encoding', 'default_transaction_isolation', 'fsync', 'full_page_writes', 'synchronous_commit', 'search_path',
 		'default_transaction_read_only', 'neon.timeline_id')`)
@@ -152,36 +152,36 @@ func (d *doctor) server(ctx context.Context) error {
 	}
 	major := 0
 	_, _ = fmt.Sscanf(settings["server_version_num"], "%d", &major) // what is not a number stays 0 and fails
-	d.note("server_version", major/10000 >= oldestServer, "use PostgreSQL 14 or later", "PostgreSQL %s", settings["server_version"])
-	d.note("encoding", settings["server_encoding"] == "UTF8", "create the database with ENCODING 'UTF8'", "the database is %s", settings["server_encoding"])
+	d.addCheck("server_version", major/10000 >= minServerVersion, "use PostgreSQL 14 or later", "PostgreSQL %s", settings["server_version"])
+	d.addCheck("encoding", settings["server_encoding"] == "UTF8", "create the database with ENCODING 'UTF8'", "the database is %s", settings["server_encoding"])
 	isolation := settings["default_transaction_isolation"]
-	d.note("isolation", isolation != "serializable", "set default_transaction_isolation to read committed for LoopX's role",
+	d.addCheck("isolation", isolation != "serializable", "set default_transaction_isolation to read committed for LoopX's role",
 		"transactions that name none are %s", isolation)
 	for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
 		if name != "synchronous_commit" && settings["neon.timeline_id"] != "" {
-			d.note(name, true, "", "%s is %s; on Neon the storage service makes commits durable", name, settings[name])
+			d.addCheck(name, true, "", "%s is %s; on Neon the storage service makes commits durable", name, settings[name])
 			continue
 		}
-		d.note(name, settings[name] != "off" && settings[name] != "local", "set it to on", "%s is %s", name, settings[name])
+		d.addCheck(name, settings[name] != "off" && settings[name] != "local", "set it to on", "%s is %s", name, settings[name])
 	}
-	d.note("search_path", !strings.Contains(settings["search_path"], "loopx_control_plane"), "remove loopx_control_plane from search_path",
+	d.addCheck("search_path", !strings.Contains(settings["search_path"], "loopx_control_plane"), "remove loopx_control_plane from search_path",
 		"search_path is %s; every name is qualified", settings["search_path"])
 	var standby bool
 	if err := d.conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&standby); err != nil {
 		return err
 	}
 	if !standby && settings["default_transaction_read_only"] == "on" {
-		d.note("primary", false, "set default_transaction_read_only to off", "transactions are read-only by default")
+		d.addCheck("primary", false, "set default_transaction_read_only to off", "transactions are read-only by default")
 		return nil
 	}
-	d.note("primary", !standby, "connect to the primary", "the server is in recovery: %t", standby)
+	d.addCheck("primary", !standby, "connect to the primary", "the server is in recovery: %t", standby)
 	return nil
 }
 
-// clockSlack is how far the clocks may be apart: leases are judged by the second.
-const clockSlack = 5 * time.Second
+// maxClockSkew is how far the clocks may be apart: leases are judged by the second.
+const maxClockSkew = 5 * time.Second
 
-func (d *doctor) clock(ctx context.Context) error {
+func (d *doctor) checkClock(ctx context.Context) error {
 	var there time.Time
 	before := d.options.Now()
 	if err := d.conn.QueryRow(ctx, "SELECT clock_timestamp()").Scan(&there); err != nil {
@@ -189,62 +189,62 @@ func (d *doctor) clock(ctx context.Context) error {
 	}
 	after := d.options.Now()
 	apart := there.Sub(before.Add(after.Sub(before) / 2)).Abs()
-	d.note("clock", apart <= clockSlack+after.Sub(before), "synchronize both clocks with NTP", "the clocks are %s apart", apart.Round(time.Millisecond))
+	d.addCheck("clock", apart <= maxClockSkew+after.Sub(before), "synchronize both clocks with NTP", "the clocks are %s apart", apart.Round(time.Millisecond))
 	return nil
 }
 
 var tenantTables = []string{"authority_commits", "authority_events", "authority_heads", "authority_receipts"}
 
-func (d *doctor) schema(ctx context.Context) error {
-	later, err := d.texts(ctx, "SELECT 'authority_checkpoints' WHERE to_regclass('loopx_control_plane.authority_checkpoints') IS NOT NULL")
+func (d *doctor) checkSchema(ctx context.Context) error {
+	later, err := d.queryStrings(ctx, "SELECT 'authority_checkpoints' WHERE to_regclass('loopx_control_plane.authority_checkpoints') IS NOT NULL")
 	if err != nil {
 		return err
 	}
 	d.tables = append(later, tenantTables...)
-	found, err := d.texts(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+	found, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 		WHERE n.nspname = 'loopx_control_plane' AND c.relkind = 'r' AND c.relname = ANY ($1) ORDER BY 1`, append(d.tables, "authority_store_metadata"))
 	if err != nil {
 		return err
 	}
-	d.note("schema", len(found) == len(d.tables)+1, "run pg install", "%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
+	d.addCheck("schema", len(found) == len(d.tables)+1, "run pg install", "%d of %d tables of LoopX are there", len(found), len(d.tables)+1)
 	if len(found) <= len(d.tables) {
 		return nil
 	}
 	// A role without the privilege is told so by the check of roles, not by a failure here.
-	readable, err := d.texts(ctx, "SELECT 'yes' WHERE has_table_privilege('loopx_control_plane.authority_store_metadata', 'SELECT')")
+	readable, err := d.queryStrings(ctx, "SELECT 'yes' WHERE has_table_privilege('loopx_control_plane.authority_store_metadata', 'SELECT')")
 	if err != nil || len(readable) == 0 {
-		d.note("metadata", false, "grant SELECT on authority_store_metadata", "the metadata cannot be read")
+		d.addCheck("metadata", false, "grant SELECT on authority_store_metadata", "the metadata cannot be read")
 		return err
 	}
-	identities, err := d.texts(ctx, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton AND schema_version = ANY ($1)", slices.Collect(maps.Keys(formats)))
+	identities, err := d.queryStrings(ctx, "SELECT store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton AND schema_version = ANY ($1)", slices.Collect(maps.Keys(formats)))
 	ok := len(identities) == 1 && authority.Identity(identities[0]).Valid(authority.KindPostgreSQL)
-	d.note("metadata", ok, "run pg install", "identity %s", strings.Join(identities, ", "))
+	d.addCheck("metadata", ok, "run pg install", "identity %s", strings.Join(identities, ", "))
 	return err
 }
 
 // policyText is what the server prints of LoopX's policies.
 const policyText = "(tenant_id = current_setting('loopx.tenant_id'::text, true))"
 
-func (d *doctor) rowSecurity(ctx context.Context) error {
-	forced, err := d.texts(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+func (d *doctor) checkRowSecurity(ctx context.Context) error {
+	forced, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 		WHERE n.nspname = 'loopx_control_plane' AND c.relrowsecurity AND c.relforcerowsecurity AND c.relname = ANY ($1) ORDER BY 1`, d.tables)
 	if err != nil {
 		return err
 	}
-	d.note("row_security_forced", len(forced) == len(d.tables), "run pg install", "forced on %s", strings.Join(forced, ", "))
+	d.addCheck("row_security_forced", len(forced) == len(d.tables), "run pg install", "forced on %s", strings.Join(forced, ", "))
 	right, wrong := 0, []string{}
 	var table, policy, kind, using, check string
-	err = d.each(ctx, []any{&table, &policy, &kind, &using, &check}, func() {
+	err = d.forEachRow(ctx, []any{&table, &policy, &kind, &using, &check}, func() {
 		if policy == table+"_tenant_scope" && kind == "PERMISSIVE ALL public" && using == policyText && check == policyText {
 			right++
 			return
 		}
-		if policy != boundPolicy || kind != "RESTRICTIVE ALL public" || using != boundText || check != boundText {
+		if policy != bindingPolicyName || kind != "RESTRICTIVE ALL public" || using != bindingPolicyText || check != bindingPolicyText {
 			wrong = append(wrong, policy)
 		}
 	}, `SELECT tablename::text, policyname::text, permissive || ' ' || cmd || ' ' || array_to_string(roles, ','), qual, coalesce(with_check, '')
 		FROM pg_catalog.pg_policies WHERE schemaname = 'loopx_control_plane' AND tablename = ANY ($1)`, d.tables)
-	d.note("row_security_policies", right == len(d.tables) && len(wrong) == 0, "run pg install and drop other policies",
+	d.addCheck("row_security_policies", right == len(d.tables) && len(wrong) == 0, "run pg install and drop other policies",
 		"%d tenant policies as they should be, others: %v", right, wrong)
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// mayDo are all privileges the runtime role may have, as "table privilege".
-var mayDo = map[string]string{
+// allowedRuntimePrivileges are all privileges the runtime role may have, as "table privilege".
+var allowedRuntimePrivileges = map[string]string{
 	"authority_store_metadata": "SELECT",
 	"authority_heads":          "SELECT INSERT",
 	"authority_commits":        "SELECT INSERT",
@@ -21,21 +21,21 @@ var mayDo = map[string]string{
 	"loopx_migrate_bindings":   "SELECT",
 }
 
-// role looks at the role LoopX connects as.
-func (d *doctor) role(ctx context.Context) error {
+// checkRuntimeRole looks at the role LoopX connects as.
+func (d *doctor) checkRuntimeRole(ctx context.Context) error {
 	role := d.options.Runtime
 	if role == "" {
 		// One role for everything is how providers hand a database out. It must have the rights; it cannot be restricted.
 		err := d.conn.QueryRow(ctx, "SELECT session_user::text").Scan(&d.options.Runtime)
-		d.note("runtime_role", true, "", "agents connect as %s; --runtime-role checks the limits of a separate role", d.options.Runtime)
+		d.addCheck("runtime_role", true, "", "agents connect as %s; --runtime-role checks the limits of a separate role", d.options.Runtime)
 		return err
 	}
 	var super, bypass, replication, creates bool
-	rows, err := d.texts(ctx, "SELECT rolname::text FROM pg_catalog.pg_roles WHERE rolname = $1", role)
+	rows, err := d.queryStrings(ctx, "SELECT rolname::text FROM pg_catalog.pg_roles WHERE rolname = $1", role)
 	if err != nil {
 		return err
 	}
-	d.note("runtime_role", len(rows) == 1, "run pg install with this runtime role", "role %s exists: %t", role, len(rows) == 1)
+	d.addCheck("runtime_role", len(rows) == 1, "run pg install with this runtime role", "role %s exists: %t", role, len(rows) == 1)
 	if len(rows) != 1 {
 		return nil
 	}
@@ -44,31 +44,31 @@ func (d *doctor) role(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.note("runtime_not_superuser", !super && !replication && !creates, "ALTER ROLE ... NOSUPERUSER NOREPLICATION NOCREATEROLE NOCREATEDB",
+	d.addCheck("runtime_not_superuser", !super && !replication && !creates, "ALTER ROLE ... NOSUPERUSER NOREPLICATION NOCREATEROLE NOCREATEDB",
 		"superuser %t, replication %t, creates roles or databases %t", super, replication, creates)
-	d.note("runtime_no_bypassrls", !bypass, "ALTER ROLE ... NOBYPASSRLS", "BYPASSRLS %t", bypass)
-	if err := d.owned(ctx, role); err != nil {
+	d.addCheck("runtime_no_bypassrls", !bypass, "ALTER ROLE ... NOBYPASSRLS", "BYPASSRLS %t", bypass)
+	if err := d.checkOwnership(ctx, role); err != nil {
 		return err
 	}
-	if err := d.memberships(ctx, role); err != nil {
+	if err := d.checkMemberships(ctx, role); err != nil {
 		return err
 	}
-	return d.privileges(ctx, role)
+	return d.checkExcessPrivileges(ctx, role)
 }
 
-func (d *doctor) owned(ctx context.Context, role string) error {
-	owned, err := d.texts(ctx, `SELECT s.classid::regclass::text || ' ' || s.objid FROM pg_catalog.pg_shdepend AS s
+func (d *doctor) checkOwnership(ctx context.Context, role string) error {
+	owned, err := d.queryStrings(ctx, `SELECT s.classid::regclass::text || ' ' || s.objid FROM pg_catalog.pg_shdepend AS s
 		JOIN pg_catalog.pg_roles AS r ON r.oid = s.refobjid AND s.refclassid = 'pg_authid'::regclass
 		WHERE r.rolname = $1 AND s.deptype = 'o' AND s.dbid IN (0, (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()))`, role)
 	if err == nil {
-		d.note("runtime_owns_nothing", len(owned) == 0, "REASSIGN OWNED to the administrator", "it owns %d objects", len(owned))
+		d.addCheck("runtime_owns_nothing", len(owned) == 0, "REASSIGN OWNED to the administrator", "it owns %d objects", len(owned))
 	}
 	return err
 }
 
-// memberships looks for roles whose privileges the runtime role could take up.
-func (d *doctor) memberships(ctx context.Context, role string) error {
-	above, err := d.texts(ctx, `SELECT r.rolname::text FROM pg_catalog.pg_roles AS r
+// checkMemberships looks for roles whose privileges the runtime role could take up.
+func (d *doctor) checkMemberships(ctx context.Context, role string) error {
+	above, err := d.queryStrings(ctx, `SELECT r.rolname::text FROM pg_catalog.pg_roles AS r
 		WHERE r.rolname <> $1 AND pg_has_role($1, r.oid, 'MEMBER') AND (r.rolsuper OR r.rolbypassrls
 			OR r.oid = (SELECT nspowner FROM pg_catalog.pg_namespace WHERE nspname = 'loopx_control_plane')
 			OR EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
@@ -76,16 +76,16 @@ func (d *doctor) memberships(ctx context.Context, role string) error {
 			OR EXISTS (SELECT 1 FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace
 				WHERE n.nspname = 'loopx_control_plane' AND p.proname = 'loopx_migrate_turn' AND has_function_privilege(r.oid, p.oid, 'EXECUTE')))`, role)
 	if err == nil {
-		d.note("runtime_memberships", len(above) == 0, "REVOKE these roles from it", "it can act as: %s", strings.Join(above, ", "))
+		d.addCheck("runtime_memberships", len(above) == 0, "REVOKE these roles from it", "it can act as: %s", strings.Join(above, ", "))
 	}
 	return err
 }
 
-func (d *doctor) privileges(ctx context.Context, role string) error {
+func (d *doctor) checkExcessPrivileges(ctx context.Context, role string) error {
 	var excess []string
 	var table, privilege string
-	err := d.each(ctx, []any{&table, &privilege}, func() {
-		if !strings.Contains(" "+mayDo[table]+" ", " "+privilege+" ") {
+	err := d.forEachRow(ctx, []any{&table, &privilege}, func() {
+		if !strings.Contains(" "+allowedRuntimePrivileges[table]+" ", " "+privilege+" ") {
 			excess = append(excess, privilege+" on "+table)
 		}
 	}, `SELECT c.relname::text, p.privilege FROM pg_catalog.pg_class AS c
@@ -95,29 +95,29 @@ func (d *doctor) privileges(ctx context.Context, role string) error {
 	if err != nil {
 		return err
 	}
-	d.note("runtime_privileges", len(excess) == 0, "run pg install, which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
+	d.addCheck("runtime_privileges", len(excess) == 0, "run pg install, which revokes them", "more than it needs: %s", cmp.Or(strings.Join(excess, ", "), "nothing"))
 	var creates bool
 	err = d.conn.QueryRow(ctx, `SELECT coalesce(bool_or(has_schema_privilege($1, oid, 'CREATE')), FALSE) FROM pg_catalog.pg_namespace
 		WHERE nspname = 'loopx_control_plane'`, role).Scan(&creates)
-	d.note("runtime_no_create", !creates, "REVOKE CREATE ON SCHEMA loopx_control_plane", "it may create objects in the schema: %t", creates)
+	d.addCheck("runtime_no_create", !creates, "REVOKE CREATE ON SCHEMA loopx_control_plane", "it may create objects in the schema: %t", creates)
 	return err
 }
 
-var functionText = sync.OnceValue(func() *regexp.Regexp {
+var functionPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)CREATE OR REPLACE FUNCTION loopx_control_plane\.(\w+)\(.*? AS \$\$(.*?)\$\$`)
 })
 
-// objects looks whether triggers and functions of this tool are there as they were made.
-func (d *doctor) objects(ctx context.Context) error {
+// checkFunctionsAndTriggers looks whether triggers and functions of this tool are there as they were made.
+func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	want := map[string]string{}
-	for _, match := range functionText().FindAllStringSubmatch(bindSQL+trailSQL+migrateSQL+hostsSQL, -1) {
-		want[match[1]] = scriptSum(match[2])
+	for _, match := range functionPattern().FindAllStringSubmatch(bindSQL+trailSQL+migrateSQL+hostsSQL, -1) {
+		want[match[1]] = hashFunctionBody(match[2])
 	}
 	right, wrong := 0, []string{}
 	var name, text string
 	var guarded bool
-	err := d.each(ctx, []any{&name, &text, &guarded}, func() {
-		if guarded && want[name] == scriptSum(text) {
+	err := d.forEachRow(ctx, []any{&name, &text, &guarded}, func() {
+		if guarded && want[name] == hashFunctionBody(text) {
 			right++
 			return
 		}
@@ -129,31 +129,31 @@ func (d *doctor) objects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.note("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d as they were made, others: %v", right, len(want), wrong)
+	d.addCheck("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d as they were made, others: %v", right, len(want), wrong)
 	var triggers int64
 	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
 		return err
 	}
-	d.note("triggers", triggers == ourTriggers, "run pg install", "there must be %d triggers on four tables, enabled ALWAYS", ourTriggers)
-	refuses, err := d.texts(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
+	d.addCheck("triggers", triggers == triggerCount, "run pg install", "there must be %d triggers on four tables, enabled ALWAYS", triggerCount)
+	refuses, err := d.queryStrings(ctx, `SELECT t.tgname::text FROM pg_catalog.pg_trigger AS t
 		WHERE t.tgrelid = to_regclass('loopx_control_plane.authority_commits') AND t.tgname = 'loopx_migrate_refuse_lost' AND t.tgenabled = 'A'`)
-	d.note("lost_operations", len(refuses) == 1, "run pg install", "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
+	d.addCheck("lost_operations", len(refuses) == 1, "run pg install", "a retry of an operation whose commit was lost is refused: %t", len(refuses) == 1)
 	return err
 }
 
-// mayCall are the functions that an operator role needs.
-var mayCall = []string{"loopx_migrate_lead", "loopx_migrate_turn", "loopx_migrate_claim", "loopx_migrate_adopt",
+// operatorFunctions are the functions that an operator role needs.
+var operatorFunctions = []string{"loopx_migrate_lead", "loopx_migrate_turn", "loopx_migrate_claim", "loopx_migrate_adopt",
 	"loopx_migrate_set_aside", "loopx_migrate_bring_back", "loopx_migrate_answered", "loopx_migrate_log", "loopx_migrate_reserve",
 	"loopx_migrate_tenants"}
 
-// rights looks whether both roles have what they need, so that none of it is missed behind a fence.
-func (d *doctor) rights(ctx context.Context) error {
+// checkRequiredPrivileges looks whether both roles have what they need, so that none of it is missed behind a fence.
+func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 	for i, role := range []string{d.options.Runtime, d.options.Operator} {
 		if role == "" {
 			continue
 		}
 		name, operates := []string{"runtime_rights", "operator_rights"}[i], i == 1
-		lacks, err := d.texts(ctx, `SELECT r.what FROM pg_catalog.pg_roles AS o, LATERAL (
+		lacks, err := d.queryStrings(ctx, `SELECT r.what FROM pg_catalog.pg_roles AS o, LATERAL (
 			SELECT p.privilege || ' on the database' AS what, has_database_privilege(o.oid, current_database(), p.privilege) AS has
 				FROM unnest(ARRAY['CONNECT', 'TEMPORARY']) AS p (privilege) WHERE p.privilege = 'CONNECT' OR $2
 			UNION ALL SELECT 'USAGE on the schema', has_schema_privilege(o.oid, to_regnamespace('loopx_control_plane')::oid, 'USAGE')
@@ -164,7 +164,7 @@ func (d *doctor) rights(ctx context.Context) error {
 						OR p.privilege = 'UPDATE' AND c.relname = 'authority_heads')
 			UNION ALL SELECT 'EXECUTE on ' || f.proname, has_function_privilege(o.oid, f.oid, 'EXECUTE') FROM pg_catalog.pg_proc AS f
 				WHERE f.pronamespace = to_regnamespace('loopx_control_plane') AND $2 AND f.proname = ANY ($3)
-			) AS r WHERE o.rolname = $1 AND NOT r.has ORDER BY 1`, role, operates, mayCall)
+			) AS r WHERE o.rolname = $1 AND NOT r.has ORDER BY 1`, role, operates, operatorFunctions)
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (d *doctor) rights(ctx context.Context) error {
 		if len(lacks) > 0 {
 			said = role + " lacks: " + strings.Join(lacks, ", ")
 		}
-		d.note(name, len(lacks) == 0, "run pg install with this role", "%s", said)
+		d.addCheck(name, len(lacks) == 0, "run pg install with this role", "%s", said)
 	}
 	return nil
 }

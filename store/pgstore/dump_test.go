@@ -53,13 +53,13 @@ func requireExec(t testing.TB, conn *pgconn.PgConn, text string) {
 
 const fixtureTenant, fixtureGoal = "tenant-a", "goal-small"
 
-// fixtureBench is the fixture's database with this tool installed beside it and what
+// newFixtureDB is the fixture's database with this tool installed beside it and what
 // LoopX left there adopted.
-func fixtureBench(t testing.TB) *bench {
+func newFixtureDB(t testing.TB) *testDB {
 	t.Helper()
 	db := pgtest.New(t)
 	loadDump(t, db, "postgresql-v0-small")
-	b := installedOn(t, db)
+	b := newTestDBOn(t, db)
 	adopt(t, b.Database, pgtest.Admin, fixtureTenant, fixtureGoal)
 	return b
 }

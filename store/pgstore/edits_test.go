@@ -72,11 +72,11 @@ var edits = []edit{
 // TestEveryEditIsNamed_Slow also holds the other verbs against what LoopX answered then: they
 // may look away where LoopX does, the audit may not.
 func TestEveryEditIsNamed_Slow(t *testing.T) {
-	b := fixtureBench(t)
+	b := newFixtureDB(t)
 	conn := b.Connect(t, pgtest.Admin)
 	want := fixture.Decode[map[string]any](t, "postgresql-v0-small", "answers.json")
 	s := b.store(t, fixtureGoal)
-	anchor := audited(t, s).End
+	anchor := requireAudit(t, s).End
 	for _, e := range edits {
 		name := e.loopx
 		if name == "" {
@@ -95,7 +95,7 @@ func TestEveryEditIsNamed_Slow(t *testing.T) {
 			}
 		})
 	}
-	if end := audited(t, s).End; end.Position != anchor.Position {
+	if end := requireAudit(t, s).End; end.Position != anchor.Position {
 		t.Error("an edit was not undone")
 	}
 }
@@ -155,12 +155,12 @@ func spoken(err error, fine string) string {
 
 // TestAnchor: who rewrites rows and seals alike passes the audit and not the anchor.
 func TestAnchor(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 3)
-	anchor := audited(t, s).End
+	on := commitHistory(t, s, 3)
+	anchor := requireAudit(t, s).End
 	on = commit(t, s, on, "op-4")
-	after := audited(t, s).End
+	after := requireAudit(t, s).End
 	if _, err := s.Audit(context.Background(), &anchor, nil); err != nil {
 		t.Fatalf("audit from the anchor: %v", err)
 	}
@@ -178,7 +178,7 @@ func TestAnchor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if forged := audited(t, s); forged.End.Cursor != on.Cursor || forged.Logical == (authority.Lineage{}).Logical {
+	if forged := requireAudit(t, s); forged.End.Cursor != on.Cursor || forged.Logical == (authority.Lineage{}).Logical {
 		t.Fatalf("the forgery is not whole: %+v", forged)
 	}
 	for _, mark := range []authority.Bookmark{anchor, after} {
@@ -191,9 +191,9 @@ func TestAnchor(t *testing.T) {
 
 // The seals prove the rows whatever else stands in the database, so a foreign trigger or rule is only noted.
 func TestAuditNotesForeignTriggers(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	history(t, s, 1)
+	commitHistory(t, s, 1)
 	b.Exec(t, "CREATE FUNCTION public.drop_row() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$")
 	for made, dropped := range map[string]string{
 		"CREATE TRIGGER sly BEFORE INSERT ON " + rows + "receipts FOR EACH ROW EXECUTE FUNCTION public.drop_row()": "DROP TRIGGER sly ON " + rows + "receipts",
@@ -208,5 +208,5 @@ func TestAuditNotesForeignTriggers(t *testing.T) {
 		}
 		b.Exec(t, dropped)
 	}
-	audited(t, s)
+	requireAudit(t, s)
 }

@@ -13,24 +13,24 @@ import (
 // with its seals; a commit in flight is told as it came out; the store goes on.
 func TestFailover_Slow(t *testing.T) {
 	primary := pgtest.Own(t)
-	b := installedOn(t, primary.Database(t))
+	b := newTestDBOn(t, primary.Database(t))
 	standby := primary.Standby(t)
 	dsn := b.EitherDSN(b.operator, standby)
 	s := openStore(t, Options{Server: Server{DSN: dsn, SettleWait: 30 * time.Second}, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 3)
+	on := commitHistory(t, s, 3)
 	readOnly := openStore(t, Options{Server: Server{DSN: b.On(standby).DSN(b.operator)}, Tenant: "tenant-a", GoalID: s.GoalID(), Mode: ReadWrite})
-	if lineage := audited(t, readOnly); lineage.End.Cursor != on.Cursor {
+	if lineage := requireAudit(t, readOnly); lineage.End.Cursor != on.Cursor {
 		t.Errorf("the standby shows cursor %s", lineage.End.Cursor)
 	}
-	_, err := readOnly.Commit(t.Context(), request(on, "op-on-standby"))
+	_, err := readOnly.Commit(t.Context(), newCommitRequest(on, "op-on-standby"))
 	requireReason(t, "commit on a standby", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 
-	w := b.loopx(t, s.GoalID(), "") // keeps our commit waiting until the primary dies
+	w := b.newLoopXWriter(t, s.GoalID(), "") // keeps our commit waiting until the primary dies
 	if err := w.run(stepBegin, stepOperation, 4, "holder"); err != nil {
 		t.Fatal(err)
 	}
 	var inFlight sync.WaitGroup
-	inFlight.Go(func() { _, err = s.Commit(t.Context(), request(on, "op-4")) })
+	inFlight.Go(func() { _, err = s.Commit(t.Context(), newCommitRequest(on, "op-4")) })
 	awaitBlocked(t, b, w.conn)
 	primary.Kill()
 	standby.Promote(t)
@@ -40,7 +40,7 @@ func TestFailover_Slow(t *testing.T) {
 		t.Fatalf("after the failover the head is %s, %v", head.Revision, err)
 	}
 	on = commit(t, s, on, "op-4")
-	if lineage := audited(t, s); lineage.End.Cursor != on.Cursor {
+	if lineage := requireAudit(t, s); lineage.End.Cursor != on.Cursor {
 		t.Errorf("the history ends at %s", lineage.End.Cursor)
 	}
 	if err := primary.Start(); err != nil { // its database is dropped when the test ends

@@ -67,7 +67,7 @@ func fencedLife(ctx context.Context, s *Store) error {
 		}
 		on := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 		if on.Cursor == faultRows {
-			if on, err = s.Commit(ctx, request(on, "op-after")); err != nil {
+			if on, err = s.Commit(ctx, newCommitRequest(on, "op-after")); err != nil {
 				return err
 			}
 		}
@@ -110,7 +110,7 @@ func loadAll(ctx context.Context, o CandidateOptions) (err error) {
 // TestKilledAtEveryCommit kills the process before and after each COMMIT in turn. Taken up
 // again by another, everything is there once, proved, and under the fence.
 func TestKilledAtEveryCommit(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	want := logicalOf(historyRows(faultRows))
 	for _, kind := range []string{"kill", "kill-after"} {
 		for n, killed := 1, true; killed; n++ {
@@ -154,7 +154,7 @@ func TestKilledAtEveryCommit(t *testing.T) {
 	}
 }
 
-func bringBackAny(t *testing.T, b *bench, s *Store) {
+func bringBackAny(t *testing.T, b *testDB, s *Store) {
 	t.Helper()
 	id := b.Text(t, "SELECT max(quarantine_id) FROM loopx_control_plane.loopx_migrate_quarantine WHERE goal_id = $1 AND restored_at IS NULL", s.GoalID())
 	if id == "" {

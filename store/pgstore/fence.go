@@ -28,11 +28,11 @@ type Standing struct {
 // Standing reads the Goal's fence row. Without this tool's objects in the database it is open.
 func (s *Store) Standing(ctx context.Context) (Standing, error) {
 	now := Standing{State: FenceOpen}
-	err := s.link.reading(ctx, snapshot, func(in *session) (err error) {
-		now, err = in.standing(ctx)
+	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) (err error) {
+		now, err = in.readFenceRow(ctx)
 		return err
 	})
-	return now, s.answer("fence", err, unreadable)
+	return now, s.wrapError("fence", err, defaultReadError)
 }
 
 // Fence reads which fence stands in the database, if any. A candidate is not a fence.
@@ -44,13 +44,13 @@ func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err er
 	return now.ID, true, nil
 }
 
-func (s *session) standing(ctx context.Context) (Standing, error) {
-	now := s.queueStanding()
+func (s *session) readFenceRow(ctx context.Context) (Standing, error) {
+	now := s.queueFenceRow()
 	err := s.flush(ctx)
 	return *now, err
 }
 
-func (s *session) queueStanding() *Standing {
+func (s *session) queueFenceRow() *Standing {
 	now := &Standing{State: FenceOpen}
 	if s.installed {
 		s.queueScan([]any{&now.State, &now.ID}, `SELECT state, fence_id FROM loopx_control_plane.loopx_migrate_fences
@@ -61,10 +61,10 @@ func (s *session) queueStanding() *Standing {
 
 // checkFence answers what a write would.
 func (s *session) checkFence(ctx context.Context) error {
-	now, err := s.standing(ctx)
+	now, err := s.readFenceRow(ctx)
 	if err == nil && now.State != FenceOpen {
 		err = refuse(authority.ClassFailed, authority.ReasonTransactionFailed, sentenceTransaction).
-			Because(&serverError{code: "55000", said: authority.FenceMessage + now.ID})
+			Because(&serverError{code: "55000", message: authority.FenceMessage + now.ID})
 	}
 	return err
 }
@@ -77,18 +77,18 @@ func (s *session) checkFence(ctx context.Context) error {
 // ReasonFenceHeld for another fence or a candidate, or ReasonRevisionMismatch;
 // ReasonNotInstalled when a trigger is missing or disabled; else those of Commit.
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
-	return s.turn(ctx, "engage fence", turning{id: fenceID, to: FenceEngaged, expected: &expected, allow: noCandidate})
+	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, expected: &expected, allow: refuseCandidate})
 }
 
 // EngageFenceAtHead is EngageFence at whatever head the Goal has once it is locked, so that busy writers
 // cannot make it fail. An audit behind the fence tells which head that is.
 func (s *Store) EngageFenceAtHead(ctx context.Context, fenceID string) error {
-	return s.turn(ctx, "engage fence", turning{id: fenceID, to: FenceEngaged, makeHead: true, allow: noCandidate})
+	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, makeHead: true, allow: refuseCandidate})
 }
 
-func noCandidate(now Standing, _ authority.Applied) error {
+func refuseCandidate(now Standing, _ authority.Applied) error {
 	if now.State == FenceCandidate {
-		return fenceHeld(now)
+		return fenceHeldError(now)
 	}
 	return nil
 }
@@ -96,23 +96,23 @@ func noCandidate(now Standing, _ authority.Applied) error {
 // LiftFence opens the Goal again. Without a fence there is nothing to do. Another fence, or
 // a candidate of another id, is ReasonFenceHeld.
 func (s *Store) LiftFence(ctx context.Context, fenceID string) error {
-	return s.turn(ctx, "lift fence", turning{id: fenceID, to: FenceOpen})
+	return s.changeFence(ctx, "lift fence", fenceChange{id: fenceID, to: FenceOpen})
 }
 
 // ReleaseCandidate makes a candidate an ordinary Goal that LoopX may write to, if its
 // head is the expected one. Released already, there is nothing to do. ClassMissing if its rows are gone.
 func (s *Store) ReleaseCandidate(ctx context.Context, candidateID string, expected authority.Applied) error {
-	return s.turn(ctx, "release candidate", turning{id: candidateID, to: FenceOpen, expected: &expected, unlessOpen: true})
+	return s.changeFence(ctx, "release candidate", fenceChange{id: candidateID, to: FenceOpen, expected: &expected, unlessOpen: true})
 }
 
-func fenceHeld(now Standing) *refusal {
+func fenceHeldError(now Standing) *refusal {
 	return refuse(authority.ClassConflict, authority.ReasonFenceHeld,
 		fmt.Sprintf("the goal is %s under another id: %s", now.State, now.ID)).
 		Field("loopx_migrate_fences.fence_id")
 }
 
-// turning is a change of the fence row. A place that another id holds is always refused.
-type turning struct {
+// fenceChange is a change of the fence row. A place that another id holds is always refused.
+type fenceChange struct {
 	id         string
 	to         FenceState
 	expected   *authority.Applied // the head, nil for any
@@ -122,7 +122,7 @@ type turning struct {
 	allow func(now Standing, head authority.Applied) error
 }
 
-func (t turning) want() Standing {
+func (t fenceChange) newFenceRow() Standing {
 	if t.to == FenceOpen {
 		return Standing{State: FenceOpen}
 	}
@@ -131,57 +131,57 @@ func (t turning) want() Standing {
 
 var errOpenAlready = errors.New("the goal is open already")
 
-// turn changes the fence row under the head row's lock, and reads it back afterwards.
-func (s *Store) turn(ctx context.Context, label string, t turning) error {
+// changeFence changes the fence row under the head row's lock, and reads it back afterwards.
+func (s *Store) changeFence(ctx context.Context, label string, t fenceChange) error {
 	err := authority.CheckFenceID(t.id)
 	if err == nil && s.options.Mode != ReadWrite {
 		err = authority.ReadOnly()
 	}
 	if err == nil {
-		how := change
-		how.pass = t.id // a fence of the same id must not stop its own turning
-		err = s.link.writing(ctx, how, label, func(_ context.Context, in *session) error {
-			in.queueTurn(t)
+		how := writeTx
+		how.passID = t.id // a fence of the same id must not stop its own turning
+		err = s.runner.withWriteTx(ctx, how, label, func(_ context.Context, in *session) error {
+			in.queueFenceChange(t)
 			return nil
 		})
 	}
 	if errors.Is(err, errOpenAlready) {
 		return nil
 	}
-	if unknown, is := errors.AsType[*uncertain](err); is {
-		err = s.turned(ctx, t.want(), unknown)
+	if unknown, is := errors.AsType[*ambiguousCommitError](err); is {
+		err = s.resolveAmbiguousFenceChange(ctx, t.newFenceRow(), unknown)
 	}
-	return s.answer("fence", err, unwritten)
+	return s.wrapError("fence", err, defaultWriteError)
 }
 
-// turned looks what a COMMIT without an answer did to the fence.
-func (s *Store) turned(ctx context.Context, want Standing, unknown *uncertain) error {
-	wait, cancel := s.settling(ctx)
+// resolveAmbiguousFenceChange looks what a COMMIT without an answer did to the fence.
+func (s *Store) resolveAmbiguousFenceChange(ctx context.Context, want Standing, unknown *ambiguousCommitError) error {
+	wait, cancel := s.settleContext(ctx)
 	defer cancel()
 	for {
 		var now Standing
-		err := s.link.reading(wait, change, func(in *session) (err error) {
-			in.queuePlace("NULL::text", " FOR UPDATE")
-			now, err = in.standing(wait)
+		err := s.runner.withReadTx(wait, writeTx, func(in *session) (err error) {
+			in.queueHeadRow("NULL::text", " FOR UPDATE")
+			now, err = in.readFenceRow(wait)
 			return err
 		})
 		if err == nil && now == want {
 			return nil
 		}
 		if err == nil {
-			return &refusal{Made: unwritten}
+			return &refusal{Made: defaultWriteError}
 		}
-		if lockfile.Pause(wait, settleStep) != nil {
+		if lockfile.Pause(wait, pollInterval) != nil {
 			return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "it is not known whether the fence changed; read it before any retry").
 				Because(errors.Join(unknown, err))
 		}
 	}
 }
 
-func (s *session) queueTurn(t turning) {
+func (s *session) queueFenceChange(t fenceChange) {
 	if t.unlessOpen {
-		before, head := s.queueStanding(), s.queuePlace("NULL::text", "")
-		s.check(func() error {
+		before, head := s.queueFenceRow(), s.queueHeadRow("NULL::text", "")
+		s.queueCheck(func() error {
 			switch {
 			case head.cursor == 0 && t.expected.Cursor != 0:
 				return authority.Missing()
@@ -194,25 +194,25 @@ func (s *session) queueTurn(t turning) {
 	s.requireTriggers()
 	if t.makeHead || t.expected != nil && *t.expected == (authority.Applied{}) {
 		// A Goal without any row has no lock to take; LoopX's first commit makes the same row.
-		s.queue(emptyHead, s.tenant, s.goal)
+		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
-	h := s.queuePlace("NULL::text", " FOR UPDATE")
-	now := s.queueLeading()
-	s.check(func() error {
-		found := h.applied(s.identity)
+	h := s.queueHeadRow("NULL::text", " FOR UPDATE")
+	now := s.queueOwnerCheck()
+	s.queueCheck(func() error {
+		found := h.toApplied(s.identity)
 		switch {
 		case t.unlessOpen && now.State == FenceOpen:
 			return errOpenAlready
 		case t.expected != nil && found != *t.expected:
 			return authority.Conflict(authority.ReasonRevisionMismatch, "", found)
 		case now.State != FenceOpen && now.ID != t.id:
-			return fenceHeld(*now)
+			return fenceHeldError(*now)
 		case t.allow != nil:
 			return t.allow(*now, found)
 		}
 		return nil
 	})
-	s.setStanding(t.want(), ifDifferent)
+	s.queueFenceUpdate(t.newFenceRow(), ifDifferent)
 }
 
 // When setStanding writes: the row as it stands, compared with the one that is wanted.
@@ -221,16 +221,16 @@ const (
 	ifSame      = "="
 )
 
-// setStanding updates the locked fence row, so that a snapshot taken before fails instead of not seeing it.
-func (s *session) setStanding(want Standing, when string) {
+// queueFenceUpdate updates the locked fence row, so that a snapshot taken before fails instead of not seeing it.
+func (s *session) queueFenceUpdate(want Standing, when string) {
 	s.queueScan([]any{&s.epoch}, `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, $3, $4, $5, $6, $7, $8)
 		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $5, $7, $8) AS f WHERE (f.state, f.fence_id) `+when+` ($3, $4)`,
 		s.tenant, s.goal, string(want.State), want.ID, s.lead.Root, s.lead.Name, int64(s.lead.Epoch), s.lead.Step)
 }
 
-// ourTriggers is how many triggers of ours must stand: on each of four tables a gate for
+// triggerCount is how many triggers of ours must stand: on each of four tables a gate for
 // rows and one for TRUNCATE, the seal, and the guard of the fences.
-const ourTriggers = 10
+const triggerCount = 10
 
 // requireTriggers refuses to rely on a fence whose triggers are not all there.
 func (s *session) requireTriggers() {
@@ -238,7 +238,7 @@ func (s *session) requireTriggers() {
 	if s.installed {
 		s.queueScan([]any{&n}, triggersQuery)
 	}
-	s.check(func() error { return checkTriggers(n) })
+	s.queueCheck(func() error { return checkTriggers(n) })
 }
 
 const triggersQuery = `SELECT count(*) FROM pg_catalog.pg_trigger AS t
@@ -249,9 +249,9 @@ const triggersQuery = `SELECT count(*) FROM pg_catalog.pg_trigger AS t
 				OR t.tgname = 'loopx_migrate_guard' AND c.relname = 'loopx_migrate_fences')`
 
 func checkTriggers(n int64) error {
-	if n != ourTriggers {
+	if n != triggerCount {
 		return refuse(authority.ClassFailed, ReasonNotInstalled,
-			fmt.Sprintf("%d of %d triggers of loopx-migrate are in place; run pg install", n, ourTriggers)).Field("pg_trigger")
+			fmt.Sprintf("%d of %d triggers of loopx-migrate are in place; run pg install", n, triggerCount)).Field("pg_trigger")
 	}
 	return nil
 }

@@ -19,13 +19,13 @@ var isolations = map[string]string{"read committed": " ISOLATION LEVEL READ COMM
 // engages the fence, and lets it go on. Either the writer has locked the head: then the
 // fence waits and meets its commit; or it fails. There is no third way.
 func TestFenceRace_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for name, isolation := range isolations {
 		for step := stepBegin; step <= stepCOMMIT; step++ {
 			t.Run(fmt.Sprintf("%s/before step %d", name, step), func(t *testing.T) {
 				s := b.store(t, freshGoal())
-				on := history(t, s, 2)
-				w := b.loopx(t, s.GoalID(), isolation)
+				on := commitHistory(t, s, 2)
+				w := b.newLoopXWriter(t, s.GoalID(), isolation)
 				if err := w.run(stepBegin, step, 3, "in-flight"); err != nil {
 					t.Fatal(err)
 				}
@@ -49,14 +49,14 @@ func requireFencedOut(t *testing.T, s *Store, w *writer, step int, on authority.
 	if err := w.run(step, stepsEnd, 3, "in-flight"); err == nil {
 		t.Error("the writer came through")
 	}
-	if end := audited(t, s).End; end.Cursor != on.Cursor {
+	if end := requireAudit(t, s).End; end.Cursor != on.Cursor {
 		t.Errorf("the history ends at %s behind the fence", end.Cursor)
 	}
 }
 
 // requireWaitedFor: the fence waits for a writer that holds the head, and is then told
 // that the head has moved.
-func requireWaitedFor(t *testing.T, b *bench, s *Store, w *writer, step int, on authority.Applied) {
+func requireWaitedFor(t *testing.T, b *testDB, s *Store, w *writer, step int, on authority.Applied) {
 	t.Helper()
 	engaged := make(chan error, 1)
 	go func() { engaged <- s.EngageFence(context.Background(), "fence-1", on) }()
@@ -74,13 +74,13 @@ func requireWaitedFor(t *testing.T, b *bench, s *Store, w *writer, step int, on 
 	if err := w.commit(4, "late"); !fencedBy(err, "fence-1") {
 		t.Errorf("a writer behind the fence: %v", err)
 	}
-	if end := audited(t, s).End; end.Cursor != 3 {
+	if end := requireAudit(t, s).End; end.Cursor != 3 {
 		t.Errorf("the history ends at %s behind the fence", end.Cursor)
 	}
 }
 
 // awaitBlocked returns when somebody waits for a lock that conn holds.
-func awaitBlocked(t *testing.T, b *bench, conn *pgx.Conn) {
+func awaitBlocked(t *testing.T, b *testDB, conn *pgx.Conn) {
 	t.Helper()
 	looker := b.Connect(t, pgtest.Admin)
 	pid := int32(conn.PgConn().PID())
@@ -102,9 +102,9 @@ func awaitBlocked(t *testing.T, b *bench, conn *pgx.Conn) {
 // TestFenceStops: every write of every kind fails with the fence id while reads go on, and
 // lifting it leaves everything as it was.
 func TestFenceStops(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 2)
+	on := commitHistory(t, s, 2)
 	before := contents(t, s)
 	if err := s.EngageFence(t.Context(), "fence-1", on); err != nil {
 		t.Fatal(err)
@@ -121,14 +121,14 @@ func TestFenceStops(t *testing.T) {
 	if id, engaged, err := s.Fence(t.Context()); id != "fence-1" || !engaged || err != nil {
 		t.Errorf("fence: %q %t %v", id, engaged, err)
 	}
-	_, err := s.Commit(t.Context(), request(on, "op-3"))
+	_, err := s.Commit(t.Context(), newCommitRequest(on, "op-3"))
 	requireReason(t, "our commit", err, authority.ClassFailed, authority.ReasonTransactionFailed)
-	requireReason(t, "our check", s.CheckCommit(t.Context(), request(on, "op-3")), authority.ClassFailed, authority.ReasonTransactionFailed)
-	if err := b.loopx(t, s.GoalID(), "").commit(3, "op-3"); !fencedBy(err, "fence-1") {
+	requireReason(t, "our check", s.CheckCommit(t.Context(), newCommitRequest(on, "op-3")), authority.ClassFailed, authority.ReasonTransactionFailed)
+	if err := b.newLoopXWriter(t, s.GoalID(), "").commit(3, "op-3"); !fencedBy(err, "fence-1") {
 		t.Errorf("LoopX's commit: %v", err)
 	}
 	requireSuperuserStopped(t, b, s.GoalID())
-	if end := audited(t, s).End; end.Cursor != 2 {
+	if end := requireAudit(t, s).End; end.Cursor != 2 {
 		t.Errorf("audit behind the fence ends at %s", end.Cursor)
 	}
 	if err := s.LiftFence(t.Context(), "fence-1"); err != nil {
@@ -145,7 +145,7 @@ func TestFenceStops(t *testing.T) {
 
 // requireSuperuserStopped: who forgets about the fence is stopped too, whatever role, also
 // in replica mode and by TRUNCATE.
-func requireSuperuserStopped(t *testing.T, b *bench, goal string) {
+func requireSuperuserStopped(t *testing.T, b *testDB, goal string) {
 	t.Helper()
 	conn := b.Connect(t, pgtest.Admin)
 	for _, sql := range []string{
@@ -166,11 +166,11 @@ func requireSuperuserStopped(t *testing.T, b *bench, goal string) {
 
 // TestFenceOfAGoalThatIsNotThere keeps the first commit out.
 func TestFenceOfAGoalThatIsNotThere(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for name, isolation := range isolations {
 		t.Run(name, func(t *testing.T) {
 			s := b.store(t, freshGoal())
-			w := b.loopx(t, s.GoalID(), isolation)
+			w := b.newLoopXWriter(t, s.GoalID(), isolation)
 			if err := w.run(stepBegin, stepEmptyHead, 1, "first"); err != nil {
 				t.Fatal(err)
 			}
@@ -184,16 +184,16 @@ func TestFenceOfAGoalThatIsNotThere(t *testing.T) {
 			}
 			_, err := s.Load(t.Context())
 			requireReason(t, "load", err, authority.ClassMissing, authority.ReasonNone)
-			audited(t, s)
+			requireAudit(t, s)
 		})
 	}
 }
 
 // TestFenceNeedsItsTriggers: without one of them nothing is claimed.
 func TestFenceNeedsItsTriggers(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 1)
+	on := commitHistory(t, s, 1)
 	b.Exec(t, "ALTER TABLE loopx_control_plane.authority_events DISABLE TRIGGER loopx_migrate_gate")
 	requireReason(t, "engage", s.EngageFence(t.Context(), "fence-1", on), authority.ClassFailed, ReasonNotInstalled)
 	if _, engaged, err := s.Fence(t.Context()); engaged || err != nil {

@@ -34,7 +34,7 @@ func (s *session) queueForeignObjects(visit func(name string, interceptsDelete b
 // ForeignObjects names the triggers, rules, restrictive policies and foreign keys on LoopX's tables that are neither LoopX's nor this
 // program's. onDelete has those of them that can refuse or redirect a DELETE, and so the move of a Goal to quarantine.
 func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		all, onDelete = nil, nil
 		in.queueForeignObjects(func(name string, interceptsDelete bool) {
 			if all = append(all, name); interceptsDelete {
@@ -45,5 +45,5 @@ func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err
 	})
 	slices.Sort(all)
 	slices.Sort(onDelete)
-	return all, onDelete, s.answer("audit", err, unreadable)
+	return all, onDelete, s.wrapError("audit", err, defaultReadError)
 }

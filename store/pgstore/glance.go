@@ -14,17 +14,17 @@ import (
 // GlanceWait is how long a connection that was idle has to answer a glance. It is then replaced.
 const GlanceWait = 2 * time.Second
 
-var glancing = stance{once: true, glance: true, patience: GlanceWait}
+var glanceTx = txOptions{singleFlush: true, glance: true, silenceLimit: GlanceWait}
 
 const (
 	// The lead is asked for as JSON, since an older installation has no such columns.
-	glanceFence = `SELECT f.state, f.fence_id, coalesce(to_jsonb(f) ->> 'lead', ''), coalesce(to_jsonb(f) ->> 'lead_name', ''),
+	glanceFenceQuery = `SELECT f.state, f.fence_id, coalesce(to_jsonb(f) ->> 'lead', ''), coalesce(to_jsonb(f) ->> 'lead_name', ''),
 		coalesce(to_jsonb(f) ->> 'epoch', '0')::bigint, coalesce(to_jsonb(f) ->> 'step', ''), f.changed_at
 		FROM loopx_control_plane.loopx_migrate_fences AS f WHERE f.tenant_id = $1 AND f.goal_id = $2`
-	sealAt     = `SELECT encode(s.seal, 'hex') FROM loopx_control_plane.loopx_migrate_seals AS s WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor = `
-	headCursor = `(SELECT h.cursor FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)`
+	sealAtQuery = `SELECT encode(s.seal, 'hex') FROM loopx_control_plane.loopx_migrate_seals AS s WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor = `
+	headCursor  = `(SELECT h.cursor FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)`
 	// The fence names the migration that closed the place, and the trail what became of that one.
-	wentQuery = `SELECT coalesce((SELECT o.facts ->> 'authority' FROM loopx_control_plane.loopx_migrate_outcomes AS o
+	destinationQuery = `SELECT coalesce((SELECT o.facts ->> 'authority' FROM loopx_control_plane.loopx_migrate_outcomes AS o
 		WHERE o.tenant_id = $1 AND o.goal_id = $2 AND o.migration_id = split_part($3, ':', 2) AND o.exit_status = 0
 			AND o.facts ->> 'authority' IN ('file', 'sqlite', 'legacy') ORDER BY o.answered_at DESC LIMIT 1), '')`
 )
@@ -33,39 +33,39 @@ const (
 // the zero End. A server that did not answer within ConnectWait is ClassUnavailable.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	if s.options.Quarantine != "" {
-		return authority.Glance{}, s.answer("glance",
+		return authority.Glance{}, s.wrapError("glance",
 			refuse(authority.ClassFailed, authority.ReasonReadUnavailable,
 				"what was set aside is nobody's authority and cannot be glanced at").
-				Field("quarantine_id"), unreadable)
+				Field("quarantine_id"), defaultReadError)
 	}
 	g, err := s.glance(ctx)
 	if refused, is := errors.AsType[*pgconn.PgError](err); is && refused.Code == codeNoPrivilege {
 		g.Lacks = refused.Message // it names a table or a schema, and no content
 	}
-	return g, s.answer("glance", err, unreadable)
+	return g, s.wrapError("glance", err, defaultReadError)
 }
 
 func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	now := Standing{State: FenceOpen}
 	var changed time.Time
 	var optional []string // the errors that only mean that the rest is not there to be read
-	err = s.link.reading(ctx, glancing, func(in *session) error {
-		head := in.queuePlace("NULL::text", "")
-		in.check(func() error {
-			g.Identity, g.End, g.Standby = in.identity, head.applied(in.identity), in.standby
+	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
+		head := in.queueHeadRow("NULL::text", "")
+		in.queueCheck(func() error {
+			g.Identity, g.End, g.Standby = in.identity, head.toApplied(in.identity), in.standby
 			optional = []string{codeUndefinedTable} // LoopX's schema may stand there without our tables
 			return nil
 		})
-		in.queueScan([]any{&now.State, &now.ID, &g.Lead, &g.LeadName, &g.LeadEpoch, &g.LeadStep, &changed}, glanceFence, in.tenant, in.goal)
-		in.check(func() error {
+		in.queueScan([]any{&now.State, &now.ID, &g.Lead, &g.LeadName, &g.LeadEpoch, &g.LeadStep, &changed}, glanceFenceQuery, in.tenant, in.goal)
+		in.queueCheck(func() error {
 			optional = append(optional, codeNoPrivilege)
 			return nil
 		})
-		in.queueScan([]any{&g.Mark}, sealAt+headCursor, in.tenant, in.goal)
-		in.queueScan([]any{&g.Marked}, sealAt+"$3", in.tenant, in.goal, int64(s.options.Marked))
+		in.queueScan([]any{&g.Mark}, sealAtQuery+headCursor, in.tenant, in.goal)
+		in.queueScan([]any{&g.Marked}, sealAtQuery+"$3", in.tenant, in.goal, int64(s.options.Marked))
 		return nil
 	})
-	if err != nil && !slices.Contains(optional, codeOf(err)) {
+	if err != nil && !slices.Contains(optional, sqlStateOf(err)) {
 		return authority.Glance{}, err
 	}
 	if g.Lead != "" {
@@ -75,18 +75,18 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	case FenceOpen:
 		g.Open = true
 	case FenceEngaged:
-		g.Fence, g.Went = now.ID, s.wentTo(ctx, now.ID)
+		g.Fence, g.Went = now.ID, s.readDestinationKind(ctx, now.ID)
 	case FenceCandidate:
 		g.Candidate = now.ID
 	}
 	return g, nil
 }
 
-// wentTo is where the migration behind a fence took the Goal. An older installation does not know, and no more
+// readDestinationKind is where the migration behind a fence took the Goal. An older installation does not know, and no more
 // does a role that may not read the trail.
-func (s *Store) wentTo(ctx context.Context, fence string) (kind authority.Kind) {
-	_ = s.link.reading(ctx, glancing, func(in *session) error {
-		return in.row(ctx, []any{&kind}, wentQuery, in.tenant, in.goal, fence)
+func (s *Store) readDestinationKind(ctx context.Context, fence string) (kind authority.Kind) {
+	_ = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&kind}, destinationQuery, in.tenant, in.goal, fence)
 	})
 	return kind
 }
@@ -94,10 +94,10 @@ func (s *Store) wentTo(ctx context.Context, fence string) (kind authority.Kind) 
 // ClockSkew is the server's clock minus this host's, too high by the time that a request travels.
 // It costs no round trip if a transaction began within the last minute.
 func (s *Store) ClockSkew(ctx context.Context) (time.Duration, error) {
-	if time.Since(s.link.latest().at) > time.Minute {
-		if err := s.link.reading(ctx, glancing, func(*session) error { return nil }); err != nil {
-			return 0, s.answer("glance", err, unreadable)
+	if time.Since(s.runner.lastObservation().at) > time.Minute {
+		if err := s.runner.withReadTx(ctx, glanceTx, func(*session) error { return nil }); err != nil {
+			return 0, s.wrapError("glance", err, defaultReadError)
 		}
 	}
-	return s.link.latest().offset, nil
+	return s.runner.lastObservation().offset, nil
 }

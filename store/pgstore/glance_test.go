@@ -8,7 +8,7 @@ import (
 )
 
 func TestGlance(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	s := b.store(t, o.GoalID)
 	requireGlance := func(what string, want authority.Glance) {
@@ -26,14 +26,14 @@ func TestGlance(t *testing.T) {
 	fill(t, createCandidate(t, o), 20)
 	requireGlance("a candidate", authority.Glance{End: authority.Applied{Cursor: 20},
 		Candidate: o.CandidateID})
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(audited(t, s))); err != nil {
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(21, "by-loopx"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(21, "by-loopx"); err != nil {
 		t.Fatal(err)
 	}
 	requireGlance("live", authority.Glance{End: authority.Applied{Cursor: 21}, Open: true})
-	if err := s.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+	if err := s.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	requireGlance("fenced", authority.Glance{End: authority.Applied{Cursor: 21}, Fence: "fence-1"})
@@ -47,7 +47,7 @@ func TestGlance(t *testing.T) {
 
 // TestGlanceWithoutOurTables looks at a database that LoopX installed alone.
 func TestGlanceWithoutOurTables(t *testing.T) {
-	b := fixtureBench(t)
+	b := newFixtureDB(t)
 	want, err := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: fixtureTenant,
 		GoalID: fixtureGoal}).Load(t.Context())
 	if err != nil {
@@ -64,7 +64,7 @@ func TestGlanceWithoutOurTables(t *testing.T) {
 
 // A role that may not read is told which right it lacks.
 func TestGlanceWithoutARight(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	b.Exec(t, "REVOKE SELECT ON loopx_control_plane.authority_heads FROM PUBLIC, "+b.runtime)
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.runtime)}, Tenant: "tenant-a", GoalID: freshGoal()})
 	g, err := s.Glance(t.Context())

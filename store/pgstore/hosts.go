@@ -18,41 +18,41 @@ var hostsSQL string
 // decided by that list. ReasonNotInstalled where there is none yet, or where the role may not write to it.
 func (s *Store) Use(ctx context.Context, uses bool) error {
 	root := s.options.Lead
-	err := s.link.writing(ctx, change, "join", func(ctx context.Context, in *session) error {
+	err := s.runner.withWriteTx(ctx, writeTx, "join", func(ctx context.Context, in *session) error {
 		if !uses {
 			in.queue("DELETE FROM loopx_control_plane.loopx_migrate_hosts WHERE tenant_id = $1 AND goal_id = $2 AND root = $3",
 				in.tenant, in.goal, root.Root)
 			return nil
 		}
-		return in.row(ctx, []any{&root.Name}, `INSERT INTO loopx_control_plane.loopx_migrate_hosts AS h (tenant_id, goal_id, root, name)
+		return in.queryRow(ctx, []any{&root.Name}, `INSERT INTO loopx_control_plane.loopx_migrate_hosts AS h (tenant_id, goal_id, root, name)
 			VALUES ($1, $2, $3, $4) ON CONFLICT ON CONSTRAINT loopx_migrate_hosts_pkey DO UPDATE SET name = excluded.name RETURNING h.name`,
 			in.tenant, in.goal, root.Root, root.Name)
 	})
-	return s.answer("join", unsure(noHosts(err), "it is not known whether this was done; run the same command again to find out"), unwritten)
+	return s.wrapError("join", translateAmbiguousCommit(translateHostsAccessError(err), "it is not known whether this was done; run the same command again to find out"), defaultWriteError)
 }
 
 // Users names the runtime roots that use the Goal beside the one that leads it. Errors are those of Use.
 func (s *Store) Users(ctx context.Context) (names []string, err error) {
 	var all string
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&all}, `SELECT coalesce(string_agg(h.name, E'\n' ORDER BY h.name COLLATE "C"), '')
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&all}, `SELECT coalesce(string_agg(h.name, E'\n' ORDER BY h.name COLLATE "C"), '')
 			FROM loopx_control_plane.loopx_migrate_hosts AS h JOIN loopx_control_plane.loopx_migrate_fences AS f USING (tenant_id, goal_id)
 			WHERE h.tenant_id = $1 AND h.goal_id = $2 AND h.root <> f.lead`, in.tenant, in.goal)
 	})
-	return strings.Fields(all), s.answer("hosts", noHosts(err), unreadable)
+	return strings.Fields(all), s.wrapError("hosts", translateHostsAccessError(err), defaultReadError)
 }
 
 // Tenants names the other tenants under which a Goal of this name takes writes here, as far as this role may
 // name them. It is empty for none. Errors are those of Use.
 func (s *Store) Tenants(ctx context.Context) (names string, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&names}, "SELECT loopx_control_plane.loopx_migrate_tenants($1)", in.goal)
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&names}, "SELECT loopx_control_plane.loopx_migrate_tenants($1)", in.goal)
 	})
-	return names, s.answer("tenants", noHosts(err), unreadable)
+	return names, s.wrapError("tenants", translateHostsAccessError(err), defaultReadError)
 }
 
-func noHosts(err error) error {
-	if code := codeOf(err); slices.Contains([]string{codeUndefinedTable, codeUndefinedFunction, codeNoPrivilege}, code) {
+func translateHostsAccessError(err error) error {
+	if code := sqlStateOf(err); slices.Contains([]string{codeUndefinedTable, codeUndefinedFunction, codeNoPrivilege}, code) {
 		return refuse(authority.ClassFailed, ReasonNotInstalled, "this role cannot see which hosts use the goal; run pg install with it as --operator-role").Because(err)
 	}
 	return err
@@ -60,7 +60,7 @@ func noHosts(err error) error {
 
 // Hosts names every runtime root that leads or uses a Goal of the database, as the owner of the tables.
 func Hosts(ctx context.Context, server Server) (names []string, err error) {
-	err = administer(ctx, server, "list hosts", func(ctx context.Context, conn *pgx.Conn) error {
+	err = runAdminTransaction(ctx, server, "list hosts", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT h.name FROM loopx_control_plane.loopx_migrate_hosts AS h UNION
 			SELECT f.lead_name FROM loopx_control_plane.loopx_migrate_fences AS f WHERE f.lead_name <> '' ORDER BY 1`)
 		if err != nil {
@@ -69,8 +69,8 @@ func Hosts(ctx context.Context, server Server) (names []string, err error) {
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
 	})
-	if codeOf(err) == codeUndefinedTable {
+	if sqlStateOf(err) == codeUndefinedTable {
 		return nil, nil
 	}
-	return names, answerAs("list hosts", "", err, unreadable)
+	return names, wrapStoreError("list hosts", "", err, defaultReadError)
 }

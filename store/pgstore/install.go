@@ -62,8 +62,8 @@ func NewIdentity() authority.Identity {
 	return authority.Identity("postgresql:" + hex.EncodeToString(digits[:]))
 }
 
-// roleShape leaves out names that would need care with quotes in a hand-run script.
-var roleShape = sync.OnceValue(func() *regexp.Regexp {
+// roleNamePattern leaves out names that would need care with quotes in a hand-run script.
+var roleNamePattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`)
 })
 
@@ -72,16 +72,16 @@ var roleShape = sync.OnceValue(func() *regexp.Regexp {
 func InstallPlan(o InstallOptions) (Plan, error) {
 	plan := Plan{Title: "install"}
 	if !o.Identity.Valid(authority.KindPostgreSQL) {
-		return plan, answerAs("install", "", violation("PostgreSQL store identity must match postgresql:<32 lowercase hex>").Field("store_identity"), unwritten)
+		return plan, wrapStoreError("install", "", violation("PostgreSQL store identity must match postgresql:<32 lowercase hex>").Field("store_identity"), defaultWriteError)
 	}
 	for _, role := range append(o.Runtime[:len(o.Runtime):len(o.Runtime)], o.Operators...) {
 		if err := checkRole(role); err != nil {
-			return plan, answerAs("install", "", err, unwritten)
+			return plan, wrapStoreError("install", "", err, defaultWriteError)
 		}
 	}
 	for _, binding := range append(o.Bind[:len(o.Bind):len(o.Bind)], o.Unbind...) {
 		if err := binding.check(); err != nil {
-			return plan, answerAs("install", "", err, unwritten)
+			return plan, wrapStoreError("install", "", err, defaultWriteError)
 		}
 	}
 	plan.SQL = []string{loopxSQL, metadataSQL(o.Identity), bindSQL, trailSQL, migrateSQL, hostsSQL, versionSQL()}
@@ -101,7 +101,7 @@ func InstallPlan(o InstallOptions) (Plan, error) {
 }
 
 func checkRole(name string) error {
-	if roleShape().MatchString(name) {
+	if roleNamePattern().MatchString(name) {
 		return nil
 	}
 	return refuse(authority.ClassFailed, ReasonDSN, "a role's name must be letters, digits, _, $ and -").Field("role")
@@ -119,15 +119,15 @@ func roleSQL(role string) string {
         CREATE ROLE %s LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS;
     END IF;
 END $$;
-`, role, quoted(role))
+`, role, quoteIdentifier(role))
 }
 
-func quoted(name string) string { return pgx.Identifier{name}.Sanitize() }
+func quoteIdentifier(name string) string { return pgx.Identifier{name}.Sanitize() }
 
 // runtimeGrants are what LoopX's statements need, and reading the own tenant's fence and
 // seals. Whatever more the role had on these tables it loses.
 func runtimeGrants(role string) string {
-	return granting(role, `DO $$ BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), '@name'); END $$;
+	return substituteRole(role, `DO $$ BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), '@name'); END $$;
 REVOKE ALL ON ALL TABLES IN SCHEMA loopx_control_plane FROM @role;
 REVOKE CREATE ON SCHEMA loopx_control_plane FROM @role;
 GRANT USAGE ON SCHEMA loopx_control_plane TO @role;
@@ -145,13 +145,13 @@ END $$;
 `)
 }
 
-// granting puts a role into statements, as a name and as a text.
-func granting(role, statements string) string {
-	return strings.NewReplacer("@role", quoted(role), "@name", role).Replace(statements)
+// substituteRole puts a role into statements, as a name and as a text.
+func substituteRole(role, statements string) string {
+	return strings.NewReplacer("@role", quoteIdentifier(role), "@name", role).Replace(statements)
 }
 
 func operatorGrants(role string) string {
-	return granting(role, `DO $$ BEGIN EXECUTE format('GRANT TEMPORARY ON DATABASE %I TO %I', current_database(), '@name'); END $$;
+	return substituteRole(role, `DO $$ BEGIN EXECUTE format('GRANT TEMPORARY ON DATABASE %I TO %I', current_database(), '@name'); END $$;
 GRANT SELECT ON loopx_control_plane.loopx_migrate_identities, loopx_control_plane.loopx_migrate_outcomes,
     loopx_control_plane.loopx_migrate_lost, loopx_control_plane.loopx_migrate_quarantine, loopx_control_plane.loopx_migrate_quarantine_heads,
     loopx_control_plane.loopx_migrate_quarantine_commits, loopx_control_plane.loopx_migrate_quarantine_events,
@@ -173,7 +173,7 @@ func Install(ctx context.Context, server Server, o InstallOptions) (authority.Id
 	if err != nil {
 		return "", err
 	}
-	err = administer(ctx, server, "install", func(ctx context.Context, conn *pgx.Conn) error {
+	err = runAdminTransaction(ctx, server, "install", func(ctx context.Context, conn *pgx.Conn) error {
 		// One installer at a time: two would fail on each other's catalog rows.
 		if _, err := conn.Exec(ctx, "SELECT pg_advisory_xact_lock(5522768808912313930)"); err != nil {
 			return err
@@ -183,13 +183,13 @@ func Install(ctx context.Context, server Server, o InstallOptions) (authority.Id
 				return err
 			}
 		}
-		return metadataIs(ctx, conn, o.Identity)
+		return checkIdentity(ctx, conn, o.Identity)
 	})
-	return o.Identity, answerAs("install", "", uncertainAdmin(err), unwritten)
+	return o.Identity, wrapStoreError("install", "", translateAdminCommitError(err), defaultWriteError)
 }
 
-// metadataIs refuses another identity than the one expected.
-func metadataIs(ctx context.Context, conn *pgx.Conn, want authority.Identity) error {
+// checkIdentity refuses another identity than the one expected.
+func checkIdentity(ctx context.Context, conn *pgx.Conn, want authority.Identity) error {
 	var schema, identity string
 	err := conn.QueryRow(ctx, "SELECT schema_version, store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton = TRUE FOR UPDATE").
 		Scan(&schema, &identity)
@@ -207,21 +207,21 @@ func metadataIs(ctx context.Context, conn *pgx.Conn, want authority.Identity) er
 	return nil
 }
 
-func uncertainAdmin(err error) error {
-	return unsure(err, "PostgreSQL COMMIT outcome is unknown; run it again")
+func translateAdminCommitError(err error) error {
+	return translateAmbiguousCommit(err, "PostgreSQL COMMIT outcome is unknown; run it again")
 }
 
-// unsure says what a COMMIT without an answer comes to; other errors stay as they are.
-func unsure(err error, detail string) error {
-	unknown, is := errors.AsType[*uncertain](err)
+// translateAmbiguousCommit says what a COMMIT without an answer comes to; other errors stay as they are.
+func translateAmbiguousCommit(err error, detail string) error {
+	unknown, is := errors.AsType[*ambiguousCommitError](err)
 	if !is {
 		return err
 	}
 	return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, detail).Because(unknown)
 }
 
-// administer runs work in one transaction on a connection of its own.
-func administer(ctx context.Context, server Server, label string, work func(context.Context, *pgx.Conn) error) error {
+// runAdminTransaction runs work in one transaction on a connection of its own.
+func runAdminTransaction(ctx context.Context, server Server, label string, work func(context.Context, *pgx.Conn) error) error {
 	l, conn, err := dial(ctx, server)
 	if err != nil {
 		return err
@@ -234,7 +234,7 @@ func administer(ctx context.Context, server Server, label string, work func(cont
 	}
 	// An installation locks whole tables, and LoopX waits behind it.
 	if _, err := conn.Exec(ctx, fmt.Sprintf("BEGIN; SET LOCAL row_security = on; SET LOCAL idle_in_transaction_session_timeout = %d",
-		lockedIdle.Milliseconds())); err != nil {
+		lockedIdleTimeout.Milliseconds())); err != nil {
 		return err
 	}
 	if err := work(ctx, conn); err != nil {
@@ -243,8 +243,8 @@ func administer(ctx context.Context, server Server, label string, work func(cont
 	return l.commit(ctx, conn, label)
 }
 
-// scriptSum identifies a function's text in the catalog.
-func scriptSum(text string) string {
+// hashFunctionBody identifies a function's text in the catalog.
+func hashFunctionBody(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }

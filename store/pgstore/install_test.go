@@ -39,9 +39,9 @@ func TestSchemaIsLoopXs_Slow(t *testing.T) {
 // TestInstallAgain_Slow: over what LoopX installed, over itself, and as an owner that is no
 // superuser. LoopX's rows stay as they are.
 func TestInstallAgain_Slow(t *testing.T) {
-	b := fixtureBench(t)
+	b := newFixtureDB(t)
 	s := b.store(t, fixtureGoal)
-	on := at(audited(t, s))
+	on := lastApplied(requireAudit(t, s))
 	if err := s.EngageFence(t.Context(), "fence-1", on); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestInstallAgain_Slow(t *testing.T) {
 // of its own, for whom row-level security is in force.
 func TestInstallAsPlainOwner_Slow(t *testing.T) {
 	db := pgtest.New(t)
-	b := withRoles(t, db)
+	b := newTestDBWithRoles(t, db)
 	owner := db.Role(t, "owner")
 	db.Exec(t, "GRANT CREATE ON DATABASE "+db.Name+" TO "+owner)
 	for range 2 {
@@ -77,19 +77,19 @@ func TestInstallAsPlainOwner_Slow(t *testing.T) {
 	o := b.candidate(b.operator, freshGoal())
 	fill(t, createCandidate(t, o), 10)
 	s := b.store(t, o.GoalID)
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(audited(t, s))); err != nil {
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(11, "by-loopx"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(11, "by-loopx"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+	if err := s.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.BringBack(t.Context(), setAside(t, s, "fence-1")); err != nil {
 		t.Fatal(err)
 	}
-	audited(t, s)
+	requireAudit(t, s)
 	requireReason(t, "rotation under a fence", RotateIdentity(t.Context(), Server{DSN: b.DSN(owner)}, testIdentity, NewIdentity()), authority.ClassFailed, ReasonMigrationOpen)
 	setAside(t, s, "fence-1")
 	if err := RotateIdentity(t.Context(), Server{DSN: b.DSN(owner)}, testIdentity, NewIdentity()); err != nil {
@@ -99,7 +99,7 @@ func TestInstallAsPlainOwner_Slow(t *testing.T) {
 }
 
 func TestRotationRefusals(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	admin := Server{DSN: b.DSN(pgtest.Admin)}
 	other := NewIdentity()
 	for name, try := range map[string]struct {
@@ -125,7 +125,7 @@ func TestRotationRefusals(t *testing.T) {
 
 // TestInstallPreview_Slow: what is printed is what is run.
 func TestInstallPreview_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	db := pgtest.New(t)
 	plan, err := InstallPlan(InstallOptions{Identity: testIdentity, Runtime: []string{b.runtime}, Operators: []string{b.operator}})
 	if err != nil {
@@ -142,7 +142,7 @@ func TestInstallPreview_Slow(t *testing.T) {
 
 // TestDoctor_Slow breaks one thing after the other and wants it named.
 func TestDoctor_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	failing := func(o DoctorOptions) (names []string) {
 		t.Helper()
 		found, err := Doctor(context.Background(), Server{DSN: b.DSN(b.operator)}, o)
@@ -214,7 +214,7 @@ func TestDoctor_Slow(t *testing.T) {
 // A database that was hardened: nobody has anything that was not granted. The doctor names what each
 // role lacks, install grants it, and an import works.
 func TestHardenedDatabase(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	b.Exec(t, "REVOKE ALL ON DATABASE "+b.Name+" FROM PUBLIC, "+b.runtime+", "+b.operator,
 		"REVOKE EXECUTE ON FUNCTION loopx_control_plane.loopx_migrate_turn FROM "+b.operator)
 	ask := func() string {

@@ -34,7 +34,7 @@ type adapter struct {
 
 // loopxAdapter starts LoopX's adapter as a role, for a Goal of tenant-a. Where LoopX is
 // installed says scripts/interop-install.sh.
-func (b *bench) loopxAdapter(t *testing.T, role, goal string) *adapter {
+func (b *testDB) loopxAdapter(t *testing.T, role, goal string) *adapter {
 	t.Helper()
 	folder := os.Getenv("LOOPX_MIGRATE_INTEROP")
 	if folder == "" {
@@ -174,7 +174,7 @@ func answerOf(result *pgconn.Result) map[string]any {
 // TestLoopXGoesOn: LoopX's own adapter reads what was loaded, goes on, is stopped by the
 // fence, and what it wrote is sealed.
 func TestLoopXGoesOn(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	fill(t, createCandidate(t, o), 70)
 	s := b.store(t, o.GoalID)
@@ -184,7 +184,7 @@ func TestLoopXGoesOn(t *testing.T) {
 	if early["reason_code"] != "provider_transaction_failed" {
 		t.Errorf("LoopX into a candidate: %v", early)
 	}
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(audited(t, s))); err != nil {
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	requireSameAnswers(t, a, s)
@@ -196,10 +196,10 @@ func TestLoopXGoesOn(t *testing.T) {
 			t.Fatalf("LoopX's commit: %v", answer)
 		}
 	}
-	lineage := audited(t, s)
+	lineage := requireAudit(t, s)
 	requireSameAnswers(t, a, s)
-	commit(t, s, at(lineage), "ours-again")
-	if err := s.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+	commit(t, s, lastApplied(lineage), "ours-again")
+	if err := s.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	late := a.call("commit", map[string]any{"expected_provider_revision": fmt.Sprintf("%s:74", testIdentity), "operation_id": "late",
@@ -253,7 +253,7 @@ func requireSameAnswers(t *testing.T, a *adapter, s *Store) {
 // each accepts the other's.
 func TestLoopXInstalls(t *testing.T) {
 	db := pgtest.New(t)
-	b := withRoles(t, db)
+	b := newTestDBWithRoles(t, db)
 	a := b.loopxAdapter(t, pgtest.Admin, "g")
 	if answer := a.call("install", string(testIdentity)); answer != nil {
 		t.Fatalf("LoopX's install: %v", answer)

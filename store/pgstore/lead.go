@@ -24,16 +24,16 @@ const (
 	ReasonOutdated authority.Reason = "record_outdated"
 )
 
-// leadMark starts the messages of functions that compare the lead: a word, and who leads.
-const leadMark = ourMark + "lead:"
+// ownerErrorPrefix starts the messages of functions that compare the lead: a word, and who leads.
+const ownerErrorPrefix = functionErrorPrefix + "lead:"
 
-// led turns the answer of a function that compared the lead into a refusal.
-func led(err error) error {
+// translateOwnerError turns the answer of a function that compared the lead into a refusal.
+func translateOwnerError(err error) error {
 	server, is := errors.AsType[*pgconn.PgError](err)
-	if !is || !strings.HasPrefix(server.Message, leadMark) {
+	if !is || !strings.HasPrefix(server.Message, ownerErrorPrefix) {
 		return err
 	}
-	word, name, _ := strings.Cut(strings.TrimPrefix(server.Message, leadMark), ":")
+	word, name, _ := strings.Cut(strings.TrimPrefix(server.Message, ownerErrorPrefix), ":")
 	field := "loopx_migrate_fences.lead"
 	switch word {
 	case "elsewhere":
@@ -54,8 +54,8 @@ func led(err error) error {
 	return err
 }
 
-// queueLeading reads the fence row for who leads the Goal, and locks it behind the head row.
-func (s *session) queueLeading() *Standing {
+// queueOwnerCheck reads the fence row for who leads the Goal, and locks it behind the head row.
+func (s *session) queueOwnerCheck() *Standing {
 	now := &Standing{}
 	s.queueScan([]any{&now.State, &now.ID}, `SELECT f.state, f.fence_id
 		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $3, $4, $5) AS f`,
@@ -65,39 +65,39 @@ func (s *session) queueLeading() *Standing {
 
 // Leads refuses what any change of who may write would be refused for now. It changes nothing.
 func (s *Store) Leads(ctx context.Context) error {
-	err := s.link.reading(ctx, change, func(in *session) error {
-		in.how.once = true
+	err := s.runner.withReadTx(ctx, writeTx, func(in *session) error {
+		in.options.singleFlush = true
 		in.requireTriggers()
-		in.queueLeading()
+		in.queueOwnerCheck()
 		err := in.flush(ctx)
-		if code := codeOf(err); in.identity != "" && (code == codeNoPrivilege || code == codeUndefinedFunction) {
+		if code := sqlStateOf(err); in.identity != "" && (code == codeNoPrivilege || code == codeUndefinedFunction) {
 			err = refuse(authority.ClassConflict, ReasonNotInstalled,
 				"this role may not fence or move a goal here; run pg install with it as --operator-role").Because(err)
 		}
 		return err
 	})
-	return s.answer("lead", err, unreadable)
+	return s.wrapError("lead", err, defaultReadError)
 }
 
 // Had reports whether the database had an identity before it was given its present one.
 func (s *Store) Had(ctx context.Context, id authority.Identity) (had bool, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&had}, "SELECT EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_identities WHERE store_identity = $1)", string(id))
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&had}, "SELECT EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_identities WHERE store_identity = $1)", string(id))
 	})
-	return had, s.answer("identity", err, unreadable)
+	return had, s.wrapError("identity", err, defaultReadError)
 }
 
 // Aside is the id under which the rows of an empty place were set aside last, empty for none. They stay
 // there until somebody brings them back.
 func (s *Store) Aside(ctx context.Context) (id string, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&id}, `SELECT coalesce((SELECT q.quarantine_id
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&id}, `SELECT coalesce((SELECT q.quarantine_id
 			FROM loopx_control_plane.loopx_migrate_quarantine AS q JOIN loopx_control_plane.loopx_migrate_fences AS f
 				USING (tenant_id, goal_id, fence_id)
 			WHERE q.tenant_id = $1 AND q.goal_id = $2 AND q.restored_at IS NULL ORDER BY q.moved_at DESC LIMIT 1), '')`,
 			s.options.Tenant, s.options.GoalID)
 	})
-	return id, s.answer("quarantine", err, unreadable)
+	return id, s.wrapError("quarantine", err, defaultReadError)
 }
 
 // Claim makes the root of the Options lead a Goal that nobody leads, or that it leads with an older
@@ -106,34 +106,34 @@ func (s *Store) Aside(ctx context.Context) (id string, err error) {
 func (s *Store) Claim(ctx context.Context, take bool) error {
 	lead := s.options.Lead
 	if take {
-		return s.adopting(ctx, "take lead", "take($1, $2, $3, $4, '', TRUE, $5)", lead.Root, lead.Name, lead.Step)
+		return s.callAdoptFunction(ctx, "take lead", "take($1, $2, $3, $4, '', TRUE, $5)", lead.Root, lead.Name, lead.Step)
 	}
-	return s.adopting(ctx, "claim lead", "claim($1, $2, $3, $4, '')", lead.Root, lead.Name)
+	return s.callAdoptFunction(ctx, "claim lead", "claim($1, $2, $3, $4, '')", lead.Root, lead.Name)
 }
 
 // Confirm tells the server that the record has the last change of an open Goal: it takes the step that
 // the record names next. A clone of the record from before that change is outdated from then on.
 func (s *Store) Confirm(ctx context.Context) error {
-	err := s.link.writing(ctx, change, "confirm lead", func(_ context.Context, in *session) error {
-		in.setStanding(Standing{State: FenceOpen}, ifSame)
+	err := s.runner.withWriteTx(ctx, writeTx, "confirm lead", func(_ context.Context, in *session) error {
+		in.queueFenceUpdate(Standing{State: FenceOpen}, ifSame)
 		return nil
 	})
-	return s.answer("lead", unsure(err, "it is not known whether the server has the record"), unwritten)
+	return s.wrapError("lead", translateAmbiguousCommit(err, "it is not known whether the server has the record"), defaultWriteError)
 }
 
 // AdoptRows seals the rows that have no seal, as they stand. Their seals say that they were adopted.
 func (s *Store) AdoptRows(ctx context.Context) error {
-	return s.adopting(ctx, "adopt rows", "adopt($1, $2)")
+	return s.callAdoptFunction(ctx, "adopt rows", "adopt($1, $2)")
 }
 
-func (s *Store) adopting(ctx context.Context, label, function string, args ...any) error {
+func (s *Store) callAdoptFunction(ctx context.Context, label, function string, args ...any) error {
 	if s.options.Mode != ReadWrite {
-		return s.answer("adopt", authority.ReadOnly(), unwritten)
+		return s.wrapError("adopt", authority.ReadOnly(), defaultWriteError)
 	}
-	err := s.link.writing(ctx, moving, label, func(ctx context.Context, in *session) error {
+	err := s.runner.withWriteTx(ctx, longWriteTx, label, func(ctx context.Context, in *session) error {
 		in.requireTriggers()
 		var number int64
-		return in.row(ctx, []any{&number}, "SELECT loopx_control_plane.loopx_migrate_"+function, append([]any{in.tenant, in.goal}, args...)...)
+		return in.queryRow(ctx, []any{&number}, "SELECT loopx_control_plane.loopx_migrate_"+function, append([]any{in.tenant, in.goal}, args...)...)
 	})
-	return s.answer("adopt", unsure(err, "it is not known whether this was done; run the same command again to find out"), unwritten)
+	return s.wrapError("adopt", translateAmbiguousCommit(err, "it is not known whether this was done; run the same command again to find out"), defaultWriteError)
 }

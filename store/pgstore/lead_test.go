@@ -8,22 +8,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// as opens a Goal of tenant-a for a runtime root.
-func (b *bench) as(t testing.TB, role, goal string, lead authority.Lead) *Store {
+// storeAs opens a Goal of tenant-a for a runtime root.
+func (b *testDB) storeAs(t testing.TB, role, goal string, lead authority.Lead) *Store {
 	t.Helper()
 	return openStore(t, Options{Server: Server{DSN: b.DSN(role)}, Tenant: "tenant-a", GoalID: goal, Mode: ReadWrite, Lead: lead})
 }
 
-// led is a Goal that a root brought there, with its record as it was after that.
-func (b *bench) led(t testing.TB) (s *Store, lead authority.Lead, on authority.Applied) {
+// newOwnedGoal is a Goal that a root brought there, with its record as it was after that.
+func (b *testDB) newOwnedGoal(t testing.TB) (s *Store, lead authority.Lead, on authority.Applied) {
 	t.Helper()
 	o := b.candidate(b.operator, freshGoal())
 	lead = authority.Lead{Root: "root-a", Name: "host-a:/r", Step: "step-1"}
 	lead.Done = func(epoch uint64) { lead.Epoch = epoch }
 	o.Lead = lead
 	fill(t, createCandidate(t, o), 3)
-	s = b.as(t, b.operator, o.GoalID, lead)
-	on = at(audited(t, s))
+	s = b.storeAs(t, b.operator, o.GoalID, lead)
+	on = lastApplied(requireAudit(t, s))
 	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, on); err != nil {
 		t.Fatal(err)
 	}
@@ -34,12 +34,12 @@ func (b *bench) led(t testing.TB) (s *Store, lead authority.Lead, on authority.A
 // One runtime root leads a Goal: no other turns its fence, moves it or takes the lead, and an older
 // record of the same root does not either.
 func TestOnlyTheLeadMovesAGoal(t *testing.T) {
-	b := installed(t)
-	s, lead, on := b.led(t)
+	b := newTestDB(t)
+	s, lead, on := b.newOwnedGoal(t)
 	goal := s.GoalID()
-	other := b.as(t, b.operator, goal, authority.Lead{Root: "root-b", Name: "host-b:/r", Step: "x"})
-	old := b.as(t, b.operator, goal, authority.Lead{Root: lead.Root, Name: lead.Name, Step: "step-0", Epoch: lead.Epoch + 7})
-	nobody := b.as(t, b.operator, goal, authority.Lead{})
+	other := b.storeAs(t, b.operator, goal, authority.Lead{Root: "root-b", Name: "host-b:/r", Step: "x"})
+	old := b.storeAs(t, b.operator, goal, authority.Lead{Root: lead.Root, Name: lead.Name, Step: "step-0", Epoch: lead.Epoch + 7})
+	nobody := b.storeAs(t, b.operator, goal, authority.Lead{})
 	for reason, who := range map[authority.Reason]*Store{ReasonLedElsewhere: other, ReasonOutdated: old} {
 		for what, try := range map[string]func() error{
 			"engage": func() error { return who.EngageFence(t.Context(), "fence-1", on) },
@@ -55,26 +55,26 @@ func TestOnlyTheLeadMovesAGoal(t *testing.T) {
 		t.Error("an operator took the lead from another root")
 	}
 	commit(t, s, on, "live")
-	mine := b.as(t, b.operator, goal, lead)
-	if err := mine.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+	mine := b.storeAs(t, b.operator, goal, lead)
+	if err := mine.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	// It died before its record was written: the same step goes on.
-	again := b.as(t, b.operator, goal, authority.Lead{Root: lead.Root, Name: lead.Name, Epoch: lead.Epoch, Step: lead.Step})
+	again := b.storeAs(t, b.operator, goal, authority.Lead{Root: lead.Root, Name: lead.Name, Epoch: lead.Epoch, Step: lead.Step})
 	if err := again.LiftFence(t.Context(), "fence-1"); err != nil {
 		t.Fatal(err)
 	}
-	owner := b.as(t, pgtest.Admin, goal, authority.Lead{Root: "root-b", Name: "host-b:/r"})
+	owner := b.storeAs(t, pgtest.Admin, goal, authority.Lead{Root: "root-b", Name: "host-b:/r"})
 	if err := owner.Claim(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
-	requireReason(t, "the root that led", mine.EngageFence(t.Context(), "fence-2", at(audited(t, s))), authority.ClassConflict, ReasonLedElsewhere)
+	requireReason(t, "the root that led", mine.EngageFence(t.Context(), "fence-2", lastApplied(requireAudit(t, s))), authority.ClassConflict, ReasonLedElsewhere)
 }
 
 // What the release before this one sent to change who may write is refused, whoever sends it.
 func TestTheReleaseBeforeIsRefused(t *testing.T) {
-	b := installed(t)
-	s, _, _ := b.led(t)
+	b := newTestDB(t)
+	s, _, _ := b.newOwnedGoal(t)
 	const table = "loopx_control_plane.loopx_migrate_fences"
 	for _, role := range []string{b.operator, pgtest.Admin} {
 		conn := b.Connect(t, role)
@@ -99,9 +99,9 @@ func TestTheReleaseBeforeIsRefused(t *testing.T) {
 // LoopX writes rows in a form that cannot be sealed: its commits go through, and an audit names the
 // first of them. Adopted, all that came since has a seal.
 func TestASealNeverStopsAWrite(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 2)
+	on := commitHistory(t, s, 2)
 	b.Exec(t, "ALTER TABLE loopx_control_plane.loopx_migrate_seals ADD CONSTRAINT broken CHECK (cursor < 3)")
 	on = commit(t, s, on, "unsealed")
 	b.Exec(t, "ALTER TABLE loopx_control_plane.loopx_migrate_seals DROP CONSTRAINT broken")
@@ -113,7 +113,7 @@ func TestASealNeverStopsAWrite(t *testing.T) {
 	if err := s.AdoptRows(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	lineage := audited(t, s)
+	lineage := requireAudit(t, s)
 	if lineage.End.Cursor != 4 || len(lineage.Findings) != 1 || !strings.HasPrefix(lineage.Findings[0].Detail, "2 rows") {
 		t.Errorf("after the adoption: %s, %v", lineage.End.Cursor, lineage.Findings)
 	}
@@ -121,9 +121,9 @@ func TestASealNeverStopsAWrite(t *testing.T) {
 
 // A database that was restored from a dump is no place to lead a Goal in, whoever asks for it.
 func TestACopyOfTheDatabaseIsNotLed(t *testing.T) {
-	b := installed(t)
-	s, lead, _ := b.led(t)
-	mine, owner := b.as(t, b.operator, s.GoalID(), lead), b.as(t, pgtest.Admin, s.GoalID(), authority.Lead{Root: "root-b", Name: "host-b:/r"})
+	b := newTestDB(t)
+	s, lead, _ := b.newOwnedGoal(t)
+	mine, owner := b.storeAs(t, b.operator, s.GoalID(), lead), b.storeAs(t, pgtest.Admin, s.GoalID(), authority.Lead{Root: "root-b", Name: "host-b:/r"})
 	b.Exec(t, "UPDATE loopx_control_plane.loopx_migrate_home SET place = 'where it was dumped'")
 	for what, try := range map[string]func() error{
 		"lead":  func() error { return mine.Leads(t.Context()) },
@@ -137,13 +137,13 @@ func TestACopyOfTheDatabaseIsNotLed(t *testing.T) {
 
 // Before anything is frozen a role that lacks the rights is told how it gets them.
 func TestARoleWithoutRightsDoesNotLead(t *testing.T) {
-	b := installed(t)
-	s, lead, _ := b.led(t)
-	err := b.as(t, b.runtime, s.GoalID(), lead).Leads(t.Context())
+	b := newTestDB(t)
+	s, lead, _ := b.newOwnedGoal(t)
+	err := b.storeAs(t, b.runtime, s.GoalID(), lead).Leads(t.Context())
 	if e := requireReason(t, "the runtime role", err, authority.ClassConflict, ReasonNotInstalled); !strings.Contains(e.Detail, "--operator-role") {
 		t.Errorf("it is told: %s", e.Detail)
 	}
-	if err := b.as(t, b.operator, s.GoalID(), lead).Leads(t.Context()); err != nil {
+	if err := b.storeAs(t, b.operator, s.GoalID(), lead).Leads(t.Context()); err != nil {
 		t.Errorf("the operator: %v", err)
 	}
 }

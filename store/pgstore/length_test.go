@@ -9,13 +9,13 @@ import (
 
 // BenchmarkHistoryLength asks a long history and a short one on the same server in turns.
 func BenchmarkHistoryLength(b *testing.B) {
-	bench := installed(b)
+	bench := newTestDB(b)
 	storetest.HistoryLength(b, smallRows(b, bench, 100_000), smallRows(b, bench, 1_000))
 }
 
 // smallRows is a candidate of that many small rows, and the statistics that the server makes of
 // it by itself sooner or later.
-func smallRows(b *testing.B, bench *bench, transactions int) *Store {
+func smallRows(b *testing.B, bench *testDB, transactions int) *Store {
 	b.Helper()
 	o := bench.candidate(bench.operator, freshGoal())
 	c := createCandidate(b, o)

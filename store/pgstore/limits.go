@@ -28,9 +28,9 @@ const (
 // expected revision is not counted.
 const Capacity = 16 << 20
 
-// indexBytes is how long tenant, Goal and operation id may be together. An entry of
+// maxIndexKeyBytes is how long tenant, Goal and operation id may be together. An entry of
 // PostgreSQL's B-tree has 2,704 bytes; some go to its header and alignment.
-const indexBytes = 2600
+const maxIndexKeyBytes = 2600
 
 // CheckRow names everything in a row that PostgreSQL cannot hold exactly, each with its
 // column and path: what a preflight must report before any fence. Columns must be
@@ -41,19 +41,19 @@ func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 		found = append(found, authority.Finding{Code: code, Cursor: row.Cursor, OperationID: row.OperationID, Field: field, Detail: detail})
 	}
 	for _, id := range []struct{ name, text string }{{"tenant_id", tenant}, {"goal_id", goal}, {"operation_id", row.OperationID}} {
-		if code := unholdable(id.text); code != "" {
+		if code := unstorableReason(id.text); code != "" {
 			note(code, id.name, "")
 		}
 	}
-	if n := len(tenant) + len(goal) + len(row.OperationID); n > indexBytes {
-		note(FindingKey, "operation_id", fmt.Sprintf("tenant, goal and operation id have %d bytes together, more than %d", n, indexBytes))
+	if n := len(tenant) + len(goal) + len(row.OperationID); n > maxIndexKeyBytes {
+		note(FindingKey, "operation_id", fmt.Sprintf("tenant, goal and operation id have %d bytes together, more than %d", n, maxIndexKeyBytes))
 	}
 	for _, column := range []struct {
 		name string
 		text []byte
 	}{{"events", row.Events}, {"projection", row.Projection}, {"receipts", row.Receipts}} {
-		if suspicious(column.text) {
-			walk(column.name, column.text, note)
+		if hasRejectedEscape(column.text) {
+			findUnstorableStrings(column.name, column.text, note)
 		}
 	}
 	if n := authority.CommitSize(row.OperationID, row.Events, row.Projection, row.Receipts); n > Capacity {
@@ -64,8 +64,8 @@ func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 
 func hasNUL(text string) bool { return strings.IndexByte(text, 0) >= 0 }
 
-// unholdable says what is wrong with a text (WTF-8) for PostgreSQL, empty when nothing is.
-func unholdable(text string) string {
+// unstorableReason says what is wrong with a text (WTF-8) for PostgreSQL, empty when nothing is.
+func unstorableReason(text string) string {
 	switch {
 	case hasNUL(text):
 		return FindingNUL
@@ -75,9 +75,9 @@ func unholdable(text string) string {
 	return ""
 }
 
-// suspicious reports whether canonical text has an escape that jsonb refuses: \u0000 or
+// hasRejectedEscape reports whether canonical text has an escape that jsonb refuses: \u0000 or
 // \udxxx. A backslash in a string is itself escaped, so pairs are stepped over.
-func suspicious(text []byte) bool {
+func hasRejectedEscape(text []byte) bool {
 	for {
 		i := bytes.IndexByte(text, '\\')
 		if i < 0 {
@@ -90,31 +90,31 @@ func suspicious(text []byte) bool {
 	}
 }
 
-// walk notes the path of every string and key that cannot be held.
-func walk(path string, text []byte, note func(code, field, detail string)) {
-	if !suspicious(text) {
+// findUnstorableStrings notes the path of every string and key that cannot be held.
+func findUnstorableStrings(path string, text []byte, note func(code, field, detail string)) {
+	if !hasRejectedEscape(text) {
 		return
 	}
 	switch canonical.Kind(text) {
 	case canonical.String:
 		value, err := canonical.ParseString(text)
-		if code := unholdable(value); err == nil && code != "" {
+		if code := unstorableReason(value); err == nil && code != "" {
 			note(code, path, "")
 		}
 	case canonical.Array:
 		i := 0
 		for element := range canonical.Elements(text) {
-			walk(path+"["+strconv.Itoa(i)+"]", element, note)
+			findUnstorableStrings(path+"["+strconv.Itoa(i)+"]", element, note)
 			i++
 		}
 	case canonical.Object:
 		for key, value := range canonical.Members(text) {
 			at := path + "." + key
-			if code := unholdable(key); code != "" {
+			if code := unstorableReason(key); code != "" {
 				at = path + "[" + string(canonical.AppendString(nil, key)) + "]"
 				note(code, at, "the key itself")
 			}
-			walk(at, value, note)
+			findUnstorableStrings(at, value, note)
 		}
 	}
 }

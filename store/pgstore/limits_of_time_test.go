@@ -11,32 +11,32 @@ import (
 // TestStatementTimeout_Slow: a server that ends long statements ends a commit that waits for
 // its turn, before COMMIT: nothing was written, it is told so, and the store goes on.
 func TestStatementTimeout_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 1)
-	w := b.loopx(t, s.GoalID(), "") // keeps ours waiting for its lock
+	on := commitHistory(t, s, 1)
+	w := b.newLoopXWriter(t, s.GoalID(), "") // keeps ours waiting for its lock
 	if err := w.run(stepBegin, stepOperation, 2, "holder"); err != nil {
 		t.Fatal(err)
 	}
 	b.Exec(t, "ALTER ROLE "+b.operator+" SET statement_timeout = '2s'")
 	strict := b.store(t, s.GoalID())
-	_, err := strict.Commit(t.Context(), request(on, "op-2"))
+	_, err := strict.Commit(t.Context(), newCommitRequest(on, "op-2"))
 	requireReason(t, "commit", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	_, err = strict.Receipt(t.Context(), "op-2")
 	requireReason(t, "receipt", err, authority.ClassMissing, authority.ReasonNone)
 	if err := w.run(stepOperation, stepsEnd, 2, "holder"); err != nil {
 		t.Fatal(err)
 	}
-	commit(t, strict, at(audited(t, strict)), "op-2")
+	commit(t, strict, lastApplied(requireAudit(t, strict)), "op-2")
 }
 
 // TestIdleInTransactionTimeout_Slow: a server that ends idle transactions does not end a view,
 // which may lie idle for as long as the other side of a comparison takes.
 func TestIdleInTransactionTimeout_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	b.Exec(t, "ALTER ROLE "+b.operator+" SET idle_in_transaction_session_timeout = '100ms'")
 	s := b.store(t, freshGoal())
-	history(t, s, 3)
+	commitHistory(t, s, 3)
 	view, err := s.View(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -65,7 +65,7 @@ func form(t *testing.T, text []byte) authority.Canonical {
 // TestTrapsOfLoopX_Slow offers the trap transactions to a Goal of their own each, and compares
 // with what LoopX's store said.
 func TestTrapsOfLoopX_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	answers := fixture.Decode[map[string]any](t, "postgresql-v0-small", "answers.json")
 	asked := 0
 	for _, trap := range fixture.Commits(t, "file-v0-traps") {
@@ -89,7 +89,7 @@ func TestTrapsOfLoopX_Slow(t *testing.T) {
 		if same := bytes.Equal(head.Projection, form(t, trap.Projection)); same != want["head_same_bytes"].(bool) {
 			t.Errorf("%s: the head has the same bytes: %t", key, same)
 		}
-		audited(t, s)
+		requireAudit(t, s)
 	}
 	if asked != 17 {
 		t.Errorf("%d traps were offered", asked)
@@ -98,7 +98,7 @@ func TestTrapsOfLoopX_Slow(t *testing.T) {
 
 // TestCheckRowAgreesWithTheServer_Slow: a row passes the check exactly if the server takes it.
 func TestCheckRowAgreesWithTheServer_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	c := createCandidate(t, o)
 	type document struct{ Canonical string }
@@ -127,7 +127,7 @@ func TestCheckRowAgreesWithTheServer_Slow(t *testing.T) {
 	if err := c.Seal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if lineage := audited(t, b.store(t, o.GoalID)); lineage.End.Cursor != cursor {
+	if lineage := requireAudit(t, b.store(t, o.GoalID)); lineage.End.Cursor != cursor {
 		t.Errorf("%d rows passed, %s are there", cursor, lineage.End.Cursor)
 	}
 }
@@ -162,9 +162,9 @@ func TestLimits(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, found, try.want)
 		}
 	}
-	b := installed(t)
-	long := strings.Repeat("é", (indexBytes-len("tenant-a")-len("goal-long"))/2)
-	if _, err := b.store(t, "goal-long").Commit(context.Background(), request(authority.Applied{}, long)); err != nil {
+	b := newTestDB(t)
+	long := strings.Repeat("é", (maxIndexKeyBytes-len("tenant-a")-len("goal-long"))/2)
+	if _, err := b.store(t, "goal-long").Commit(context.Background(), newCommitRequest(authority.Applied{}, long)); err != nil {
 		t.Errorf("the longest id that the check lets pass: %v", err)
 	}
 }

@@ -19,30 +19,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// link runs the transactions of one store or candidate.
-type link struct {
+// txRunner runs the transactions of one store or candidate.
+type txRunner struct {
 	*endpoint
-	server   Server
-	tenant   string
-	goal     string
-	expected authority.Identity
-	aside    string // quarantine id, when that is read in the Goal's place
-	lead     authority.Lead
-	done     atomic.Bool
+	server           Server
+	tenant           string
+	goal             string
+	expectedIdentity authority.Identity
+	quarantineID     string // quarantine id, when that is read in the Goal's place
+	lead             authority.Lead
+	isClosed         atomic.Bool
 }
 
-func newLink(server Server) (*link, error) {
+func newTxRunner(server Server) (*txRunner, error) {
 	e, err := server.Pool.endpoint(server)
 	if err != nil {
 		return nil, err
 	}
-	return &link{endpoint: e, server: server}, nil
+	return &txRunner{endpoint: e, server: server}, nil
 }
 
 // dial opens one connection to a server, without a pool.
-func dial(ctx context.Context, server Server) (*link, *pgx.Conn, error) {
-	server.fill()
-	l, err := newLink(server)
+func dial(ctx context.Context, server Server) (*txRunner, *pgx.Conn, error) {
+	server.setDefaults()
+	l, err := newTxRunner(server)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -50,58 +50,58 @@ func dial(ctx context.Context, server Server) (*link, *pgx.Conn, error) {
 	return l, conn, err
 }
 
-func (l *link) close() {
-	l.done.Store(true)
+func (l *txRunner) close() {
+	l.isClosed.Store(true)
 	if l.server.Pool == nil {
 		l.endpoint.close()
 	}
 }
 
-// stance is how a transaction begins.
-type stance struct {
-	lock     bool          // it may write, and so locks against a rotation of the identity
-	pass     string        // the id of a fence or candidate that this transaction may write under
-	stream   bool          // rows must come by their index, since sorting would print all of them first
-	once     bool          // the first flush ends it
-	patience time.Duration // how long the server may be silent; zero is answerWait beyond LockWait
-	glance   bool          // a connection that exceeds the patience is replaced, and a new one has as long as for connecting
-	idle     time.Duration // how long the client may be silent, zero for ever
+// txOptions is how a transaction begins.
+type txOptions struct {
+	lock         bool          // it may write, and so locks against a rotation of the identity
+	passID       string        // the id of a fence or candidate that this transaction may write under
+	stream       bool          // rows must come by their index, since sorting would print all of them first
+	singleFlush  bool          // the first flush ends it
+	silenceLimit time.Duration // how long the server may be silent; zero is answerWait beyond LockWait
+	glance       bool          // a connection that exceeds the patience is replaced, and a new one has as long as for connecting
+	idleLimit    time.Duration // how long the client may be silent, zero for ever
 }
 
 // How long either end waits for the other, unless a deadline comes first.
 const (
-	answerWait   = 30 * time.Second
-	historyWait  = 15 * time.Minute // for a statement that reads or moves a whole history
-	lockedIdle   = 10 * time.Second // the server ends a transaction of ours that keeps writers out
-	rollbackWait = 5 * time.Second
+	answerWait        = 30 * time.Second
+	historyWait       = 15 * time.Minute // for a statement that reads or moves a whole history
+	lockedIdleTimeout = 10 * time.Second // the server ends a transaction of ours that keeps writers out
+	rollbackWait      = 5 * time.Second
 )
 
 var (
-	snapshot  = stance{once: true}
-	streaming = stance{stream: true, patience: historyWait}
-	change    = stance{lock: true, idle: lockedIdle}
-	moving    = stance{lock: true, idle: lockedIdle, patience: historyWait}
+	snapshotTx  = txOptions{singleFlush: true}
+	streamingTx = txOptions{stream: true, silenceLimit: historyWait}
+	writeTx     = txOptions{lock: true, idleLimit: lockedIdleTimeout}
+	longWriteTx = txOptions{lock: true, idleLimit: lockedIdleTimeout, silenceLimit: historyWait}
 )
 
-func (s *session) patience() time.Duration {
-	return cmp.Or(s.how.patience, s.link.server.LockWait+answerWait)
+func (s *session) silenceLimit() time.Duration {
+	return cmp.Or(s.options.silenceLimit, s.runner.server.LockWait+answerWait)
 }
 
 var errLayout = errors.New("the layout of the database changed")
 
 // run does work in a transaction, which stays open until leave is called. Work is repeated if its first flush
 // finds a connection that died while it was idle, or another layout. None of its readers has run by then.
-func (l *link) run(ctx context.Context, how stance, work func(*session) error) (s *session, leave func(), err error) {
+func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) error) (s *session, leave func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err
 	}
-	if l.done.Load() {
+	if l.isClosed.Load() {
 		return nil, nil, fs.ErrClosed
 	}
 	if how.glance && l.wasJustSilent() {
 		return nil, nil, &connectError{&deadline.Error{Silent: true}}
 	}
-	assumed := layout{cmp.Or(l.latest().format, FormatV0), true}
+	assumed := layout{cmp.Or(l.lastObservation().format, FormatV0), true}
 	var lost error // what ended the attempt before
 	for attempt := 1; ; attempt++ {
 		conn, isNew, err := l.acquire(ctx)
@@ -112,12 +112,12 @@ func (l *link) run(ctx context.Context, how stance, work func(*session) error) (
 		if err != nil {
 			return nil, nil, err
 		}
-		s = &session{layout: assumed, link: l, conn: conn.Conn(), how: how, tag: rand.Int64(), tenant: l.tenant, goal: l.goal, lead: l.lead}
+		s = &session{layout: assumed, runner: l, conn: conn.Conn(), options: how, tag: rand.Int64(), tenant: l.tenant, goal: l.goal, lead: l.lead}
 		if how.glance && isNew { // a pooler accepts the connection at once, and then wakes its server
-			s.how.patience = l.connectWait
+			s.options.silenceLimit = l.connectWait
 		}
 		if err = s.run(ctx, work); err == nil {
-			return s, func() { s.leave(ctx, conn) }, nil
+			return s, func() { s.finish(ctx, conn) }, nil
 		}
 		_, waited := errors.AsType[*deadline.Error](err)
 		if how.glance && isNew {
@@ -126,35 +126,35 @@ func (l *link) run(ctx context.Context, how stance, work func(*session) error) (
 			waited = false
 		}
 		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
-		s.leave(ctx, conn)
+		s.finish(ctx, conn)
 		if !stale && (!errors.Is(err, errLayout) || attempt > 2) {
-			return nil, nil, s.explain(err)
+			return nil, nil, s.addDiagnosis(err)
 		}
 		assumed, lost = s.layout, err
 	}
 }
 
-// explain adds what the beginning of the transaction has shown to an error that it accounts for.
-func (s *session) explain(err error) error {
-	noSchema := codeOf(err) == codeUndefinedTable && s.identity == ""
+// addDiagnosis adds what the beginning of the transaction has shown to an error that it accounts for.
+func (s *session) addDiagnosis(err error) error {
+	noSchema := sqlStateOf(err) == codeUndefinedTable && s.identity == ""
 	switch {
-	case s.standby && (noSchema || codeOf(err) == codeReadOnly):
-		return &explained{err, diagnosis.Standby}
+	case s.standby && (noSchema || sqlStateOf(err) == codeReadOnly):
+		return &diagnosedError{err, diagnosis.Standby}
 	case noSchema:
-		return &explained{err, diagnosis.Empty}
+		return &diagnosedError{err, diagnosis.Empty}
 	}
 	return err
 }
 
 func (s *session) run(ctx context.Context, work func(*session) error) error {
-	if err := s.link.endOrphans(ctx, s.conn, min(answerWait, s.patience())); err != nil {
+	if err := s.runner.terminateOrphans(ctx, s.conn, min(answerWait, s.silenceLimit())); err != nil {
 		return err
 	}
-	s.enter(ctx)
-	if s.link.aside != "" {
-		s.turnTo(s.link.aside)
+	s.queueBegin(ctx)
+	if s.runner.quarantineID != "" {
+		s.redirectToQuarantine(s.runner.quarantineID)
 	}
-	if s.how.stream && s.link.latest().at.IsZero() { // a wrong guess of the layout would read the history twice
+	if s.options.stream && s.runner.lastObservation().at.IsZero() { // a wrong guess of the layout would read the history twice
 		if err := s.flush(ctx); err != nil {
 			return err
 		}
@@ -165,17 +165,17 @@ func (s *session) run(ctx context.Context, work func(*session) error) error {
 	return s.flush(ctx)
 }
 
-// leave ends the transaction and gives its connection back.
-func (s *session) leave(ctx context.Context, conn *pgxpool.Conn) {
+// finish ends the transaction and gives its connection back.
+func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if !s.conn.IsClosed() && s.conn.PgConn().TxStatus() != 'I' {
-		w := s.link.wait(context.WithoutCancel(ctx), rollbackWait)
+		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
 		_, err := s.conn.Exec(w.ctx, "ROLLBACK")
 		_ = w.end(err) // then the connection is dropped
 	}
-	if s.how.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
-		s.link.orphan(s.tag)
+	if s.options.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
+		s.runner.addOrphans(s.tag)
 	}
-	s.link.release(conn)
+	s.runner.release(conn)
 }
 
 // identityLock is the advisory lock that LoopX's commits share and its rotation of the
@@ -209,21 +209,21 @@ func serverTimeout(ctx context.Context, ceiling time.Duration) int64 {
 	return min(math.MaxInt32, (max(0, deadline.Left(ctx, ceiling)) + margin).Milliseconds())
 }
 
-// enter queues the beginning of the transaction: the settings, and the check of tenant, identity and layout.
-func (s *session) enter(ctx context.Context) {
-	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.patience()
-	if s.how.lock {
+// queueBegin queues the beginning of the transaction: the settings, and the check of tenant, identity and layout.
+func (s *session) queueBegin(ctx context.Context) {
+	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.silenceLimit()
+	if s.options.lock {
 		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
-	} else if s.how.stream {
+	} else if s.options.stream {
 		statement = 0 // it takes as long as its reader, and blocks no writer
 	}
 	s.queue(begin)
 	s.queueEach(func(values [][]byte) error {
 		s.standby = values[0][0] == 1
 		return nil
-	}, settings, s.tenant, max(1, s.link.server.LockWait.Milliseconds()), s.how.pass, !s.how.stream, doing(s.lead.Doing),
-		serverTimeout(ctx, s.how.idle), serverTimeout(ctx, statement), s.tag)
-	if s.how.lock {
+	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),
+		serverTimeout(ctx, s.options.idleLimit), serverTimeout(ctx, statement), s.tag)
+	if s.options.lock {
 		s.queue(identityLock)
 	}
 	var tenant, schema, identity *string
@@ -231,14 +231,14 @@ func (s *session) enter(ctx context.Context) {
 	var begun time.Time
 	assumed, sent := s.layout, time.Now()
 	s.queueScan([]any{&tenant, &s.installed, &schema, &identity, &begun, &version}, metadataQuery)
-	s.check(func() error {
+	s.queueCheck(func() error {
 		if tenant == nil || *tenant != s.tenant {
 			return refuse(authority.ClassFailed, ReasonTenant, "the server did not accept the tenant").Field("tenant_id")
 		}
-		if err := cmp.Or(checkVersion(version), s.admit(schema, identity, s.link.expected)); err != nil {
+		if err := cmp.Or(checkVersion(version), s.checkMetadata(schema, identity, s.runner.expectedIdentity)); err != nil {
 			return err
 		}
-		s.link.saw(sighting{s.layout, sent, begun.Sub(sent)})
+		s.runner.recordObservation(observation{s.layout, sent, begun.Sub(sent)})
 		if s.layout != assumed {
 			return errLayout
 		}
@@ -251,7 +251,7 @@ const schemaVersion = "loopx_postgresql_authority_store_v0"
 
 var formats = map[string]authority.Format{schemaVersion: FormatV0, "loopx_postgresql_authority_store_v1": FormatV1}
 
-func (s *session) admit(schema, identity *string, expected authority.Identity) error {
+func (s *session) checkMetadata(schema, identity *string, expected authority.Identity) error {
 	if schema == nil || formats[*schema] == "" || identity == nil {
 		return violation(sentenceMetadata).Field("authority_store_metadata")
 	}
@@ -267,8 +267,8 @@ func (s *session) admit(schema, identity *string, expected authority.Identity) e
 	return nil
 }
 
-// reading runs work on one snapshot and leaves nothing behind.
-func (l *link) reading(ctx context.Context, how stance, work func(*session) error) error {
+// withReadTx runs work on one snapshot and leaves nothing behind.
+func (l *txRunner) withReadTx(ctx context.Context, how txOptions, work func(*session) error) error {
 	_, leave, err := l.run(ctx, how, work)
 	if err == nil {
 		leave()
@@ -276,21 +276,21 @@ func (l *link) reading(ctx context.Context, how stance, work func(*session) erro
 	return err
 }
 
-// uncertain is a COMMIT without a proper answer.
-type uncertain struct{ err error }
+// ambiguousCommitError is a COMMIT without a proper answer.
+type ambiguousCommitError struct{ err error }
 
 // Error is the driver's.
-func (u *uncertain) Error() string { return u.err.Error() }
+func (u *ambiguousCommitError) Error() string { return u.err.Error() }
 
 // Unwrap returns the driver's error.
-func (u *uncertain) Unwrap() error { return u.err }
+func (u *ambiguousCommitError) Unwrap() error { return u.err }
 
 var errRolledBack = errors.New("the server rolled the transaction back")
 
-// writing runs work in a transaction and commits it. An error before COMMIT means that
+// withWriteTx runs work in a transaction and commits it. An error before COMMIT means that
 // nothing was written; an error of COMMIT is *uncertain. Once COMMIT is on its way the
 // caller's context no longer ends the wait for its answer; a limit of package deadline does.
-func (l *link) writing(ctx context.Context, how stance, label string, work func(context.Context, *session) error) error {
+func (l *txRunner) withWriteTx(ctx context.Context, how txOptions, label string, work func(context.Context, *session) error) error {
 	s, leave, err := l.run(ctx, how, func(s *session) error { return work(ctx, s) })
 	if err != nil {
 		return err
@@ -308,9 +308,9 @@ func (l *link) writing(ctx context.Context, how stance, label string, work func(
 	return nil
 }
 
-func (l *link) commit(ctx context.Context, conn *pgx.Conn, label string) error {
+func (l *txRunner) commit(ctx context.Context, conn *pgx.Conn, label string) error {
 	err := faultio.Commit(label, func() error {
-		w := l.wait(context.WithoutCancel(ctx), l.server.CommitWait)
+		w := l.startWait(context.WithoutCancel(ctx), l.server.CommitWait)
 		tag, err := conn.Exec(w.ctx, "COMMIT")
 		if err = w.end(err); err == nil && tag.String() != "COMMIT" {
 			err = errRolledBack
@@ -320,5 +320,5 @@ func (l *link) commit(ctx context.Context, conn *pgx.Conn, label string) error {
 	if err == nil || errors.Is(err, errRolledBack) {
 		return err
 	}
-	return &uncertain{err}
+	return &ambiguousCommitError{err}
 }

@@ -10,27 +10,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// loaders is how many batches are on their way at once. The server parses one while it
+// concurrentBatches is how many batches are on their way at once. The server parses one while it
 // seals the one before; they become durable in order.
-const loaders = 2
+const concurrentBatches = 2
 
 // loader sends batches with goroutines of its own.
 type loader struct {
-	c       *Candidate
-	now     *batch // being filled
-	handed  *batch // the last one passed on, nil before the first
-	full    chan *batch
-	broken  chan struct{} // closed with the first fault
-	fault   error
-	once    sync.Once
-	ending  context.CancelFunc
-	running sync.WaitGroup
+	c             *Candidate
+	current       *batch // being filled
+	lastSubmitted *batch // the last one passed on, nil before the first
+	full          chan *batch
+	failed        chan struct{} // closed with the first fault
+	err           error
+	once          sync.Once
+	cancel        context.CancelFunc
+	running       sync.WaitGroup
 }
 
 func startLoader(ctx context.Context, c *Candidate) *loader {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it outlives the first Append, within its limit
-	l := &loader{c: c, now: newBatch(c.format), full: make(chan *batch), broken: make(chan struct{}), ending: cancel}
-	for range min(loaders, c.options.Connections) {
+	l := &loader{c: c, current: newBatch(c.format), full: make(chan *batch), failed: make(chan struct{}), cancel: cancel}
+	for range min(concurrentBatches, c.options.Connections) {
 		l.running.Go(func() { l.run(ctx) })
 	}
 	return l
@@ -38,10 +38,10 @@ func startLoader(ctx context.Context, c *Candidate) *loader {
 
 func (l *loader) run(ctx context.Context) {
 	for b := range l.full {
-		if err := l.c.send(ctx, b, l.broken); err != nil {
+		if err := l.c.commitBatch(ctx, b, l.failed); err != nil {
 			l.once.Do(func() {
-				l.fault = err
-				close(l.broken)
+				l.err = err
+				close(l.failed)
 			})
 			return
 		}
@@ -49,60 +49,60 @@ func (l *loader) run(ctx context.Context) {
 	}
 }
 
-func (l *loader) take(ctx context.Context, row authority.Row) error {
-	if err := l.now.add(l.c, row); err != nil {
+func (l *loader) addRow(ctx context.Context, row authority.Row) error {
+	if err := l.current.add(l.c, row); err != nil {
 		return err
 	}
-	if l.now.rows < l.c.options.BatchRows && l.now.commits.size+l.now.events.size+l.now.receipts.size < batchBytes {
+	if l.current.rows < l.c.options.BatchRows && l.current.commits.size+l.current.events.size+l.current.receipts.size < batchBytes {
 		return nil
 	}
-	return l.hand(ctx)
+	return l.submitBatch(ctx)
 }
 
-// hand passes the batch on when somebody is free to send it.
-func (l *loader) hand(ctx context.Context) error {
-	b := l.now
+// submitBatch passes the batch on when somebody is free to send it.
+func (l *loader) submitBatch(ctx context.Context) error {
+	b := l.current
 	if b.rows == 0 {
 		return nil
 	}
 	b.done = make(chan struct{})
-	if l.handed != nil {
-		b.before = l.handed.done
+	if l.lastSubmitted != nil {
+		b.previousDone = l.lastSubmitted.done
 	} else {
 		begun := make(chan struct{})
 		close(begun)
-		b.before = begun
+		b.previousDone = begun
 	}
 	select {
 	case l.full <- b:
-	case <-l.broken:
-		return l.fault
+	case <-l.failed:
+		return l.err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	l.handed, l.now = b, newBatch(l.c.format)
+	l.lastSubmitted, l.current = b, newBatch(l.c.format)
 	return nil
 }
 
-func (l *loader) flush(ctx context.Context) (newest, error) {
-	if err := l.hand(ctx); err != nil {
-		return newest{}, err
+func (l *loader) flush(ctx context.Context) (rowSummary, error) {
+	if err := l.submitBatch(ctx); err != nil {
+		return rowSummary{}, err
 	}
-	if l.handed == nil {
+	if l.lastSubmitted == nil {
 		return l.c.durable, nil
 	}
 	select {
-	case <-l.handed.done:
-		return newest{cursor: l.handed.last, sum: l.handed.sum}, nil
-	case <-l.broken:
-		return newest{}, l.fault
+	case <-l.lastSubmitted.done:
+		return rowSummary{cursor: l.lastSubmitted.last, stateDigest: l.lastSubmitted.headDigest}, nil
+	case <-l.failed:
+		return rowSummary{}, l.err
 	case <-ctx.Done():
-		return newest{}, ctx.Err()
+		return rowSummary{}, ctx.Err()
 	}
 }
 
 func (l *loader) stop() {
-	l.ending()
+	l.cancel()
 	close(l.full)
 	l.running.Wait()
 }
@@ -112,32 +112,32 @@ const sendWait = batchBytes / (64 << 10) * time.Second
 
 var errBatchBefore = errors.New("the batch before this one failed")
 
-// send makes a batch durable, when the one before is, and if the head still stands where
+// commitBatch makes a batch durable, when the one before is, and if the head still stands where
 // the batch begins. A batch that need not wait takes two round trips.
-func (c *Candidate) send(ctx context.Context, b *batch, broken <-chan struct{}) error {
-	how := c.stance()
-	how.patience = c.options.LockWait + answerWait + sendWait
-	how.idle = how.patience + c.options.CommitWait // for the batch before; a candidate has no writers
-	return c.link.writing(ctx, how, "candidate batch", func(ctx context.Context, in *session) error {
-		inserts := b.inserts()
+func (c *Candidate) commitBatch(ctx context.Context, b *batch, broken <-chan struct{}) error {
+	how := c.txOptions()
+	how.silenceLimit = c.options.LockWait + answerWait + sendWait
+	how.idleLimit = how.silenceLimit + c.options.CommitWait // for the batch before; a candidate has no writers
+	return c.runner.withWriteTx(ctx, how, "candidate batch", func(ctx context.Context, in *session) error {
+		inserts := b.buildInserts()
 		select {
-		case <-b.before:
+		case <-b.previousDone:
 		default:
-			if err := in.stage(ctx, inserts); err != nil {
+			if err := in.stageInserts(ctx, inserts); err != nil {
 				return err
 			}
 		}
 		select {
-		case <-b.before:
+		case <-b.previousDone:
 		case <-broken:
 			return errBatchBefore
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		// Hosts that were given one operation id name their candidates alike, and only one of them leads.
-		in.queueLeading()
-		h := in.queuePlace("NULL::text", " FOR UPDATE")
-		in.check(func() error {
+		in.queueOwnerCheck()
+		h := in.queueHeadRow("NULL::text", " FOR UPDATE")
+		in.queueCheck(func() error {
 			if h.cursor == b.first-1 {
 				return nil
 			}
@@ -151,13 +151,13 @@ func (c *Candidate) send(ctx context.Context, b *batch, broken <-chan struct{}) 
 		in.queue(`UPDATE loopx_control_plane.authority_heads
 			SET provider_revision = $3, cursor = $3, head = $4::jsonb, updated_at = transaction_timestamp()
 			WHERE tenant_id = $1 AND goal_id = $2`, in.tenant, in.goal, b.last, b.head)
-		return repeated(in.flush(ctx))
+		return translateDuplicateOperation(in.flush(ctx))
 	})
 }
 
-// stage has the server parse the rows into temporary tables while it seals the batch before, and makes the
+// stageInserts has the server parse the rows into temporary tables while it seals the batch before, and makes the
 // inserts read from there.
-func (s *session) stage(ctx context.Context, inserts []insert) error {
+func (s *session) stageInserts(ctx context.Context, inserts []insert) error {
 	for i, rows := range inserts {
 		name := "loopx_migrate_staged_" + rows.table
 		s.queue("CREATE TEMPORARY TABLE "+name+" ON COMMIT DROP AS "+rows.query, rows.args...)

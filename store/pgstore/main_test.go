@@ -24,31 +24,31 @@ func TestMain(m *testing.M) {
 
 const testIdentity authority.Identity = "postgresql:11111111111111111111111111111111"
 
-// bench is an installed database with its three roles.
-type bench struct {
+// testDB is an installed database with its three roles.
+type testDB struct {
 	*pgtest.Database
 	runtime, operator string
 }
 
-// installed makes a database and installs schema, objects and roles.
-func installed(t testing.TB) *bench {
+// newTestDB makes a database and installs schema, objects and roles.
+func newTestDB(t testing.TB) *testDB {
 	t.Helper()
-	return installedOn(t, pgtest.New(t))
+	return newTestDBOn(t, pgtest.New(t))
 }
 
-func installedOn(t testing.TB, db *pgtest.Database) *bench {
+func newTestDBOn(t testing.TB, db *pgtest.Database) *testDB {
 	t.Helper()
-	b := withRoles(t, db)
+	b := newTestDBWithRoles(t, db)
 	b.install(t, testIdentity)
 	return b
 }
 
-func withRoles(t testing.TB, db *pgtest.Database) *bench {
+func newTestDBWithRoles(t testing.TB, db *pgtest.Database) *testDB {
 	t.Helper()
-	return &bench{Database: db, runtime: db.Role(t, "runtime"), operator: db.Role(t, "operator")}
+	return &testDB{Database: db, runtime: db.Role(t, "runtime"), operator: db.Role(t, "operator")}
 }
 
-func (b *bench) install(t testing.TB, id authority.Identity) {
+func (b *testDB) install(t testing.TB, id authority.Identity) {
 	t.Helper()
 	_, err := Install(context.Background(), Server{DSN: b.DSN(pgtest.Admin)},
 		InstallOptions{Identity: id, Runtime: []string{b.runtime}, Operators: []string{b.operator}})
@@ -60,7 +60,7 @@ func (b *bench) install(t testing.TB, id authority.Identity) {
 var goals atomic.Int64
 
 // store opens a Goal of tenant-a as the operator, for writing.
-func (b *bench) store(t testing.TB, goal string) *Store {
+func (b *testDB) store(t testing.TB, goal string) *Store {
 	t.Helper()
 	return openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: "tenant-a", GoalID: goal, Mode: ReadWrite})
 }
@@ -80,22 +80,22 @@ func freshGoal() string { return fmt.Sprintf("goal-%d", goals.Add(1)) }
 // commit appends a row that must be applied and returns the new head.
 func commit(t testing.TB, s authority.Store, on authority.Applied, operation string) authority.Applied {
 	t.Helper()
-	applied, err := s.Commit(context.Background(), request(on, operation))
+	applied, err := s.Commit(context.Background(), newCommitRequest(on, operation))
 	if err != nil {
 		t.Fatalf("commit %s: %v", operation, err)
 	}
 	return applied
 }
 
-func request(on authority.Applied, operation string) authority.CommitRequest {
+func newCommitRequest(on authority.Applied, operation string) authority.CommitRequest {
 	return authority.CommitRequest{Expected: on.Revision, OperationID: operation,
 		Events:     fmt.Appendf(nil, `[{"kind":"a","op":%q},{"kind":"b"}]`, operation),
 		Projection: fmt.Appendf(nil, `{"last":%q,"todos":[{"todo_id":"todo_a"}]}`, operation),
 		Receipts:   fmt.Appendf(nil, `[{"op":%q,"status":"applied"},{"n":1}]`, operation)}
 }
 
-// history commits n rows.
-func history(t testing.TB, s authority.Store, n int) authority.Applied {
+// commitHistory commits n rows.
+func commitHistory(t testing.TB, s authority.Store, n int) authority.Applied {
 	t.Helper()
 	var on authority.Applied
 	for i := range n {
@@ -113,7 +113,7 @@ func requireReason(t testing.TB, what string, err error, class authority.Class, 
 	return e
 }
 
-func audited(t testing.TB, s *Store) authority.Lineage {
+func requireAudit(t testing.TB, s *Store) authority.Lineage {
 	t.Helper()
 	lineage, err := s.Audit(context.Background(), nil, nil)
 	if err != nil {

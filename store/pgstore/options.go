@@ -49,7 +49,7 @@ type Server struct {
 	Pool *Pool
 }
 
-func (s *Server) fill() {
+func (s *Server) setDefaults() {
 	s.LockWait, s.ConnectWait = cmp.Or(s.LockWait, DefaultLockWait), cmp.Or(s.ConnectWait, DefaultConnectWait)
 	s.CommitWait, s.SettleWait = cmp.Or(s.CommitWait, DefaultCommitWait), cmp.Or(s.SettleWait, DefaultSettleWait)
 	if s.Pool != nil {
@@ -105,7 +105,7 @@ const (
 type Store struct {
 	authority.Named
 	options Options
-	link    *link
+	runner  *txRunner
 }
 
 var (
@@ -120,20 +120,20 @@ var (
 // id that is not trimmed non-empty text that PostgreSQL can hold, an identity of another
 // kind, and a connection string that is none (ReasonDSN).
 func Open(options Options) (*Store, error) {
-	options.Server.fill()
+	options.Server.setDefaults()
 	s := &Store{Named: authority.Name(authority.KindPostgreSQL, options.GoalID), options: options}
 	err := checkNames(options.Tenant, options.GoalID, options.ExpectedIdentity)
 	if err == nil {
 		err = checkQuarantine(options.Quarantine, options.Mode)
 	}
 	if err != nil {
-		return nil, s.answer("open", err, unreadable)
+		return nil, s.wrapError("open", err, defaultReadError)
 	}
-	if s.link, err = newLink(options.Server); err != nil {
-		return nil, s.answer("open", err, unreadable)
+	if s.runner, err = newTxRunner(options.Server); err != nil {
+		return nil, s.wrapError("open", err, defaultReadError)
 	}
-	s.link.tenant, s.link.goal, s.link.expected = options.Tenant, options.GoalID, options.ExpectedIdentity
-	s.link.aside, s.link.lead = options.Quarantine, options.Lead
+	s.runner.tenant, s.runner.goal, s.runner.expectedIdentity = options.Tenant, options.GoalID, options.ExpectedIdentity
+	s.runner.quarantineID, s.runner.lead = options.Quarantine, options.Lead
 	return s, nil
 }
 
@@ -141,7 +141,7 @@ func checkNames(tenant, goal string, expected authority.Identity) error {
 	if err := checkTenant(tenant); err != nil {
 		return err
 	}
-	if !holdable(goal) {
+	if !isStorableID(goal) {
 		return violation("goal id must be a non-empty trimmed string that PostgreSQL can hold").Field("goal_id")
 	}
 	if expected != "" && !expected.Valid(authority.KindPostgreSQL) {
@@ -151,19 +151,19 @@ func checkNames(tenant, goal string, expected authority.Identity) error {
 }
 
 func checkTenant(tenant string) error {
-	if holdable(tenant) {
+	if isStorableID(tenant) {
 		return nil
 	}
 	return refuse(authority.ClassFailed, ReasonTenant, "a tenant must be named: a non-empty trimmed text without NUL").Field("tenant_id")
 }
 
-// holdable reports whether an id is one to LoopX and a text to PostgreSQL.
-func holdable(id string) bool {
+// isStorableID reports whether an id is one to LoopX and a text to PostgreSQL.
+func isStorableID(id string) bool {
 	return canonical.ValidID(id) && utf8.ValidString(id) && !hasNUL(id)
 }
 
 // Close ends the store's connections, unless they belong to a Pool.
 func (s *Store) Close() error {
-	s.link.close()
+	s.runner.close()
 	return nil
 }

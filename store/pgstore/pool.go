@@ -54,7 +54,7 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 	if e := p.endpoints[key]; e != nil {
 		return e, nil
 	}
-	config, err := configure(server)
+	config, err := buildPoolConfig(server)
 	if err != nil {
 		return nil, err
 	}
@@ -73,29 +73,29 @@ type endpoint struct {
 	mu          sync.Mutex
 	pool        *pgxpool.Pool // made on first use
 	closed      bool
-	seen        sighting
+	observed    observation
 	orphans     []int64   // tags of locking transactions whose connection was lost
 	skipUntil   time.Time // the server missed a final limit
 	silentUntil time.Time // the server missed connectWait, so glances do not wait for it again
 }
 
-// sighting is what the latest transaction saw of the database.
-type sighting struct {
+// observation is what the latest transaction saw of the database.
+type observation struct {
 	layout
 	at     time.Time     // zero before the first
 	offset time.Duration // the server's clock minus ours
 }
 
-func (e *endpoint) latest() sighting {
+func (e *endpoint) lastObservation() observation {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.seen
+	return e.observed
 }
 
-func (e *endpoint) saw(s sighting) {
+func (e *endpoint) recordObservation(s observation) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen, e.silentUntil = s, time.Time{}
+	e.observed, e.silentUntil = s, time.Time{}
 }
 
 // connect opens a connection outside the pool.
@@ -115,7 +115,7 @@ const startingPause = 250 * time.Millisecond
 // awaitConnection gives a server connectWait to accept a connection. A database that wakes either keeps the
 // client waiting, or says that it is starting. Its errors are *connectError.
 func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(context.Context) (C, error)) (C, error) {
-	w := e.wait(ctx, e.connectWait)
+	w := e.startWait(ctx, e.connectWait)
 	conn, err := connect(w.ctx)
 	for starting := err; isStarting(err) && lockfile.Pause(w.ctx, startingPause) == nil; {
 		if conn, err = connect(w.ctx); err != nil && w.ctx.Err() != nil {
@@ -154,7 +154,7 @@ func isSilence(err error) bool {
 	return is && waited.Silent && waited.Blockers == ""
 }
 
-func (e *endpoint) open() (*pgxpool.Pool, error) {
+func (e *endpoint) openPool() (*pgxpool.Pool, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -184,7 +184,7 @@ func (e *endpoint) close() {
 
 // acquire takes a connection of the pool. Its errors are *connectError.
 func (e *endpoint) acquire(ctx context.Context) (conn *pgxpool.Conn, isNew bool, err error) {
-	pool, err := e.open()
+	pool, err := e.openPool()
 	if err != nil {
 		return nil, false, err
 	}

@@ -15,10 +15,10 @@ import (
 
 func TestPoolSurvivesTheEndOfAllItsConnections(t *testing.T) {
 	t.Parallel()
-	b, pool := installed(t), &Pool{}
+	b, pool := newTestDB(t), &Pool{}
 	defer pool.Close()
 	s := openStore(t, Options{Server: Server{DSN: b.DSN(b.runtime), Pool: pool}, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 1)
+	on := commitHistory(t, s, 1)
 	var views []authority.View
 	for range 4 {
 		view, err := s.View(t.Context())
@@ -41,7 +41,7 @@ func TestPoolSurvivesTheEndOfAllItsConnections(t *testing.T) {
 // The server has no time-out for a request that arrives in part, and holds the locks that its beginning took.
 func TestLostTransactionDoesNotKeepItsLocks(t *testing.T) {
 	t.Parallel()
-	b := installed(t)
+	b := newTestDB(t)
 	var armed atomic.Bool
 	network := &pgtest.Network{OnRequest: func() pgtest.Silence {
 		if armed.Swap(false) {
@@ -50,7 +50,7 @@ func TestLostTransactionDoesNotKeepItsLocks(t *testing.T) {
 		return pgtest.NoSilence
 	}}
 	s := openStore(t, Options{Server: Server{DSN: b.URL(b.operator, network.Start(t, b.Cluster))}, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
-	on := history(t, s, 1)
+	on := commitHistory(t, s, 1)
 	limit, reach := context.WithCancel(t.Context())
 	go func() {
 		defer reach()
@@ -68,13 +68,13 @@ func TestLostTransactionDoesNotKeepItsLocks(t *testing.T) {
 
 func TestWritingTransactionSetsWhatItDependsOn(t *testing.T) {
 	t.Parallel()
-	b := installed(t)
+	b := newTestDB(t)
 	b.Exec(t, "ALTER DATABASE "+b.Name+" SET synchronous_commit = off", "ALTER DATABASE "+b.Name+" SET row_security = off")
 	s := b.store(t, freshGoal())
-	history(t, s, 1)
+	commitHistory(t, s, 1)
 	var got string
-	err := s.link.reading(t.Context(), change, func(in *session) error {
-		return in.row(t.Context(), []any{&got}, `SELECT concat_ws(' ', current_setting('synchronous_commit'), current_setting('lock_timeout'),
+	err := s.runner.withReadTx(t.Context(), writeTx, func(in *session) error {
+		return in.queryRow(t.Context(), []any{&got}, `SELECT concat_ws(' ', current_setting('synchronous_commit'), current_setting('lock_timeout'),
 			current_setting('idle_in_transaction_session_timeout'), current_setting('statement_timeout'))`)
 	})
 	if want := "on 5s 10100ms 35100ms"; err != nil || got != want {

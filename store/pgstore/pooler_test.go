@@ -127,7 +127,7 @@ func (p *pooler) answer(client *pgproto3.Backend, server *pgproto3.Frontend) (bo
 // TestThroughAPooler: two stores share one backend by the transaction, each with its own
 // tenant, and the doctor says so.
 func TestThroughAPooler(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	p := startPooler(t, b.DSN(b.operator))
 	dsn := b.URL(b.operator, p.listener.Addr().(*net.TCPAddr).Port)
 	found, err := Doctor(t.Context(), Server{DSN: dsn}, DoctorOptions{Runtime: b.runtime})
@@ -144,7 +144,7 @@ func TestThroughAPooler(t *testing.T) {
 		both.Go(func() {
 			var on authority.Applied
 			for range 5 {
-				applied, err := s.Commit(context.Background(), request(on, "op-"+on.Cursor.String()))
+				applied, err := s.Commit(context.Background(), newCommitRequest(on, "op-"+on.Cursor.String()))
 				if err != nil {
 					t.Errorf("%s: %v", tenant, err)
 					return

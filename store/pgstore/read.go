@@ -12,7 +12,7 @@ import (
 // schema or malformed is ClassFailed/ReasonIdentityInvalid.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	var id authority.Identity
-	err := s.link.reading(ctx, snapshot, func(in *session) error {
+	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		if err := in.flush(ctx); err != nil {
 			return err
 		}
@@ -22,34 +22,34 @@ func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	if said, is := errors.AsType[*refusal](err); is && said.Made.Reason == authority.ReasonProtocolViolation {
 		said.Made.Reason = authority.ReasonIdentityInvalid
 	}
-	unavailable := unreadable
+	unavailable := defaultReadError
 	unavailable.Reason = authority.ReasonIdentityUnavailable
-	return id, s.answer("identity", err, unavailable)
+	return id, s.wrapError("identity", err, unavailable)
 }
 
 // Load returns the head. A Goal without a head row, or with an empty one, is ClassMissing.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	return reply(ctx, s, "load", s.read, loadHead)
+	return querySnapshot(ctx, s, "load", s.withSnapshot, loadHead)
 }
 
-// read runs work on a snapshot of its own.
-func (s *Store) read(ctx context.Context, work func(*session) error) error {
-	return s.link.reading(ctx, snapshot, work)
+// withSnapshot runs work on a snapshot of its own.
+func (s *Store) withSnapshot(ctx context.Context, work func(*session) error) error {
+	return s.runner.withReadTx(ctx, snapshotTx, work)
 }
 
 func loadHead(ctx context.Context, s *session) (authority.Head, error) {
-	h, err := s.head(ctx)
+	h, err := s.readHead(ctx)
 	if err != nil {
 		return authority.Head{}, err
 	}
-	return h.loaded(s.identity)
+	return h.toHead(s.identity)
 }
 
-func (h headRow) loaded(id authority.Identity) (authority.Head, error) {
+func (h headRow) toHead(id authority.Identity) (authority.Head, error) {
 	if h.cursor == 0 {
 		return authority.Head{}, authority.Missing()
 	}
-	now := h.applied(id)
+	now := h.toApplied(id)
 	return authority.Head{Cursor: now.Cursor, Revision: now.Revision, Projection: h.projection}, nil
 }
 
@@ -60,39 +60,39 @@ type headRow struct {
 	projection       authority.Canonical
 }
 
-func (h headRow) applied(id authority.Identity) authority.Applied {
+func (h headRow) toApplied(id authority.Identity) authority.Applied {
 	if h.cursor == 0 {
 		return authority.Applied{}
 	}
 	return authority.Applied{Cursor: authority.Cursor(h.cursor), Revision: revisionOf(id, h.revision)}
 }
 
-// head reads the head row.
-func (s *session) head(ctx context.Context) (headRow, error) {
+// readHead reads the head row.
+func (s *session) readHead(ctx context.Context) (headRow, error) {
 	h := s.queueHead()
 	err := s.flush(ctx)
 	return *h, err
 }
 
 func (s *session) queueHead() *headRow {
-	h := s.queuePlace("head::text", "")
-	s.check(func() (err error) {
+	h := s.queueHeadRow("head::text", "")
+	s.queueCheck(func() (err error) {
 		if h.cursor != 0 {
-			h.projection, err = objectOf("authority_heads.head", sentenceHeadObject, h.text)
+			h.projection, err = canonicalObject("authority_heads.head", sentenceHeadObject, h.text)
 		}
-		return placed(err, h.cursor, "")
+		return withRowPosition(err, h.cursor, "")
 	})
 	return h
 }
 
-// queuePlace reads cursor and revision of the head, and what else column says.
-func (s *session) queuePlace(column, locking string) *headRow {
+// queueHeadRow reads cursor and revision of the head, and what else column says.
+func (s *session) queueHeadRow(column, locking string) *headRow {
 	h := &headRow{}
-	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, placeQuery(column, locking), s.tenant, s.goal)
+	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), s.tenant, s.goal)
 	return h
 }
 
-func placeQuery(column, locking string) string {
+func headRowQuery(column, locking string) string {
 	return "SELECT cursor, provider_revision, " + column + " FROM loopx_control_plane.authority_heads AS h WHERE tenant_id = $1 AND goal_id = $2" + locking
 }
 
@@ -102,10 +102,10 @@ func placeQuery(column, locking string) string {
 // another id.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkReceiptID(operationID); err != nil {
-		return authority.Receipt{}, s.answer("receipt", err, unreadable)
+		return authority.Receipt{}, s.wrapError("receipt", err, defaultReadError)
 	}
-	return reply(ctx, s, "receipt", s.read, func(ctx context.Context, in *session) (authority.Receipt, error) {
-		return in.receipt(ctx, operationID)
+	return querySnapshot(ctx, s, "receipt", s.withSnapshot, func(ctx context.Context, in *session) (authority.Receipt, error) {
+		return in.readReceipt(ctx, operationID)
 	})
 }
 
@@ -115,29 +115,29 @@ func checkReceiptID(id string) error {
 		return refuse(authority.ClassFailed, authority.ReasonInvalidOperationID, sentenceReceiptID).Field("operation_id")
 	case hasNUL(id):
 		return refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnavailable).Field("operation_id")
-	case unholdable(id) != "":
+	case unstorableReason(id) != "":
 		return authority.Missing()
 	}
 	return nil
 }
 
-func (s *session) receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
-	found, err := s.operation(ctx, operationID)
+func (s *session) readReceipt(ctx context.Context, operationID string) (authority.Receipt, error) {
+	found, err := s.readOperation(ctx, operationID)
 	return authority.Receipt{Cursor: found.Cursor, Revision: found.Revision, Receipts: found.Receipts}, err
 }
 
-// operation reads what an operation wrote, of v1 without the state.
-func (s *session) operation(ctx context.Context, id string) (t authority.Transaction, err error) {
+// readOperation reads what an operation wrote, of v1 without the state.
+func (s *session) readOperation(ctx context.Context, id string) (t authority.Transaction, err error) {
 	if s.format == FormatV1 {
 		receipts := map[string]authority.Receipt{}
-		err := s.provedReceipts(ctx, []string{id}, receipts)
+		err := s.readAuditedReceipts(ctx, []string{id}, receipts)
 		found, there := receipts[id]
 		if err == nil && !there {
 			err = authority.Missing()
 		}
 		return authority.Transaction{Cursor: found.Cursor, Revision: found.Revision, OperationID: id, Receipts: found.Receipts}, err
 	}
-	found, err := s.records(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
+	found, err := s.readCommits(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id = $3", s.tenant, s.goal, id)
 	if err != nil {
 		return t, err
 	}
@@ -147,41 +147,41 @@ func (s *session) operation(ctx context.Context, id string) (t authority.Transac
 	return found[0], nil
 }
 
-// written reads all that an operation wrote; nothing is no error.
-func (s *session) written(ctx context.Context, id string) ([]authority.Transaction, error) {
-	found, err := s.operation(ctx, id)
+// readFullCommit reads all that an operation wrote; nothing is no error.
+func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Transaction, error) {
+	found, err := s.readOperation(ctx, id)
 	if class, _ := authority.DraftReason(err); class == authority.ClassMissing {
 		return nil, nil
 	}
 	if err != nil || s.format != FormatV1 {
 		return []authority.Transaction{found}, err
 	}
-	return s.page(ctx, int64(found.Cursor-1), 1)
+	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
 
-// page reads n rows after a cursor. Rows of v1 are read from the grid on.
-func (s *session) page(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
+// readPage reads n rows after a cursor. Rows of v1 are read from the grid on.
+func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
 	from := after
 	if s.format == FormatV1 {
-		from -= after % grid
+		from -= after % checkpointInterval
 	}
-	s.states = projections{rebuilder: s.states.rebuilder, length: s.states.length}
-	rows, err := s.records(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4",
+	s.states = stateReader{rebuilder: s.states.rebuilder, length: s.states.length}
+	rows, err := s.readCommits(ctx, " WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor > $3 ORDER BY c.cursor LIMIT $4",
 		s.tenant, s.goal, from, n+after-from)
 	return rows[min(int(after-from), len(rows)):], err
 }
 
-// records reads rows and brings them into canonical form.
-func (s *session) records(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
+// readCommits reads rows and brings them into canonical form.
+func (s *session) readCommits(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
 	s.queueEach(func(values [][]byte) error {
-		var r record
+		var r commitRow
 		if err := r.scan(values); err != nil {
 			return err
 		}
-		t, err := r.transaction(s.identity, &s.states)
+		t, err := r.toTransaction(s.identity, &s.states)
 		found = append(found, t)
 		return err
-	}, "SELECT "+recordColumns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
+	}, "SELECT "+commitColumns+" FROM loopx_control_plane.authority_commits AS c"+where, args...)
 	if err := s.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -192,22 +192,22 @@ func (s *session) records(ctx context.Context, where string, args ...any) (found
 // head. Within a page it proves what LoopX proves; an edited row passes. See Audit.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
-		return authority.Page{}, s.answer("scan", err, unreadable)
+		return authority.Page{}, s.wrapError("scan", err, defaultReadError)
 	}
-	return reply(ctx, s, "scan", s.read, func(ctx context.Context, in *session) (authority.Page, error) {
-		return in.scan(ctx, after, limit)
+	return querySnapshot(ctx, s, "scan", s.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
+		return in.scanPage(ctx, after, limit)
 	})
 }
 
-func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
+func (s *session) scanPage(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	const beyondAny = 1 << 62 // keeps the numbers within bigint
 	h := s.queueHead()
 	headRead := false
-	s.check(func() error {
+	s.queueCheck(func() error {
 		headRead = true
 		return nil
 	})
-	rows, unread := s.page(ctx, int64(min(after, beyondAny)), min(int64(limit), beyondAny)+1)
+	rows, unread := s.readPage(ctx, int64(min(after, beyondAny)), min(int64(limit), beyondAny)+1)
 	if !headRead {
 		return authority.Page{}, unread
 	}
@@ -222,14 +222,14 @@ func (s *session) scan(ctx context.Context, after authority.Cursor, limit int) (
 	if unread != nil {
 		return authority.Page{}, unread
 	}
-	if err := s.lineage(rows[:min(want, int64(len(rows)))], after, want, *h); err != nil {
+	if err := s.verifyPage(rows[:min(want, int64(len(rows)))], after, want, *h); err != nil {
 		return authority.Page{}, err
 	}
 	return b.Page(rows[:b.Length()]), nil
 }
 
-// lineage is what LoopX proves of a page.
-func (s *session) lineage(rows []authority.Transaction, after authority.Cursor, want int64, h headRow) error {
+// verifyPage is what LoopX proves of a page.
+func (s *session) verifyPage(rows []authority.Transaction, after authority.Cursor, want int64, h headRow) error {
 	if int64(len(rows)) != want {
 		return violation(sentenceScanCover).Field("authority_commits.cursor")
 	}

@@ -8,11 +8,11 @@ import (
 
 // A Goal that was released is taken back only while nobody wrote to it since.
 func TestRecallOfALiveGoal(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	o := b.candidate(b.operator, freshGoal())
 	s := b.store(t, o.GoalID)
 	fill(t, createCandidate(t, o), 20)
-	released := at(audited(t, s))
+	released := lastApplied(requireAudit(t, s))
 	recall := func(expected authority.Applied) error {
 		return s.RecallCandidate(t.Context(), o.CandidateID,
 			expected)
@@ -33,7 +33,7 @@ func TestRecallOfALiveGoal(t *testing.T) {
 	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, released); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(21, "by-loopx"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(21, "by-loopx"); err != nil {
 		t.Fatal(err)
 	}
 	before := contents(t, s)
@@ -47,7 +47,7 @@ func TestRecallOfALiveGoal(t *testing.T) {
 	if contents(t, s) != before {
 		t.Error("the live Goal was changed")
 	}
-	if err := b.loopx(t, o.GoalID, "").commit(22, "goes-on"); err != nil {
+	if err := b.newLoopXWriter(t, o.GoalID, "").commit(22, "goes-on"); err != nil {
 		t.Errorf("LoopX's next commit: %v", err)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// record is a row of authority_commits with its events and receipts, as the server
+// commitRow is a row of authority_commits with its events and receipts, as the server
 // printed them: jsonb text, which is legal JSON in another order and spelling.
-type record struct {
+type commitRow struct {
 	cursor     int64
 	revision   int64
 	operation  string
@@ -20,19 +20,19 @@ type record struct {
 	events     [][]byte
 	receipts   [][]byte
 
-	delta      []byte // of v1: what changed since the row before, nil on the grid
-	digest     []byte // of v1: SHA-256 of the state in hexadecimal
-	checkpoint []byte // of v1: the state beside the row
-	sealed     []byte // of v1: the digest beside that
+	delta            []byte // of v1: what changed since the row before, nil on the grid
+	digest           []byte // of v1: SHA-256 of the state in hexadecimal
+	checkpoint       []byte // of v1: the state beside the row
+	checkpointDigest []byte // of v1: the digest beside that
 }
 
-// formColumns stands in a query for the columns of v1, which v0 has not.
-const formColumns = "@form"
+// v1ColumnsPlaceholder stands in a query for the columns of v1, which v0 has not.
+const v1ColumnsPlaceholder = "@form"
 
-const noColumns = "NULL::text AS delta, NULL::text AS digest, NULL::text AS checkpoint, NULL::text AS sealed"
+const nullV1Columns = "NULL::text AS delta, NULL::text AS digest, NULL::text AS checkpoint, NULL::text AS sealed"
 
-var formOf = map[authority.Format]string{
-	FormatV0: noColumns,
+var v1ColumnsByFormat = map[authority.Format]string{
+	FormatV0: nullV1Columns,
 	FormatV1: `c.delta::text, c.projection_digest,
 	(SELECT k.projection::text FROM loopx_control_plane.authority_checkpoints AS k
 		WHERE k.tenant_id = c.tenant_id AND k.goal_id = c.goal_id AND k.cursor = c.cursor),
@@ -40,54 +40,54 @@ var formOf = map[authority.Format]string{
 		WHERE k.tenant_id = c.tenant_id AND k.goal_id = c.goal_id AND k.cursor = c.cursor)`,
 }
 
-// recordWidth is how many columns a record has.
-const recordWidth = 10
+// commitColumnCount is how many columns a record has.
+const commitColumnCount = 10
 
-// recordColumns are what a record is read from; c is authority_commits.
-const recordColumns = `c.cursor, c.provider_revision, c.operation_id, c.projection::text,
+// commitColumns are what a record is read from; c is authority_commits.
+const commitColumns = `c.cursor, c.provider_revision, c.operation_id, c.projection::text,
 	ARRAY(SELECT e.event::text FROM loopx_control_plane.authority_events AS e
 		WHERE e.tenant_id = c.tenant_id AND e.goal_id = c.goal_id AND e.cursor = c.cursor ORDER BY e.event_index),
 	ARRAY(SELECT r.receipt::text FROM loopx_control_plane.authority_receipts AS r
-		WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index), ` + formColumns
+		WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index), ` + v1ColumnsPlaceholder
 
-var errWire = errors.New("the server sent a value in an unexpected form")
+var errWireFormat = errors.New("the server sent a value in an unexpected form")
 
 // scan reads the binary values of recordColumns. Its slices are the driver's and live
 // until the next row.
-func (r *record) scan(raw [][]byte) (err error) {
-	if len(raw) < recordWidth || len(raw[0]) != 8 || len(raw[1]) != 8 {
-		return errWire
+func (r *commitRow) scan(raw [][]byte) (err error) {
+	if len(raw) < commitColumnCount || len(raw[0]) != 8 || len(raw[1]) != 8 {
+		return errWireFormat
 	}
 	r.cursor, r.revision = int64(binary.BigEndian.Uint64(raw[0])), int64(binary.BigEndian.Uint64(raw[1]))
 	r.operation, r.projection = string(raw[2]), raw[3]
-	r.delta, r.digest, r.checkpoint, r.sealed = raw[6], raw[7], raw[8], raw[9]
-	if r.events, err = arrayOf(raw[4]); err != nil {
+	r.delta, r.digest, r.checkpoint, r.checkpointDigest = raw[6], raw[7], raw[8], raw[9]
+	if r.events, err = decodeArray(raw[4]); err != nil {
 		return err
 	}
-	r.receipts, err = arrayOf(raw[5])
+	r.receipts, err = decodeArray(raw[5])
 	return err
 }
 
-// arrayOf reads PostgreSQL's binary form of a one-dimensional array without nulls.
-func arrayOf(raw []byte) ([][]byte, error) {
+// decodeArray reads PostgreSQL's binary form of a one-dimensional array without nulls.
+func decodeArray(raw []byte) ([][]byte, error) {
 	if len(raw) < 12 {
-		return nil, errWire
+		return nil, errWireFormat
 	}
 	if binary.BigEndian.Uint32(raw) == 0 { // no dimension: an empty array
 		return nil, nil
 	}
 	if len(raw) < 20 || binary.BigEndian.Uint32(raw) != 1 {
-		return nil, errWire
+		return nil, errWireFormat
 	}
 	elements := make([][]byte, binary.BigEndian.Uint32(raw[12:]))
 	raw = raw[20:]
 	for i := range elements {
 		if len(raw) < 4 {
-			return nil, errWire
+			return nil, errWireFormat
 		}
 		n := int32(binary.BigEndian.Uint32(raw))
 		if n < 0 || len(raw) < 4+int(n) {
-			return nil, errWire
+			return nil, errWireFormat
 		}
 		elements[i], raw = raw[4:4+n], raw[4+n:]
 	}
@@ -98,9 +98,9 @@ func revisionOf(id authority.Identity, n int64) authority.Revision {
 	return authority.Revision(string(id) + ":" + strconv.FormatInt(n, 10))
 }
 
-// projections brings the projections of consecutive rows into canonical form: most of what
+// stateReader brings the projections of consecutive rows into canonical form: most of what
 // the server prints is what it printed for the row before.
-type projections struct {
+type stateReader struct {
 	rebuilder *canonical.Rebuilder // made for the first row
 	length    int                  // of the newest one
 
@@ -109,7 +109,7 @@ type projections struct {
 	tree   *canonical.State    // the same, taken apart for the delta that follows
 }
 
-func (p *projections) of(text []byte) (authority.Canonical, error) {
+func (p *stateReader) canonicalize(text []byte) (authority.Canonical, error) {
 	if p.rebuilder == nil {
 		p.rebuilder = canonical.NewRebuilder()
 	}
@@ -119,35 +119,35 @@ func (p *projections) of(text []byte) (authority.Canonical, error) {
 		p.length = len(object)
 		return object, nil
 	}
-	return objectOf("authority_commits.projection", "transaction projection must be an object", text)
+	return canonicalObject("authority_commits.projection", "transaction projection must be an object", text)
 }
 
-// transaction brings a record into canonical form, in LoopX's order of checks.
-func (r *record) transaction(id authority.Identity, states *projections) (authority.Transaction, error) {
+// toTransaction brings a record into canonical form, in LoopX's order of checks.
+func (r *commitRow) toTransaction(id authority.Identity, states *stateReader) (authority.Transaction, error) {
 	var t authority.Transaction
 	if !canonical.ValidID(r.operation) {
 		return t, violation(sentenceOperation).Field("authority_commits.operation_id").At(uint64(r.cursor)).Operation(r.operation)
 	}
 	t = authority.Transaction{Cursor: authority.Cursor(r.cursor), Revision: revisionOf(id, r.revision), OperationID: r.operation}
 	var err error
-	if t.Events, err = listOf("events", "authority_events.event", r.events); err == nil {
-		t.Projection, err = states.next(r)
+	if t.Events, err = canonicalList("events", "authority_events.event", r.events); err == nil {
+		t.Projection, err = states.stateAfter(r)
 	}
 	if err == nil {
-		t.Receipts, err = listOf("receipts", "authority_receipts.receipt", r.receipts)
+		t.Receipts, err = canonicalList("receipts", "authority_receipts.receipt", r.receipts)
 	}
-	return t, placed(err, r.cursor, r.operation)
+	return t, withRowPosition(err, r.cursor, r.operation)
 }
 
-func placed(err error, cursor int64, operation string) error {
+func withRowPosition(err error, cursor int64, operation string) error {
 	if said, is := errors.AsType[*refusal](err); is {
 		said.Made.Cursor, said.Made.OperationID = authority.Cursor(cursor), operation
 	}
 	return err
 }
 
-// listOf prints the canonical list of values that are one row each.
-func listOf(name, column string, values [][]byte) (authority.Canonical, error) {
+// canonicalList prints the canonical list of values that are one row each.
+func canonicalList(name, column string, values [][]byte) (authority.Canonical, error) {
 	list := []byte{'['}
 	for i, value := range values {
 		if i > 0 {
@@ -156,7 +156,7 @@ func listOf(name, column string, values [][]byte) (authority.Canonical, error) {
 		from := len(list)
 		var err error
 		if list, err = canonical.Append(list, value); err != nil {
-			return nil, notJSON(column, err)
+			return nil, invalidJSONError(column, err)
 		}
 		if canonical.Kind(list[from:]) != canonical.Object {
 			return nil, violation(fmt.Sprintf("transaction %s[%d] must be an object", name, i)).Field(column + "[" + strconv.Itoa(i) + "]")
@@ -165,10 +165,10 @@ func listOf(name, column string, values [][]byte) (authority.Canonical, error) {
 	return append(list, ']'), nil
 }
 
-func objectOf(column, sentence string, text []byte) (authority.Canonical, error) {
+func canonicalObject(column, sentence string, text []byte) (authority.Canonical, error) {
 	made, err := canonical.Append(nil, text)
 	if err != nil {
-		return nil, notJSON(column, err)
+		return nil, invalidJSONError(column, err)
 	}
 	if canonical.Kind(made) != canonical.Object {
 		return nil, violation(sentence).Field(column)
@@ -176,9 +176,9 @@ func objectOf(column, sentence string, text []byte) (authority.Canonical, error)
 	return made, nil
 }
 
-// notJSON is jsonb that is no value to LoopX: a number beyond a double, or text nested so
+// invalidJSONError is jsonb that is no value to LoopX: a number beyond a double, or text nested so
 // deep that its stack ends, which LoopX reports as a store that cannot be read.
-func notJSON(column string, err error) *refusal {
+func invalidJSONError(column string, err error) *refusal {
 	if _, is := errors.AsType[*canonical.DepthError](err); is {
 		return refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnavailable).Field(column).Because(err)
 	}

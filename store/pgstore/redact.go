@@ -21,14 +21,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
-// ourMark starts every message that functions of ours raise.
-const ourMark = "loopx_migrate_"
+// functionErrorPrefix starts every message that functions of ours raise.
+const functionErrorPrefix = "loopx_migrate_"
 
 // serverError is what may be told of an error of the server: its code, the objects it
 // names, and its message when the message is ours. Messages of the server quote values.
 type serverError struct {
-	code, table, column, constraint, said string
-	cause                                 diagnosis.Cause
+	code, table, column, constraint, message string
+	cause                                    diagnosis.Cause
 }
 
 // Error says code and place.
@@ -36,7 +36,7 @@ func (e *serverError) Error() string {
 	var b strings.Builder
 	b.WriteString("the server answered SQLSTATE ")
 	b.WriteString(e.code)
-	for _, part := range []struct{ name, value string }{{"table", e.table}, {"column", e.column}, {"constraint", e.constraint}, {"message", e.said}} {
+	for _, part := range []struct{ name, value string }{{"table", e.table}, {"column", e.column}, {"constraint", e.constraint}, {"message", e.message}} {
 		if part.value != "" {
 			b.WriteString(", " + part.name + " " + part.value)
 		}
@@ -55,13 +55,13 @@ func (e *serverError) Diagnosis() diagnosis.Cause { return e.cause }
 
 // driverError is what may be told of any other error of the driver: which kind it was.
 type driverError struct {
-	said       string
+	message    string
 	cause      error // one of the errors that say nothing of the connection, or nil
 	unanswered bool
 }
 
 // Error says the kind.
-func (e *driverError) Error() string { return e.said }
+func (e *driverError) Error() string { return e.message }
 
 // Unanswered reports whether the network failed, as opposed to the driver or what it was given.
 func (e *driverError) Unanswered() bool { return e.unanswered }
@@ -78,65 +78,65 @@ func (e *connectError) Error() string { return e.err.Error() }
 // Unwrap returns the driver's error.
 func (e *connectError) Unwrap() error { return e.err }
 
-// redacted is an error without anything that a connection string, a password or a row
+// redactError is an error without anything that a connection string, a password or a row
 // could have put into its text. Errors of this tool's own pass.
-func redacted(err error) error {
+func redactError(err error) error {
 	if err == nil {
 		return nil
 	}
 	if many, joined := err.(interface{ Unwrap() []error }); joined {
 		var told []error
 		for _, one := range many.Unwrap() {
-			told = append(told, redacted(one))
+			told = append(told, redactError(one))
 		}
 		return errors.Join(told...)
 	}
 	if waited, is := errors.AsType[*deadline.Error](err); is {
-		return &deadline.Error{Blockers: waited.Blockers, Silent: waited.Silent, Err: redacted(waited.Err)}
+		return &deadline.Error{Blockers: waited.Blockers, Silent: waited.Silent, Err: redactError(waited.Err)}
 	}
-	if ours(err) {
+	if isSafeToShow(err) {
 		return err
 	}
 	if server, is := errors.AsType[*pgconn.PgError](err); is {
 		told := &serverError{code: server.Code, table: server.TableName, column: server.ColumnName, constraint: server.ConstraintName,
 			cause: diagnosis.OfAnswer(server.Code, server.Message)}
-		if known, is := errors.AsType[*explained](err); is {
+		if known, is := errors.AsType[*diagnosedError](err); is {
 			told.cause = known.cause
 		}
-		if strings.HasPrefix(server.Message, ourMark) || strings.HasPrefix(server.Message, "permission denied for ") { // that names an object
-			told.said = server.Message
+		if strings.HasPrefix(server.Message, functionErrorPrefix) || strings.HasPrefix(server.Message, "permission denied for ") { // that names an object
+			told.message = server.Message
 		}
 		if name := rejectedParameter().FindStringSubmatch(server.Message); name != nil {
-			told.said = "the connection parameter " + name[1] + " is rejected; correct or remove it"
+			told.message = "the connection parameter " + name[1] + " is rejected; correct or remove it"
 		}
 		return told
 	}
 	for _, known := range []error{context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(err, known) {
-			return &driverError{said: known.Error(), cause: known}
+			return &driverError{message: known.Error(), cause: known}
 		}
 	}
-	if cause, found := connectionFault(err); found {
-		return &driverError{said: cause.What, cause: cause}
+	if cause, found := diagnoseConnectError(err); found {
+		return &driverError{message: cause.What, cause: cause}
 	}
-	if fault := networkFault(err); fault != "" {
+	if fault := describeNetworkError(err); fault != "" {
 		return &driverError{fault, errnoOf(err), true}
 	}
-	return &driverError{said: kindOf(err)}
+	return &driverError{message: describeDriverError(err)}
 }
 
-// explained is an error of the server whose cause its code alone does not tell.
-type explained struct {
+// diagnosedError is an error of the server whose cause its code alone does not tell.
+type diagnosedError struct {
 	error
 	cause diagnosis.Cause
 }
 
 // Unwrap returns the server's error.
-func (e *explained) Unwrap() error { return e.error }
+func (e *diagnosedError) Unwrap() error { return e.error }
 
-// connectionFault recognizes why a server that may be running could not be connected to. The driver has no types
+// diagnoseConnectError recognizes why a server that may be running could not be connected to. The driver has no types
 // for most of these errors.
-func connectionFault(err error) (cause diagnosis.Cause, found bool) {
+func diagnoseConnectError(err error) (cause diagnosis.Cause, found bool) {
 	if _, connecting := errors.AsType[*pgconn.ConnectError](err); !connecting {
 		return cause, false
 	}
@@ -166,18 +166,18 @@ var rejectedParameter = sync.OnceValue(func() *regexp.Regexp {
 		`unsupported startup parameter(?: in options)?: )([\w.]+)`)
 })
 
-// ours reports whether an error was made here and holds nothing of the driver's.
-func ours(err error) bool {
+// isSafeToShow reports whether an error was made here and holds nothing of the driver's.
+func isSafeToShow(err error) bool {
 	var depth *canonical.DepthError
 	var syntax *canonical.SyntaxError
 	var server *serverError
 	var driver *driverError
 	return errors.As(err, &depth) || errors.As(err, &syntax) || errors.As(err, &server) || errors.As(err, &driver) ||
 		errors.Is(err, canonical.ErrNumberRange) || errors.Is(err, fs.ErrClosed) ||
-		errors.Is(err, errWire) || errors.Is(err, errRolledBack) || errors.Is(err, errLayout) || errors.Is(err, errEnded)
+		errors.Is(err, errWireFormat) || errors.Is(err, errRolledBack) || errors.Is(err, errLayout) || errors.Is(err, errEnded)
 }
 
-func networkFault(err error) string {
+func describeNetworkError(err error) string {
 	var timeout net.Error
 	var dns *net.DNSError
 	var errno syscall.Errno
@@ -194,7 +194,7 @@ func networkFault(err error) string {
 	return ""
 }
 
-func kindOf(err error) string {
+func describeDriverError(err error) string {
 	if _, is := errors.AsType[*pgconn.ParseConfigError](err); is {
 		return pgurl.Explain(err)
 	}
@@ -211,8 +211,8 @@ func errnoOf(err error) error {
 	return nil
 }
 
-// codeOf is the SQLSTATE of a server's error, empty for any other.
-func codeOf(err error) string {
+// sqlStateOf is the SQLSTATE of a server's error, empty for any other.
+func sqlStateOf(err error) string {
 	if server, is := errors.AsType[*pgconn.PgError](err); is {
 		return server.Code
 	}

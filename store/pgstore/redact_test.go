@@ -57,7 +57,7 @@ func requireSilent(t *testing.T, what string, err error, secrets ...string) {
 
 // TestErrorsTellNoSecrets breaks every way in, with a password that must not come out.
 func TestErrorsTellNoSecrets(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestErrorsTellNoSecrets(t *testing.T) {
 		s := openStore(t, Options{Server: Server{DSN: dsn, ConnectWait: 5 * time.Second}, Tenant: "t", GoalID: "g", Mode: ReadWrite})
 		_, err := s.Load(t.Context())
 		requireSilent(t, name+": load", err, secret, b.Password(), dead)
-		_, err = s.Commit(t.Context(), request(authority.Applied{}, "op-1"))
+		_, err = s.Commit(t.Context(), newCommitRequest(authority.Applied{}, "op-1"))
 		requireSilent(t, name+": commit", err, secret, b.Password(), dead)
 		_, err = Doctor(t.Context(), s.options.Server, DoctorOptions{})
 		requireSilent(t, name+": doctor", err, secret, b.Password(), dead)
@@ -95,7 +95,7 @@ func TestErrorsTellNoSecrets(t *testing.T) {
 
 // What an operator meets of a server says what it comes from, and what helps.
 func TestErrorsSayWhatToDo(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	role := b.Role(t, "plain")
 	dsn := func(more string) string {
 		return "postgres://" + role + ":" + b.Password() + fmt.Sprintf("@127.0.0.1:%d/", b.Port()) + more
@@ -119,7 +119,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		}
 		s, err := Open(Options{Server: Server{DSN: c.dsn}, Tenant: "t", GoalID: "g", Mode: ReadWrite})
 		if err == nil {
-			_, err = s.Commit(t.Context(), request(authority.Applied{}, "op-1"))
+			_, err = s.Commit(t.Context(), newCommitRequest(authority.Applied{}, "op-1"))
 		}
 		var all strings.Builder
 		for e := err; e != nil; e = errors.Unwrap(e) {
@@ -129,19 +129,19 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 			t.Errorf("%s: %s\nwant %s", c.before, all.String(), c.said)
 		}
 	}
-	if said := redacted(&pgconn.PgError{Code: "57014", Message: secret}).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
+	if said := redactError(&pgconn.PgError{Code: "57014", Message: secret}).Error(); !strings.Contains(said, "statement_timeout") || strings.Contains(said, secret) {
 		t.Errorf("57014: %s", said)
 	}
 }
 
 // TestErrorsTellNoRows: the server quotes values in its messages; they end there.
 func TestErrorsTellNoRows(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 1)
+	on := commitHistory(t, s, 1)
 	b.Exec(t, fmt.Sprintf(`CREATE FUNCTION public.tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'told: %%', NEW.receipt; END $$;
 		CREATE TRIGGER tell AFTER INSERT ON loopx_control_plane.authority_receipts FOR EACH ROW WHEN (NEW.goal_id = '%s') EXECUTE FUNCTION public.tell()`, s.GoalID()))
-	offered := request(on, "op-2")
+	offered := newCommitRequest(on, "op-2")
 	offered.Receipts = []byte(`[{"text":"` + secret + `"}]`)
 	_, err := s.Commit(t.Context(), offered)
 	requireSilent(t, "a trigger that quotes", err, secret)
@@ -160,7 +160,7 @@ func TestErrorsTellNoRows(t *testing.T) {
 
 // TestPasswordFromTheEnvironment: nothing has to be on a command line.
 func TestPasswordFromTheEnvironment(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	file := t.TempDir() + "/pgpass"
 	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:%s\n", b.Port(), b.Name, b.runtime, b.Password())
 	if err := os.WriteFile(file, []byte(line), 0o600); err != nil {

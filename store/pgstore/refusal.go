@@ -28,35 +28,35 @@ var refuse, violation = authority.Refuse, authority.Violation
 
 // unreadable and unwritten are what an error of the driver comes to.
 var (
-	unreadable = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
+	defaultReadError = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
 		Detail: sentenceUnavailable}
-	unwritten = authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonTransactionFailed,
+	defaultWriteError = authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonTransactionFailed,
 		Detail: sentenceTransaction}
 )
 
-func (s *Store) answer(verb string, err error, otherwise authority.Error) error {
-	return answerAs(verb, s.options.GoalID, err, otherwise)
+func (s *Store) wrapError(verb string, err error, otherwise authority.Error) error {
+	return wrapStoreError(verb, s.options.GoalID, err, otherwise)
 }
 
-// reply puts a question to one snapshot, which read gives, and words the refusal.
-func reply[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
+// querySnapshot puts a question to one snapshot, which read gives, and words the refusal.
+func querySnapshot[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
 	question func(context.Context, *session) (T, error)) (answer T, err error) {
 	err = read(ctx, func(in *session) (err error) {
 		answer, err = question(ctx, in)
 		return err
 	})
-	return answer, s.answer(verb, err, unreadable)
+	return answer, s.wrapError(verb, err, defaultReadError)
 }
 
-// answerAs turns an error into the *authority.Error of a verb; otherwise is what an error that
+// wrapStoreError turns an error into the *authority.Error of a verb; otherwise is what an error that
 // is no refusal comes to. Causes pass through redacted first: what a driver says may hold a
 // password or a Todo's text.
-func answerAs(verb, goal string, err error, otherwise authority.Error) error {
+func wrapStoreError(verb, goal string, err error, otherwise authority.Error) error {
 	var connecting *connectError
 	if errors.As(err, &connecting) && otherwise.Class == authority.ClassFailed {
 		otherwise.Reason = authority.ReasonConnectionUnavailable
 		otherwise.Detail = "PostgreSQL connection is unavailable"
 	}
-	speaker := authority.Speaker{Kind: authority.KindPostgreSQL, Goal: goal, Share: redacted}
+	speaker := authority.Speaker{Kind: authority.KindPostgreSQL, Goal: goal, Share: redactError}
 	return speaker.Answer(verb, err, otherwise)
 }

@@ -12,11 +12,11 @@ import (
 // A row of v1 has no state of its own but on a grid: rows 1, 65, 129 and so on. All others are read
 // from the last row on the grid, or from the last one that LoopX wrote before it upgraded the database.
 
-// grid is how many rows of v1 share a checkpoint.
-const grid = 64
+// checkpointInterval is how many rows of v1 share a checkpoint.
+const checkpointInterval = 64
 
-// onGrid reports whether a row of v1 has its whole state beside it.
-func onGrid(cursor int64) bool { return (cursor-1)%grid == 0 }
+// hasCheckpoint reports whether a row of v1 has its whole state beside it.
+func hasCheckpoint(cursor int64) bool { return (cursor-1)%checkpointInterval == 0 }
 
 // LoopX's sentences about rows of v1, as observed.
 const (
@@ -27,19 +27,19 @@ const (
 	sentenceWindow     = "PostgreSQL authority commit window is incomplete"
 )
 
-// next is the state after a row, which must be the one after the newest if its delta says it.
-func (p *projections) next(r *record) (state authority.Canonical, err error) {
+// stateAfter is the state after a row, which must be the one after the newest if its delta says it.
+func (p *stateReader) stateAfter(r *commitRow) (state authority.Canonical, err error) {
 	bare := r.delta == nil && r.digest == nil && r.checkpoint == nil
 	switch {
 	case r.projection != nil && bare:
-		state, err = p.of(r.projection)
+		state, err = p.canonicalize(r.projection)
 		p.tree = nil
 	case r.projection != nil:
 		return nil, violation(sentenceLegacyRow).Field("authority_commits.projection")
-	case onGrid(r.cursor):
-		state, err = p.restart(r)
+	case hasCheckpoint(r.cursor):
+		state, err = p.loadCheckpoint(r)
 	default:
-		state, err = p.step(r)
+		state, err = p.applyDelta(r)
 	}
 	if err == nil {
 		p.cursor, p.newest = r.cursor, state
@@ -47,21 +47,21 @@ func (p *projections) next(r *record) (state authority.Canonical, err error) {
 	return state, err
 }
 
-// restart takes the state beside a row on the grid.
-func (p *projections) restart(r *record) (authority.Canonical, error) {
-	if r.delta != nil || r.checkpoint == nil || !bytes.Equal(r.digest, r.sealed) {
+// loadCheckpoint takes the state beside a row on the grid.
+func (p *stateReader) loadCheckpoint(r *commitRow) (authority.Canonical, error) {
+	if r.delta != nil || r.checkpoint == nil || !bytes.Equal(r.digest, r.checkpointDigest) {
 		return nil, violation(sentenceCheckpoint).Field("authority_checkpoints")
 	}
 	p.tree = nil
-	state, err := p.of(r.checkpoint)
+	state, err := p.canonicalize(r.checkpoint)
 	if err == nil {
-		err = r.meets(state)
+		err = r.verifyStateDigest(state)
 	}
 	return state, err
 }
 
-// step makes the state from the one before.
-func (p *projections) step(r *record) (state authority.Canonical, err error) {
+// applyDelta makes the state from the one before.
+func (p *stateReader) applyDelta(r *commitRow) (state authority.Canonical, err error) {
 	if r.delta == nil || r.checkpoint != nil {
 		return nil, violation(sentenceDelta).Field("authority_commits.delta")
 	}
@@ -75,7 +75,7 @@ func (p *projections) step(r *record) (state authority.Canonical, err error) {
 	}
 	text, err := canonical.Append(nil, r.delta)
 	if err != nil {
-		return nil, notJSON("authority_commits.delta", err)
+		return nil, invalidJSONError("authority_commits.delta", err)
 	}
 	delta, err := canonical.ParseDelta(text)
 	if err == nil {
@@ -88,20 +88,20 @@ func (p *projections) step(r *record) (state authority.Canonical, err error) {
 		return nil, err
 	}
 	state = p.tree.AppendTo(make([]byte, 0, len(p.newest)+len(text)))
-	return state, r.meets(state)
+	return state, r.verifyStateDigest(state)
 }
 
-// meets holds a state against the digest of its row.
-func (r *record) meets(state authority.Canonical) error {
+// verifyStateDigest holds a state against the digest of its row.
+func (r *commitRow) verifyStateDigest(state authority.Canonical) error {
 	if authority.DigestOf(state).String() != string(r.digest) {
 		return violation(sentenceDigest).Field("authority_commits.projection_digest")
 	}
 	return nil
 }
 
-// changed is how a row of v1 holds a state: the delta from the state before, nil on the grid.
-func changed(cursor int64, before, state authority.Canonical) ([]byte, error) {
-	if onGrid(cursor) {
+// computeDelta is how a row of v1 holds a state: the delta from the state before, nil on the grid.
+func computeDelta(cursor int64, before, state authority.Canonical) ([]byte, error) {
+	if hasCheckpoint(cursor) {
 		return nil, nil
 	}
 	delta, err := canonical.Diff(before, state)

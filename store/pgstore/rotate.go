@@ -29,13 +29,13 @@ func RotatePlan(expected, next authority.Identity) (Plan, error) {
 		"SELECT pg_advisory_xact_lock(5522768808912313929);\n",
 		fmt.Sprintf("UPDATE loopx_control_plane.authority_store_metadata SET store_identity = '%s'\n"+
 			"    WHERE singleton = TRUE AND store_identity = '%s';\n", next, expected),
-		remembering(expected),
-	}}, answerAs("rotate", "", err, unwritten)
+		recordOldIdentitySQL(expected),
+	}}, wrapStoreError("rotate", "", err, defaultWriteError)
 }
 
-// remembering keeps the old identity, by which selectors and records still name the database, and says
+// recordOldIdentitySQL keeps the old identity, by which selectors and records still name the database, and says
 // that the database is at home where it lies: whoever rotates the identity knows that it is a copy.
-func remembering(old authority.Identity) string {
+func recordOldIdentitySQL(old authority.Identity) string {
 	return fmt.Sprintf(`DO $$ BEGIN
     IF to_regclass('loopx_control_plane.loopx_migrate_home') IS NOT NULL THEN
         INSERT INTO loopx_control_plane.loopx_migrate_identities (store_identity) VALUES ('%s') ON CONFLICT DO NOTHING;
@@ -62,22 +62,22 @@ func checkRotation(expected, next authority.Identity) error {
 func RotateIdentity(ctx context.Context, server Server, expected, next authority.Identity) error {
 	err := checkRotation(expected, next)
 	if err == nil {
-		err = administer(ctx, server, "rotate identity", func(ctx context.Context, conn *pgx.Conn) error {
+		err = runAdminTransaction(ctx, server, "rotate identity", func(ctx context.Context, conn *pgx.Conn) error {
 			return rotate(ctx, conn, expected, next)
 		})
 	}
-	said := uncertainAdmin(err)
+	said := translateAdminCommitError(err)
 	if class, _ := authority.DraftReason(said); class == authority.ClassAmbiguous {
 		said = refuse(class, ReasonRotationUnknown, "it is not known whether the identity was rotated; read it before any retry").Because(err)
 	}
-	return answerAs("rotate", "", said, unwritten)
+	return wrapStoreError("rotate", "", said, defaultWriteError)
 }
 
 func rotate(ctx context.Context, conn *pgx.Conn, expected, next authority.Identity) error {
 	if _, err := conn.Exec(ctx, "SELECT pg_advisory_xact_lock(5522768808912313929)"); err != nil {
 		return err
 	}
-	if err := metadataIs(ctx, conn, expected); err != nil {
+	if err := checkIdentity(ctx, conn, expected); err != nil {
 		if _, reason := authority.DraftReason(err); reason == ReasonIdentityMismatch {
 			return refuse(authority.ClassFailed, reason, "PostgreSQL store identity does not match the expected database incarnation").Field("store_identity")
 		}
@@ -100,7 +100,7 @@ func rotate(ctx context.Context, conn *pgx.Conn, expected, next authority.Identi
 				fmt.Sprintf("%d goal(s) are fenced or under construction; finish their migrations first", open)).Field("loopx_migrate_fences")
 		}
 	}
-	if _, err := conn.Exec(ctx, remembering(expected)); err != nil {
+	if _, err := conn.Exec(ctx, recordOldIdentitySQL(expected)); err != nil {
 		return err
 	}
 	_, err := conn.Exec(ctx, "UPDATE loopx_control_plane.authority_store_metadata SET store_identity = $1 WHERE singleton = TRUE", string(next))

@@ -8,7 +8,7 @@ import (
 )
 
 func TestRotationWhoseAnswerIsLost(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	p := pgtest.NewProxy(t, b.Cluster, func(int) pgtest.Fate { return pgtest.LoseAnswer })
 	err := RotateIdentity(t.Context(), Server{DSN: b.URL(pgtest.Admin, p.Port())}, testIdentity, NewIdentity())
 	requireReason(t, "rotation", err, authority.ClassAmbiguous, ReasonRotationUnknown)

@@ -23,24 +23,24 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	}
 	joint := int64(lineage.End.Cursor)
 	a.states.cursor = joint
-	return s.answer("salvage", s.link.reading(ctx, streaming, func(in *session) error {
-		in.how.once = true
-		a.seal = firstLink(in.tenant, in.goal)
+	return s.wrapError("salvage", s.runner.withReadTx(ctx, streamingTx, func(in *session) error {
+		in.options.singleFlush = true
+		a.seal = initialSeal(in.tenant, in.goal)
 		in.queueEach(func(values [][]byte) error {
-			l := &line{}
+			l := &auditRow{}
 			if err := l.scan(values); err != nil {
 				return err
 			}
 			if l.cursor != joint {
 				a.Lineage.Identity = in.identity
-				return a.follow(l)
+				return a.verifyRow(l)
 			}
 			if l.operation != operation && l.seal.operation != operation {
-				return l.defect("authority_commits.operation_id", "the known history ends with another commit")
+				return l.defectError("authority_commits.operation_id", "the known history ends with another commit")
 			}
 			a.seal = append(a.seal[:0], l.seal.seal...)
 			return nil
-		}, lineQuery, in.tenant, in.goal, joint)
+		}, auditRowQuery, in.tenant, in.goal, joint)
 		return in.flush(ctx)
-	}), unreadable)
+	}), defaultReadError)
 }

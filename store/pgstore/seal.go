@@ -14,7 +14,7 @@ import (
 
 // seal is a row of loopx_migrate_seals, in PostgreSQL's binary forms.
 type seal struct {
-	there       bool
+	exists      bool
 	revision    int64
 	operation   string
 	committedAt []byte // timestamptz_send
@@ -31,31 +31,31 @@ const sealColumns = `s.provider_revision, s.operation_id, timestamptz_send(s.com
 	s.events_sha256, s.receipts_sha256, timestamptz_send(s.head_updated_at), s.made_by, s.seal`
 
 func (s *seal) scan(raw [][]byte) (err error) {
-	*s = seal{there: raw[8] != nil}
-	if !s.there {
+	*s = seal{exists: raw[8] != nil}
+	if !s.exists {
 		return nil
 	}
 	if len(raw[0]) != 8 {
-		return errWire
+		return errWireFormat
 	}
 	s.revision, s.operation = int64(binary.BigEndian.Uint64(raw[0])), string(raw[1])
 	s.committedAt, s.projection, s.movedAt, s.maker, s.seal = raw[2], raw[3], raw[6], string(raw[7]), raw[8]
-	if s.events, err = arrayOf(raw[4]); err != nil {
+	if s.events, err = decodeArray(raw[4]); err != nil {
 		return err
 	}
-	s.receipts, err = arrayOf(raw[5])
+	s.receipts, err = decodeArray(raw[5])
 	return err
 }
 
-// firstLink is what stands before the first seal of a Goal.
-func firstLink(tenant, goal string) []byte {
+// initialSeal is what stands before the first seal of a Goal.
+func initialSeal(tenant, goal string) []byte {
 	t, g := sha256.Sum256([]byte(tenant)), sha256.Sum256([]byte(goal))
 	link := sha256.Sum256(append(append([]byte("loopx_migrate_seal_v1"), t[:]...), g[:]...))
 	return link[:]
 }
 
-// chained is the seal that must follow previous at this cursor.
-func (s *seal) chained(previous []byte, cursor int64) []byte {
+// compute is the seal that must follow previous at this cursor.
+func (s *seal) compute(previous []byte, cursor int64) []byte {
 	operation := sha256.Sum256([]byte(s.operation))
 	text := binary.BigEndian.AppendUint64(bytes.Clone(previous), uint64(cursor))
 	text = binary.BigEndian.AppendUint64(text, uint64(s.revision))
@@ -68,16 +68,16 @@ func (s *seal) chained(previous []byte, cursor int64) []byte {
 	return made[:]
 }
 
-// line is a row of the audit: a record, what else its row has, and its seal.
-type line struct {
-	record
+// auditRow is a row of the audit: a record, what else its row has, and its seal.
+type auditRow struct {
+	commitRow
 	committedAt            []byte
 	lastEvent, lastReceipt int64 // the highest index, -1 when there is none
 	seal                   seal
 	projectionSum          [sha256.Size]byte // of the text as the server printed it
 }
 
-const lineColumns = recordColumns + `, timestamptz_send(c.committed_at),
+const auditRowColumns = commitColumns + `, timestamptz_send(c.committed_at),
 	(SELECT coalesce(max(e.event_index), -1)::bigint FROM loopx_control_plane.authority_events AS e
 		WHERE e.tenant_id = c.tenant_id AND e.goal_id = c.goal_id AND e.cursor = c.cursor),
 	(SELECT coalesce(max(r.receipt_index), -1)::bigint FROM loopx_control_plane.authority_receipts AS r
@@ -85,20 +85,20 @@ const lineColumns = recordColumns + `, timestamptz_send(c.committed_at),
 
 // The seal is looked up row by row: LIMIT keeps the planner from joining a table that it
 // believes to be small, which would read all seals again for each row.
-const lineQuery = "SELECT " + lineColumns + ` FROM loopx_control_plane.authority_commits AS c
+const auditRowQuery = "SELECT " + auditRowColumns + ` FROM loopx_control_plane.authority_commits AS c
 	LEFT JOIN LATERAL (SELECT * FROM loopx_control_plane.loopx_migrate_seals AS x
 		WHERE x.tenant_id = c.tenant_id AND x.goal_id = c.goal_id AND x.cursor = c.cursor LIMIT 1) AS s ON TRUE
 	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor >= $3 ORDER BY c.cursor`
 
 // scan reads the values of lineColumns; the slices are the caller's to keep.
-func (l *line) scan(raw [][]byte) error {
-	if len(raw) != recordWidth+12 || len(raw[recordWidth+1]) != 8 || len(raw[recordWidth+2]) != 8 {
-		return errWire
+func (l *auditRow) scan(raw [][]byte) error {
+	if len(raw) != commitColumnCount+12 || len(raw[commitColumnCount+1]) != 8 || len(raw[commitColumnCount+2]) != 8 {
+		return errWireFormat
 	}
-	if err := l.record.scan(raw[:recordWidth]); err != nil {
+	if err := l.commitRow.scan(raw[:commitColumnCount]); err != nil {
 		return err
 	}
-	raw = raw[recordWidth:]
+	raw = raw[commitColumnCount:]
 	l.committedAt = raw[0]
 	l.lastEvent, l.lastReceipt = int64(binary.BigEndian.Uint64(raw[1])), int64(binary.BigEndian.Uint64(raw[2]))
 	l.projectionSum = sha256.Sum256(l.projection)
@@ -108,8 +108,8 @@ func (l *line) scan(raw [][]byte) error {
 	return l.seal.scan(raw[3:])
 }
 
-// keep copies what the driver will overwrite with the next row into buffer.
-func keep(raw [][]byte, buffer []byte) ([][]byte, []byte) {
+// copyValues copies what the driver will overwrite with the next row into buffer.
+func copyValues(raw [][]byte, buffer []byte) ([][]byte, []byte) {
 	size := 0
 	for _, value := range raw {
 		size += len(value)
@@ -130,11 +130,11 @@ func keep(raw [][]byte, buffer []byte) ([][]byte, []byte) {
 	return kept, buffer
 }
 
-// prove holds the row against its seal and the seal against the one before. The first
+// verifySeal holds the row against its seal and the seal against the one before. The first
 // difference is named by its row and column.
-func (l *line) prove(previous []byte) error {
-	if !l.seal.there {
-		return unsealed(l)
+func (l *auditRow) verifySeal(previous []byte) error {
+	if !l.seal.exists {
+		return unsealedError(l)
 	}
 	s := &l.seal
 	for _, column := range []struct {
@@ -147,36 +147,36 @@ func (l *line) prove(previous []byte) error {
 		{"projection", bytes.Equal(l.projectionSum[:], s.projection)},
 	} {
 		if !column.same {
-			return l.defect("authority_commits."+column.name, "it is not what was sealed when it was committed")
+			return l.defectError("authority_commits."+column.name, "it is not what was sealed when it was committed")
 		}
 	}
-	if err := l.proveList("authority_events", "event", l.events, l.lastEvent, s.events); err != nil {
+	if err := l.verifyList("authority_events", "event", l.events, l.lastEvent, s.events); err != nil {
 		return err
 	}
-	if err := l.proveList("authority_receipts", "receipt", l.receipts, l.lastReceipt, s.receipts); err != nil {
+	if err := l.verifyList("authority_receipts", "receipt", l.receipts, l.lastReceipt, s.receipts); err != nil {
 		return err
 	}
-	if !bytes.Equal(s.chained(previous, l.cursor), s.seal) {
-		return l.defect("loopx_migrate_seals.seal", "the seal does not follow the one before")
+	if !bytes.Equal(s.compute(previous, l.cursor), s.seal) {
+		return l.defectError("loopx_migrate_seals.seal", "the seal does not follow the one before")
 	}
 	return nil
 }
 
-func (l *line) proveList(table, column string, rows [][]byte, last int64, sealed [][]byte) error {
+func (l *auditRow) verifyList(table, column string, rows [][]byte, last int64, sealed [][]byte) error {
 	for i, row := range rows {
 		at := fmt.Sprintf("%s[%d]", table, i)
 		if i >= len(sealed) {
-			return l.defect(at, "the row was added after the commit was sealed")
+			return l.defectError(at, "the row was added after the commit was sealed")
 		}
 		if sum := sha256.Sum256(row); !bytes.Equal(sum[:], sealed[i]) {
-			return l.defect(at+"."+column, "it is not what was sealed when it was committed")
+			return l.defectError(at+"."+column, "it is not what was sealed when it was committed")
 		}
 	}
 	if len(rows) < len(sealed) {
-		return l.defect(fmt.Sprintf("%s[%d]", table, len(rows)), "the row was there when the commit was sealed and is gone")
+		return l.defectError(fmt.Sprintf("%s[%d]", table, len(rows)), "the row was there when the commit was sealed and is gone")
 	}
 	if last != int64(len(rows))-1 {
-		return l.defect(fmt.Sprintf("%s[%d].%s_index", table, last, column), "the indices do not run from 0 without a gap")
+		return l.defectError(fmt.Sprintf("%s[%d].%s_index", table, last, column), "the indices do not run from 0 without a gap")
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func TestSealsOfManyRows_Slow(t *testing.T) {
 	t.Parallel()
 	const rows = 1100 // more than are inserted at once
-	b := installed(t)
+	b := newTestDB(t)
 	// Autovacuum would replace the statistics that the import gathers, which are checked below.
 	b.Exec(t, "ALTER TABLE loopx_control_plane.authority_commits SET (autovacuum_enabled = false)")
 	o := b.candidate(b.operator, freshGoal())
@@ -23,7 +23,7 @@ func TestSealsOfManyRows_Slow(t *testing.T) {
 	if err := c.Seal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if lineage := audited(t, b.store(t, o.GoalID)); lineage.Transactions != rows {
+	if lineage := requireAudit(t, b.store(t, o.GoalID)); lineage.Transactions != rows {
 		t.Fatalf("%d rows are sealed, want %d", lineage.Transactions, rows)
 	}
 

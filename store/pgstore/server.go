@@ -15,7 +15,7 @@ import (
 // there. It needs no tenant: the identity belongs to the database and not to a Goal.
 func InstalledIdentity(ctx context.Context, server Server) (authority.Identity, error) {
 	var identity authority.Identity
-	err := administer(ctx, server, "read identity", func(ctx context.Context, conn *pgx.Conn) error {
+	err := runAdminTransaction(ctx, server, "read identity", func(ctx context.Context, conn *pgx.Conn) error {
 		var there bool
 		if err := conn.QueryRow(ctx, "SELECT to_regclass('loopx_control_plane.authority_store_metadata') IS NOT NULL").Scan(&there); err != nil || !there {
 			return err
@@ -26,7 +26,7 @@ func InstalledIdentity(ctx context.Context, server Server) (authority.Identity, 
 		}
 		return err
 	})
-	return identity, answerAs("identity", "", err, unreadable)
+	return identity, wrapStoreError("identity", "", err, defaultReadError)
 }
 
 // Whereabouts is where a connection ends, whatever host name, address, socket or pooler
@@ -43,7 +43,7 @@ type Whereabouts struct {
 // changes nothing. Refusals are *authority.Error, as those of a store.
 func Locate(ctx context.Context, server Server) (Whereabouts, error) {
 	at, err := locate(ctx, server)
-	return at, answerAs("locate", "", err, unreadable)
+	return at, wrapStoreError("locate", "", err, defaultReadError)
 }
 
 func locate(ctx context.Context, server Server) (at Whereabouts, err error) {
@@ -60,18 +60,18 @@ func locate(ctx context.Context, server Server) (at Whereabouts, err error) {
 // SessionRole is the role that the server has authenticated a connection as. A role taken
 // on afterwards (SET ROLE) does not count: the server would let many take on the same.
 func SessionRole(ctx context.Context, server Server) (role string, err error) {
-	err = administer(ctx, server, "session role", func(ctx context.Context, conn *pgx.Conn) error {
+	err = runAdminTransaction(ctx, server, "session role", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, "SELECT session_user::text").Scan(&role)
 	})
-	return role, answerAs("open", "", err, unreadable)
+	return role, wrapStoreError("open", "", err, defaultReadError)
 }
 
 // Database opens the server for a reader that brings its own statements and shares
 // nothing with this store: a verifier. Nothing is connected to before the first of them.
 // Refused is a connection string that cannot be understood (ReasonDSN).
 func (s Server) Database() (*sql.DB, error) {
-	s.fill()
-	l, err := newLink(s)
+	s.setDefaults()
+	l, err := newTxRunner(s)
 	if err != nil {
 		return nil, err
 	}

@@ -20,20 +20,20 @@ import (
 // them in one round trip.
 type session struct {
 	layout
-	link   *link
-	conn   *pgx.Conn
-	how    stance
-	tag    int64 // see tagged
-	tenant string
-	goal   string
-	lead   authority.Lead
-	epoch  int64 // of the change that the transaction made in who may write, zero for none
+	runner  *txRunner
+	conn    *pgx.Conn
+	options txOptions
+	tag     int64 // see tagged
+	tenant  string
+	goal    string
+	lead    authority.Lead
+	epoch   int64 // of the change that the transaction made in who may write, zero for none
 	// identity is empty until the first flush has read it, which is before any queued check runs.
 	identity authority.Identity
 	standby  bool // known once the first flush has begun
 	// tables names the tables that queries mean by LoopX's names; nil: those.
 	tables *strings.Replacer
-	states projections // of the rows that were read
+	states stateReader // of the rows that were read
 
 	queued []statement
 	ended  bool // ROLLBACK was sent
@@ -74,12 +74,14 @@ func (s *session) queueEach(visit func(values [][]byte) error, text string, args
 	s.queued = append(s.queued, statement{text: text, args: args, read: func(r *pgconn.ResultReader) error { return visit(r.Values()) }})
 }
 
-// check adds a judgement of the results so far. If it fails, the server has still run the statements queued behind
+// queueCheck adds a judgement of the results so far. If it fails, the server has still run the statements queued behind
 // it. They have no effect, because COMMIT is never queued.
-func (s *session) check(judge func() error) { s.queued = append(s.queued, statement{check: judge}) }
+func (s *session) queueCheck(judge func() error) {
+	s.queued = append(s.queued, statement{check: judge})
+}
 
-// row flushes and scans the only row of a query; pgx.ErrNoRows when there is none.
-func (s *session) row(ctx context.Context, dest []any, text string, args ...any) error {
+// queryRow flushes and scans the only row of a query; pgx.ErrNoRows when there is none.
+func (s *session) queryRow(ctx context.Context, dest []any, text string, args ...any) error {
 	found := s.queueScan(dest, text, args...)
 	if err := s.flush(ctx); err != nil || *found {
 		return err
@@ -89,8 +91,8 @@ func (s *session) row(ctx context.Context, dest []any, text string, args ...any)
 
 var errEnded = errors.New("a statement was queued after the end of its transaction")
 
-// shortestWatch keeps an ordinary round trip from being taken for a wait for a lock.
-const shortestWatch = 300 * time.Millisecond
+// minLockWatchDelay keeps an ordinary round trip from being taken for a wait for a lock.
+const minLockWatchDelay = 300 * time.Millisecond
 
 // flush sends what is queued and returns the first error, of a statement or a check, in their order.
 func (s *session) flush(ctx context.Context) error {
@@ -99,7 +101,7 @@ func (s *session) flush(ctx context.Context) error {
 		return nil
 	case s.ended:
 		return errEnded
-	case s.how.once:
+	case s.options.singleFlush:
 		s.queue("ROLLBACK")
 		s.ended = true
 	}
@@ -108,15 +110,15 @@ func (s *session) flush(ctx context.Context) error {
 	batch := &pgconn.Batch{}
 	for _, q := range queued {
 		if q.check == nil {
-			values, formats := parameters(q.args)
-			batch.ExecParams(s.naming(q.text), values, nil, formats, []int16{pgx.BinaryFormatCode})
+			values, formats := encodeParameters(q.args)
+			batch.ExecParams(s.rewriteQuery(q.text), values, nil, formats, []int16{pgx.BinaryFormatCode})
 		}
 	}
-	w := s.link.wait(ctx, s.patience())
-	w.watchLocks(s.tag, max(shortestWatch, deadline.Left(ctx, min(s.link.server.LockWait, s.patience()))/2))
+	w := s.runner.startWait(ctx, s.silenceLimit())
+	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.silenceLimit()))/2))
 	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
 	refused := readResults(w, results, queued)
-	return cmp.Or(refused, led(w.end(results.Close())))
+	return cmp.Or(refused, translateOwnerError(w.end(results.Close())))
 }
 
 // readResults returns the error of a reader or a check. That of the server or the connection is left to Close.
@@ -133,7 +135,7 @@ func readResults(w *wait, results *pgconn.MultiResultReader, queued []statement)
 		}
 		rows := results.ResultReader()
 		for q.read != nil && rows.NextRow() {
-			if err := w.heard(func() error { return q.read(rows) }); err != nil {
+			if err := w.withoutSilenceTimer(func() error { return q.read(rows) }); err != nil {
 				return err
 			}
 		}
@@ -144,8 +146,8 @@ func readResults(w *wait, results *pgconn.MultiResultReader, queued []statement)
 	return nil
 }
 
-// parameters encodes texts, numbers and lists of texts.
-func parameters(args []any) (values [][]byte, formats []int16) {
+// encodeParameters encodes texts, numbers and lists of texts.
+func encodeParameters(args []any) (values [][]byte, formats []int16) {
 	values, formats = make([][]byte, len(args)), make([]int16, len(args))
 	for i, arg := range args {
 		switch arg := arg.(type) {

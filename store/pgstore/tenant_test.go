@@ -12,25 +12,25 @@ import (
 // TestTenantsAreApart is case 63: two tenants with the same Goal and operation ids neither
 // see nor block nor fence each other, and without a tenant there is no store.
 func TestTenantsAreApart(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	goal := freshGoal()
 	tenant := func(name, role string) *Store {
 		return openStore(t, Options{Server: Server{DSN: b.DSN(role)}, Tenant: name, GoalID: goal, Mode: ReadWrite})
 	}
 	a, other := tenant("t1", b.runtime), tenant("t2", b.runtime)
-	on := history(t, a, 2)
+	on := commitHistory(t, a, 2)
 	_, err := other.Load(t.Context())
 	requireReason(t, "load of the other tenant", err, authority.ClassMissing, authority.ReasonNone)
-	if lineage := audited(t, other); lineage.Transactions != 0 || lineage.Logical == audited(t, a).Logical {
+	if lineage := requireAudit(t, other); lineage.Transactions != 0 || lineage.Logical == requireAudit(t, a).Logical {
 		t.Errorf("the other tenant's audit proves %+v", lineage)
 	}
 	// A writer of t1 that holds its head is in nobody else's way.
-	w := b.loopx(t, goal, "")
+	w := b.newLoopXWriter(t, goal, "")
 	w.tenant = "t1"
 	if err := w.run(stepBegin, stepCommit, 3, "op-3"); err != nil {
 		t.Fatal(err)
 	}
-	same := history(t, other, 2)
+	same := commitHistory(t, other, 2)
 	if err := w.run(stepCommit, stepsEnd, 3, "op-3"); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestTenantsAreApart(t *testing.T) {
 		t.Errorf("t1 stands %+v, %v", now, err)
 	}
 	for _, s := range []*Store{a, other} {
-		audited(t, s)
+		requireAudit(t, s)
 	}
 	for _, none := range []string{"", " ", "t1 ", "t\x001", "t\xed\xa0\x80"} {
 		_, err := Open(Options{Server: Server{DSN: b.DSN(b.runtime)}, Tenant: none, GoalID: goal})
@@ -58,14 +58,14 @@ func TestTenantsAreApart(t *testing.T) {
 
 // TestSuperuserIsWarnedAbout: row-level security does not hold for it.
 func TestSuperuserIsWarnedAbout(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	history(t, s, 1)
-	if found := audited(t, s).Findings; len(found) != 0 {
+	commitHistory(t, s, 1)
+	if found := requireAudit(t, s).Findings; len(found) != 0 {
 		t.Errorf("as the operator: %v", found)
 	}
 	admin := openStore(t, Options{Server: Server{DSN: b.DSN("loopx_admin")}, Tenant: "tenant-b", GoalID: s.GoalID()})
-	found := audited(t, admin).Findings
+	found := requireAudit(t, admin).Findings
 	if len(found) != 1 || found[0].Code != FindingBypass {
 		t.Errorf("as the superuser: %v", found)
 	}
@@ -76,9 +76,9 @@ func TestSuperuserIsWarnedAbout(t *testing.T) {
 // TestRuntimeRoleIsPowerless: whatever LoopX's role tries with SQL of its own, it changes
 // neither fences nor seals nor metadata nor what is committed nor another tenant.
 func TestRuntimeRoleIsPowerless(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 2)
+	on := commitHistory(t, s, 2)
 	if err := s.EngageFence(t.Context(), "fence-1", on); err != nil {
 		t.Fatal(err)
 	}
@@ -130,14 +130,14 @@ func TestRuntimeRoleIsPowerless(t *testing.T) {
 
 // TestManyGoalsAtOnce_Slow: writers of different Goals share a database and nothing else.
 func TestManyGoalsAtOnce_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	var all sync.WaitGroup
 	for range 6 {
 		s := openStore(t, Options{Server: Server{DSN: b.DSN(b.runtime), Connections: 2}, Tenant: "tenant-a", GoalID: freshGoal(), Mode: ReadWrite})
 		all.Go(func() {
 			var on authority.Applied
 			for i := range 5 {
-				applied, err := s.Commit(context.Background(), request(on, fmt.Sprintf("op-%d", i)))
+				applied, err := s.Commit(context.Background(), newCommitRequest(on, fmt.Sprintf("op-%d", i)))
 				if err != nil {
 					t.Errorf("commit %d: %v", i, err)
 					return

@@ -53,18 +53,18 @@ const goalsQuery = `WITH sizes AS (SELECT b.goal_id, sum(b.bytes)::bigint AS byt
 // (ReasonNotOwner). Row-level security stays in force: each tenant is set in turn. ReasonNotInstalled
 // without this tool's objects, which know the tenants.
 func Goals(ctx context.Context, server Server) (all []GoalRow, err error) {
-	err = administer(ctx, server, "list goals", func(ctx context.Context, conn *pgx.Conn) error {
+	err = runAdminTransaction(ctx, server, "list goals", func(ctx context.Context, conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY"); err != nil {
 			return err
 		}
-		all, err = goalsOfAll(ctx, conn)
+		all, err = listGoalsOfAllTenants(ctx, conn)
 		return err
 	})
-	return all, answerAs("list goals", "", err, unreadable)
+	return all, wrapStoreError("list goals", "", err, defaultReadError)
 }
 
-func goalsOfAll(ctx context.Context, conn *pgx.Conn) (all []GoalRow, err error) {
-	if err := owns(ctx, conn); err != nil {
+func listGoalsOfAllTenants(ctx context.Context, conn *pgx.Conn) (all []GoalRow, err error) {
+	if err := requireTableOwner(ctx, conn); err != nil {
 		return nil, err
 	}
 	var triggers int64

@@ -14,8 +14,8 @@ import (
 //go:embed sql/trail.sql
 var trailSQL string
 
-// doing is an operation as the database's functions read it, empty for none.
-func doing(o authority.Operation) string {
+// encodeOperation is an operation as the database's functions read it, empty for none.
+func encodeOperation(o authority.Operation) string {
 	if o.ID == "" {
 		return ""
 	}
@@ -28,21 +28,21 @@ func doing(o authority.Operation) string {
 func (s *Store) Entry(ctx context.Context, principal, operation string) (*authority.Entry, error) {
 	e := authority.Entry{Goal: s.options.GoalID, Operation: authority.Operation{Principal: principal, ID: operation}}
 	var fingerprint string
-	err := s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&e.Command, &fingerprint, &e.Migration, &e.At, &e.Exit, &e.Reason, &e.Phase, &e.Facts, &e.User, &e.Root, &e.Host},
+	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&e.Command, &fingerprint, &e.Migration, &e.At, &e.Exit, &e.Reason, &e.Phase, &e.Facts, &e.User, &e.Root, &e.Host},
 			`SELECT o.command, o.fingerprint, o.migration_id, coalesce(o.answered_at, o.begun_at), o.exit_status,
 				coalesce(o.reason_code, ''), coalesce(o.phase, ''), o.facts, o.database_user, o.root, o.host
 			FROM loopx_control_plane.loopx_migrate_outcomes AS o
 			WHERE o.tenant_id = $1 AND o.goal_id = $2 AND o.principal = $3 AND o.operation_id = $4`,
 			in.tenant, in.goal, principal, operation)
 	})
-	if code := codeOf(err); errors.Is(err, pgx.ErrNoRows) || code == codeUndefinedTable || code == codeNoPrivilege {
+	if code := sqlStateOf(err); errors.Is(err, pgx.ErrNoRows) || code == codeUndefinedTable || code == codeNoPrivilege {
 		return nil, nil
 	}
 	if err == nil {
 		e.Fingerprint, err = authority.ParseDigest(fingerprint)
 	}
-	return &e, s.answer("trail", err, unreadable)
+	return &e, s.wrapError("trail", err, defaultReadError)
 }
 
 // Keep has the server keep what commands answered. What it knows already stays as it is, and so does the
@@ -52,18 +52,18 @@ func (s *Store) Keep(ctx context.Context, answered []authority.Entry) error {
 	if err != nil {
 		return err
 	}
-	err = s.link.writing(ctx, change, "keep outcomes", func(_ context.Context, in *session) error {
+	err = s.runner.withWriteTx(ctx, writeTx, "keep outcomes", func(_ context.Context, in *session) error {
 		in.queue("SELECT loopx_control_plane.loopx_migrate_answered($1, $2, $3, $4, $5::jsonb)",
 			in.tenant, in.goal, in.lead.Root, in.lead.Name, string(text))
 		return nil
 	})
-	return s.answer("trail", unsure(err, "it is not known whether the server has stored the outcome"), unwritten)
+	return s.wrapError("trail", translateAmbiguousCommit(err, "it is not known whether the server has stored the outcome"), defaultWriteError)
 }
 
 // Log returns what was done to the Goals of a tenant, or to one of them, oldest first. The role needs the
 // rights of an operator; one that is bound to other tenants sees nothing.
 func Log(ctx context.Context, server Server, tenant, goal string) (entries []authority.Entry, err error) {
-	err = administer(ctx, server, "log", func(ctx context.Context, conn *pgx.Conn) error {
+	err = runAdminTransaction(ctx, server, "log", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT at, goal_id, command, outcome, exit_status, operation_id, database_user, host, root,
 			principal, migration_id, phase FROM loopx_control_plane.loopx_migrate_log($1, $2)`, tenant, goal)
 		if err != nil {
@@ -78,31 +78,31 @@ func Log(ctx context.Context, server Server, tenant, goal string) (entries []aut
 		})
 		return err
 	})
-	if code := codeOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
+	if code := sqlStateOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled,
 			"this role may not read the log, or there is none; run pg install with it as --operator-role").Because(err)
 	}
-	return entries, answerAs("log", "", err, unreadable)
+	return entries, wrapStoreError("log", "", err, defaultReadError)
 }
 
 // Reserve keeps operation ids whose commits were lost from being committed again: a retry is refused. It returns
 // how many were not reserved before. An id that has a commit is not lost, and is left out.
 func (s *Store) Reserve(ctx context.Context, operations []string) (n int, err error) {
-	err = s.link.writing(ctx, change, "reserve operations", func(ctx context.Context, in *session) error {
-		return in.row(ctx, []any{&n}, "SELECT loopx_control_plane.loopx_migrate_reserve($1, $2, $3)", in.tenant, in.goal, operations)
+	err = s.runner.withWriteTx(ctx, writeTx, "reserve operations", func(ctx context.Context, in *session) error {
+		return in.queryRow(ctx, []any{&n}, "SELECT loopx_control_plane.loopx_migrate_reserve($1, $2, $3)", in.tenant, in.goal, operations)
 	})
-	if code := codeOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
+	if code := sqlStateOf(err); code == codeUndefinedFunction || code == codeNoPrivilege {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled,
 			"the database cannot refuse lost operations yet, or not for this role; run pg install with it as --operator-role").Because(err)
 	}
-	return n, s.answer("reserve", unsure(err, "it is not known whether the operation ids are reserved; run the same command again to find out"), unwritten)
+	return n, s.wrapError("reserve", translateAmbiguousCommit(err, "it is not known whether the operation ids are reserved; run the same command again to find out"), defaultWriteError)
 }
 
 // Newest returns the operation ids of the last commits, at most limit, the newest first.
 func (s *Store) Newest(ctx context.Context, limit int) (operations []string, err error) {
-	err = s.link.reading(ctx, snapshot, func(in *session) error {
-		return in.row(ctx, []any{&operations}, `SELECT ARRAY(SELECT c.operation_id FROM loopx_control_plane.authority_commits AS c
+	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+		return in.queryRow(ctx, []any{&operations}, `SELECT ARRAY(SELECT c.operation_id FROM loopx_control_plane.authority_commits AS c
 			WHERE c.tenant_id = $1 AND c.goal_id = $2 ORDER BY c.cursor DESC LIMIT $3)`, in.tenant, in.goal, limit)
 	})
-	return operations, s.answer("newest", err, unreadable)
+	return operations, s.wrapError("newest", err, defaultReadError)
 }

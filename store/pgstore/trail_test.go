@@ -40,10 +40,10 @@ func kept(t *testing.T, s *Store, id string) string {
 // Whoever changes who may write leaves the command in the same transaction; it gets its answer once, and
 // nobody but the root that leads the Goal adds to the trail.
 func TestTheTrailOfAGoal(t *testing.T) {
-	b := installed(t)
-	s, lead, on := b.led(t)
+	b := newTestDB(t)
+	s, lead, on := b.newOwnedGoal(t)
 	lead.Doing = operation("op-1")
-	mine := b.as(t, b.operator, s.GoalID(), lead)
+	mine := b.storeAs(t, b.operator, s.GoalID(), lead)
 	if err := mine.EngageFence(t.Context(), "fence-1", on); err != nil {
 		t.Fatal(err)
 	}
@@ -51,11 +51,11 @@ func TestTheTrailOfAGoal(t *testing.T) {
 		t.Errorf("after the change: %s", got)
 	}
 	lead.Doing = operation("op-refused")
-	refused := b.as(t, b.operator, s.GoalID(), lead)
+	refused := b.storeAs(t, b.operator, s.GoalID(), lead)
 	if err := refused.EngageFence(t.Context(), "fence-2", on); err == nil {
 		t.Error("a second fence was engaged")
 	}
-	other := b.as(t, b.operator, s.GoalID(), authority.Lead{Root: "root-b", Name: "host-b:/r"})
+	other := b.storeAs(t, b.operator, s.GoalID(), authority.Lead{Root: "root-b", Name: "host-b:/r"})
 	for who, entries := range map[*Store][]authority.Entry{
 		other: {answered(operation("op-other"), 0, "done")},
 		mine:  {answered(operation("op-1"), 0, "done"), answered(operation("op-2"), 0, "done"), answered(operation("op-refused"), 3, "fence_held")},
@@ -77,16 +77,16 @@ func TestTheTrailOfAGoal(t *testing.T) {
 		e.Facts["cursor"] != "3" || !e.At.Equal(time.UnixMilli(1_700_000_000_123)) {
 		t.Errorf("from another root: %+v, %v", e, err)
 	}
-	if got := kept(t, b.as(t, b.runtime, s.GoalID(), lead), "op-1"); got != "nothing" {
+	if got := kept(t, b.storeAs(t, b.runtime, s.GoalID(), lead), "op-1"); got != "nothing" {
 		t.Errorf("the runtime role reads %s", got)
 	}
 }
 
 // One query answers for all hosts, to whoever may see the tenant.
 func TestTheLogOfATenant(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	for _, id := range []string{"op-1", "op-2"} {
-		s := b.as(t, b.operator, freshGoal(), authority.Lead{Root: "root-" + id, Name: "host:/srv/loopx"})
+		s := b.storeAs(t, b.operator, freshGoal(), authority.Lead{Root: "root-" + id, Name: "host:/srv/loopx"})
 		if err := s.Keep(t.Context(), []authority.Entry{answered(operation(id), 0, "done")}); err != nil {
 			t.Fatal(err)
 		}
@@ -110,8 +110,8 @@ func TestTheLogOfATenant(t *testing.T) {
 // The retry of an operation whose commit was lost is refused as LoopX sends it. Whatever else agents
 // commit, and whatever is imported, goes through.
 func TestALostOperationIsNotCommittedAgain(t *testing.T) {
-	b := installed(t)
-	s, _, on := b.led(t)
+	b := newTestDB(t)
+	s, _, on := b.newOwnedGoal(t)
 	var committed []string // by b.led
 	for row := range historyRows(3) {
 		committed = append(committed, row.OperationID)
@@ -122,12 +122,12 @@ func TestALostOperationIsNotCommittedAgain(t *testing.T) {
 	if n, err := s.Reserve(t.Context(), []string{"lost-2"}); err != nil || n != 0 {
 		t.Errorf("reserved again: %d, %v", n, err)
 	}
-	w := b.loopx(t, s.GoalID(), "")
+	w := b.newLoopXWriter(t, s.GoalID(), "")
 	var said *pgconn.PgError
 	if err := w.commit(4, "lost-1"); !errors.As(err, &said) || said.Code != "23505" || said.Message != "loopx_migrate_lost:lost-1" {
 		t.Errorf("LoopX's retry: %v", err)
 	}
-	_, err := s.Commit(t.Context(), request(on, "lost-2"))
+	_, err := s.Commit(t.Context(), newCommitRequest(on, "lost-2"))
 	requireReason(t, "our retry", err, authority.ClassFailed, authority.ReasonTransactionFailed)
 	if err := w.commit(4, "new"); err != nil {
 		t.Errorf("LoopX's next commit: %v", err)
@@ -138,10 +138,10 @@ func TestALostOperationIsNotCommittedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	fill(t, createCandidate(t, fresh), 3)
-	if got := audited(t, elsewhere).End.Cursor; got != 3 {
+	if got := requireAudit(t, elsewhere).End.Cursor; got != 3 {
 		t.Errorf("an import of lost commits ends at %s", got)
 	}
-	if _, err := b.as(t, b.runtime, s.GoalID(), authority.Lead{}).Reserve(t.Context(), []string{"x"}); err == nil {
+	if _, err := b.storeAs(t, b.runtime, s.GoalID(), authority.Lead{}).Reserve(t.Context(), []string{"x"}); err == nil {
 		t.Error("the runtime role reserved an operation")
 	}
 	if found, err := Doctor(t.Context(), Server{DSN: b.DSN(pgtest.Admin)}, DoctorOptions{Runtime: b.runtime, Operator: b.operator}); err != nil || !found.OK() {
@@ -152,15 +152,15 @@ func TestALostOperationIsNotCommittedAgain(t *testing.T) {
 // A database from before the trail: the Goal is moved as before, with nothing to be found of it. The next install
 // keeps who leads and what stands, and the trail begins.
 func TestInstallBeginsTheTrail(t *testing.T) {
-	b := withRoles(t, pgtest.New(t))
+	b := newTestDBWithRoles(t, pgtest.New(t))
 	before := strings.Replace(migrateSQL, "    PERFORM loopx_control_plane.loopx_migrate_begun(stands.tenant_id, stands.goal_id, root, called);\n", "", 1)
 	rights, _, _ := strings.Cut(operatorGrants(b.operator), "GRANT SELECT")
 	b.Exec(t, loopxSQL, metadataSQL(testIdentity), bindSQL, before, runtimeGrants(b.operator), rights,
 		"GRANT SELECT ON loopx_control_plane.loopx_migrate_quarantine TO "+b.operator, // as every release did
 		"GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA loopx_control_plane TO "+b.operator)
-	s, lead, on := b.led(t)
+	s, lead, on := b.newOwnedGoal(t)
 	lead.Doing = operation("op-1")
-	mine := b.as(t, b.operator, s.GoalID(), lead)
+	mine := b.storeAs(t, b.operator, s.GoalID(), lead)
 	if err := mine.EngageFence(t.Context(), "fence-1", on); err != nil {
 		t.Fatal(err)
 	}

@@ -25,8 +25,8 @@ WHERE c.relnamespace = to_regnamespace('loopx_control_plane')
 	AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts')
 ORDER BY 1, 2`
 
-// isLoopXs reports whether a row of guardsQuery belongs to LoopX's schema.
-func isLoopXs(kind, name string) bool {
+// isLoopXConstraint reports whether a row of guardsQuery belongs to LoopX's schema.
+func isLoopXConstraint(kind, name string) bool {
 	return kind == "constraint" && strings.Contains(loopxSQL, "CONSTRAINT "+name+" ")
 }
 
@@ -46,23 +46,23 @@ func (s *Store) tryCommit(ctx context.Context, guards []string) (string, error) 
 	renamed := func(list []byte) []byte {
 		return bytes.ReplaceAll(list, []byte(`"`+last.OperationID+`"`), []byte(`"`+id+`"`))
 	}
-	offered, err := normalize(authority.CommitRequest{Expected: head.Revision, OperationID: id,
+	offered, err := normalizeRequest(authority.CommitRequest{Expected: head.Revision, OperationID: id,
 		Events: renamed(last.Events), Projection: head.Projection, Receipts: renamed(last.Receipts)})
 	if err != nil {
 		return "", err
 	}
-	err = s.link.reading(ctx, change, func(in *session) error {
+	err = s.runner.withReadTx(ctx, writeTx, func(in *session) error {
 		in.queue("SET CONSTRAINTS ALL IMMEDIATE")
-		_, err := in.append(ctx, offered)
+		_, err := in.appendCommit(ctx, offered)
 		return err
 	})
 	if class, _ := authority.DraftReason(err); class == authority.ClassConflict { // an agent has just committed
 		return "", nil
 	}
 	// A lock, a lost connection or a limit of this role says nothing about the agents.
-	if said, is := errors.AsType[*pgconn.PgError](err); is && said.Code != codeNoPrivilege && !strings.HasPrefix(said.Message, ourMark) &&
+	if said, is := errors.AsType[*pgconn.PgError](err); is && said.Code != codeNoPrivilege && !strings.HasPrefix(said.Message, functionErrorPrefix) &&
 		!strings.Contains(" 08 25 40 53 55 57 ", " "+said.Code[:2]+" ") {
 		return fmt.Sprintf("a trial commit fails with SQLSTATE %s; somebody has added %s", said.Code, strings.Join(guards, ", ")), nil
 	}
-	return "", s.answer("commit", err, unwritten)
+	return "", s.wrapError("commit", err, defaultWriteError)
 }

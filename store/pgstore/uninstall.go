@@ -48,9 +48,9 @@ func CheckUninstall(ctx context.Context, server Server) error {
 }
 
 func runAsOwner(ctx context.Context, server Server, label string, scripts []string) error {
-	server.fill()
-	err := administer(ctx, server, label, func(ctx context.Context, conn *pgx.Conn) error {
-		if err := owns(ctx, conn); err != nil {
+	server.setDefaults()
+	err := runAdminTransaction(ctx, server, label, func(ctx context.Context, conn *pgx.Conn) error {
+		if err := requireTableOwner(ctx, conn); err != nil {
 			return err
 		}
 		// LoopX waits behind whoever waits for a whole table.
@@ -59,17 +59,17 @@ func runAsOwner(ctx context.Context, server Server, label string, scripts []stri
 		}
 		for _, script := range scripts {
 			if _, err := conn.PgConn().Exec(ctx, script).ReadAll(); err != nil {
-				return inUse(err)
+				return translateUninstallError(err)
 			}
 		}
 		return nil
 	})
-	return answerAs("uninstall", "", uncertainAdmin(err), unwritten)
+	return wrapStoreError("uninstall", "", translateAdminCommitError(err), defaultWriteError)
 }
 
-// owns refuses a role that does not own every table of LoopX's schema: row-level security would show it a
+// requireTableOwner refuses a role that does not own every table of LoopX's schema: row-level security would show it a
 // part of them, and that would pass for the whole.
-func owns(ctx context.Context, conn *pgx.Conn) error {
+func requireTableOwner(ctx context.Context, conn *pgx.Conn) error {
 	var all bool
 	err := conn.QueryRow(ctx, `SELECT coalesce(bool_and(pg_has_role(c.relowner, 'USAGE')), TRUE) FROM pg_catalog.pg_class AS c
 		WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND c.relkind = 'r'`).Scan(&all)
@@ -80,8 +80,8 @@ func owns(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// inUse turns what the scripts are stopped by into a refusal.
-func inUse(err error) error {
+// translateUninstallError turns what the scripts are stopped by into a refusal.
+func translateUninstallError(err error) error {
 	server, is := errors.AsType[*pgconn.PgError](err)
 	if !is {
 		return err

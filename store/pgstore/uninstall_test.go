@@ -9,17 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// ownedBench is a database whose tables belong to a role without any privilege of its own.
-func ownedBench(t *testing.T) (b *bench, owner string) {
+// newOwnedDB is a database whose tables belong to a role without any privilege of its own.
+func newOwnedDB(t *testing.T) (b *testDB, owner string) {
 	t.Helper()
-	b = withRoles(t, pgtest.New(t))
+	b = newTestDBWithRoles(t, pgtest.New(t))
 	owner = b.Role(t, "owner")
 	b.Exec(t, "GRANT CREATE ON DATABASE "+b.Name+" TO "+owner)
 	b.installAs(t, owner)
 	return b, owner
 }
 
-func (b *bench) installAs(t *testing.T, owner string) {
+func (b *testDB) installAs(t *testing.T, owner string) {
 	t.Helper()
 	_, err := Install(t.Context(), Server{DSN: b.DSN(owner)}, InstallOptions{Identity: testIdentity, Runtime: []string{b.runtime}, Operators: []string{b.operator}})
 	if err != nil {
@@ -30,18 +30,18 @@ func (b *bench) installAs(t *testing.T, owner string) {
 // The owner and a superuser see the Goals of every tenant, in each state; a role that row-level security
 // binds sees a refusal and not a part.
 func TestGoalsOfAllTenants_Slow(t *testing.T) {
-	b, owner := ownedBench(t)
-	led, _, _ := b.led(t)
+	b, owner := newOwnedDB(t)
+	led, _, _ := b.newOwnedGoal(t)
 	other := openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: "tenant-b", GoalID: "b-goal", Mode: ReadWrite})
-	history(t, other, 2)
+	commitHistory(t, other, 2)
 	fenced, aside := b.store(t, freshGoal()), b.store(t, freshGoal())
-	history(t, fenced, 3)
-	history(t, aside, 4)
+	commitHistory(t, fenced, 3)
+	commitHistory(t, aside, 4)
 	for _, s := range []*Store{fenced, aside} {
 		if err := s.Claim(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.EngageFence(t.Context(), "fence-1", at(audited(t, s))); err != nil {
+		if err := s.EngageFence(t.Context(), "fence-1", lastApplied(requireAudit(t, s))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -81,11 +81,11 @@ func TestGoalsOfAllTenants_Slow(t *testing.T) {
 
 // What install made goes again, and LoopX's tables are as they were: agents write on, and install begins anew.
 func TestUninstall_Slow(t *testing.T) {
-	b, owner := ownedBench(t)
+	b, owner := newOwnedDB(t)
 	plain := pgtest.New(t)
 	plain.Exec(t, loopxSQL)
 	s, server := b.store(t, freshGoal()), Server{DSN: b.DSN(owner)}
-	on := history(t, s, 3)
+	on := commitHistory(t, s, 3)
 	const rows = `SELECT string_agg(t::text, ' ') FROM (SELECT h::text FROM loopx_control_plane.authority_heads AS h UNION ALL SELECT c::text FROM loopx_control_plane.authority_commits AS c
 		UNION ALL SELECT e::text FROM loopx_control_plane.authority_events AS e UNION ALL SELECT r::text FROM loopx_control_plane.authority_receipts AS r) AS t`
 	before := b.Text(t, rows)
@@ -98,14 +98,14 @@ func TestUninstall_Slow(t *testing.T) {
 		t.Error("LoopX's tables are not as they were")
 	}
 	on = commit(t, s, on, "without-us")
-	if err := b.loopx(t, s.GoalID(), "").commit(5, "by-loopx"); err != nil {
+	if err := b.newLoopXWriter(t, s.GoalID(), "").commit(5, "by-loopx"); err != nil {
 		t.Fatal(err)
 	}
 	b.installAs(t, owner)
 	_, err := s.Audit(t.Context(), nil, nil)
 	requireReason(t, "rows from before", err, authority.ClassFailed, ReasonUnsealed)
 	adopt(t, b.Database, owner, "tenant-a", s.GoalID())
-	if end := audited(t, s).End.Cursor; end != on.Cursor+1 {
+	if end := requireAudit(t, s).End.Cursor; end != on.Cursor+1 {
 		t.Errorf("it ends at %s", end)
 	}
 	b.Exec(t, UninstallPlan().Text()) // the preview does what it says
@@ -116,7 +116,7 @@ func TestUninstall_Slow(t *testing.T) {
 
 // Fences, candidates and the quarantine keep it from being uninstalled, and so does a table in use.
 func TestUninstallRefusals_Slow(t *testing.T) {
-	b, owner := ownedBench(t)
+	b, owner := newOwnedDB(t)
 	server := Server{DSN: b.DSN(owner), LockWait: 200 * time.Millisecond}
 	o := b.candidate(b.operator, freshGoal())
 	fill(t, createCandidate(t, o), 3)
@@ -148,7 +148,7 @@ func TestUninstallRefusals_Slow(t *testing.T) {
 	if schemaOf(t, b.Database) != schema {
 		t.Error("a refusal changed something")
 	}
-	fresh, owner := ownedBench(t)
+	fresh, owner := newOwnedDB(t)
 	reader := fresh.Connect(t, pgtest.Admin)
 	if _, err := reader.Exec(t.Context(), "BEGIN; LOCK TABLE loopx_control_plane.authority_heads IN ACCESS SHARE MODE"); err != nil {
 		t.Fatal(err)

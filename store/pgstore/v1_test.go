@@ -12,18 +12,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/storetest"
 )
 
-// v1Bench is a database that LoopX's next release made, or upgraded, with this tool installed beside it
+// newV1DB is a database that LoopX's next release made, or upgraded, with this tool installed beside it
 // and what stood there adopted.
-func v1Bench(t testing.TB, name string) *bench {
+func newV1DB(t testing.TB, name string) *testDB {
 	t.Helper()
 	db := pgtest.New(t)
 	loadDump(t, db, name)
-	b := installedOn(t, db)
+	b := newTestDBOn(t, db)
 	adopt(t, b.Database, pgtest.Admin, fixtureTenant, fixtureGoal)
 	return b
 }
 
-func (b *bench) small(t testing.TB) *Store {
+func (b *testDB) small(t testing.TB) *Store {
 	t.Helper()
 	return openStore(t, Options{Server: Server{DSN: b.DSN(b.operator)}, Tenant: fixtureTenant, GoalID: fixtureGoal, Mode: ReadWrite})
 }
@@ -33,7 +33,7 @@ func (b *bench) small(t testing.TB) *Store {
 func TestAnswersOfLoopXInV1_Slow(t *testing.T) {
 	for _, name := range []string{"postgresql-v1-fresh", "postgresql-v1-upgraded"} {
 		t.Run(name, func(t *testing.T) {
-			s, want := v1Bench(t, name).small(t), fixture.Expected(t, name)
+			s, want := newV1DB(t, name).small(t), fixture.Expected(t, name)
 			storetest.Answers(t, s, want)
 			view, err := s.View(context.Background())
 			if err != nil {
@@ -55,7 +55,7 @@ func TestAnswersOfLoopXInV1_Slow(t *testing.T) {
 // anchored audits on from a row that an audit showed, which comes to the same end.
 func anchored(t *testing.T, s *Store, from authority.Cursor) {
 	t.Helper()
-	whole := audited(t, s)
+	whole := requireAudit(t, s)
 	marks := map[authority.Cursor]authority.Bookmark{}
 	page, err := s.Scan(t.Context(), from-1, 1)
 	if err != nil {
@@ -85,7 +85,7 @@ func TestDamagedV1_Slow(t *testing.T) {
 	if len(cases) < 10 {
 		t.Fatal("no cases")
 	}
-	from := withRoles(t, pgtest.New(t))
+	from := newTestDBWithRoles(t, pgtest.New(t))
 	t.Run("made", func(t *testing.T) { // its connections end with it: what is copied must not be in use
 		loadDump(t, from.Database, "postgresql-v1-fresh")
 		from.install(t, testIdentity)
@@ -95,7 +95,7 @@ func TestDamagedV1_Slow(t *testing.T) {
 		t.Run(c.Name, func(t *testing.T) {
 			copied, drop := from.Copy(t)
 			defer drop()
-			b := &bench{Database: copied, operator: from.operator}
+			b := &testDB{Database: copied, operator: from.operator}
 			if c.SQL != "" {
 				b.Exec(t, c.SQL)
 			}
@@ -113,7 +113,7 @@ func TestDamagedV1_Slow(t *testing.T) {
 			if err != nil || head.Cursor.String() != c.Load.Cursor {
 				t.Errorf("load: %v, %v", head.Cursor, err)
 			}
-			applied, err := s.Commit(t.Context(), request(authority.Applied{Revision: head.Revision}, "after"))
+			applied, err := s.Commit(t.Context(), newCommitRequest(authority.Applied{Revision: head.Revision}, "after"))
 			if err != nil || applied.Cursor.String() != c.Commit.Cursor {
 				t.Errorf("commits go on above damage: %v, %v", applied, err)
 			}
@@ -142,11 +142,11 @@ func verdict(err error) string {
 
 // An import into a database of the next format writes the rows that LoopX wrote for the same history.
 func TestImportIntoV1WritesLoopXsRows(t *testing.T) {
-	theirs := v1Bench(t, "postgresql-v1-fresh")
+	theirs := newV1DB(t, "postgresql-v1-fresh")
 	db := pgtest.New(t)
 	loadDump(t, db, "postgresql-v1-fresh")
 	db.Exec(t, "DELETE FROM loopx_control_plane.authority_heads")
-	ours := installedOn(t, db)
+	ours := newTestDBOn(t, db)
 	o := CandidateOptions{Server: Server{DSN: ours.DSN(ours.operator)}, Tenant: fixtureTenant, GoalID: fixtureGoal, CandidateID: "loopx-migrate:m1", BatchRows: 7}
 	c := createCandidate(t, o)
 	_, err := theirs.small(t).Audit(t.Context(), nil, func(row authority.Row) error {
@@ -171,7 +171,7 @@ func TestImportIntoV1WritesLoopXsRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := ours.small(t)
-	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, at(audited(t, s))); err != nil {
+	if err := s.ReleaseCandidate(t.Context(), o.CandidateID, lastApplied(requireAudit(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	for _, table := range []string{"heads", "commits", "checkpoints", "events", "receipts"} {
@@ -187,14 +187,14 @@ func TestImportIntoV1WritesLoopXsRows(t *testing.T) {
 // LoopX upgrades the database under a Goal that this tool put there, and nobody runs pg install again:
 // writes go on and are sealed, and the Goal can be fenced, set aside and brought back.
 func TestLoopXUpgradesUnderAGoal_Slow(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
-	on := history(t, s, 70)
+	on := commitHistory(t, s, 70)
 	b.Exec(t, fixture.UpgradePostgreSQL, "GRANT SELECT, INSERT ON loopx_control_plane.authority_checkpoints TO "+b.operator)
 	for n := range 70 {
 		on = commit(t, s, on, fmt.Sprintf("after-%d", n))
 	}
-	before := audited(t, s)
+	before := requireAudit(t, s)
 	if before.Format != FormatV1 || before.Transactions != 140 || len(before.Findings) != 0 {
 		t.Fatalf("%s, %d rows, %v", before.Format, before.Transactions, before.Findings)
 	}
@@ -205,7 +205,7 @@ func TestLoopXUpgradesUnderAGoal_Slow(t *testing.T) {
 	if _, err := s.BringBack(t.Context(), kept); err != nil {
 		t.Fatal(err)
 	}
-	if after := audited(t, s); after.Logical != before.Logical || after.End.Position != before.End.Position {
+	if after := requireAudit(t, s); after.Logical != before.Logical || after.End.Position != before.End.Position {
 		t.Errorf("it came back as %v, and was %v", after.End, before.End)
 	}
 	b.install(t, testIdentity)

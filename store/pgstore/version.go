@@ -12,7 +12,7 @@ import (
 )
 
 // reasonNewer: a later release of this tool installed the objects in the database.
-const reasonNewer authority.Reason = "postgres_objects_newer"
+const reasonObjectsNewer authority.Reason = "postgres_objects_newer"
 
 // The version of this tool's objects is the comment on its table of fences, which every role can read.
 // Raise it when an earlier release could no longer use them safely. Without a comment they are version 1 or older.
@@ -32,7 +32,7 @@ func versionSQL() string {
 func checkVersion(comment string) error {
 	digits, ours := strings.CutPrefix(comment, versionPrefix)
 	if version, err := strconv.Atoi(digits); ours && err == nil && version > objectsVersion {
-		return refuse(authority.ClassFailed, reasonNewer, fmt.Sprintf(
+		return refuse(authority.ClassFailed, reasonObjectsNewer, fmt.Sprintf(
 			"a newer loopx-migrate installed version %d of its objects in this database, and this one supports version %d; upgrade loopx-migrate",
 			version, objectsVersion))
 	}

@@ -14,10 +14,10 @@ import (
 // connection of its own, and keeps the server from cleaning up behind it.
 type view struct {
 	authority.Named
-	store   *Store
-	lineage authority.Lineage
-	head    headRow
-	last    string // operation id
+	store         *Store
+	lineage       authority.Lineage
+	head          headRow
+	lastOperation string // operation id
 
 	mu    sync.Mutex
 	leave func()
@@ -27,14 +27,14 @@ type view struct {
 
 // View audits the history and keeps the snapshot it audited. Close it.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
-	v, err := s.view(ctx)
+	v, err := s.openView(ctx)
 	if err != nil {
-		return nil, s.answer("audit", err, unreadable)
+		return nil, s.wrapError("audit", err, defaultReadError)
 	}
 	return v, nil
 }
 
-func (s *Store) view(ctx context.Context) (*view, error) {
+func (s *Store) openView(ctx context.Context) (*view, error) {
 	var last string
 	a, err := newAudit(nil, func(row authority.Row) error {
 		last = row.OperationID
@@ -43,19 +43,19 @@ func (s *Store) view(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, leave, err := s.link.run(ctx, streaming, func(in *session) error { return a.run(ctx, in) })
+	in, leave, err := s.runner.run(ctx, streamingTx, func(in *session) error { return a.run(ctx, in) })
 	if err != nil {
 		return nil, err
 	}
-	in.how.patience = 0 // from here on it reads pages
-	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, last: last, leave: leave, in: in}, nil
+	in.options.silenceLimit = 0 // from here on it reads pages
+	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: last, leave: leave, in: in}, nil
 }
 
 // Lineage is what the audit proved.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
 
 // LastOperation is the operation id of the last row that was audited.
-func (v *view) LastOperation() string { return v.last }
+func (v *view) LastOperation() string { return v.lastOperation }
 
 // Close ends the snapshot.
 func (v *view) Close() error {
@@ -68,8 +68,8 @@ func (v *view) Close() error {
 	return nil
 }
 
-// read runs work on the snapshot. A lost connection has lost the snapshot too.
-func (v *view) read(ctx context.Context, work func(*session) error) error {
+// withSnapshot runs work on the snapshot. A lost connection has lost the snapshot too.
+func (v *view) withSnapshot(ctx context.Context, work func(*session) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.done {
@@ -83,14 +83,14 @@ func (v *view) read(ctx context.Context, work func(*session) error) error {
 
 // Identity is the incarnation that was audited.
 func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
-	err := v.read(ctx, func(*session) error { return nil })
-	return v.lineage.Identity, v.store.answer("identity", err, unreadable)
+	err := v.withSnapshot(ctx, func(*session) error { return nil })
+	return v.lineage.Identity, v.store.wrapError("identity", err, defaultReadError)
 }
 
 // Load is the head that was audited.
 func (v *view) Load(ctx context.Context) (authority.Head, error) {
-	return reply(ctx, v.store, "load", v.read, func(context.Context, *session) (authority.Head, error) {
-		head, err := v.head.loaded(v.lineage.Identity)
+	return querySnapshot(ctx, v.store, "load", v.withSnapshot, func(context.Context, *session) (authority.Head, error) {
+		head, err := v.head.toHead(v.lineage.Identity)
 		head.Projection = slices.Clone(head.Projection)
 		return head, err
 	})
@@ -98,7 +98,7 @@ func (v *view) Load(ctx context.Context) (authority.Head, error) {
 
 // CheckCommit is Store.CheckCommit on the snapshot, which needs no second connection.
 func (v *view) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
-	return v.store.checkCommit(ctx, request, v.read)
+	return v.store.checkCommit(ctx, request, v.withSnapshot)
 }
 
 // Receipt looks the operation up by its index. The audit proved the row: its projection
@@ -107,34 +107,34 @@ func (v *view) Receipt(ctx context.Context, operationID string) (authority.Recei
 	err := checkReceiptID(operationID)
 	found := map[string]authority.Receipt{}
 	if err == nil {
-		err = v.read(ctx, func(in *session) error { return in.provedReceipts(ctx, []string{operationID}, found) })
+		err = v.withSnapshot(ctx, func(in *session) error { return in.readAuditedReceipts(ctx, []string{operationID}, found) })
 	}
 	receipt, there := found[operationID]
 	if err == nil && !there {
 		err = authority.Missing()
 	}
-	return receipt, v.store.answer("receipt", err, unreadable)
+	return receipt, v.store.wrapError("receipt", err, defaultReadError)
 }
 
 // Receipts answers for many operations at once; those that are missing, or that no store
 // could hold, are not in the answer.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
-	err := v.read(ctx, func(in *session) error { return in.provedReceipts(ctx, operationIDs, found) })
-	return found, v.store.answer("receipt", err, unreadable)
+	err := v.withSnapshot(ctx, func(in *session) error { return in.readAuditedReceipts(ctx, operationIDs, found) })
+	return found, v.store.wrapError("receipt", err, defaultReadError)
 }
 
-// provedReceipts reads the receipts of rows that an audit proved in this snapshot.
-func (s *session) provedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
+// readAuditedReceipts reads the receipts of rows that an audit proved in this snapshot.
+func (s *session) readAuditedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
 	asked := slices.DeleteFunc(slices.Clone(operationIDs), func(id string) bool { return checkReceiptID(id) != nil })
 	read := func(values [][]byte) error {
-		var r record
+		var r commitRow
 		if err := r.scan(values); err != nil {
 			return err
 		}
-		receipts, err := listOf("receipts", "authority_receipts.receipt", r.receipts)
+		receipts, err := canonicalList("receipts", "authority_receipts.receipt", r.receipts)
 		if err != nil {
-			return placed(err, r.cursor, r.operation)
+			return withRowPosition(err, r.cursor, r.operation)
 		}
 		found[r.operation] = authority.Receipt{Cursor: authority.Cursor(r.cursor), Revision: revisionOf(s.identity, r.revision), Receipts: receipts}
 		return nil
@@ -142,7 +142,7 @@ func (s *session) provedReceipts(ctx context.Context, operationIDs []string, fou
 	s.queueEach(read, `SELECT c.cursor, c.provider_revision, c.operation_id, ''::text, ARRAY[]::text[],
 		ARRAY(SELECT r.receipt::text FROM loopx_control_plane.authority_receipts AS r
 			WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index),
-		`+noColumns+`
+		`+nullV1Columns+`
 		FROM loopx_control_plane.authority_commits AS c
 		WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.operation_id IN (SELECT json_array_elements_text($3::json))`,
 		s.tenant, s.goal, string(canonical.ListOfTexts(asked)))
@@ -152,18 +152,18 @@ func (s *session) provedReceipts(ctx context.Context, operationIDs []string, fou
 // Scan reads the rows of the page and no other: the audit proved that they are there, and
 // what the head is.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
-	return reply(ctx, v.store, "scan", v.read, func(ctx context.Context, in *session) (authority.Page, error) {
-		return in.provedPage(ctx, after, limit, v.lineage.End.Cursor)
+	return querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
+		return in.readAuditedPage(ctx, after, limit, v.lineage.End.Cursor)
 	})
 }
 
-func (s *session) provedPage(ctx context.Context, after authority.Cursor, limit int, end authority.Cursor) (
+func (s *session) readAuditedPage(ctx context.Context, after authority.Cursor, limit int, end authority.Cursor) (
 	authority.Page, error) {
 	b, err := authority.BoundsOf(after, limit, end)
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), err
 	}
-	rows, err := s.page(ctx, int64(b.First-1), int64(b.Length()))
+	rows, err := s.readPage(ctx, int64(b.First-1), int64(b.Length()))
 	if err == nil && uint64(len(rows)) != b.Length() {
 		err = violation(sentenceScanCover).Field("authority_commits.cursor")
 	}
@@ -175,7 +175,7 @@ func (s *session) provedPage(ctx context.Context, after authority.Cursor, limit 
 
 // Operations lists every operation id in cursor order.
 func (v *view) Operations(ctx context.Context) ([]string, error) {
-	return reply(ctx, v.store, "scan", v.read, func(ctx context.Context, in *session) (ids []string, err error) {
+	return querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (ids []string, err error) {
 		in.queueEach(func(values [][]byte) error {
 			ids = append(ids, string(values[0]))
 			return nil

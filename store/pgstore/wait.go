@@ -15,25 +15,25 @@ import (
 // wait is one wait for the server. It ends with the caller's context, at the limit of package deadline,
 // or after a silence as long as its patience.
 type wait struct {
-	endpoint    *endpoint
-	caller, ctx context.Context
-	cancel      context.CancelFunc
-	patience    time.Duration
-	silence     *time.Timer
-	blockers    func() string // nil unless watchLocks was called
+	endpoint     *endpoint
+	caller, ctx  context.Context
+	cancel       context.CancelFunc
+	silenceLimit time.Duration
+	silence      *time.Timer
+	blockers     func() string // nil unless watchLocks was called
 }
 
-func (e *endpoint) wait(ctx context.Context, patience time.Duration) *wait {
-	w := &wait{endpoint: e, caller: ctx, patience: patience}
+func (e *endpoint) startWait(ctx context.Context, patience time.Duration) *wait {
+	w := &wait{endpoint: e, caller: ctx, silenceLimit: patience}
 	w.ctx, w.cancel = deadline.Apply(ctx)
 	w.silence = time.AfterFunc(patience, w.cancel)
 	return w
 }
 
-// heard hands a row to its reader, whose own time is not the server's silence.
-func (w *wait) heard(read func() error) error {
+// withoutSilenceTimer hands a row to its reader, whose own time is not the server's silence.
+func (w *wait) withoutSilenceTimer(read func() error) error {
 	w.silence.Stop()
-	defer w.silence.Reset(w.patience)
+	defer w.silence.Reset(w.silenceLimit)
 	return read()
 }
 
@@ -42,7 +42,7 @@ const skipTime = 3 * time.Second
 
 // end turns the driver's error into a *deadline.Error if the wait was given up.
 func (w *wait) end(err error) error {
-	code := codeOf(err)
+	code := sqlStateOf(err)
 	expired := code == "" && (w.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) // or the driver's connect_timeout
 	silent := !w.silence.Stop() || w.ctx.Err() == nil
 	w.cancel()
@@ -65,9 +65,9 @@ func (w *wait) end(err error) error {
 	return &deadline.Error{Blockers: blockers, Silent: silent, Err: w.caller.Err()}
 }
 
-// tagged selects the backends that run the transactions with the tags $1. Each transaction holds an advisory lock
+// taggedBackendsQuery selects the backends that run the transactions with the tags $1. Each transaction holds an advisory lock
 // on a random tag, because behind a pooler a client does not know its backend.
-const tagged = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
+const taggedBackendsQuery = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
 	AND (l.classid::bigint << 32 | l.objid::bigint) = ANY ($1::bigint[])`
 
 // watchLocks asks who blocks a transaction if the wait lasts that long. Afterwards the server no longer knows.
@@ -91,7 +91,7 @@ func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
 	}
 	defer func() { _ = conn.Close(ctx) }()
 	rows, err := conn.Query(ctx, `SELECT a.pid, coalesce(a.usename::text, ''), coalesce(a.application_name, ''), coalesce(', ' || a.state, '')
-		FROM (`+tagged+`) AS ours JOIN pg_catalog.pg_stat_activity AS a ON a.pid = ANY (pg_blocking_pids(ours.pid))
+		FROM (`+taggedBackendsQuery+`) AS ours JOIN pg_catalog.pg_stat_activity AS a ON a.pid = ANY (pg_blocking_pids(ours.pid))
 		ORDER BY a.pid LIMIT 3`, []int64{tag})
 	if err != nil {
 		return ""
@@ -106,15 +106,15 @@ func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
 	return strings.Join(sessions, ", ")
 }
 
-// orphan notes transactions that may still hold locks although their connection is lost.
-func (e *endpoint) orphan(tags ...int64) {
+// addOrphans notes transactions that may still hold locks although their connection is lost.
+func (e *endpoint) addOrphans(tags ...int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.orphans = append(e.orphans, tags...)
 }
 
-// endOrphans terminates those of them that wait for their client. One that is committing is left to finish.
-func (e *endpoint) endOrphans(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
+// terminateOrphans terminates those of them that wait for their client. One that is committing is left to finish.
+func (e *endpoint) terminateOrphans(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
 	e.mu.Lock()
 	tags := e.orphans
 	e.orphans = nil
@@ -122,12 +122,12 @@ func (e *endpoint) endOrphans(ctx context.Context, conn *pgx.Conn, patience time
 	if len(tags) == 0 {
 		return nil
 	}
-	w := e.wait(ctx, patience)
+	w := e.startWait(ctx, patience)
 	_, err := conn.Exec(w.ctx, `SELECT pg_terminate_backend(a.pid) FROM pg_catalog.pg_stat_activity AS a
-		WHERE a.wait_event_type = 'Client' AND a.pid IN (`+tagged+`)`, tags)
-	if err = w.end(err); err == nil || codeOf(err) == codeNoPrivilege { // then the server's own time-out ends them
+		WHERE a.wait_event_type = 'Client' AND a.pid IN (`+taggedBackendsQuery+`)`, tags)
+	if err = w.end(err); err == nil || sqlStateOf(err) == codeNoPrivilege { // then the server's own time-out ends them
 		return nil
 	}
-	e.orphan(tags...)
+	e.addOrphans(tags...)
 	return err
 }

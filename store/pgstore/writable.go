@@ -76,15 +76,15 @@ type blocker struct {
 // is none. A lock counts once one transaction has held it for the given time. Writers commits nothing, and
 // takes a lock only to try a trigger or constraint that somebody has added.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
-	roles, first, guards, err := s.writers(ctx)
+	roles, first, guards, err := s.readWriters(ctx)
 	held := first
 	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
-		if err = lockfile.Pause(ctx, settleStep); err == nil {
-			roles, held, guards, err = s.writers(ctx)
+		if err = lockfile.Pause(ctx, pollInterval); err == nil {
+			roles, held, guards, err = s.readWriters(ctx)
 		}
 	}
 	if err != nil {
-		return nil, nil, s.answer("glance", err, unreadable)
+		return nil, nil, s.wrapError("glance", err, defaultReadError)
 	}
 	if held == first && held.transaction != "" {
 		return nil, []string{fmt.Sprintf("session %d holds a lock that writers wait for", held.pid)}, nil
@@ -106,11 +106,11 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	return able, obstacles, err
 }
 
-// writers reads the agents' roles, the blocking transaction and any added triggers and constraints in one round trip.
-func (s *Store) writers(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
+// readWriters reads the agents' roles, the blocking transaction and any added triggers and constraints in one round trip.
+func (s *Store) readWriters(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
 	var foreign []string
 	read := false
-	err = s.link.reading(ctx, glancing, func(in *session) error {
+	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
 		roles, foreign, guards = nil, nil, nil
 		in.queueEach(func(v [][]byte) error {
 			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
@@ -118,16 +118,16 @@ func (s *Store) writers(ctx context.Context) (roles []writerRole, held blocker, 
 		}, writersQuery)
 		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
 		in.queueEach(func(v [][]byte) error {
-			if kind, name := string(v[0]), string(v[1]); !isLoopXs(kind, name) {
+			if kind, name := string(v[0]), string(v[1]); !isLoopXConstraint(kind, name) {
 				guards = append(guards, fmt.Sprintf("the %s %q", kind, name))
 			}
 			return nil
 		}, guardsQuery)
-		in.check(func() error { read = true; return nil })
+		in.queueCheck(func() error { read = true; return nil })
 		in.queueEach(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
 		return nil
 	})
-	if code := codeOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) { // LoopX's own schema has no bindings
+	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) { // LoopX's own schema has no bindings
 		return nil, held, nil, err
 	}
 	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })

@@ -23,8 +23,8 @@ type writer struct {
 	isolation string // of BEGIN; LoopX names none and gets the role's default
 }
 
-// loopx connects as the role LoopX would use.
-func (b *bench) loopx(t testing.TB, goal, isolation string) *writer {
+// newLoopXWriter connects as the role LoopX would use.
+func (b *testDB) newLoopXWriter(t testing.TB, goal, isolation string) *writer {
 	t.Helper()
 	return &writer{t: t, conn: b.Connect(t, b.runtime), tenant: "tenant-a", goal: goal, isolation: isolation}
 }
@@ -122,11 +122,11 @@ func fencedBy(err error, id string) bool {
 // TestLoopXCommitsAreSealed: what LoopX's statements write is sealed, audited, and named
 // when it is edited.
 func TestLoopXCommitsAreSealed(t *testing.T) {
-	b := installed(t)
+	b := newTestDB(t)
 	s := b.store(t, freshGoal())
 	for name, isolation := range map[string]string{"read committed": "", "repeatable read": " ISOLATION LEVEL REPEATABLE READ"} {
 		t.Run(name, func(t *testing.T) {
-			w := b.loopx(t, s.GoalID(), isolation)
+			w := b.newLoopXWriter(t, s.GoalID(), isolation)
 			n := int64(0)
 			if head, err := s.Load(t.Context()); err == nil {
 				n = int64(head.Cursor)
@@ -136,7 +136,7 @@ func TestLoopXCommitsAreSealed(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			lineage := audited(t, s)
+			lineage := requireAudit(t, s)
 			if int64(lineage.End.Cursor) != n+3 {
 				t.Errorf("the audit ends at %s", lineage.End.Cursor)
 			}
