@@ -9,11 +9,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// fillerSchema begins what is published while a history is written. LoopX refuses to read it.
-const fillerSchema = "loopx_migrate_nokv_import_v0"
+// placeholderSchema begins what is published while a history is written. LoopX refuses to read it.
+const placeholderSchema = "loopx_migrate_nokv_import_v0"
 
-// tries is how often a publish of an import is repeated that left no trace.
-const tries = 3
+// publishAttempts is how often a publish of an import is repeated that left no trace.
+const publishAttempts = 3
 
 // Candidate writes a whole history. The document must have as many generations as transactions, so
 // all but the last publish are a few bytes, which LoopX refuses and a later Candidate goes on from.
@@ -26,7 +26,7 @@ type Candidate struct {
 	base       *history // what stands there whole
 	generation int64
 	rows       []authority.Row
-	measure    authority.NoKVDocument
+	sizer      authority.NoKVDocument
 	watch      func(done, total uint64)
 }
 
@@ -39,42 +39,42 @@ func OpenCandidate(ctx context.Context, options Options) (*Candidate, error) {
 		return nil, err
 	}
 	c := &Candidate{store: store, watch: func(_, _ uint64) {}}
-	if err := c.look(ctx); err != nil {
+	if err := c.loadExisting(ctx); err != nil {
 		store.client.close()
-		return nil, store.answer("bulk_load", err)
+		return nil, store.wrapError("bulk_load", err)
 	}
 	return c, nil
 }
 
-func (c *Candidate) look(ctx context.Context) error {
-	identity, err := c.store.bound(ctx)
+func (c *Candidate) loadExisting(ctx context.Context) error {
+	identity, err := c.store.checkIdentity(ctx)
 	if err != nil {
 		return err
 	}
-	found, err := c.store.read(ctx)
+	found, err := c.store.readBlob(ctx)
 	if err != nil {
 		return err
 	}
-	o := c.store.owner(identity)
-	c.generation, c.measure = found.generation, o.measure()
-	if bytes.Equal(found.text, o.filler(found.generation)) {
-		c.base = &history{owner: o}
+	o := c.store.documentKey(identity)
+	c.generation, c.sizer = found.generation, o.newSizer()
+	if bytes.Equal(found.text, o.placeholder(found.generation)) {
+		c.base = &history{documentKey: o}
 		return nil
 	}
-	c.base, err = c.store.prove(o, found)
+	c.base, err = c.store.verifyCached(o, found)
 	if err != nil {
 		return err
 	}
 	c.rows = slices.Clip(c.base.rows)
 	for _, row := range c.rows {
-		c.measure.Add(row.Transaction)
+		c.sizer.Add(row.Transaction)
 	}
 	return nil
 }
 
-func (o owner) filler(generation int64) []byte {
+func (o documentKey) placeholder(generation int64) []byte {
 	return fmt.Appendf(nil, `{"goal_id":%s,"schema_version":"%s","storage_generation":%d,"tenant_id":%s}`,
-		quoted(o.goal), fillerSchema, generation, quoted(o.tenant))
+		quoteJSON(o.goal), placeholderSchema, generation, quoteJSON(o.tenant))
 }
 
 // Head returns the newest durable row.
@@ -95,8 +95,8 @@ func (c *Candidate) Append(_ context.Context, row authority.Row) error {
 		before = c.rows[n-1].Revision
 	}
 	t.Revision = c.base.revision(before, t)
-	if c.measure.Add(t); c.measure.Length() > authority.NoKVLimit {
-		return c.store.answer("bulk_load", full(t, c.measure.Length()))
+	if c.sizer.Add(t); c.sizer.Length() > authority.NoKVLimit {
+		return c.store.wrapError("bulk_load", capacityError(t, c.sizer.Length()))
 	}
 	c.rows = append(c.rows, authority.Row{Transaction: t, StateDigest: row.StateDigest})
 	return nil
@@ -110,7 +110,9 @@ func (c *Candidate) WatchPublishes(watch func(done, total uint64)) { c.watch = w
 
 // Seal publishes the history. One that stood there whole before grows by one transaction at a time, so
 // that it is whole at every moment.
-func (c *Candidate) Seal(ctx context.Context) error { return c.store.answer("bulk_load", c.seal(ctx)) }
+func (c *Candidate) Seal(ctx context.Context) error {
+	return c.store.wrapError("bulk_load", c.seal(ctx))
+}
 
 func (c *Candidate) seal(ctx context.Context) error {
 	end := int64(len(c.rows))
@@ -122,16 +124,16 @@ func (c *Candidate) seal(ctx context.Context) error {
 			"an interrupted import has written there %d times, and a history of %d transactions needs fewer: remove %s from the workbench, or take another tenant",
 			c.generation, end, c.store.path))
 	}
-	if _, err := c.base.prove(c.base.spell(c.rows), end); err != nil {
+	if _, err := c.base.verifyDocument(c.base.encodeDocument(c.rows), end); err != nil {
 		return err
 	}
 	for c.generation < end {
-		text := c.base.filler(c.generation + 1)
+		text := c.base.placeholder(c.generation + 1)
 		if len(c.base.rows) > 0 || c.generation+1 == end {
-			text = c.base.spell(c.rows[:c.generation+1])
+			text = c.base.encodeDocument(c.rows[:c.generation+1])
 		}
 		c.watch(uint64(c.generation), uint64(end))
-		if err := c.put(ctx, text); err != nil {
+		if err := c.publishNextGeneration(ctx, text); err != nil {
 			return err
 		}
 	}
@@ -139,10 +141,10 @@ func (c *Candidate) seal(ctx context.Context) error {
 	return nil
 }
 
-// put publishes the next generation, until it is read there.
-func (c *Candidate) put(ctx context.Context, text []byte) error {
+// publishNextGeneration publishes the next generation, until it is read there.
+func (c *Candidate) publishNextGeneration(ctx context.Context, text []byte) error {
 	var outcome error
-	for range tries {
+	for range publishAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -150,21 +152,21 @@ func (c *Candidate) put(ctx context.Context, text []byte) error {
 		if class, _ := authority.DraftReason(outcome); class == authority.ClassFailed {
 			return outcome
 		}
-		if _, err := c.store.bound(ctx); err != nil {
+		if _, err := c.store.checkIdentity(ctx); err != nil {
 			return err
 		}
-		found, err := c.store.read(ctx)
+		found, err := c.store.readBlob(ctx)
 		switch {
 		case err != nil:
 			return err
-		case found.same(text, c.generation):
+		case found.isNextGeneration(text, c.generation):
 			c.generation++
 			return nil
 		case found.generation != c.generation:
 			return refuse(authority.ClassFailed, authority.ReasonForeignStore, "another process is writing there")
 		}
 	}
-	return ambiguous(outcome)
+	return ambiguousError(outcome)
 }
 
 // Close ends the child.

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	answerTime = 30 * time.Second // LoopX's
-	endingTime = 5 * time.Second  // for a child whose input has ended
-	maxAnswer  = 32 << 20         // bytes of a line, LoopX's limit
-	maxSaid    = 2 << 10          // bytes of its last words that are kept
+	defaultReplyTimeout = 30 * time.Second // LoopX's
+	exitWait            = 5 * time.Second  // for a child whose input has ended
+	maxReplyBytes       = 32 << 20         // bytes of a line, LoopX's limit
+	maxStderrBytes      = 2 << 10          // bytes of its last words that are kept
 )
 
 // request is a line to the child. What an operation does not take stays out of it, but for
@@ -35,10 +35,10 @@ type request struct {
 	Config    json.RawMessage `json:"config,omitempty"`
 	Workbench string          `json:"workbench,omitempty"`
 	Path      string          `json:"path,omitempty"`
-	*publishing
+	*publishFields
 }
 
-type publishing struct {
+type publishFields struct {
 	Expected    *int64 `json:"expected_generation"`
 	Incarnation string `json:"expected_workspace_incarnation_id"`
 	Bytes       []byte `json:"bytes_base64"`
@@ -86,31 +86,31 @@ type client struct {
 	config  Config
 	secrets *strings.Replacer
 
-	mu     sync.Mutex
-	child  *child
-	asked  int
-	closed bool
+	mu           sync.Mutex
+	child        *child
+	requestCount int
+	closed       bool
 }
 
 type child struct {
-	process *exec.Cmd
-	kill    context.CancelFunc // ends it and whatever it started
-	in      io.WriteCloser
-	out     *bufio.Reader
-	said    lastWords
-	last    []byte // the line before, whose memory is used again
+	process    *exec.Cmd
+	kill       context.CancelFunc // ends it and whatever it started
+	in         io.WriteCloser
+	out        *bufio.Reader
+	stderr     stderrTail
+	lineBuffer []byte // the line before, whose memory is used again
 }
 
 func newClient(config Config) *client {
 	if config.Timeout == 0 {
-		config.Timeout = answerTime
+		config.Timeout = defaultReplyTimeout
 	}
-	return &client{config: config, secrets: concealing(config.Client)}
+	return &client{config: config, secrets: newSecretMasker(config.Client)}
 }
 
-// ask returns the child's answer. An error says that there is none: the child is then gone, and
+// call returns the child's answer. An error says that there is none: the child is then gone, and
 // whether it did what was asked nobody knows.
-func (c *client) ask(ctx context.Context, r request) (reply, error) {
+func (c *client) call(ctx context.Context, r request) (reply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -133,7 +133,7 @@ func (c *client) start(ctx context.Context) error {
 	command := exec.CommandContext(life, c.config.Command[0], c.config.Command[1:]...)
 	system.Group(command)
 	started := &child{process: command, kill: kill}
-	command.Stderr, command.WaitDelay = &started.said, time.Second
+	command.Stderr, command.WaitDelay = &started.stderr, time.Second
 	in, err := command.StdinPipe()
 	if err == nil {
 		var out io.ReadCloser
@@ -145,30 +145,30 @@ func (c *client) start(ctx context.Context) error {
 	}
 	if err != nil {
 		kill()
-		return fmt.Errorf("the program of the NoKV configuration does not start: %w", reasonOnly(err))
+		return fmt.Errorf("the program of the NoKV configuration does not start: %w", withoutPath(err))
 	}
 	c.child = started
 	opened, err := c.exchange(ctx, request{Operation: "open", Config: c.config.Client})
 	if err == nil && opened.Status != "ready" {
-		c.end()
-		err = notReady{opened}
+		c.stopChild()
+		err = notReadyError{opened}
 	}
 	return err
 }
 
-// notReady is a child that cannot serve, with its reason.
-type notReady struct{ reply }
+// notReadyError is a child that cannot serve, with its reason.
+type notReadyError struct{ reply }
 
 // Error repeats the reason.
-func (n notReady) Error() string { return n.ReasonCode + ": " + n.Reason }
+func (n notReadyError) Error() string { return n.ReasonCode + ": " + n.Reason }
 
 // exchange writes one line and reads one. After a failure the next answer could be that to an
 // earlier question, so the child is ended.
 func (c *client) exchange(ctx context.Context, r request) (answer reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
 	defer cancel()
-	c.asked++
-	r.ID = strconv.Itoa(c.asked)
+	c.requestCount++
+	r.ID = strconv.Itoa(c.requestCount)
 	line, err := json.Marshal(r)
 	if err != nil {
 		return answer, err
@@ -178,7 +178,7 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 	defer stop()
 	_, err = at.in.Write(append(line, '\n'))
 	if err == nil {
-		line, err = at.line()
+		line, err = at.readLine()
 	}
 	if err == nil {
 		err = answer.decode(line)
@@ -191,40 +191,40 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 		return answer, nil
 	}
 	at.kill()
-	c.end()
+	c.stopChild()
 	if ctx.Err() != nil {
 		return reply{}, fmt.Errorf("%s was not answered in time: %w", r.Operation, ctx.Err())
 	}
 	// What failed could repeat a piece of the answer; what it said to people tells more.
 	text := "the NoKV program gave no answer to " + r.Operation
-	if said := c.secrets.Replace(at.said.String()); said != "" {
+	if said := c.secrets.Replace(at.stderr.String()); said != "" {
 		text += "; it last said: " + said
 	}
 	return reply{}, errors.New(text)
 }
 
-// line reads one line of the child, at most maxAnswer long. It is valid until the next call.
-func (a *child) line() ([]byte, error) {
-	line := a.last[:0]
+// readLine reads one line of the child, at most maxAnswer long. It is valid until the next call.
+func (a *child) readLine() ([]byte, error) {
+	line := a.lineBuffer[:0]
 	for {
 		piece, err := a.out.ReadSlice('\n')
 		line = append(line, piece...)
 		if !errors.Is(err, bufio.ErrBufferFull) {
-			a.last = line
+			a.lineBuffer = line
 			return line, err
 		}
-		if len(line) > maxAnswer {
+		if len(line) > maxReplyBytes {
 			return nil, bufio.ErrTooLong
 		}
 	}
 }
 
-// end waits for the child, which ends by itself when its input does. How it ends decides nothing:
+// stopChild waits for the child, which ends by itself when its input does. How it ends decides nothing:
 // all it did was settled before.
-func (c *client) end() {
+func (c *client) stopChild() {
 	at := c.child
 	c.child = nil
-	late := time.AfterFunc(endingTime, at.kill)
+	late := time.AfterFunc(exitWait, at.kill)
 	defer late.Stop()
 	defer at.kill()
 	_ = errors.Join(at.in.Close(), at.process.Wait())
@@ -235,32 +235,32 @@ func (c *client) close() {
 	defer c.mu.Unlock()
 	c.closed = true
 	if c.child != nil {
-		c.end()
+		c.stopChild()
 	}
 }
 
-// lastWords keeps the end of what a child writes for people.
-type lastWords struct {
+// stderrTail keeps the end of what a child writes for people.
+type stderrTail struct {
 	mu   sync.Mutex
 	text []byte
 }
 
 // Write never fails.
-func (l *lastWords) Write(text []byte) (int, error) {
+func (l *stderrTail) Write(text []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text = append(l.text, text...)
-	l.text = bytes.Clone(l.text[max(0, len(l.text)-maxSaid):])
+	l.text = bytes.Clone(l.text[max(0, len(l.text)-maxStderrBytes):])
 	return len(text), nil
 }
 
 // String is the text, in one line. A word that was cut off could be the end of a key, which
 // nobody would recognise, and is left out.
-func (l *lastWords) String() string {
+func (l *stderrTail) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	words := strings.Fields(string(l.text))
-	if len(l.text) == maxSaid {
+	if len(l.text) == maxStderrBytes {
 		words = words[min(1, len(words)):]
 	}
 	return strings.Join(words, " ")

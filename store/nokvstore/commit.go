@@ -14,50 +14,50 @@ import (
 
 // CheckCommit decides on the document as it stands.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
-	_, err := s.prepare(ctx, request)
-	return s.answer("commit", err)
+	_, err := s.prepareCommit(ctx, request)
+	return s.wrapError("commit", err)
 }
 
-// prepare is the document that a request would make.
-func (s *Store) prepare(ctx context.Context, request authority.CommitRequest) (*history, error) {
+// prepareCommit is the document that a request would make.
+func (s *Store) prepareCommit(ctx context.Context, request authority.CommitRequest) (*history, error) {
 	if _, err := authority.OfferOf(request, nil); err != nil {
 		return nil, err
 	}
-	h, err := s.load(ctx)
+	h, err := s.loadHistory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return h.next(request)
+	return h.withRequest(request)
 }
 
-// next is the history with the request's transaction, spelled and proved as a reader would.
-func (h *history) next(request authority.CommitRequest) (*history, error) {
+// withRequest is the history with the request's transaction, spelled and proved as a reader would.
+func (h *history) withRequest(request authority.CommitRequest) (*history, error) {
 	offer, err := authority.OfferOf(request, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := offer.Meets(h.end(), h.operations[offer.OperationID]); err != nil {
+	if err := offer.Meets(h.lastApplied(), h.operations[offer.OperationID]); err != nil {
 		return nil, err
 	}
-	return h.with(authority.Transaction{OperationID: offer.OperationID, Events: offer.Events, Projection: offer.Projection, Receipts: offer.Receipts})
+	return h.withTransaction(authority.Transaction{OperationID: offer.OperationID, Events: offer.Events, Projection: offer.Projection, Receipts: offer.Receipts})
 }
 
-func (h *history) with(t authority.Transaction) (*history, error) {
+func (h *history) withTransaction(t authority.Transaction) (*history, error) {
 	t.Cursor = authority.Cursor(len(h.rows) + 1)
-	t.Revision = h.revision(h.end().Revision, t)
+	t.Revision = h.revision(h.lastApplied().Revision, t)
 	rows := append(h.rows[:len(h.rows):len(h.rows)], authority.Row{Transaction: t})
-	if length := h.length(rows); length > authority.NoKVLimit {
-		return nil, full(t, length)
+	if length := h.documentLength(rows); length > authority.NoKVLimit {
+		return nil, capacityError(t, length)
 	}
-	next, err := h.prove(h.spell(rows), int64(t.Cursor))
+	next, err := h.verifyDocument(h.encodeDocument(rows), int64(t.Cursor))
 	if _, deep := errors.AsType[*canonical.DepthError](err); deep {
 		return nil, authority.InvalidCommit("next_projection", t.OperationID, "is nested deeper than LoopX reads back").Because(err)
 	}
 	return next, err
 }
 
-// full refuses a transaction that the document has no room for.
-func full(t authority.Transaction, length int) error {
+// capacityError refuses a transaction that the document has no room for.
+func capacityError(t authority.Transaction, length int) error {
 	return refuse(authority.ClassFailed, authority.ReasonCapacity,
 		"the Goal's document would have "+strconv.Itoa(length)+" bytes, and LoopX takes "+strconv.Itoa(authority.NoKVLimit)).At(uint64(t.Cursor)).Operation(t.OperationID)
 }
@@ -66,14 +66,14 @@ func full(t authority.Transaction, length int) error {
 // publish that began is settled even if ctx ends.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	applied, err := s.commit(ctx, request)
-	return applied, s.answer("commit", err)
+	return applied, s.wrapError("commit", err)
 }
 
 func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	if !s.options.Write {
 		return authority.Applied{}, authority.ReadOnly()
 	}
-	next, err := s.prepare(ctx, request)
+	next, err := s.prepareCommit(ctx, request)
 	if err != nil {
 		return authority.Applied{}, err
 	}
@@ -82,17 +82,17 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 	if class, _ := authority.DraftReason(outcome); class == authority.ClassFailed {
 		return authority.Applied{}, outcome
 	}
-	return s.settle(ctx, next, outcome)
+	return s.confirmCommit(ctx, next, outcome)
 }
 
 // publish replaces the document of a generation, 0 for none. What comes back is what the child
 // says: nil for applied, ClassFailed for nothing written, and ClassAmbiguous for anything else.
 func (s *Store) publish(ctx context.Context, identity authority.Identity, generation int64, text []byte) error {
-	p := publishing{Incarnation: string(identity[len(identity)-32:]), Bytes: text, OperationID: fresh(), RevisionID: fresh()}
+	p := publishFields{Incarnation: string(identity[len(identity)-32:]), Bytes: text, OperationID: randomID(), RevisionID: randomID()}
 	if generation > 0 {
 		p.Expected = &generation
 	}
-	r, err := s.ask(ctx, request{Operation: "cas_publish_blob", Workbench: s.options.Workbench, Path: s.path, publishing: &p})
+	r, err := s.call(ctx, request{Operation: "cas_publish_blob", Workbench: s.options.Workbench, Path: s.path, publishFields: &p})
 	class, reason := authority.DraftReason(err)
 	switch {
 	case reason == ReasonTransport:
@@ -105,21 +105,21 @@ func (s *Store) publish(ctx context.Context, identity authority.Identity, genera
 	return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "NoKV refused to replace the document") // conflict
 }
 
-// fresh is a new id for one try: a try that failed has used its ids up.
-func fresh() string {
+// randomID is a new id for one try: a try that failed has used its ids up.
+func randomID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails: crypto/rand documents that it ends the program instead
 	return hex.EncodeToString(id[:])
 }
 
-// settle says from the document as it stands whether the newest transaction of next was committed.
-func (s *Store) settle(ctx context.Context, next *history, outcome error) (authority.Applied, error) {
-	s.know(next)
+// confirmCommit says from the document as it stands whether the newest transaction of next was committed.
+func (s *Store) confirmCommit(ctx context.Context, next *history, outcome error) (authority.Applied, error) {
+	s.cacheHistory(next)
 	mine := next.rows[len(next.rows)-1].Transaction
 	offer := authority.Offer{OperationID: mine.OperationID, Events: mine.Events, Projection: mine.Projection, Receipts: mine.Receipts}
-	stands, err := s.load(ctx)
+	stands, err := s.loadHistory(ctx)
 	if class, _ := authority.DraftReason(err); class == authority.ClassUnavailable {
-		return authority.Applied{}, ambiguous(outcome)
+		return authority.Applied{}, ambiguousError(outcome)
 	}
 	if err != nil {
 		return authority.Applied{}, err
@@ -129,21 +129,21 @@ func (s *Store) settle(ctx context.Context, next *history, outcome error) (autho
 	case there && offer.IsIn(stands.rows[at-1].Transaction):
 		return authority.Applied{Cursor: at, Revision: stands.rows[at-1].Revision}, nil
 	case there:
-		return authority.Applied{}, authority.Conflict(authority.ReasonOperationExists, mine.OperationID, stands.end()).At(uint64(at))
+		return authority.Applied{}, authority.Conflict(authority.ReasonOperationExists, mine.OperationID, stands.lastApplied()).At(uint64(at))
 	case len(stands.rows) >= len(next.rows):
-		return authority.Applied{}, authority.Conflict(authority.ReasonRevisionMismatch, mine.OperationID, stands.end())
+		return authority.Applied{}, authority.Conflict(authority.ReasonRevisionMismatch, mine.OperationID, stands.lastApplied())
 	}
-	return authority.Applied{}, ambiguous(outcome) // a late publish may still land
+	return authority.Applied{}, ambiguousError(outcome) // a late publish may still land
 }
 
-func ambiguous(outcome error) error {
+func ambiguousError(outcome error) error {
 	if outcome == nil {
 		return refuse(authority.ClassAmbiguous, ReasonUnproved, "NoKV called the publish applied, and the document does not show it")
 	}
 	return outcome
 }
 
-// same reports whether exactly these bytes stand there in the generation after one.
-func (b blob) same(text []byte, after int64) bool {
+// isNextGeneration reports whether exactly these bytes stand there in the generation after one.
+func (b blob) isNextGeneration(text []byte, after int64) bool {
 	return b.generation == after+1 && bytes.Equal(b.text, text)
 }

@@ -35,19 +35,19 @@ func ReadConfig(path string) (Config, error) {
 		return refuse("the configuration is no regular file", nil)
 	}
 	if err != nil {
-		return refuse("the configuration file cannot be read", reasonOnly(err))
+		return refuse("the configuration file cannot be read", withoutPath(err))
 	}
 	defer file.Close()
 	info, err := file.Stat() // of what is read, whatever the name leads to a moment later
 	if err != nil {
-		return refuse("the configuration file cannot be read", reasonOnly(err))
+		return refuse("the configuration file cannot be read", withoutPath(err))
 	}
-	if othersWrite(info) {
+	if isWritableByOthers(info) {
 		return refuse("others can write the configuration file, which names a program to run: it must be yours, with mode 0600", nil)
 	}
 	text, err := io.ReadAll(file)
 	if err != nil {
-		return refuse("the configuration file cannot be read", reasonOnly(err))
+		return refuse("the configuration file cannot be read", withoutPath(err))
 	}
 	var c Config
 	if err := canonical.DecodeStrict(text, &c); err != nil {
@@ -60,9 +60,9 @@ func ReadConfig(path string) (Config, error) {
 	return c, nil
 }
 
-// othersWrite reports whether anybody but this user and root can change the file. Windows says
+// isWritableByOthers reports whether anybody but this user and root can change the file. Windows says
 // nothing of it in a mode.
-func othersWrite(info os.FileInfo) bool {
+func isWritableByOthers(info os.FileInfo) bool {
 	if runtime.GOOS == "windows" {
 		return false
 	}

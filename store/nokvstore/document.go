@@ -16,13 +16,13 @@ const documentSchema = authority.NoKVSchema
 
 // Members of the document and of a transaction in it, in LoopX's order.
 var (
-	documentKeys = []string{"committed", "cursor", "goal_id", "head", "provider_revision", "schema_version",
+	documentMembers = []string{"committed", "cursor", "goal_id", "head", "provider_revision", "schema_version",
 		"storage_generation", "store_identity", "tenant_id"}
-	transactionKeys = []string{"cursor", "events", "operation_id", "projection", "provider_revision", "receipts"}
+	transactionMembers = []string{"cursor", "events", "operation_id", "projection", "provider_revision", "receipts"}
 )
 
-// owner is whose document it is.
-type owner struct {
+// documentKey is whose document it is.
+type documentKey struct {
 	tenant, goal string
 	identity     authority.Identity
 }
@@ -37,14 +37,14 @@ func Path(tenant, goal string) string {
 
 // history is a document that was proved. It does not change.
 type history struct {
-	owner
+	documentKey
 	text       []byte // as it was read
 	rows       []authority.Row
 	operations map[string]authority.Cursor
-	odd        canonical.Oddities
+	oddities   canonical.Oddities
 }
 
-func (h *history) end() authority.Applied {
+func (h *history) lastApplied() authority.Applied {
 	if len(h.rows) == 0 {
 		return authority.Applied{}
 	}
@@ -52,19 +52,19 @@ func (h *history) end() authority.Applied {
 	return authority.Applied{Cursor: last.Cursor, Revision: last.Revision}
 }
 
-// prove reads a document of a generation, by LoopX's rules: any spelling will do, and every link is
+// verifyDocument reads a document of a generation, by LoopX's rules: any spelling will do, and every link is
 // computed again. Details are LoopX's sentences.
-func (o owner) prove(text []byte, generation int64) (*history, error) {
-	h := &history{owner: o, text: text, operations: map[string]authority.Cursor{}}
-	document, err := h.canonical()
+func (o documentKey) verifyDocument(text []byte, generation int64) (*history, error) {
+	h := &history{documentKey: o, text: text, operations: map[string]authority.Cursor{}}
+	document, err := h.canonicalText()
 	if err != nil {
 		return nil, err
 	}
 	m := canonical.MapOf(document)
-	if m.Text("schema_version") == fillerSchema {
+	if m.Text("schema_version") == placeholderSchema {
 		return nil, refuse(authority.ClassFailed, reasonUnfinished, "an export to this place was interrupted").Field("schema_version")
 	}
-	if !hasExactly(m, documentKeys) || m.Text("schema_version") != documentSchema {
+	if !hasExactKeys(m, documentMembers) || m.Text("schema_version") != documentSchema {
 		return nil, violation("NoKV authority store schema mismatch").Field("schema_version")
 	}
 	stored, numbered := canonical.Integer(m["storage_generation"])
@@ -83,11 +83,11 @@ func (o owner) prove(text []byte, generation int64) (*history, error) {
 		return nil, violation("committed transaction is invalid").Field("committed")
 	}
 	for value := range canonical.Elements(m["committed"]) {
-		if err := h.take(canonical.MapOf(value)); err != nil {
+		if err := h.verifyAndAppend(canonical.MapOf(value)); err != nil {
 			return nil, err
 		}
 	}
-	end := h.end()
+	end := h.lastApplied()
 	switch {
 	case end.Cursor != authority.Cursor(stored) || m.Text("cursor") != end.Cursor.String():
 		return nil, violation("NoKV authority store generation lineage is invalid").Field("cursor")
@@ -97,9 +97,9 @@ func (o owner) prove(text []byte, generation int64) (*history, error) {
 	return h, nil
 }
 
-// canonical is the document in LoopX's spelling, and notes what is odd about another one. LoopX
+// canonicalText is the document in LoopX's spelling, and notes what is odd about another one. LoopX
 // drops one byte-order mark.
-func (h *history) canonical() ([]byte, error) {
+func (h *history) canonicalText() ([]byte, error) {
 	if !utf8.Valid(h.text) {
 		return nil, violation("NoKV authority store bytes are not UTF-8")
 	}
@@ -112,8 +112,8 @@ func (h *history) canonical() ([]byte, error) {
 		return nil, refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable, "JSON is nested deeper than LoopX can read back").Because(err)
 	}
 	if err == nil {
-		h.odd, err = canonical.Inspect(text)
-		h.odd.Respelled = true
+		h.oddities, err = canonical.Inspect(text)
+		h.oddities.Respelled = true
 	}
 	if err != nil {
 		return nil, violation("NoKV authority store JSON is invalid").Because(err)
@@ -121,9 +121,9 @@ func (h *history) canonical() ([]byte, error) {
 	return form, nil
 }
 
-// take proves the next transaction.
-func (h *history) take(m canonical.Map) error {
-	next := h.end().Cursor + 1
+// verifyAndAppend proves the next transaction.
+func (h *history) verifyAndAppend(m canonical.Map) error {
+	next := h.lastApplied().Cursor + 1
 	row := authority.Row{Transaction: authority.Transaction{Cursor: next, Revision: authority.Revision(m.Text("provider_revision")),
 		OperationID: m.Text("operation_id"), Events: m["events"], Projection: m["projection"], Receipts: m["receipts"]}}
 	fault := func(field, detail string) error {
@@ -131,7 +131,7 @@ func (h *history) take(m canonical.Map) error {
 	}
 	_, twice := h.operations[row.OperationID]
 	switch {
-	case !hasExactly(m, transactionKeys), !canonical.IsObjectList(row.Events), !canonical.IsObjectList(row.Receipts),
+	case !hasExactKeys(m, transactionMembers), !canonical.IsObjectList(row.Events), !canonical.IsObjectList(row.Receipts),
 		canonical.Kind(row.Projection) != canonical.Object:
 		return fault("committed", "committed transaction is invalid")
 	case m.Text("cursor") != next.String():
@@ -140,7 +140,7 @@ func (h *history) take(m canonical.Map) error {
 		return fault("operation_id", "operation id must be a non-empty trimmed string")
 	case twice:
 		return fault("operation_id", "the operation is there already")
-	case row.Revision != h.revision(h.end().Revision, row.Transaction):
+	case row.Revision != h.revision(h.lastApplied().Revision, row.Transaction):
 		return fault("provider_revision", "NoKV authority store revision lineage is invalid")
 	}
 	row.StateDigest = authority.DigestOf(row.Projection)
@@ -148,31 +148,31 @@ func (h *history) take(m canonical.Map) error {
 	return nil
 }
 
-func hasExactly(m canonical.Map, keys []string) bool {
+func hasExactKeys(m canonical.Map, keys []string) bool {
 	return len(m) == len(keys) && !slices.ContainsFunc(keys, func(key string) bool { return m[key] == nil })
 }
 
 // revision is nokv:CURSOR: and the first 24 digits of a digest over the transaction, what stood
 // before it and whose it is.
-func (o owner) revision(previous authority.Revision, t authority.Transaction) authority.Revision {
+func (o documentKey) revision(previous authority.Revision, t authority.Transaction) authority.Revision {
 	before := []byte("null")
 	if previous != "" {
 		before = canonical.AppendString(nil, string(previous))
 	}
 	sum := sha256.New()
 	fmt.Fprintf(sum, `{"goal_id":%s,"previous_provider_revision":%s,"provider":"nokv","storage_generation":%s,"store_identity":%s,"tenant_id":%s,"transaction":`,
-		quoted(o.goal), before, t.Cursor, quoted(string(o.identity)), quoted(o.tenant))
+		quoteJSON(o.goal), before, t.Cursor, quoteJSON(string(o.identity)), quoteJSON(o.tenant))
 	fmt.Fprintf(sum, `{"cursor":"%s","events":%s,"operation_id":%s,"projection":%s,"receipts":%s}}`,
-		t.Cursor, t.Events, quoted(t.OperationID), t.Projection, t.Receipts)
+		t.Cursor, t.Events, quoteJSON(t.OperationID), t.Projection, t.Receipts)
 	return authority.Revision(fmt.Sprintf("nokv:%s:%x", t.Cursor, sum.Sum(nil)[:12]))
 }
 
-func quoted(text string) []byte { return canonical.AppendString(nil, text) }
+func quoteJSON(text string) []byte { return canonical.AppendString(nil, text) }
 
-// spell is the document of these transactions, which have their revisions.
-func (o owner) spell(rows []authority.Row) []byte {
+// encodeDocument is the document of these transactions, which have their revisions.
+func (o documentKey) encodeDocument(rows []authority.Row) []byte {
 	last := rows[len(rows)-1]
-	text := make([]byte, 0, o.length(rows))
+	text := make([]byte, 0, o.documentLength(rows))
 	text = append(text, `{"committed":[`...)
 	for i, row := range rows {
 		if i > 0 {
@@ -191,15 +191,15 @@ func (o owner) spell(rows []authority.Row) []byte {
 	return append(canonical.AppendString(append(text, `,"tenant_id":`...), o.tenant), '}')
 }
 
-// length is how long that document is.
-func (o owner) length(rows []authority.Row) int {
-	m := o.measure()
+// documentLength is how long that document is.
+func (o documentKey) documentLength(rows []authority.Row) int {
+	m := o.newSizer()
 	for _, row := range rows {
 		m.Add(row.Transaction)
 	}
 	return m.Length()
 }
 
-func (o owner) measure() authority.NoKVDocument {
+func (o documentKey) newSizer() authority.NoKVDocument {
 	return authority.NoKVDocument{Tenant: o.tenant, Goal: o.goal, Identity: o.identity}
 }

@@ -26,8 +26,8 @@ const reasonUnfinished authority.Reason = "nokv_export_unfinished"
 
 var refuse, violation = authority.Refuse, authority.Violation
 
-// answer words what leaves a verb. A commit never answers unavailable: nothing was written.
-func (s *Store) answer(verb string, err error) error {
+// wrapError words what leaves a verb. A commit never answers unavailable: nothing was written.
+func (s *Store) wrapError(verb string, err error) error {
 	var d *authority.Draft
 	if verb == "commit" && errors.As(err, &d) && d.Made.Class == authority.ClassUnavailable {
 		failed := *d
@@ -38,8 +38,8 @@ func (s *Store) answer(verb string, err error) error {
 		authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable, Detail: "the time limit was reached"})
 }
 
-// reasonOnly is the cause of an error of a file, without its path.
-func reasonOnly(err error) error {
+// withoutPath is the cause of an error of a file, without its path.
+func withoutPath(err error) error {
 	if path, is := errors.AsType[*fs.PathError](err); is {
 		return path.Err
 	}

@@ -8,37 +8,37 @@ import (
 	"strings"
 )
 
-// shortest is the length from which on a key is looked for in what the child says. A shorter one would
+// minSecretLength is the length from which on a key is looked for in what the child says. A shorter one would
 // be found in every other word, and keeps nothing safe.
-const shortest = 4
+const minSecretLength = 4
 
-// concealing takes the keys, tokens and passwords of a client's configuration out of a text.
-func concealing(config []byte) *strings.Replacer {
-	secrets := secretsOf("", config)
+// newSecretMasker takes the keys, tokens and passwords of a client's configuration out of a text.
+func newSecretMasker(config []byte) *strings.Replacer {
+	secrets := findSecrets("", config)
 	// The longest first: one that another begins with would leave the rest of that one.
 	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	var pairs []string
 	for _, secret := range secrets {
-		if len(secret) >= shortest {
+		if len(secret) >= minSecretLength {
 			pairs = append(pairs, secret, "(a key)")
 		}
 	}
 	return strings.NewReplacer(pairs...)
 }
 
-// secretsOf are those of the value of a member, also as they would stand in a URL.
-func secretsOf(name string, value json.RawMessage) (secrets []string) {
+// findSecrets are those of the value of a member, also as they would stand in a URL.
+func findSecrets(name string, value json.RawMessage) (secrets []string) {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(value, &members) == nil {
 		for name, inner := range members {
-			secrets = append(secrets, secretsOf(name, inner)...)
+			secrets = append(secrets, findSecrets(name, inner)...)
 		}
 		return secrets
 	}
 	var list []json.RawMessage
 	if json.Unmarshal(value, &list) == nil {
 		for _, inner := range list {
-			secrets = append(secrets, secretsOf(name, inner)...)
+			secrets = append(secrets, findSecrets(name, inner)...)
 		}
 		return secrets
 	}

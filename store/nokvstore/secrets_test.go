@@ -3,7 +3,7 @@ package nokvstore
 import "testing"
 
 func TestConcealing(t *testing.T) {
-	conceal := concealing([]byte(`{"routing":{"endpoints":["http://loopx:pass%2Fword@127.0.0.1:2379"]},
+	conceal := newSecretMasker([]byte(`{"routing":{"endpoints":["http://loopx:pass%2Fword@127.0.0.1:2379"]},
 		"object_store":{"access_key_id":"hush","secret_access_key":"hush/hush","session_token":"x","bucket":"loopx"}}`))
 	for said, want := range map[string]string{
 		"signed with hush/hush":               "signed with (a key)",

@@ -34,7 +34,7 @@ type Store struct {
 
 	mu       sync.Mutex
 	identity authority.Identity // that the workbench must have
-	known    *history           // what was proved last
+	cached   *history           // what was proved last
 }
 
 // Open names the document; no child is started yet. An id that is none is ReasonConfig.
@@ -57,14 +57,14 @@ func (s *Store) Close() error {
 
 // Identity asks the server which incarnation the workbench is.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
-	identity, err := s.bound(ctx)
-	return identity, s.answer("identity", err)
+	identity, err := s.checkIdentity(ctx)
+	return identity, s.wrapError("identity", err)
 }
 
-// bound is the identity of the workbench, which must be the one that it had before: a document
+// checkIdentity is the identity of the workbench, which must be the one that it had before: a document
 // that is missing in another incarnation would look like a place where a Goal can begin.
-func (s *Store) bound(ctx context.Context) (authority.Identity, error) {
-	r, err := s.ask(ctx, request{Operation: "store_identity", Workbench: s.options.Workbench})
+func (s *Store) checkIdentity(ctx context.Context) (authority.Identity, error) {
+	r, err := s.call(ctx, request{Operation: "store_identity", Workbench: s.options.Workbench})
 	if err != nil {
 		return "", err
 	}
@@ -85,10 +85,10 @@ func (s *Store) bound(ctx context.Context) (authority.Identity, error) {
 	return identity, nil
 }
 
-// ask turns a refusal of the child into a draft. Where it is gone, the answer is unavailable.
-func (s *Store) ask(ctx context.Context, r request) (reply, error) {
-	answer, err := s.client.ask(ctx, r)
-	if refused, is := errors.AsType[notReady](err); is {
+// call turns a refusal of the child into a draft. Where it is gone, the answer is unavailable.
+func (s *Store) call(ctx context.Context, r request) (reply, error) {
+	answer, err := s.client.call(ctx, r)
+	if refused, is := errors.AsType[notReadyError](err); is {
 		answer, err = refused.reply, nil
 		if class := authority.Class(answer.Status); class != authority.ClassFailed && class != authority.ClassUnavailable {
 			return answer, violation("the program of the NoKV configuration gave no valid answer to open")
@@ -110,8 +110,8 @@ type blob struct {
 	generation int64
 }
 
-func (s *Store) read(ctx context.Context) (blob, error) {
-	r, err := s.ask(ctx, request{Operation: "read_blob", Workbench: s.options.Workbench, Path: s.path})
+func (s *Store) readBlob(ctx context.Context) (blob, error) {
+	r, err := s.call(ctx, request{Operation: "read_blob", Workbench: s.options.Workbench, Path: s.path})
 	switch {
 	case err != nil || r.Status == "missing":
 		return blob{}, err
@@ -123,96 +123,96 @@ func (s *Store) read(ctx context.Context) (blob, error) {
 	return blob{r.Bytes, r.Generation}, nil
 }
 
-// load proves the document as it stands; one without a transaction is there before the first commit.
-func (s *Store) load(ctx context.Context) (*history, error) {
-	identity, err := s.bound(ctx)
+// loadHistory proves the document as it stands; one without a transaction is there before the first commit.
+func (s *Store) loadHistory(ctx context.Context) (*history, error) {
+	identity, err := s.checkIdentity(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.read(ctx)
+	found, err := s.readBlob(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.prove(s.owner(identity), found)
+	return s.verifyCached(s.documentKey(identity), found)
 }
 
-func (s *Store) owner(identity authority.Identity) owner {
-	return owner{tenant: s.options.Tenant, goal: s.options.GoalID, identity: identity}
+func (s *Store) documentKey(identity authority.Identity) documentKey {
+	return documentKey{tenant: s.options.Tenant, goal: s.options.GoalID, identity: identity}
 }
 
-// prove spares the work for bytes that were proved before.
-func (s *Store) prove(o owner, found blob) (*history, error) {
+// verifyCached spares the work for bytes that were proved before.
+func (s *Store) verifyCached(o documentKey, found blob) (*history, error) {
 	if found.generation == 0 {
-		return &history{owner: o}, nil
+		return &history{documentKey: o}, nil
 	}
 	s.mu.Lock()
-	known := s.known
+	known := s.cached
 	s.mu.Unlock()
 	if known != nil && int64(len(known.rows)) == found.generation && bytes.Equal(known.text, found.text) {
 		return known, nil
 	}
-	h, err := o.prove(found.text, found.generation)
+	h, err := o.verifyDocument(found.text, found.generation)
 	if err == nil {
-		s.know(h)
+		s.cacheHistory(h)
 	}
 	return h, err
 }
 
-func (s *Store) know(h *history) {
+func (s *Store) cacheHistory(h *history) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.known = h
+	s.cached = h
 }
 
-// question answers a verb from the document as it stands.
-func question[T any](ctx context.Context, s *Store, verb string, ask func(*history) (T, error)) (answer T, err error) {
-	h, err := s.load(ctx)
+// queryHistory answers a verb from the document as it stands.
+func queryHistory[T any](ctx context.Context, s *Store, verb string, ask func(*history) (T, error)) (answer T, err error) {
+	h, err := s.loadHistory(ctx)
 	if err == nil {
 		answer, err = ask(h)
 	}
-	return answer, s.answer(verb, err)
+	return answer, s.wrapError(verb, err)
 }
 
 // Load returns the head.
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	return question(ctx, s, "load", (*history).load)
+	return queryHistory(ctx, s, "load", (*history).head)
 }
 
 // Receipt returns what an operation got.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if !canonical.ValidID(operationID) {
-		return authority.Receipt{}, s.answer("receipt", malformed(operationID))
+		return authority.Receipt{}, s.wrapError("receipt", invalidOperationIDError(operationID))
 	}
-	return question(ctx, s, "receipt", func(h *history) (authority.Receipt, error) { return h.receipt(operationID) })
+	return queryHistory(ctx, s, "receipt", func(h *history) (authority.Receipt, error) { return h.receipt(operationID) })
 }
 
-func malformed(operationID string) error {
+func invalidOperationIDError(operationID string) error {
 	return refuse(authority.ClassFailed, authority.ReasonInvalidOperationID, "operation id must be a non-empty trimmed string").Operation(operationID)
 }
 
 // Scan returns a page.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
-		return authority.Page{}, s.answer("scan", err)
+		return authority.Page{}, s.wrapError("scan", err)
 	}
-	return question(ctx, s, "scan", func(h *history) (authority.Page, error) { return h.scan(after, limit) })
+	return queryHistory(ctx, s, "scan", func(h *history) (authority.Page, error) { return h.scan(after, limit) })
 }
 
 // Audit proves the document, as every read does, and shows its rows.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
-	return question(ctx, s, "audit", func(h *history) (authority.Lineage, error) { return h.audit(ctx, from, visit) })
+	return queryHistory(ctx, s, "audit", func(h *history) (authority.Lineage, error) { return h.audit(ctx, from, visit) })
 }
 
 // Glance reads the whole document, since its end stands in nothing shorter.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
-	return question(ctx, s, "glance", func(h *history) (authority.Glance, error) {
-		return authority.Glance{Identity: h.identity, End: h.end(), Open: true}, nil
+	return queryHistory(ctx, s, "glance", func(h *history) (authority.Glance, error) {
+		return authority.Glance{Identity: h.identity, End: h.lastApplied(), Open: true}, nil
 	})
 }
 
 // View keeps the document in memory.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
-	v, err := question(ctx, s, "audit", func(h *history) (*view, error) {
+	v, err := queryHistory(ctx, s, "audit", func(h *history) (*view, error) {
 		lineage, err := h.audit(ctx, nil, nil)
 		return &view{s.Named, s, h, lineage}, err
 	})
@@ -240,20 +240,20 @@ func (v *view) Identity(context.Context) (authority.Identity, error) { return v.
 
 // Load returns the head.
 func (v *view) Load(context.Context) (authority.Head, error) {
-	head, err := v.history.load()
-	return head, v.store.answer("load", err)
+	head, err := v.history.head()
+	return head, v.store.wrapError("load", err)
 }
 
 // Receipt returns what an operation got.
 func (v *view) Receipt(_ context.Context, operationID string) (authority.Receipt, error) {
 	receipt, err := v.history.receipt(operationID)
-	return receipt, v.store.answer("receipt", err)
+	return receipt, v.store.wrapError("receipt", err)
 }
 
 // Scan returns a page.
 func (v *view) Scan(_ context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	page, err := v.history.scan(after, limit)
-	return page, v.store.answer("scan", err)
+	return page, v.store.wrapError("scan", err)
 }
 
 // Operations returns every operation id in cursor order.
@@ -266,21 +266,21 @@ func (v *view) Operations(context.Context) (ids []string, err error) {
 
 // CheckCommit decides as Commit would on this document.
 func (v *view) CheckCommit(_ context.Context, request authority.CommitRequest) error {
-	_, err := v.history.next(request)
-	return v.store.answer("commit", err)
+	_, err := v.history.withRequest(request)
+	return v.store.wrapError("commit", err)
 }
 
-func (h *history) load() (authority.Head, error) {
+func (h *history) head() (authority.Head, error) {
 	if len(h.rows) == 0 {
 		return authority.Head{}, authority.Missing()
 	}
-	end := h.end()
+	end := h.lastApplied()
 	return authority.Head{Cursor: end.Cursor, Revision: end.Revision, Projection: slices.Clone(h.rows[len(h.rows)-1].Projection)}, nil
 }
 
 func (h *history) receipt(operationID string) (authority.Receipt, error) {
 	if !canonical.ValidID(operationID) {
-		return authority.Receipt{}, malformed(operationID)
+		return authority.Receipt{}, invalidOperationIDError(operationID)
 	}
 	cursor, known := h.operations[operationID]
 	if !known {
@@ -337,7 +337,7 @@ func (h *history) findings() (found authority.Findings) {
 	for _, oddity := range []struct {
 		is   bool
 		code string
-	}{{h.odd.Respelled, authority.FindingSpelling}, {h.odd.DuplicateKey, authority.FindingDuplicateKey}, {h.odd.InexactInteger, authority.FindingInexactInteger}} {
+	}{{h.oddities.Respelled, authority.FindingSpelling}, {h.oddities.DuplicateKey, authority.FindingDuplicateKey}, {h.oddities.InexactInteger, authority.FindingInexactInteger}} {
 		if oddity.is {
 			found = append(found, authority.Finding{Code: oddity.code})
 		}
