@@ -9,29 +9,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// placeholderSchema begins what is published while a history is written. LoopX refuses to read it.
+// placeholderSchema is the schema of the placeholder documents that an import publishes. LoopX refuses to read them.
 const placeholderSchema = "loopx_migrate_nokv_import_v0"
 
-// publishAttempts is how often a publish of an import is repeated that left no trace.
+// publishAttempts is how many times an import tries a publish that has no visible effect.
 const publishAttempts = 3
 
-// Candidate writes a whole history. The document must have as many generations as transactions, so
-// all but the last publish are a few bytes, which LoopX refuses and a later Candidate goes on from.
-// Nothing of the history is durable before Seal.
+// Candidate imports a whole history. The document's generation must equal its number of transactions, so
+// every publish but the last writes a small placeholder. LoopX refuses to read a placeholder, and a later
+// Candidate continues from it. No part of the history is durable before Seal.
 //
-// What is published depends on the history alone. A publish whose answer was lost can therefore be
-// repeated, and is settled by reading.
+// What is published depends only on the history. A publish whose answer was lost can therefore be
+// repeated, and its outcome is found by reading the document back.
 type Candidate struct {
 	store      *Store
-	base       *history // what stands there whole
+	base       *history // the complete history that was already stored; may be empty
 	generation int64
 	rows       []authority.Row
 	sizer      authority.NoKVDocument
 	watch      func(done, total uint64)
 }
 
-// OpenCandidate looks at the place. One that holds neither this Goal's history nor an import that
-// was broken off is authority.ReasonForeignStore or what a reader would say, and stays as it is.
+// OpenCandidate reads the Goal's document to start or continue an import. A document that is neither this
+// Goal's history nor an interrupted import is left unchanged; the error is then
+// authority.ReasonForeignStore, or the one that a read would return.
 func OpenCandidate(ctx context.Context, options Options) (*Candidate, error) {
 	options.Write = true
 	store, err := Open(options)
@@ -86,7 +87,7 @@ func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, e
 	return last.Cursor, last.StateDigest, nil
 }
 
-// Append takes the next row, or refuses the one that the document has no room for.
+// Append adds the next row. It fails if the document would exceed LoopX's size limit.
 func (c *Candidate) Append(_ context.Context, row authority.Row) error {
 	t := row.Transaction
 	t.Events, t.Projection, t.Receipts = slices.Clone(t.Events), slices.Clone(t.Projection), slices.Clone(t.Receipts)
@@ -102,14 +103,14 @@ func (c *Candidate) Append(_ context.Context, row authority.Row) error {
 	return nil
 }
 
-// Flush keeps nothing: a part of a history would have to be published over and over again.
+// Flush does nothing, because storing a partial history would mean publishing it again and again.
 func (c *Candidate) Flush(context.Context) error { return nil }
 
-// WatchPublishes has Seal call watch before each publish and after the last one.
+// WatchPublishes sets a function that Seal calls before each publish and after the last one.
 func (c *Candidate) WatchPublishes(watch func(done, total uint64)) { c.watch = watch }
 
-// Seal publishes the history. One that stood there whole before grows by one transaction at a time, so
-// that it is whole at every moment.
+// Seal publishes the history. If a valid history was already stored, Seal extends it one transaction at a
+// time, so that it is valid at every moment.
 func (c *Candidate) Seal(ctx context.Context) error {
 	return c.store.wrapError("bulk_load", c.seal(ctx))
 }
@@ -141,7 +142,7 @@ func (c *Candidate) seal(ctx context.Context) error {
 	return nil
 }
 
-// publishNextGeneration publishes the next generation, until it is read there.
+// publishNextGeneration publishes text and reads it back, and retries if the document did not change.
 func (c *Candidate) publishNextGeneration(ctx context.Context, text []byte) error {
 	var outcome error
 	for range publishAttempts {
@@ -169,5 +170,5 @@ func (c *Candidate) publishNextGeneration(ctx context.Context, text []byte) erro
 	return ambiguousError(outcome)
 }
 
-// Close ends the child.
+// Close stops the child process.
 func (c *Candidate) Close() error { return c.store.Close() }

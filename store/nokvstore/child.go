@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	defaultReplyTimeout = 30 * time.Second // LoopX's
-	exitWait            = 5 * time.Second  // for a child whose input has ended
-	maxReplyBytes       = 32 << 20         // bytes of a line, LoopX's limit
-	maxStderrBytes      = 2 << 10          // bytes of its last words that are kept
+	defaultReplyTimeout = 30 * time.Second // as in LoopX
+	exitWait            = 5 * time.Second  // how long a child has to exit after its input is closed
+	maxReplyBytes       = 32 << 20         // LoopX's limit for one line
+	maxStderrBytes      = 2 << 10          // how much of the end of the child's stderr is kept
 )
 
-// request is a line to the child. What an operation does not take stays out of it, but for
-// expected_generation, which is null for a document that is to be created.
+// request is one line sent to the child. Fields that an operation does not use are omitted, except
+// expected_generation, which is null when a document is created.
 type request struct {
 	ID        string          `json:"request_id"`
 	Operation string          `json:"operation"`
@@ -46,7 +46,7 @@ type publishFields struct {
 	RevisionID  string `json:"artifact_revision_id"`
 }
 
-// reply is a line from the child.
+// reply is one line received from the child.
 type reply struct {
 	ID         string `json:"request_id"`
 	Status     string `json:"status"`
@@ -57,7 +57,8 @@ type reply struct {
 	Generation int64  `json:"generation"`
 }
 
-// decode reads a line. The document in it is decoded apart, because encoding/json would scan its megabytes three times.
+// decode parses a reply. It decodes the document separately, because encoding/json would scan its
+// megabytes three times.
 func (r *reply) decode(line []byte) error {
 	var start, end int
 	canonical.EachMember(line, func(key string, rest []byte) (int, bool) {
@@ -73,7 +74,7 @@ func (r *reply) decode(line []byte) error {
 	}
 	encoded := line[start+1 : end-1]
 	document, err := base64.StdEncoding.AppendDecode([]byte{}, encoded)
-	if err != nil || base64.StdEncoding.EncodedLen(len(document)) != len(encoded) { // it has escapes, or is wrong
+	if err != nil || base64.StdEncoding.EncodedLen(len(document)) != len(encoded) { // it has JSON escapes, or is invalid
 		return json.Unmarshal(line, r)
 	}
 	err = json.Unmarshal(slices.Concat(line[:start], []byte("null"), line[end:]), r)
@@ -81,7 +82,7 @@ func (r *reply) decode(line []byte) error {
 	return err
 }
 
-// client asks a child process, one question at a time, and starts another when it is gone.
+// client sends requests to a child process, one at a time, and starts a new child if the last one has exited.
 type client struct {
 	config  Config
 	secrets *strings.Replacer
@@ -94,11 +95,11 @@ type client struct {
 
 type child struct {
 	process    *exec.Cmd
-	kill       context.CancelFunc // ends it and whatever it started
+	kill       context.CancelFunc // kills the child and its descendants
 	in         io.WriteCloser
 	out        *bufio.Reader
 	stderr     stderrTail
-	lineBuffer []byte // the line before, whose memory is used again
+	lineBuffer []byte // reused for each line
 }
 
 func newClient(config Config) *client {
@@ -108,15 +109,15 @@ func newClient(config Config) *client {
 	return &client{config: config, secrets: newSecretMasker(config.Client)}
 }
 
-// call returns the child's answer. An error says that there is none: the child is then gone, and
-// whether it did what was asked nobody knows.
+// call sends a request and returns the child's reply. An error means that there was no reply. The child
+// has then been stopped, and it is unknown whether it carried out the request.
 func (c *client) call(ctx context.Context, r request) (reply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return reply{}, err
 	}
-	if c.closed { // a child that was begun now would be left behind
+	if c.closed { // a child started now would never be stopped
 		return reply{}, errors.New("the store is closed")
 	}
 	if c.child == nil {
@@ -127,7 +128,7 @@ func (c *client) call(ctx context.Context, r request) (reply, error) {
 	return c.exchange(ctx, r)
 }
 
-// start begins a child and opens the server through it.
+// start starts a child process, and has it connect to the server.
 func (c *client) start(ctx context.Context) error {
 	life, kill := context.WithCancel(context.Background())
 	command := exec.CommandContext(life, c.config.Command[0], c.config.Command[1:]...)
@@ -156,14 +157,14 @@ func (c *client) start(ctx context.Context) error {
 	return err
 }
 
-// notReadyError is a child that cannot serve, with its reason.
+// notReadyError is the reply of a child that could not connect to the server.
 type notReadyError struct{ reply }
 
-// Error repeats the reason.
+// Error returns the child's reason.
 func (n notReadyError) Error() string { return n.ReasonCode + ": " + n.Reason }
 
-// exchange writes one line and reads one. After a failure the next answer could be that to an
-// earlier question, so the child is ended.
+// exchange writes one request and reads its reply. After a failure it stops the child, because the next
+// reply could belong to an earlier request.
 func (c *client) exchange(ctx context.Context, r request) (answer reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
 	defer cancel()
@@ -195,7 +196,7 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 	if ctx.Err() != nil {
 		return reply{}, fmt.Errorf("%s was not answered in time: %w", r.Operation, ctx.Err())
 	}
-	// What failed could repeat a piece of the answer; what it said to people tells more.
+	// Omit err, which could quote part of the reply. The child's stderr is more informative.
 	text := "the NoKV program gave no answer to " + r.Operation
 	if said := c.secrets.Replace(at.stderr.String()); said != "" {
 		text += "; it last said: " + said
@@ -203,7 +204,7 @@ func (c *client) exchange(ctx context.Context, r request) (answer reply, err err
 	return reply{}, errors.New(text)
 }
 
-// readLine reads one line of the child, at most maxAnswer long. It is valid until the next call.
+// readLine reads one line of at most maxReplyBytes from the child. The result is valid until the next call.
 func (a *child) readLine() ([]byte, error) {
 	line := a.lineBuffer[:0]
 	for {
@@ -219,8 +220,8 @@ func (a *child) readLine() ([]byte, error) {
 	}
 }
 
-// stopChild waits for the child, which ends by itself when its input does. How it ends decides nothing:
-// all it did was settled before.
+// stopChild closes the child's input and waits for it to exit. The exit status does not matter, because
+// the outcome of each request is determined without it.
 func (c *client) stopChild() {
 	at := c.child
 	c.child = nil
@@ -239,7 +240,7 @@ func (c *client) close() {
 	}
 }
 
-// stderrTail keeps the end of what a child writes for people.
+// stderrTail keeps the end of the child's standard error.
 type stderrTail struct {
 	mu   sync.Mutex
 	text []byte
@@ -254,8 +255,8 @@ func (l *stderrTail) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// String is the text, in one line. A word that was cut off could be the end of a key, which
-// nobody would recognise, and is left out.
+// String returns the text on one line. It drops a first word that may be truncated, because that could be
+// the end of a secret, which the masking would not recognize.
 func (l *stderrTail) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// CheckCommit decides on the document as it stands.
+// CheckCommit makes the same checks as Commit against the current document, without writing.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	_, err := s.prepareCommit(ctx, request)
 	return s.wrapError("commit", err)
 }
 
-// prepareCommit is the document that a request would make.
+// prepareCommit returns the history that committing the request would produce.
 func (s *Store) prepareCommit(ctx context.Context, request authority.CommitRequest) (*history, error) {
 	if _, err := authority.OfferOf(request, nil); err != nil {
 		return nil, err
@@ -30,7 +30,8 @@ func (s *Store) prepareCommit(ctx context.Context, request authority.CommitReque
 	return h.withRequest(request)
 }
 
-// withRequest is the history with the request's transaction, spelled and proved as a reader would.
+// withRequest returns the history with the request's transaction appended, encoded and verified as a read
+// would verify it.
 func (h *history) withRequest(request authority.CommitRequest) (*history, error) {
 	offer, err := authority.OfferOf(request, nil)
 	if err != nil {
@@ -56,14 +57,14 @@ func (h *history) withTransaction(t authority.Transaction) (*history, error) {
 	return next, err
 }
 
-// capacityError refuses a transaction that the document has no room for.
+// capacityError is the refusal of a transaction that would make the document too large.
 func capacityError(t authority.Transaction, length int) error {
 	return refuse(authority.ClassFailed, authority.ReasonCapacity,
 		"the Goal's document would have "+strconv.Itoa(length)+" bytes, and LoopX takes "+strconv.Itoa(authority.NoKVLimit)).At(uint64(t.Cursor)).Operation(t.OperationID)
 }
 
-// Commit publishes the document with one more transaction, and believes what it then reads. A
-// publish that began is settled even if ctx ends.
+// Commit publishes the document with one more transaction, and reads it back to determine the result.
+// Once the publish has begun, Commit does so even if ctx is canceled.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	applied, err := s.commit(ctx, request)
 	return applied, s.wrapError("commit", err)
@@ -85,8 +86,9 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 	return s.confirmCommit(ctx, next, outcome)
 }
 
-// publish replaces the document of a generation, 0 for none. What comes back is what the child
-// says: nil for applied, ClassFailed for nothing written, and ClassAmbiguous for anything else.
+// publish replaces the document that has the given generation, or creates it if generation is 0. It
+// returns the child's unconfirmed result: nil if applied, ClassFailed if nothing was written, and
+// ClassAmbiguous otherwise.
 func (s *Store) publish(ctx context.Context, identity authority.Identity, generation int64, text []byte) error {
 	p := publishFields{Incarnation: string(identity[len(identity)-32:]), Bytes: text, OperationID: randomID(), RevisionID: randomID()}
 	if generation > 0 {
@@ -97,7 +99,7 @@ func (s *Store) publish(ctx context.Context, identity authority.Identity, genera
 	switch {
 	case reason == ReasonTransport:
 		return refuse(authority.ClassAmbiguous, ReasonTransportLost, "the NoKV program exited while it published").Because(errors.Unwrap(err))
-	case class == authority.ClassUnavailable: // a child that was begun for this, and sent nothing
+	case class == authority.ClassUnavailable: // the child had to be started first, and published nothing
 		return refuse(authority.ClassFailed, reason, "").Because(err)
 	case err != nil || r.Status == "applied":
 		return err
@@ -105,14 +107,14 @@ func (s *Store) publish(ctx context.Context, identity authority.Identity, genera
 	return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, "NoKV refused to replace the document") // conflict
 }
 
-// randomID is a new id for one try: a try that failed has used its ids up.
+// randomID returns a new id for one attempt. The ids of a failed attempt cannot be reused.
 func randomID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails: crypto/rand documents that it ends the program instead
 	return hex.EncodeToString(id[:])
 }
 
-// confirmCommit says from the document as it stands whether the newest transaction of next was committed.
+// confirmCommit reads the current document to find out whether the last transaction of next was committed.
 func (s *Store) confirmCommit(ctx context.Context, next *history, outcome error) (authority.Applied, error) {
 	s.cacheHistory(next)
 	mine := next.rows[len(next.rows)-1].Transaction
@@ -133,7 +135,7 @@ func (s *Store) confirmCommit(ctx context.Context, next *history, outcome error)
 	case len(stands.rows) >= len(next.rows):
 		return authority.Applied{}, authority.Conflict(authority.ReasonRevisionMismatch, mine.OperationID, stands.lastApplied())
 	}
-	return authority.Applied{}, ambiguousError(outcome) // a late publish may still land
+	return authority.Applied{}, ambiguousError(outcome) // a delayed publish may still take effect
 }
 
 func ambiguousError(outcome error) error {
@@ -143,7 +145,7 @@ func ambiguousError(outcome error) error {
 	return outcome
 }
 
-// isNextGeneration reports whether exactly these bytes stand there in the generation after one.
+// isNextGeneration reports whether the blob has exactly this text and the generation after+1.
 func (b blob) isNextGeneration(text []byte, after int64) bool {
 	return b.generation == after+1 && bytes.Equal(b.text, text)
 }

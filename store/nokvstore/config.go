@@ -17,14 +17,15 @@ import (
 type Config struct {
 	// Command is the program that speaks the protocol, and its arguments.
 	Command []string `json:"command"`
-	// Client is what the program is told of the server, as LoopX's helper takes it. It may hold keys.
+	// Client is the server's settings for that program, in the form that LoopX's helper takes. It may
+	// contain secrets.
 	Client json.RawMessage `json:"client"`
 	// Timeout is how long an answer may take. Zero is LoopX's 30 seconds.
 	Timeout time.Duration `json:"-"`
 }
 
-// ReadConfig reads a configuration file. It names a program to run, so one that others can
-// write is refused. All its refusals are *authority.Error with ReasonConfig, and name no path.
+// ReadConfig reads a configuration file. The file names a program to run, so it is refused if other users
+// can write it. All errors are *authority.Error with ReasonConfig, and contain no path.
 func ReadConfig(path string) (Config, error) {
 	refuse := func(detail string, err error) (Config, error) { //nolint:unparam // has the results of ReadConfig
 		return Config{}, &authority.Error{Verb: "open", Kind: authority.KindNoKV, Class: authority.ClassFailed,
@@ -38,7 +39,7 @@ func ReadConfig(path string) (Config, error) {
 		return refuse("the configuration file cannot be read", withoutPath(err))
 	}
 	defer file.Close()
-	info, err := file.Stat() // of what is read, whatever the name leads to a moment later
+	info, err := file.Stat() // the open file, since the path could be replaced meanwhile
 	if err != nil {
 		return refuse("the configuration file cannot be read", withoutPath(err))
 	}
@@ -51,7 +52,7 @@ func ReadConfig(path string) (Config, error) {
 	}
 	var c Config
 	if err := canonical.DecodeStrict(text, &c); err != nil {
-		// The cause could repeat a piece of the file, and with it a key.
+		// Omit the cause, which could quote a secret from the file.
 		return refuse(`the configuration file must be {"command": [PROGRAM, ...], "client": {...}}`, nil)
 	}
 	if len(c.Command) == 0 || c.Command[0] == "" || !isObject(c.Client) {
@@ -60,8 +61,8 @@ func ReadConfig(path string) (Config, error) {
 	return c, nil
 }
 
-// isWritableByOthers reports whether anybody but this user and root can change the file. Windows says
-// nothing of it in a mode.
+// isWritableByOthers reports whether anyone but this user and root can change the file. On Windows it
+// returns false, because file modes do not show that there.
 func isWritableByOthers(info os.FileInfo) bool {
 	if runtime.GOOS == "windows" {
 		return false

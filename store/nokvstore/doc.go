@@ -1,15 +1,14 @@
-// Package nokvstore reads and writes LoopX's fourth store: one document a Goal, in a
-// workbench of NoKV.
+// Package nokvstore reads and writes LoopX's NoKV store, which keeps each Goal as one document in a NoKV workbench.
 //
-// NoKV is spoken to by a child process, one JSON object a line; LoopX's own helper with its
-// pinned SDK is the usual one. The [Config] says how to start it. Whatever it needs to know of
-// the server goes over its standard input, never into arguments, messages or logs.
+// The package reaches NoKV through a child process, with which it exchanges one JSON object per line.
+// That is usually LoopX's own helper with its pinned SDK. [Config] says how to start it. The server's
+// settings go to the child's standard input, and never into arguments, messages or logs.
 //
-// The document holds the whole history, and each transaction is one publish of all of it. A
-// publish that was refused and one whose answer was lost look alike, so every publish is settled
-// by reading the document back.
+// The document holds the whole history, and each transaction publishes all of it again. A refused publish
+// looks the same as one whose answer was lost, so every publish is confirmed by reading the document
+// back.
 //
-// Revisions depend on the incarnation of the workbench. One that was restored, or removed and
-// made again, is another store, and a missing document in it is no fresh place: a [Store] keeps
-// to the identity that it met first.
+// Revisions depend on the workbench's identity. A workbench that was restored, or removed and created
+// again, is a different store, and a document missing from it does not mean that the Goal is new. A
+// [Store] therefore accepts only the identity that it saw first.
 package nokvstore

@@ -21,13 +21,13 @@ var (
 	transactionMembers = []string{"cursor", "events", "operation_id", "projection", "provider_revision", "receipts"}
 )
 
-// documentKey is whose document it is.
+// documentKey identifies a document by its tenant, Goal and store identity.
 type documentKey struct {
 	tenant, goal string
 	identity     authority.Identity
 }
 
-// Path is where a Goal's document stands in a workbench.
+// Path returns the path of a Goal's document in a workbench.
 func Path(tenant, goal string) string {
 	m := canonical.Map{}
 	m.SetText("goal_id", goal)
@@ -35,7 +35,7 @@ func Path(tenant, goal string) string {
 	return "metadata/loopx-authority/" + authority.DigestOf(m.Spell()).String()[:32] + ".json"
 }
 
-// history is a document that was proved. It does not change.
+// history is a verified document. It is immutable.
 type history struct {
 	documentKey
 	text       []byte // as it was read
@@ -52,8 +52,8 @@ func (h *history) lastApplied() authority.Applied {
 	return authority.Applied{Cursor: last.Cursor, Revision: last.Revision}
 }
 
-// verifyDocument reads a document of a generation, by LoopX's rules: any spelling will do, and every link is
-// computed again. Details are LoopX's sentences.
+// verifyDocument parses and verifies a document of the given generation by LoopX's rules: it accepts any
+// JSON formatting, and recomputes every revision. The error details are LoopX's messages.
 func (o documentKey) verifyDocument(text []byte, generation int64) (*history, error) {
 	h := &history{documentKey: o, text: text, operations: map[string]authority.Cursor{}}
 	document, err := h.canonicalText()
@@ -97,8 +97,8 @@ func (o documentKey) verifyDocument(text []byte, generation int64) (*history, er
 	return h, nil
 }
 
-// canonicalText is the document in LoopX's spelling, and notes what is odd about another one. LoopX
-// drops one byte-order mark.
+// canonicalText returns the document as canonical JSON, and records how the stored text differs from
+// that. Like LoopX, it drops one byte-order mark.
 func (h *history) canonicalText() ([]byte, error) {
 	if !utf8.Valid(h.text) {
 		return nil, violation("NoKV authority store bytes are not UTF-8")
@@ -121,7 +121,7 @@ func (h *history) canonicalText() ([]byte, error) {
 	return form, nil
 }
 
-// verifyAndAppend proves the next transaction.
+// verifyAndAppend verifies the next transaction, and appends it to the history.
 func (h *history) verifyAndAppend(m canonical.Map) error {
 	next := h.lastApplied().Cursor + 1
 	row := authority.Row{Transaction: authority.Transaction{Cursor: next, Revision: authority.Revision(m.Text("provider_revision")),
@@ -152,8 +152,8 @@ func hasExactKeys(m canonical.Map, keys []string) bool {
 	return len(m) == len(keys) && !slices.ContainsFunc(keys, func(key string) bool { return m[key] == nil })
 }
 
-// revision is nokv:CURSOR: and the first 24 digits of a digest over the transaction, what stood
-// before it and whose it is.
+// revision computes a transaction's revision: "nokv:CURSOR:" and the first 24 hexadecimal digits of a
+// digest over the transaction, the previous revision and the document's key.
 func (o documentKey) revision(previous authority.Revision, t authority.Transaction) authority.Revision {
 	before := []byte("null")
 	if previous != "" {
@@ -169,7 +169,7 @@ func (o documentKey) revision(previous authority.Revision, t authority.Transacti
 
 func quoteJSON(text string) []byte { return canonical.AppendString(nil, text) }
 
-// encodeDocument is the document of these transactions, which have their revisions.
+// encodeDocument returns the document for these transactions, whose revisions must be set.
 func (o documentKey) encodeDocument(rows []authority.Row) []byte {
 	last := rows[len(rows)-1]
 	text := make([]byte, 0, o.documentLength(rows))
@@ -191,7 +191,7 @@ func (o documentKey) encodeDocument(rows []authority.Row) []byte {
 	return append(canonical.AppendString(append(text, `,"tenant_id":`...), o.tenant), '}')
 }
 
-// documentLength is how long that document is.
+// documentLength returns the length of the document for these transactions, without encoding it.
 func (o documentKey) documentLength(rows []authority.Row) int {
 	m := o.newSizer()
 	for _, row := range rows {

@@ -7,17 +7,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Reasons that only this kind of store gives. All but ReasonConfig are spelled as in LoopX.
+// Reasons that are specific to this store. All but ReasonConfig are LoopX's own codes.
 const (
 	// ReasonConfig: the configuration file cannot be used.
 	ReasonConfig authority.Reason = "nokv_config_invalid"
-	// ReasonTransport: the child process is gone or does not answer.
+	// ReasonTransport: the child process has exited or does not answer.
 	ReasonTransport authority.Reason = "nokv_transport_unavailable"
-	// ReasonTransportLost: the child process went while it published.
+	// ReasonTransportLost: the child process exited during a publish.
 	ReasonTransportLost authority.Reason = "nokv_transport_lost"
-	// ReasonUnproved: a publish was called applied, and the document does not show it.
+	// ReasonUnproved: a publish was reported as applied, but the document does not show it.
 	ReasonUnproved authority.Reason = "nokv_applied_readback_unproved"
-	// ReasonIdentityMismatch: the workbench is another incarnation than it was.
+	// ReasonIdentityMismatch: the workbench's identity has changed.
 	ReasonIdentityMismatch authority.Reason = "store_identity_mismatch"
 )
 
@@ -26,7 +26,8 @@ const reasonUnfinished authority.Reason = "nokv_export_unfinished"
 
 var refuse, violation = authority.Refuse, authority.Violation
 
-// wrapError words what leaves a verb. A commit never answers unavailable: nothing was written.
+// wrapError turns an error into the *authority.Error of the operation named verb. For a commit,
+// unavailable becomes failed, since nothing was written.
 func (s *Store) wrapError(verb string, err error) error {
 	var d *authority.Draft
 	if verb == "commit" && errors.As(err, &d) && d.Made.Class == authority.ClassUnavailable {
@@ -38,7 +39,7 @@ func (s *Store) wrapError(verb string, err error) error {
 		authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable, Detail: "the time limit was reached"})
 }
 
-// withoutPath is the cause of an error of a file, without its path.
+// withoutPath strips the path from a file error.
 func withoutPath(err error) error {
 	if path, is := errors.AsType[*fs.PathError](err); is {
 		return path.Err

@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// minSecretLength is the length from which on a key is looked for in what the child says. A shorter one would
-// be found in every other word, and keeps nothing safe.
+// minSecretLength is the length of the shortest secret that is masked in the child's output. A shorter
+// one would match many ordinary words, and protects nothing.
 const minSecretLength = 4
 
-// newSecretMasker takes the keys, tokens and passwords of a client's configuration out of a text.
+// newSecretMasker returns a replacer that masks the keys, tokens and passwords of a client's configuration.
 func newSecretMasker(config []byte) *strings.Replacer {
 	secrets := findSecrets("", config)
-	// The longest first: one that another begins with would leave the rest of that one.
+	// Longest first: masking a secret that is a prefix of another would leave the rest of that one visible.
 	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	var pairs []string
 	for _, secret := range secrets {
@@ -26,7 +26,7 @@ func newSecretMasker(config []byte) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// findSecrets are those of the value of a member, also as they would stand in a URL.
+// findSecrets returns the secrets in the value of the named JSON member, both plain and URL-encoded.
 func findSecrets(name string, value json.RawMessage) (secrets []string) {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(value, &members) == nil {

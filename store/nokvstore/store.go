@@ -12,20 +12,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Options name a Goal's document.
+// Options selects a Goal's document.
 type Options struct {
 	Config    Config
 	Workbench string
 	Tenant    string
 	GoalID    string
-	// Identity is what the workbench must be, empty for whatever it is when it is first asked.
+	// Identity is the identity that the workbench must have. If it is empty, the first one read is accepted.
 	Identity authority.Identity
 	// Write allows commits.
 	Write bool
 }
 
-// Store is one Goal's document. Its methods may be called at the same time; the child process
-// answers one at a time.
+// Store is one Goal's document. It is safe for concurrent use, but the child process handles one request at a time.
 type Store struct {
 	authority.Named
 	options Options
@@ -33,11 +32,11 @@ type Store struct {
 	client  *client
 
 	mu       sync.Mutex
-	identity authority.Identity // that the workbench must have
-	cached   *history           // what was proved last
+	identity authority.Identity // the identity that the workbench must have
+	cached   *history           // the last verified document
 }
 
-// Open names the document; no child is started yet. An id that is none is ReasonConfig.
+// Open returns a Store without starting the child process. An invalid id is ReasonConfig.
 func Open(options Options) (*Store, error) {
 	for name, id := range map[string]string{"tenant": options.Tenant, "workbench": options.Workbench, "goal": options.GoalID} {
 		if !canonical.ValidID(id) {
@@ -49,20 +48,20 @@ func Open(options Options) (*Store, error) {
 		path: Path(options.Tenant, options.GoalID), client: newClient(options.Config)}, nil
 }
 
-// Close ends the child.
+// Close stops the child process.
 func (s *Store) Close() error {
 	s.client.close()
 	return nil
 }
 
-// Identity asks the server which incarnation the workbench is.
+// Identity asks the server for the workbench's identity.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	identity, err := s.checkIdentity(ctx)
 	return identity, s.wrapError("identity", err)
 }
 
-// checkIdentity is the identity of the workbench, which must be the one that it had before: a document
-// that is missing in another incarnation would look like a place where a Goal can begin.
+// checkIdentity returns the workbench's identity, and fails if it has changed. Otherwise a document that
+// is missing from a recreated workbench would look like a new Goal.
 func (s *Store) checkIdentity(ctx context.Context) (authority.Identity, error) {
 	r, err := s.call(ctx, request{Operation: "store_identity", Workbench: s.options.Workbench})
 	if err != nil {
@@ -85,7 +84,8 @@ func (s *Store) checkIdentity(ctx context.Context) (authority.Identity, error) {
 	return identity, nil
 }
 
-// call turns a refusal of the child into a draft. Where it is gone, the answer is unavailable.
+// call sends a request to the child, and turns a failure reply into an *authority.Draft. A child that
+// does not reply is ClassUnavailable.
 func (s *Store) call(ctx context.Context, r request) (reply, error) {
 	answer, err := s.client.call(ctx, r)
 	if refused, is := errors.AsType[notReadyError](err); is {
@@ -104,7 +104,7 @@ func (s *Store) call(ctx context.Context, r request) (reply, error) {
 	return answer, nil
 }
 
-// blob is what stands at the document's path. Generation 0: nothing does.
+// blob is the content at the document's path. Generation 0 means that there is none.
 type blob struct {
 	text       []byte
 	generation int64
@@ -123,7 +123,7 @@ func (s *Store) readBlob(ctx context.Context) (blob, error) {
 	return blob{r.Bytes, r.Generation}, nil
 }
 
-// loadHistory proves the document as it stands; one without a transaction is there before the first commit.
+// loadHistory reads and verifies the current document. Before the first commit it returns an empty history.
 func (s *Store) loadHistory(ctx context.Context) (*history, error) {
 	identity, err := s.checkIdentity(ctx)
 	if err != nil {
@@ -140,7 +140,7 @@ func (s *Store) documentKey(identity authority.Identity) documentKey {
 	return documentKey{tenant: s.options.Tenant, goal: s.options.GoalID, identity: identity}
 }
 
-// verifyCached spares the work for bytes that were proved before.
+// verifyCached verifies a document, unless it is the one that was verified last.
 func (s *Store) verifyCached(o documentKey, found blob) (*history, error) {
 	if found.generation == 0 {
 		return &history{documentKey: o}, nil
@@ -164,7 +164,7 @@ func (s *Store) cacheHistory(h *history) {
 	s.cached = h
 }
 
-// queryHistory answers a verb from the document as it stands.
+// queryHistory runs ask on the current document, and wraps its error.
 func queryHistory[T any](ctx context.Context, s *Store, verb string, ask func(*history) (T, error)) (answer T, err error) {
 	h, err := s.loadHistory(ctx)
 	if err == nil {
@@ -178,7 +178,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	return queryHistory(ctx, s, "load", (*history).head)
 }
 
-// Receipt returns what an operation got.
+// Receipt returns an operation's receipts.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if !canonical.ValidID(operationID) {
 		return authority.Receipt{}, s.wrapError("receipt", invalidOperationIDError(operationID))
@@ -190,7 +190,7 @@ func invalidOperationIDError(operationID string) error {
 	return refuse(authority.ClassFailed, authority.ReasonInvalidOperationID, "operation id must be a non-empty trimmed string").Operation(operationID)
 }
 
-// Scan returns a page.
+// Scan returns up to limit transactions after a cursor.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
 		return authority.Page{}, s.wrapError("scan", err)
@@ -198,19 +198,19 @@ func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (au
 	return queryHistory(ctx, s, "scan", func(h *history) (authority.Page, error) { return h.scan(after, limit) })
 }
 
-// Audit proves the document, as every read does, and shows its rows.
+// Audit verifies the document, as every read does, and passes its rows to visit.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	return queryHistory(ctx, s, "audit", func(h *history) (authority.Lineage, error) { return h.audit(ctx, from, visit) })
 }
 
-// Glance reads the whole document, since its end stands in nothing shorter.
+// Glance reads the whole document, because nothing smaller records the last commit.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	return queryHistory(ctx, s, "glance", func(h *history) (authority.Glance, error) {
 		return authority.Glance{Identity: h.identity, End: h.lastApplied(), Open: true}, nil
 	})
 }
 
-// View keeps the document in memory.
+// View audits the document and keeps it in memory.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	v, err := queryHistory(ctx, s, "audit", func(h *history) (*view, error) {
 		lineage, err := h.audit(ctx, nil, nil)
@@ -229,13 +229,13 @@ type view struct {
 	lineage authority.Lineage
 }
 
-// Lineage is what was proved.
+// Lineage returns the result of the audit.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
 
-// Close has nothing to give back.
+// Close does nothing.
 func (v *view) Close() error { return nil }
 
-// Identity is that of the document.
+// Identity returns the document's store identity.
 func (v *view) Identity(context.Context) (authority.Identity, error) { return v.history.identity, nil }
 
 // Load returns the head.
@@ -244,13 +244,13 @@ func (v *view) Load(context.Context) (authority.Head, error) {
 	return head, v.store.wrapError("load", err)
 }
 
-// Receipt returns what an operation got.
+// Receipt returns an operation's receipts.
 func (v *view) Receipt(_ context.Context, operationID string) (authority.Receipt, error) {
 	receipt, err := v.history.receipt(operationID)
 	return receipt, v.store.wrapError("receipt", err)
 }
 
-// Scan returns a page.
+// Scan returns up to limit transactions after a cursor.
 func (v *view) Scan(_ context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	page, err := v.history.scan(after, limit)
 	return page, v.store.wrapError("scan", err)
@@ -264,7 +264,7 @@ func (v *view) Operations(context.Context) (ids []string, err error) {
 	return ids, nil
 }
 
-// CheckCommit decides as Commit would on this document.
+// CheckCommit makes the same checks as Commit against this document.
 func (v *view) CheckCommit(_ context.Context, request authority.CommitRequest) error {
 	_, err := v.history.withRequest(request)
 	return v.store.wrapError("commit", err)
@@ -304,7 +304,7 @@ func (h *history) scan(after authority.Cursor, limit int) (authority.Page, error
 	return b.Page(rows), nil
 }
 
-// audit shows the rows behind a bookmark, whose own row must stand where it stood.
+// audit passes the rows after a bookmark to visit. The bookmark's own row must be unchanged.
 func (h *history) audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	trail, err := authority.NewTrail(from, visit)
 	if err != nil {

@@ -12,17 +12,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Audit proves the history on one snapshot: cursors without a gap, every row and column
-// against its seal, every seal against the one before, the head against the last row, and
-// that no seal or row stands outside of all that. What only seals show is ReasonDefect, a
-// row without one ReasonUnsealed, nesting beyond what LoopX reads back ReasonDepth.
+// Audit verifies the history on one snapshot. It checks that the cursors have no gap, that every row and
+// column matches its seal (checksum), that every seal follows from the previous one, that the head
+// matches the last row, and that no seal or row lies outside the history. Damage that only the seals
+// reveal is ReasonDefect, a row without a seal is ReasonUnsealed, and nesting deeper than LoopX can read
+// back is ReasonDepth.
 //
-// What this proves is that nobody edited a row after it was committed who could not also
-// rewrite the seals. Against a superuser, who can, only an anchor outside of the database
-// helps: the Bookmark carries the last seal in Position, and an audit from it demands
-// that row, state and seal still stand there (else ReasonRewritten).
+// This shows that no committed row was edited, except by someone who can also rewrite the seals. A
+// superuser can, and only a value kept outside the database exposes that: the Bookmark carries the last
+// seal in Position, and an audit from it requires that its row, state and seal are unchanged
+// (ReasonRewritten otherwise).
 //
-// From a bookmark, Bytes and Findings speak of the rows read.
+// In an audit from a bookmark, Bytes and Findings cover only the rows that were read.
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
@@ -34,26 +35,27 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(
 	return a.Lineage, s.wrapError("audit", err, defaultReadError)
 }
 
-// Codes of findings of this store that change no answer.
+// Codes of findings that do not affect what the store returns.
 const (
-	// FindingAdopted: rows were sealed after the fact, as they stood then.
+	// FindingAdopted: rows were sealed after their commit, with the content that they had by then.
 	FindingAdopted = "adopted_seals"
-	// FindingBypass: the connection's role passes row-level security.
+	// FindingBypass: the connection's role bypasses row-level security.
 	FindingBypass = "row_security_bypassed"
 )
 
-// audit is one audit and how far it has come.
+// audit holds the progress of one audit.
 type audit struct {
 	authority.Trail
-	from              *authority.Bookmark // until its row was recognised
-	startCursor       authority.Cursor    // where it began
-	seal              []byte              // the last one proved
-	lastWasV1         bool                // the last row was one of v1
-	headMovedAt       []byte              // updated_at of the head when it moved to the last row
-	states            stateReader
-	adoptedRows       uint64
-	head              *headRow
-	restrictingPolicy string // a foreign one that can hide rows, which then only seem to be missing
+	from        *authority.Bookmark // the starting bookmark; nil once its row is verified
+	startCursor authority.Cursor    // the bookmark's cursor; zero in a full audit
+	seal        []byte              // the last verified seal
+	lastWasV1   bool                // the last row had format v1
+	headMovedAt []byte              // updated_at of the head when it moved to the last row
+	states      stateReader
+	adoptedRows uint64
+	head        *headRow
+	// restrictingPolicy names a third-party policy that can hide rows, which then appear to be missing.
+	restrictingPolicy string
 }
 
 func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit, error) {
@@ -63,12 +65,12 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 	trail, err := authority.NewTrail(from, visit)
 	if from != nil {
 		_, counts, _ := strings.Cut(from.Position, " ")
-		_, _ = fmt.Sscanf(counts, countsFormat, &trail.Lineage.Events, &trail.Lineage.Receipts) // an earlier release counted none
+		_, _ = fmt.Sscanf(counts, countsFormat, &trail.Lineage.Events, &trail.Lineage.Receipts) // an earlier release stored no counts
 	}
 	return &audit{Trail: trail, from: from, startCursor: trail.Last.Cursor}, err
 }
 
-// countsFormat is what a bookmark's position says, behind the seal, of the rows up to it.
+// countsFormat is the part of a bookmark's Position after the seal: the totals up to the bookmark's row.
 const countsFormat = "%d events, %d receipts"
 
 func (l *auditRow) defectError(field, detail string) *refusal {
@@ -84,7 +86,7 @@ func unsealedError(l *auditRow) *refusal {
 		Field("loopx_migrate_seals").At(uint64(l.cursor)).Operation(l.operation)
 }
 
-// run audits what the session shows, from the bookmark to the head, in one round trip.
+// run audits the session's snapshot from the bookmark to the head, in one round trip.
 func (a *audit) run(ctx context.Context, s *session) error {
 	a.Lineage.Format, a.head = s.format, s.queueHead()
 	s.queueCheck(func() error {
@@ -108,7 +110,7 @@ func (a *audit) run(ctx context.Context, s *session) error {
 	return nil
 }
 
-// verifySealed proves the rows, and then what surrounds them.
+// verifySealed verifies the rows against their seals, then the head, and that no orphaned seals or rows exist.
 func (a *audit) verifySealed(ctx context.Context, s *session) error {
 	around := s.queueOrphanReport(a.startCursor)
 	s.queueForeignObjects(func(name string, _ bool) {
@@ -126,7 +128,7 @@ func (a *audit) verifySealed(ctx context.Context, s *session) error {
 	return cmp.Or(around.checkNoOrphanSeal(*a.head), a.verifyHead(*a.head, around.headMovedAt), around.checkNoOrphanRows())
 }
 
-// checkBookmarkCursor refuses a bookmark that cannot stand in this history.
+// checkBookmarkCursor starts the chain of seals, and refuses a bookmark that lies beyond the head.
 func (a *audit) checkBookmarkCursor(s *session, h headRow) error {
 	a.seal = initialSeal(s.tenant, s.goal)
 	if a.from == nil {
@@ -140,7 +142,8 @@ func (a *audit) checkBookmarkCursor(s *session, h headRow) error {
 	return nil
 }
 
-// requireEmptyWithoutSeals is a database without seals: empty it is fine, else nothing in it is proved.
+// requireEmptyWithoutSeals audits a database that has no table of seals. Nothing can be verified there,
+// so only an empty Goal passes.
 func (a *audit) requireEmptyWithoutSeals(ctx context.Context, s *session) error {
 	if err := s.flush(ctx); err != nil || a.head.cursor == 0 {
 		return err
@@ -148,18 +151,19 @@ func (a *audit) requireEmptyWithoutSeals(ctx context.Context, s *session) error 
 	return refuse(authority.ClassFailed, ReasonUnsealed, "the database has no seals; run pg install").Field("loopx_migrate_seals")
 }
 
-// streamedRow is a line on its way to the visitor.
+// streamedRow carries a row, or a read error, from the reading goroutine to the verifying one.
 type streamedRow struct {
 	line   *auditRow
 	buffer []byte
 	err    error
 }
 
-// maxRowsInFlight is how many rows may be on their way; it bounds the memory.
+// maxRowsInFlight is how many rows may wait to be verified. It bounds the memory used.
 const maxRowsInFlight = 3
 
-// streamAndVerifyRows reads and proves the rows. One goroutine reads them off the wire and hashes what
-// the server printed, the caller's brings them into canonical form and shows them.
+// streamAndVerifyRows reads and verifies the rows. A separate goroutine reads them from the connection
+// and hashes the server's text. The caller's goroutine converts them to canonical form and passes them to
+// the visitor.
 func (a *audit) streamAndVerifyRows(ctx context.Context, s *session) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
@@ -177,7 +181,7 @@ func (a *audit) streamAndVerifyRows(ctx context.Context, s *session) error {
 	}()
 	err := a.verifyRows(rows, free)
 	if err != nil {
-		stop() // breaks the connection: nobody wants the rest
+		stop() // closes the connection; the remaining rows are not needed
 	}
 	<-finished
 	if err == nil {
@@ -186,7 +190,8 @@ func (a *audit) streamAndVerifyRows(ctx context.Context, s *session) error {
 	return err
 }
 
-// firstCursor is where reading begins: at the bookmark's row, or at the last one before it with a whole state.
+// firstCursor returns where reading starts: at the bookmark's row or, in format v1, at the last
+// checkpoint up to that row.
 func (a *audit) firstCursor() int64 {
 	from := int64(a.Last.Cursor)
 	if a.Lineage.Format == FormatV1 && from > 0 {
@@ -211,7 +216,7 @@ func (a *audit) verifyRows(rows <-chan streamedRow, free chan<- []byte) error {
 	return nil
 }
 
-// streamRows sends the rows from a cursor on.
+// streamRows sends the rows to a channel, starting at the cursor from.
 func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamedRow, free <-chan []byte) error {
 	s.queueEach(func(values [][]byte) error {
 		p := streamedRow{line: &auditRow{}}
@@ -234,11 +239,10 @@ func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamed
 	return s.flush(ctx)
 }
 
-// verifyRow proves one row and shows it. The bookmark's own row comes first and is only
-// recognised.
+// verifyRow verifies one row and passes it to the visitor. The bookmark's own row is only compared with the bookmark.
 func (a *audit) verifyRow(l *auditRow) error {
 	if a.from != nil && l.cursor < int64(a.from.Cursor) {
-		_, err := a.states.stateAfter(&l.commitRow) // it was proved before, and leads to the state of the bookmark
+		_, err := a.states.stateAfter(&l.commitRow) // verified earlier; replayed to rebuild the bookmark's state
 		return withRowPosition(err, l.cursor, l.operation)
 	}
 	if a.from != nil {
@@ -281,7 +285,7 @@ func (a *audit) recordVerifiedRow(l *auditRow) {
 	}
 }
 
-// canonicalRow is the row in canonical form.
+// canonicalRow converts the row to canonical form.
 func (l *auditRow) canonicalRow(id authority.Identity, states *stateReader) (authority.Row, error) {
 	t, err := l.toTransaction(id, states)
 	return authority.Row{Transaction: t, StateDigest: authority.DigestOf(t.Projection)}, err
@@ -292,8 +296,8 @@ const (
 	sealPrefix   = "seal:"
 )
 
-// verifyBookmarkRow finds the bookmark's row as it was: revision, state, and the seal over all
-// that stood before.
+// verifyBookmarkRow checks that the bookmark's row still has the same revision, state and seal. That seal
+// covers all earlier rows.
 func (a *audit) verifyBookmarkRow(l *auditRow) error {
 	at := func(detail, field string) error {
 		return authority.Rewritten(detail).At(uint64(l.cursor)).Operation(l.operation).Field(field)
@@ -324,16 +328,17 @@ func (a *audit) verifyBookmarkRow(l *auditRow) error {
 	return nil
 }
 
-// orphanReport is what an audit reads besides the rows. Each pointer is nil in a sound history.
+// orphanReport holds what an audit reads besides the commits. Every pointer is nil if the history is intact.
 type orphanReport struct {
 	headMovedAt []byte    // updated_at of the head
-	orphanSeal  *int64    // the first seal behind the last row: there was a row once
-	orphanRows  [2]*int64 // in each of listTables, the first row that belongs to no commit
+	orphanSeal  *int64    // the first seal after the last row, which shows that a row was deleted
+	orphanRows  [2]*int64 // for each of listTables, the first cursor that belongs to no commit
 }
 
 var listTables = [2]string{"authority_events", "authority_receipts"}
 
-// queueOrphanReport looks for strays only behind a cursor: what was proved before is not read again.
+// queueOrphanReport queues the queries for an orphanReport. It looks for orphaned rows only after the
+// given cursor, because earlier rows were already verified.
 func (s *session) queueOrphanReport(behind authority.Cursor) *orphanReport {
 	found := &orphanReport{}
 	s.queueScan([]any{&found.headMovedAt}, `SELECT timestamptz_send(updated_at) FROM loopx_control_plane.authority_heads AS h
@@ -369,7 +374,7 @@ func (s *orphanReport) checkNoOrphanRows() error {
 	return nil
 }
 
-// verifyHead holds the head row against the last row.
+// verifyHead checks that the head row matches the last commit.
 func (a *audit) verifyHead(h headRow, moved []byte) error {
 	last := uint64(a.Last.Cursor)
 	switch {
@@ -391,7 +396,7 @@ func (a *audit) verifyHead(h headRow, moved []byte) error {
 	return nil
 }
 
-// finish closes the lineage.
+// finish completes the audit's result with the bookmark's position and the findings.
 func (a *audit) finish(bypass bool) {
 	a.Finish(sealPrefix + hex.EncodeToString(a.seal) + " " + fmt.Sprintf(countsFormat, a.Lineage.Events, a.Lineage.Receipts))
 	if a.adoptedRows > 0 {

@@ -10,8 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// batch is rows that share a transaction. They travel as one array a column: unlike COPY, that shares a round trip
-// with other statements and is allowed under row-level security.
+// batch is a group of rows that are inserted in one transaction. They are sent as one array per column.
+// Unlike COPY, this can share a round trip with other statements, and is allowed under row-level
+// security.
 type batch struct {
 	first, last                            int64 // cursors
 	rows                                   int
@@ -19,8 +20,8 @@ type batch struct {
 	head                                   []byte // projection of the last row
 	headDigest                             authority.Digest
 
-	previousDone <-chan struct{} // closed when the batch before is durable
-	done         chan struct{}   // closed when this one is
+	previousDone <-chan struct{} // closed when the previous batch is durable
+	done         chan struct{}   // closed when this batch is durable
 }
 
 func newBatch(format authority.Format) *batch {
@@ -67,7 +68,7 @@ func (b *batch) add(c *Candidate, row authority.Row) error {
 	return nil
 }
 
-// buildInserts are the tables that have rows, parents first.
+// buildInserts returns an insert for each table that has rows, parent tables first.
 func (b *batch) buildInserts() (all []insert) {
 	for _, t := range []*tableRows{b.checkpoints, b.commits, b.events, b.receipts} {
 		if t.size > 0 {
@@ -77,7 +78,7 @@ func (b *batch) buildInserts() (all []insert) {
 	return all
 }
 
-// tableRows is the rows for one of LoopX's tables, without tenant and Goal.
+// tableRows holds the rows for one of LoopX's tables, without the tenant and Goal columns.
 type tableRows struct {
 	name    string
 	columns []string // name::type
@@ -104,13 +105,14 @@ func (t *tableRows) addList(cursor, list []byte) {
 	}
 }
 
-// insert is a query that yields rows for these columns of a table.
+// insert describes an INSERT: the table, its columns, and the query that yields the rows.
 type insert struct {
 	table, columns, query string
 	args                  []any
 }
 
-// buildInsert unnests in the select list, where the server reads the arrays in step and spools nothing.
+// buildInsert returns the insert for these rows. It calls unnest in the select list, where the server
+// reads the arrays in parallel and buffers nothing.
 func (t *tableRows) buildInsert() insert {
 	var names, selected []string
 	var args []any

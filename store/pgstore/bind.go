@@ -12,16 +12,16 @@ import (
 //go:embed sql/bind.sql
 var bindSQL string
 
-// ReasonBound: the role is bound to other tenants than the one that it named.
+// ReasonBound: the role is bound to tenants other than the requested one.
 const ReasonBound authority.Reason = "tenant_not_bound"
 
-// Binding holds a role to a tenant. A role without any may name every tenant.
+// Binding restricts a role to a tenant. A role without bindings may use every tenant.
 type Binding struct {
-	Role   string // as it connects
+	Role   string // the login role
 	Tenant string
 }
 
-// String is the binding as a flag has it.
+// String formats the binding as on the command line: ROLE=TENANT.
 func (b Binding) String() string { return b.Role + "=" + b.Tenant }
 
 func (b Binding) check() error {
@@ -31,8 +31,9 @@ func (b Binding) check() error {
 	return checkTenant(b.Tenant)
 }
 
-// bindingSQL binds and unbinds. The cast to regrole fails for a role that is not there: it would be bound
-// by nothing but a slip of the pen, and the one that was meant would stay free.
+// bindingSQL returns the statements that add and remove bindings. The cast to regrole fails for a role
+// that does not exist. Otherwise a typo would bind a nonexistent role, and leave the intended one
+// unrestricted.
 func bindingSQL(bind, unbind []Binding) string {
 	var b strings.Builder
 	for _, one := range bind {
@@ -49,18 +50,19 @@ func bindingSQL(bind, unbind []Binding) string {
 	return b.String()
 }
 
-// quoteLiteral is a text in SQL, whatever standard_conforming_strings says.
+// quoteLiteral returns text as an SQL string literal that is valid whatever standard_conforming_strings is set to.
 func quoteLiteral(text string) string {
 	return "E'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(text) + "'"
 }
 
-// boundPolicy is the name of our policy, and boundText what the server prints of it.
+// The name of the policy that enforces bindings, and its expression as the server prints it.
 const (
 	bindingPolicyName = "loopx_migrate_bound"
 	bindingPolicyText = "COALESCE((tenant_id = ANY (( SELECT loopx_control_plane.loopx_migrate_bound() AS loopx_migrate_bound)::text[])), true)"
 )
 
-// checkBindings looks whether every table with a tenant's rows holds bound roles, and to what the roles are bound.
+// checkBindings checks that every table with tenant data enforces the bindings, and reports which tenants
+// the roles are bound to.
 func (d *doctor) checkBindings(ctx context.Context) error {
 	open, err := d.queryStrings(ctx, `SELECT c.relname::text FROM pg_catalog.pg_class AS c
 		JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname = 'tenant_id' AND NOT a.attisdropped
@@ -92,7 +94,8 @@ func (d *doctor) checkBindings(ctx context.Context) error {
 	return nil
 }
 
-// checkTenantsOfRole says what a role is bound to. A bound role that row-level security does not hold is free.
+// checkTenantsOfRole reports which tenants a role is bound to. The check fails if the role is bound but
+// can bypass row-level security.
 func (d *doctor) checkTenantsOfRole(ctx context.Context, name, role string) error {
 	tenants, err := d.queryStrings(ctx, "SELECT tenant_id FROM loopx_control_plane.loopx_migrate_bindings WHERE role = $1 ORDER BY 1", role)
 	if err != nil {

@@ -8,16 +8,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// CandidateOptions says where a candidate stands and how it is loaded.
+// CandidateOptions says where a candidate is stored and how it is loaded.
 type CandidateOptions struct {
 	Server
 	Tenant string
 	GoalID string
-	// Identity, when not empty, is the only identity of the database accepted.
+	// Identity, if not empty, is the identity that the database must have.
 	Identity authority.Identity
-	// CandidateID names the candidate; it has the shape of a fence id.
+	// CandidateID names the candidate. It has the same syntax as a fence id.
 	CandidateID string
-	// Lead is who builds the candidate.
+	// Lead identifies the runtime root that builds the candidate.
 	Lead authority.Lead
 	// BatchRows is how many rows share a transaction; zero is 256. A batch also ends at
 	// 8 MiB of text.
@@ -30,33 +30,35 @@ const (
 	verbLoad         = "bulk_load"
 )
 
-// Candidate is a Goal under construction, in its place under fence state candidate: LoopX
-// can read it and cannot write it, and nobody takes it for an authority before it is
-// released. It is used by one goroutine at a time. After an error of Append, Flush or Seal
-// only Close is of use; what was durable stays so, and OpenCandidate goes on from there.
+// Candidate is a Goal that is being imported into LoopX's own tables, with the fence state
+// FenceCandidate. LoopX can read it but cannot write it, and it is not an authority until it is released.
+//
+// A Candidate must be used by one goroutine at a time. After an error from Append, Flush or Seal, only
+// Close may be called. Durable rows are kept, and OpenCandidate continues after them.
 type Candidate struct {
 	options      CandidateOptions
 	runner       *txRunner
-	durable      rowSummary // the last row that is durable
-	lastAppended int64      // the last row that was appended
+	durable      rowSummary // the last durable row
+	lastAppended int64      // cursor of the last appended row
 	loader       *loader
 	closed       bool
 
 	format authority.Format    // of the database
-	state  authority.Canonical // after the last row that was appended, where a row says what changed in it
+	state  authority.Canonical // the state after the last appended row, for the deltas of format v1
 }
 
-// rowSummary is a row as far as its successor needs it.
+// rowSummary identifies a row by its cursor and the digest of its state.
 type rowSummary struct {
 	cursor      int64
-	stateDigest authority.Digest // of the projection
+	stateDigest authority.Digest
 }
 
-// CreateCandidate takes the Goal's place for a candidate. It must be empty: no row, or a
-// head row without a head. A place whose Goal was set aside under its fence counts as
-// empty, whatever fence that was. The same candidate, still empty, is left as it is.
-// Refused: ReasonForeignStore where transactions stand, ReasonFenceHeld under another
-// fence or candidate, ReasonNotInstalled without this tool's objects.
+// CreateCandidate starts a candidate for the Goal. The Goal must be empty: it has no head row, or one
+// without commits. A Goal that was quarantined under its current fence counts as empty, whichever fence
+// that is. If the same candidate exists and is still empty, it is left unchanged.
+//
+// It fails with ReasonForeignStore if the Goal has commits, ReasonFenceHeld under another fence or
+// candidate, and ReasonNotInstalled if this tool's objects are missing.
 func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := newCandidate(o)
 	if err == nil {
@@ -68,8 +70,8 @@ func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 	return c, nil
 }
 
-// OpenCandidate takes a candidate up again, at the row Head tells. ClassMissing when there
-// is none yet. The rest of it is for an audit.
+// OpenCandidate reopens a candidate to continue after the row that Head returns. It fails with
+// ClassMissing if there is no candidate yet. It does not verify the existing rows; use an audit for that.
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := newCandidate(o)
 	if err == nil {
@@ -101,7 +103,7 @@ func newCandidate(o CandidateOptions) (*Candidate, error) {
 	return c, nil
 }
 
-// closeWithError closes a candidate that could not be opened and says why.
+// closeWithError closes a candidate that could not be opened, and returns the wrapped error.
 func (c *Candidate) closeWithError(err error, otherwise authority.Error) error {
 	if c.runner != nil {
 		c.runner.close()
@@ -147,13 +149,13 @@ func (c *Candidate) claim(ctx context.Context) error {
 	})
 }
 
-// vacantQuery asks whether a Goal was set aside under the fence that stands: nothing is behind it.
+// vacantQuery asks whether the Goal was quarantined under its current fence, so that the fence protects no rows.
 const vacantQuery = `SELECT NOT EXISTS (SELECT 1 FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
 	AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
 		JOIN loopx_control_plane.loopx_migrate_fences AS f USING (tenant_id, goal_id, fence_id)
 		WHERE q.tenant_id = $1 AND q.goal_id = $2 AND f.state = 'fenced' AND q.restored_at IS NULL)`
 
-// resume finds where the candidate stands.
+// resume checks that the Goal is this candidate, and reads its last row.
 func (c *Candidate) resume(ctx context.Context, in *session) error {
 	h := in.queueHead()
 	now, err := in.readFenceRow(ctx)
@@ -175,17 +177,16 @@ func (c *Candidate) resume(ctx context.Context, in *session) error {
 	return nil
 }
 
-// Head returns the newest durable row and the digest of its state, zero values when
-// there is none. Rows appended since the last Flush may be durable already.
+// Head returns the cursor and state digest of the newest durable row, or zero values if there is none.
+// Rows appended since the last Flush may already be durable too.
 func (c *Candidate) Head(context.Context) (authority.Cursor, authority.Digest, error) {
 	return authority.Cursor(c.durable.cursor), c.durable.stateDigest, nil
 }
 
-// Append takes the next row. Its bytes must be canonical, as authority.Row promises, and
-// are copied; a StateDigest that is set is believed. A row out of turn is
-// ReasonInvalidCommit; one that PostgreSQL cannot hold is refused with the first finding
-// of CheckRow; an operation id that was there before is ClassConflict, maybe only at a
-// later call.
+// Append adds the next row. Its bytes are copied and must be canonical, as authority.Row requires. A
+// StateDigest that is set is not checked. A row out of order is ReasonInvalidCommit. A row that
+// PostgreSQL cannot store is refused with the first finding of CheckRow. A duplicate operation id is
+// ClassConflict, possibly only in a later call.
 func (c *Candidate) Append(ctx context.Context, row authority.Row) error {
 	return c.wrapError(c.append(ctx, row), defaultWriteError)
 }
@@ -216,8 +217,8 @@ func (c *Candidate) append(ctx context.Context, row authority.Row) error {
 	return nil
 }
 
-// Flush makes every appended row durable. A COMMIT without an answer is ClassAmbiguous:
-// only OpenCandidate can tell what it left.
+// Flush makes every appended row durable. A COMMIT that the server does not answer is ClassAmbiguous;
+// only OpenCandidate can then tell which rows were written.
 func (c *Candidate) Flush(ctx context.Context) error {
 	return c.wrapError(c.flush(ctx), defaultWriteError)
 }
@@ -236,10 +237,10 @@ func (c *Candidate) flush(ctx context.Context) error {
 	return err
 }
 
-// Seal flushes. The candidate stays one, in its place, until Store.ReleaseCandidate.
+// Seal is the same as Flush. The Goal remains a candidate until Store.ReleaseCandidate.
 func (c *Candidate) Seal(ctx context.Context) error { return c.Flush(ctx) }
 
-// Close gives up what was not flushed.
+// Close closes the candidate and abandons the rows that were not flushed.
 func (c *Candidate) Close() error {
 	if c.closed {
 		return nil
@@ -252,7 +253,8 @@ func (c *Candidate) Close() error {
 	return nil
 }
 
-// translateDuplicateOperation tells the unique index's refusal from other errors.
+// translateDuplicateOperation turns a unique violation into ReasonOperationExists, and returns other
+// errors unchanged.
 func translateDuplicateOperation(err error) error {
 	if sqlStateOf(err) != codeUniqueViolation {
 		return err

@@ -16,17 +16,18 @@ import (
 
 var revisionPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^postgresql:[0-9a-f]{32}:[1-9][0-9]*$`) })
 
-// revisionShape is what LoopX's PostgreSQL store takes for a revision at all.
+// revisionShape is the syntax that LoopX's PostgreSQL store requires of a revision.
 var revisionShape = &authority.RevisionShape{
 	Fits:    func(revision string) bool { return revisionPattern().MatchString(revision) },
 	Refusal: "expected PostgreSQL provider revision is invalid",
 }
 
-// Commit appends one transaction. The order of its refusals is LoopX's: request, size,
-// metadata, revision, operation id. A repeated operation id is a conflict, whatever it
-// carries. When COMMIT gets no answer, the receipt is looked up on a new connection
-// behind the head row's lock, so the answer is still applied or failed as a rule;
-// ClassAmbiguous means that this could not be done within SettleWait.
+// Commit appends one transaction. It checks in the same order as LoopX: request, size, metadata,
+// revision, operation id. A repeated operation id is a conflict, whatever the commit contains.
+//
+// If the server does not answer the COMMIT, Commit takes the head row's lock on a new connection and
+// looks up the receipt, so the result is normally still definite. ClassAmbiguous means that this was not
+// possible within SettleWait.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	applied, err := s.commit(ctx, request)
 	return applied, s.wrapError("commit", err, defaultWriteError)
@@ -54,8 +55,8 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 	return applied, nil
 }
 
-// CheckCommit decides as Commit does, reading only and without a lock. Under a fence it
-// answers what the write would.
+// CheckCommit makes the same checks as Commit, without writing or locking. If the Goal is fenced, it
+// returns the error that the write would get.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
 	return s.checkCommit(ctx, request, s.withSnapshot)
 }
@@ -71,13 +72,13 @@ func (s *Store) checkCommit(ctx context.Context, request authority.CommitRequest
 	return s.wrapError("commit", err, defaultWriteError)
 }
 
-// pendingCommit is a commit request in canonical form, and what it was decided on.
+// pendingCommit is a commit request in canonical form, with the head row that it was checked against.
 type pendingCommit struct {
 	authority.Offer
 	head *headRow
 }
 
-// normalizeRequest brings a request into canonical form or refuses it, before any I/O.
+// normalizeRequest converts a request to canonical form or refuses it, before any I/O.
 func normalizeRequest(r authority.CommitRequest) (*pendingCommit, error) {
 	offered, err := authority.OfferOf(r, revisionShape)
 	if err != nil {
@@ -87,8 +88,8 @@ func normalizeRequest(r authority.CommitRequest) (*pendingCommit, error) {
 	return o, o.checkStorable()
 }
 
-// checkStorable refuses what PostgreSQL cannot hold. LoopX finds that out from the server, and
-// stores a lone surrogate in an operation id silently as another character.
+// checkStorable refuses a commit that PostgreSQL cannot store. LoopX leaves this to the server, and
+// silently stores a lone surrogate in an operation id as another character.
 func (o *pendingCommit) checkStorable() error {
 	if n := authority.CommitSize(o.OperationID, o.Events, o.Projection, o.Receipts); n > Capacity {
 		return refuse(authority.ClassFailed, authority.ReasonCapacity,
@@ -108,15 +109,15 @@ func (o *pendingCommit) checkStorable() error {
 
 const findOperationQuery = `SELECT cursor FROM loopx_control_plane.authority_commits AS c WHERE tenant_id = $1 AND goal_id = $2 AND operation_id = $3`
 
-// queueConflictCheck queues the comparison of the offer with the head and the operations that were.
-// To decide for writing makes the head row if there is none, and locks it.
+// queueConflictCheck queues the checks that the commit expects the current head and has a new operation
+// id. With withHeadLock it also creates the head row if it is missing, and locks it.
 func (s *session) queueConflictCheck(o *pendingCommit, how lockClause) {
 	if how == withHeadLock {
 		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
 	state := "NULL::text"
 	if how == withHeadLock && s.format == FormatV1 {
-		state = "head::text" // the row says what changes in it
+		state = "head::text" // needed to compute the row's delta
 	}
 	o.head = s.queueHeadRow(state, string(how))
 	var known int64
@@ -124,7 +125,7 @@ func (s *session) queueConflictCheck(o *pendingCommit, how lockClause) {
 	s.queueCheck(func() error { return o.Meets(o.head.toApplied(s.identity), authority.Cursor(known)) })
 }
 
-// lockClause is what a decision is for: the locking clause of the head's query.
+// lockClause is the locking clause of the query that reads the head row.
 type lockClause string
 
 const (
@@ -135,8 +136,9 @@ const (
 const insertEmptyHeadSQL = `INSERT INTO loopx_control_plane.authority_heads (tenant_id, goal_id, provider_revision, cursor, head)
 	VALUES ($1, $2, 0, 0, NULL) ON CONFLICT (tenant_id, goal_id) DO NOTHING`
 
-// appendCommit decides under the head row's lock and writes, commit before events and receipts
-// before head: the update of the head seals what stands then.
+// appendCommit checks for conflicts under the head row's lock, and then writes the commit, its events and
+// receipts, and the head. The head comes last, because its update seals the rows that exist at that
+// moment.
 func (s *session) appendCommit(ctx context.Context, o *pendingCommit) (authority.Applied, error) {
 	s.queueConflictCheck(o, withHeadLock)
 	if err := s.flush(ctx); err != nil {
@@ -158,7 +160,7 @@ func (s *session) appendCommit(ctx context.Context, o *pendingCommit) (authority
 	return authority.Applied{Cursor: authority.Cursor(cursor), Revision: revisionOf(s.identity, revision)}, nil
 }
 
-// queueRow queues the insert of the row itself, in the format of the database.
+// queueRow queues the insert into authority_commits, in the format of the database.
 func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	if s.format != FormatV1 {
 		s.queue(`INSERT INTO loopx_control_plane.authority_commits (tenant_id, goal_id, cursor, provider_revision, operation_id, projection)
@@ -185,7 +187,7 @@ func (s *session) queueRow(cursor, revision int64, o *pendingCommit) error {
 	return nil
 }
 
-// queueList queues the insert of a list, one row an element, if there are any.
+// queueList queues an insert of one row for each element of a JSON list, unless the list is empty.
 func (s *session) queueList(table, column string, cursor int64, list []byte) {
 	var values []string
 	for element := range canonical.Elements(list) {
@@ -199,8 +201,8 @@ func (s *session) queueList(table, column string, cursor int64, list []byte) {
 		s.tenant, s.goal, cursor, values)
 }
 
-// resolveAmbiguousCommit finds out what a COMMIT without an answer did. The head row's lock makes it wait
-// until the transaction in question has ended, whichever way; only then does an absent
+// resolveAmbiguousCommit finds out whether an unanswered COMMIT took effect. It takes the head row's
+// lock, and so waits until that transaction has committed or rolled back. Only then does a missing
 // receipt mean that nothing was written.
 func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, expected authority.Applied, unknown *ambiguousCommitError) (authority.Applied, error) {
 	wait, cancel := s.settleContext(ctx)
@@ -222,7 +224,8 @@ func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, ex
 
 const pollInterval = 100 * time.Millisecond
 
-// settleContext is the time for finding out what a COMMIT did, whether or not the caller still waits.
+// settleContext returns the context for resolving an unanswered COMMIT. It lasts up to SettleWait, even
+// if the caller's context is canceled.
 func (s *Store) settleContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limited, release := deadline.Apply(context.WithoutCancel(ctx))
 	wait, cancel := context.WithTimeout(limited, s.runner.server.SettleWait)
@@ -232,7 +235,8 @@ func (s *Store) settleContext(ctx context.Context) (context.Context, context.Can
 	}
 }
 
-// checkCommitApplied is nil if the offer was committed as hoped, and a refusal if it was not.
+// checkCommitApplied returns nil if the commit was stored with the expected cursor, revision and content,
+// and a refusal if it was not.
 func (s *session) checkCommitApplied(ctx context.Context, o *pendingCommit, expected authority.Applied) error {
 	h := s.queueHeadRow("NULL::text", " FOR UPDATE")
 	rows, err := s.readFullCommit(ctx, o.OperationID)

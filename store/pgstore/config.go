@@ -17,7 +17,8 @@ import (
 // PgBouncer accepts all three as startup parameters.
 var sessionSettings = map[string]string{"client_encoding": "UTF8", "datestyle": "ISO", "standard_conforming_strings": "on"}
 
-// buildPoolConfig reads a connection string. Statements are unnamed, so that a pooler in transaction mode works.
+// buildPoolConfig parses the connection string into the driver's configuration. Statements are unnamed,
+// so that a pooler in transaction mode works.
 func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	invalid := func(why string) error { return refuse(authority.ClassFailed, ReasonDSN, why).Field("dsn") }
 	at, err := pgurl.Parse(cmp.Or(server.DSN, "postgres://"))
@@ -29,7 +30,7 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 		return nil, invalid(pgurl.Explain(err))
 	}
 	config.MaxConns, config.MinConns = int32(server.Connections), 0
-	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // link.run retries instead
+	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // txRunner.run retries instead
 	c := config.ConnConfig
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	c.StatementCacheCapacity, c.DescriptionCacheCapacity = 0, 0
@@ -37,7 +38,8 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 		c.ConnectTimeout = min(c.ConnectTimeout, server.ConnectWait)
 	}
 	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {
-		// The files with the password and the certificates may have changed. If one is unreadable just now, its last content is still worth a try.
+		// Read the password and certificate files again, since they may have changed. If one is
+		// unreadable just now, try its previous content.
 		if now, err := buildPoolConfig(server); err == nil {
 			*next = *now.ConnConfig
 		}

@@ -37,8 +37,9 @@ func Adopt(ctx context.Context, server Server, tenant, goal string) error {
 	return wrapStoreError("adopt", goal, translateAdminCommitError(err), defaultWriteError)
 }
 
-// AdoptPlan seals what stands in a Goal as it stands, also rows that LoopX committed
-// before this tool was installed. What they were before, nothing proves; an audit says so.
+// AdoptPlan returns the plan that seals a Goal's rows with their current content, including rows that
+// LoopX committed before this tool was installed. Their earlier content cannot be verified, and an audit
+// reports that.
 //
 // Deprecated: Use Store.AdoptRows.
 func AdoptPlan(tenant, goal string) Plan {

@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Check is one thing the doctor looked at.
+// Check is the result of one of Doctor's checks.
 type Check struct {
 	Name   string `json:"name"`
 	OK     bool   `json:"ok"`
@@ -21,25 +21,25 @@ type Check struct {
 	Fix    string `json:"fix,omitempty"` // what to do when it is not OK
 }
 
-// Checkup is everything the doctor looked at, in a fixed order.
+// Checkup is the results of all of Doctor's checks, in a fixed order.
 type Checkup []Check
 
-// OK reports whether every check is.
+// OK reports whether every check passed.
 func (c Checkup) OK() bool { return !slices.ContainsFunc(c, func(one Check) bool { return !one.OK }) }
 
-// DoctorOptions says what the doctor looks at.
+// DoctorOptions says which roles and clock Doctor checks.
 type DoctorOptions struct {
 	// Runtime is the role LoopX connects as. If it is empty, only the rights of the connecting role are checked.
 	Runtime string
-	// Operator is the role this tool connects as; empty is not looked at.
+	// Operator is the role this tool connects as. If it is empty, no operator role is checked.
 	Operator string
 	// Now is the clock that the server's is compared with; nil is time.Now.
 	Now func() time.Time
 }
 
-// Doctor looks at a database in a READ ONLY transaction and says what would break
-// LoopX's or this tool's promises. Only a server that cannot be asked is an error; what
-// is missing or wrong is a Check.
+// Doctor examines a database in a READ ONLY transaction, and reports anything that would break the
+// guarantees of LoopX or this tool. It returns an error only if the server cannot be queried. Anything
+// missing or wrong is a failed Check.
 func Doctor(ctx context.Context, server Server, o DoctorOptions) (Checkup, error) {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -53,7 +53,7 @@ type doctor struct {
 	options DoctorOptions
 	conn    *pgx.Conn
 	checks  Checkup
-	tables  []string // of a tenant's Goals
+	tables  []string // LoopX's tables that hold tenant data
 }
 
 func (d *doctor) run(ctx context.Context, server Server) error {
@@ -66,7 +66,7 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*answerWait)
 	defer cancel()
 	if err := requireVersion(ctx, conn); err != nil {
-		return err // every other check would judge by the wrong release
+		return err // the other checks would expect the objects of the wrong release
 	}
 	if err := d.detectPooler(ctx, l); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 			return err
 		}
 	}
-	_, err = d.conn.Exec(ctx, "ROLLBACK") // a pooler would have to clean up behind us
+	_, err = d.conn.Exec(ctx, "ROLLBACK") // or a pooler would have to clean up the open transaction
 	return err
 }
 
@@ -91,7 +91,7 @@ func (d *doctor) addCheck(name string, ok bool, fix, detail string, args ...any)
 	d.checks = append(d.checks, c)
 }
 
-// queryStrings returns the first column of a query.
+// queryStrings returns the values of a query's only column.
 func (d *doctor) queryStrings(ctx context.Context, query string, args ...any) ([]string, error) {
 	rows, err := d.conn.Query(ctx, query, args...)
 	if err != nil {
@@ -100,7 +100,7 @@ func (d *doctor) queryStrings(ctx context.Context, query string, args ...any) ([
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-// forEachRow scans the rows of a query into dest, one after the other, and calls see for each.
+// forEachRow scans each row of a query into dest, and then calls see.
 func (d *doctor) forEachRow(ctx context.Context, dest []any, see func(), query string, args ...any) error {
 	rows, err := d.conn.Query(ctx, query, args...)
 	if err != nil {
@@ -110,9 +110,9 @@ func (d *doctor) forEachRow(ctx context.Context, dest []any, see func(), query s
 	return err
 }
 
-// detectPooler compares the process that answers with the one that was introduced, and asks over
-// a second connection who answers there: two connections that share a backend are pooled
-// by the transaction. Both modes work, since nothing here outlives a transaction.
+// detectPooler reports whether the connection goes through a pooler. It does if the backend's process id
+// differs from the one announced at connection time. If a second connection reaches the same backend, the
+// pooler is in transaction mode. Both modes work, since this package keeps no state between transactions.
 func (d *doctor) detectPooler(ctx context.Context, l *txRunner) error {
 	var first, second uint32
 	if err := d.conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&first); err != nil {
@@ -137,7 +137,7 @@ func (d *doctor) detectPooler(ctx context.Context, l *txRunner) error {
 	return nil
 }
 
-// minServerVersion is the first major version with what the schema uses.
+// minServerVersion is the first major version of PostgreSQL that has the features that the schema uses.
 const minServerVersion = 14
 
 func (d *doctor) checkServerSettings(ctx context.Context) error {
@@ -151,7 +151,7 @@ func (d *doctor) checkServerSettings(ctx context.Context) error {
 		return err
 	}
 	major := 0
-	_, _ = fmt.Sscanf(settings["server_version_num"], "%d", &major) // what is not a number stays 0 and fails
+	_, _ = fmt.Sscanf(settings["server_version_num"], "%d", &major) // if it is not a number, major stays 0 and the check fails
 	d.addCheck("server_version", major/10000 >= minServerVersion, "use PostgreSQL 14 or later", "PostgreSQL %s", settings["server_version"])
 	d.addCheck("encoding", settings["server_encoding"] == "UTF8", "create the database with ENCODING 'UTF8'", "the database is %s", settings["server_encoding"])
 	isolation := settings["default_transaction_isolation"]
@@ -178,7 +178,7 @@ func (d *doctor) checkServerSettings(ctx context.Context) error {
 	return nil
 }
 
-// maxClockSkew is how far the clocks may be apart: leases are judged by the second.
+// maxClockSkew is how far the clocks may differ. Lease expiry is decided to the second.
 const maxClockSkew = 5 * time.Second
 
 func (d *doctor) checkClock(ctx context.Context) error {
@@ -210,7 +210,7 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	if len(found) <= len(d.tables) {
 		return nil
 	}
-	// A role without the privilege is told so by the check of roles, not by a failure here.
+	// Test the privilege first, so that a role without it gets a failed check instead of an error.
 	readable, err := d.queryStrings(ctx, "SELECT 'yes' WHERE has_table_privilege('loopx_control_plane.authority_store_metadata', 'SELECT')")
 	if err != nil || len(readable) == 0 {
 		d.addCheck("metadata", false, "grant SELECT on authority_store_metadata", "the metadata cannot be read")
@@ -222,7 +222,7 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	return err
 }
 
-// policyText is what the server prints of LoopX's policies.
+// policyText is the expression of LoopX's policies, as the server prints it.
 const policyText = "(tenant_id = current_setting('loopx.tenant_id'::text, true))"
 
 func (d *doctor) checkRowSecurity(ctx context.Context) error {

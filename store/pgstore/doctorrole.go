@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// allowedRuntimePrivileges are all privileges the runtime role may have, as "table privilege".
+// allowedRuntimePrivileges lists, by table, all privileges that the runtime role may have.
 var allowedRuntimePrivileges = map[string]string{
 	"authority_store_metadata": "SELECT",
 	"authority_heads":          "SELECT INSERT",
@@ -21,11 +21,12 @@ var allowedRuntimePrivileges = map[string]string{
 	"loopx_migrate_bindings":   "SELECT",
 }
 
-// checkRuntimeRole looks at the role LoopX connects as.
+// checkRuntimeRole checks that the role LoopX connects as exists and has no more power than it needs.
 func (d *doctor) checkRuntimeRole(ctx context.Context) error {
 	role := d.options.Runtime
 	if role == "" {
-		// One role for everything is how providers hand a database out. It must have the rights; it cannot be restricted.
+		// Hosting providers often supply a single role for everything. It must have the required
+		// privileges, but it cannot be restricted.
 		err := d.conn.QueryRow(ctx, "SELECT session_user::text").Scan(&d.options.Runtime)
 		d.addCheck("runtime_role", true, "", "agents connect as %s; --runtime-role checks the limits of a separate role", d.options.Runtime)
 		return err
@@ -66,7 +67,7 @@ func (d *doctor) checkOwnership(ctx context.Context, role string) error {
 	return err
 }
 
-// checkMemberships looks for roles whose privileges the runtime role could take up.
+// checkMemberships checks that the runtime role is not a member of a more privileged role.
 func (d *doctor) checkMemberships(ctx context.Context, role string) error {
 	above, err := d.queryStrings(ctx, `SELECT r.rolname::text FROM pg_catalog.pg_roles AS r
 		WHERE r.rolname <> $1 AND pg_has_role($1, r.oid, 'MEMBER') AND (r.rolsuper OR r.rolbypassrls
@@ -107,7 +108,7 @@ var functionPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)CREATE OR REPLACE FUNCTION loopx_control_plane\.(\w+)\(.*? AS \$\$(.*?)\$\$`)
 })
 
-// checkFunctionsAndTriggers looks whether triggers and functions of this tool are there as they were made.
+// checkFunctionsAndTriggers checks that this tool's functions and triggers are installed and unchanged.
 func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	want := map[string]string{}
 	for _, match := range functionPattern().FindAllStringSubmatch(bindSQL+trailSQL+migrateSQL+hostsSQL, -1) {
@@ -146,7 +147,8 @@ var operatorFunctions = []string{"loopx_migrate_lead", "loopx_migrate_turn", "lo
 	"loopx_migrate_set_aside", "loopx_migrate_bring_back", "loopx_migrate_answered", "loopx_migrate_log", "loopx_migrate_reserve",
 	"loopx_migrate_tenants"}
 
-// checkRequiredPrivileges looks whether both roles have what they need, so that none of it is missed behind a fence.
+// checkRequiredPrivileges checks that both roles have the privileges that they need, so that a missing
+// one is not first discovered while the Goal is fenced.
 func (d *doctor) checkRequiredPrivileges(ctx context.Context) error {
 	for i, role := range []string{d.options.Runtime, d.options.Operator} {
 		if role == "" {

@@ -14,18 +14,18 @@ type FenceState string
 
 // The states of a fence row. A Goal without one is FenceOpen.
 const (
-	FenceOpen      FenceState = "open"      // anybody with the privileges writes
+	FenceOpen      FenceState = "open"      // any role with the privileges can write
 	FenceEngaged   FenceState = "fenced"    // every write fails with the fence id
-	FenceCandidate FenceState = "candidate" // only the importer with the candidate's id writes
+	FenceCandidate FenceState = "candidate" // only the importer that gives the candidate's id can write
 )
 
-// Standing is what a fence row says.
+// Standing is the content of a Goal's fence row.
 type Standing struct {
 	State FenceState
 	ID    string // of the fence or candidate, empty when open
 }
 
-// Standing reads the Goal's fence row. Without this tool's objects in the database it is open.
+// Standing reads the Goal's fence row. If this tool's objects are not installed, the state is FenceOpen.
 func (s *Store) Standing(ctx context.Context) (Standing, error) {
 	now := Standing{State: FenceOpen}
 	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) (err error) {
@@ -35,7 +35,7 @@ func (s *Store) Standing(ctx context.Context) (Standing, error) {
 	return now, s.wrapError("fence", err, defaultReadError)
 }
 
-// Fence reads which fence stands in the database, if any. A candidate is not a fence.
+// Fence returns the id of the Goal's fence, if one is engaged. A candidate does not count as a fence.
 func (s *Store) Fence(ctx context.Context) (fenceID string, engaged bool, err error) {
 	now, err := s.Standing(ctx)
 	if err != nil || now.State != FenceEngaged {
@@ -59,7 +59,7 @@ func (s *session) queueFenceRow() *Standing {
 	return now
 }
 
-// checkFence answers what a write would.
+// checkFence returns the error that the fence would give to a write, or nil if the Goal is open.
 func (s *session) checkFence(ctx context.Context) error {
 	now, err := s.readFenceRow(ctx)
 	if err == nil && now.State != FenceOpen {
@@ -69,19 +69,20 @@ func (s *session) checkFence(ctx context.Context) error {
 	return err
 }
 
-// EngageFence makes every write to the Goal's rows fail with the fence id. It is engaged
-// under the head row's lock, in the transaction that proves that the head still is the
-// expected one (the zero Applied for a Goal without a head): whoever committed before is
-// in that head, whoever comes later, also with a transaction already open, fails. A fence
-// of the same id is left as it is. Errors: ReasonFenceID; ClassConflict with
-// ReasonFenceHeld for another fence or a candidate, or ReasonRevisionMismatch;
-// ReasonNotInstalled when a trigger is missing or disabled; else those of Commit.
+// EngageFence makes every write to the Goal's rows fail with the fence id. In one transaction, it locks
+// the head row, checks that the head is the expected one (the zero Applied for a Goal without a head),
+// and engages the fence. Every earlier commit is therefore part of that head, and every later write
+// fails, even in a transaction that is already open. A fence with the same id is left unchanged.
+//
+// It fails with ReasonFenceID; with ClassConflict and ReasonFenceHeld for another fence or a candidate;
+// with ClassConflict and ReasonRevisionMismatch for another head; with ReasonNotInstalled if a trigger is
+// missing or disabled; and otherwise as Commit does.
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
 	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, expected: &expected, allow: refuseCandidate})
 }
 
-// EngageFenceAtHead is EngageFence at whatever head the Goal has once it is locked, so that busy writers
-// cannot make it fail. An audit behind the fence tells which head that is.
+// EngageFenceAtHead is like EngageFence, but accepts any head, so that busy writers cannot make it fail.
+// Audit the fenced Goal to learn its head.
 func (s *Store) EngageFenceAtHead(ctx context.Context, fenceID string) error {
 	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, makeHead: true, allow: refuseCandidate})
 }
@@ -93,14 +94,15 @@ func refuseCandidate(now Standing, _ authority.Applied) error {
 	return nil
 }
 
-// LiftFence opens the Goal again. Without a fence there is nothing to do. Another fence, or
-// a candidate of another id, is ReasonFenceHeld.
+// LiftFence makes the Goal writable again. It does nothing if there is no fence, and fails with
+// ReasonFenceHeld if the fence or candidate has another id.
 func (s *Store) LiftFence(ctx context.Context, fenceID string) error {
 	return s.changeFence(ctx, "lift fence", fenceChange{id: fenceID, to: FenceOpen})
 }
 
-// ReleaseCandidate makes a candidate an ordinary Goal that LoopX may write to, if its
-// head is the expected one. Released already, there is nothing to do. ClassMissing if its rows are gone.
+// ReleaseCandidate turns a candidate into an ordinary Goal that LoopX may write to, provided that its
+// head is the expected one. It does nothing if the candidate was already released, and fails with
+// ClassMissing if its rows are gone.
 func (s *Store) ReleaseCandidate(ctx context.Context, candidateID string, expected authority.Applied) error {
 	return s.changeFence(ctx, "release candidate", fenceChange{id: candidateID, to: FenceOpen, expected: &expected, unlessOpen: true})
 }
@@ -111,14 +113,14 @@ func fenceHeldError(now Standing) *refusal {
 		Field("loopx_migrate_fences.fence_id")
 }
 
-// fenceChange is a change of the fence row. A place that another id holds is always refused.
+// fenceChange describes a change of the fence row. It is always refused if the row has another id.
 type fenceChange struct {
 	id         string
 	to         FenceState
-	expected   *authority.Applied // the head, nil for any
-	makeHead   bool               // give a Goal without any row a head row to lock
-	unlessOpen bool               // an open Goal is left alone, whatever came since
-	// allow judges the row and the head behind it, which are both locked; nil allows all.
+	expected   *authority.Applied // the required head; nil accepts any
+	makeHead   bool               // create the head row if it is missing, so that it can be locked
+	unlessOpen bool               // do nothing if the Goal is open, even if its head has moved
+	// allow may refuse the change, given the fence row and the head, which are both locked. It may be nil.
 	allow func(now Standing, head authority.Applied) error
 }
 
@@ -131,7 +133,7 @@ func (t fenceChange) newFenceRow() Standing {
 
 var errOpenAlready = errors.New("the goal is open already")
 
-// changeFence changes the fence row under the head row's lock, and reads it back afterwards.
+// changeFence changes the fence row under the head row's lock. If the COMMIT is not answered, it reads the row back.
 func (s *Store) changeFence(ctx context.Context, label string, t fenceChange) error {
 	err := authority.CheckFenceID(t.id)
 	if err == nil && s.options.Mode != ReadWrite {
@@ -139,7 +141,7 @@ func (s *Store) changeFence(ctx context.Context, label string, t fenceChange) er
 	}
 	if err == nil {
 		how := writeTx
-		how.passID = t.id // a fence of the same id must not stop its own turning
+		how.passID = t.id // an existing fence with the same id must not block this change
 		err = s.runner.withWriteTx(ctx, how, label, func(_ context.Context, in *session) error {
 			in.queueFenceChange(t)
 			return nil
@@ -154,7 +156,7 @@ func (s *Store) changeFence(ctx context.Context, label string, t fenceChange) er
 	return s.wrapError("fence", err, defaultWriteError)
 }
 
-// resolveAmbiguousFenceChange looks what a COMMIT without an answer did to the fence.
+// resolveAmbiguousFenceChange finds out whether an unanswered COMMIT changed the fence row.
 func (s *Store) resolveAmbiguousFenceChange(ctx context.Context, want Standing, unknown *ambiguousCommitError) error {
 	wait, cancel := s.settleContext(ctx)
 	defer cancel()
@@ -193,7 +195,7 @@ func (s *session) queueFenceChange(t fenceChange) {
 	}
 	s.requireTriggers()
 	if t.makeHead || t.expected != nil && *t.expected == (authority.Applied{}) {
-		// A Goal without any row has no lock to take; LoopX's first commit makes the same row.
+		// A Goal without rows has no head row to lock. Create the one that LoopX's first commit would create.
 		s.queue(insertEmptyHeadSQL, s.tenant, s.goal)
 	}
 	h := s.queueHeadRow("NULL::text", " FOR UPDATE")
@@ -215,24 +217,25 @@ func (s *session) queueFenceChange(t fenceChange) {
 	s.queueFenceUpdate(t.newFenceRow(), ifDifferent)
 }
 
-// When setStanding writes: the row as it stands, compared with the one that is wanted.
+// Conditions for queueFenceUpdate: SQL operators that compare the current fence row with the wanted one.
 const (
 	ifDifferent = "<>"
 	ifSame      = "="
 )
 
-// queueFenceUpdate updates the locked fence row, so that a snapshot taken before fails instead of not seeing it.
+// queueFenceUpdate queues an update of the locked fence row. Because it is an update, a writer with an
+// older snapshot fails instead of overlooking the change.
 func (s *session) queueFenceUpdate(want Standing, when string) {
 	s.queueScan([]any{&s.epoch}, `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, $3, $4, $5, $6, $7, $8)
 		FROM loopx_control_plane.loopx_migrate_lead($1, $2, $5, $7, $8) AS f WHERE (f.state, f.fence_id) `+when+` ($3, $4)`,
 		s.tenant, s.goal, string(want.State), want.ID, s.lead.Root, s.lead.Name, int64(s.lead.Epoch), s.lead.Step)
 }
 
-// triggerCount is how many triggers of ours must stand: on each of four tables a gate for
-// rows and one for TRUNCATE, the seal, and the guard of the fences.
+// triggerCount is how many of this tool's triggers must exist: on each of four tables one for rows and
+// one for TRUNCATE, the one that makes seals, and the one that guards the fence rows.
 const triggerCount = 10
 
-// requireTriggers refuses to rely on a fence whose triggers are not all there.
+// requireTriggers queues a check that all of this tool's triggers are in place. Without them a fence is unreliable.
 func (s *session) requireTriggers() {
 	var n int64
 	if s.installed {

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// restrictivePolicy begins the name of a foreign object that can hide rows.
+// restrictivePolicy is the prefix with which foreignObjectsQuery names a policy that can hide rows.
 const restrictivePolicy = "restrictive policy "
 
-// foreignObjectsQuery lists what others have attached to LoopX's tables, and whether it is made to intercept a DELETE.
-// In tgtype, 2 is BEFORE and 8 is DELETE. It must not sort: an audit disables sorting, and the inflated cost of
-// the plan would have the server compile it with JIT.
+// foreignObjectsQuery lists the third-party objects on LoopX's tables, and whether each can intercept a
+// DELETE. In tgtype, 2 is BEFORE and 8 is DELETE. The query must not sort: an audit disables sorting, and
+// the inflated cost of the plan would make the server compile it with JIT.
 const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FROM pg_catalog.pg_class AS c JOIN (
 		SELECT tgrelid AS relation, 'trigger ' || tgname AS name, tgtype & 10 = 10 AS deletes FROM pg_catalog.pg_trigger
 			WHERE NOT tgisinternal AND NOT starts_with(tgname, 'loopx_migrate_')
@@ -31,8 +31,9 @@ func (s *session) queueForeignObjects(visit func(name string, interceptsDelete b
 	}, foreignObjectsQuery)
 }
 
-// ForeignObjects names the triggers, rules, restrictive policies and foreign keys on LoopX's tables that are neither LoopX's nor this
-// program's. onDelete has those of them that can refuse or redirect a DELETE, and so the move of a Goal to quarantine.
+// ForeignObjects lists the triggers, rules, restrictive policies and foreign keys on LoopX's tables that
+// belong neither to LoopX nor to this tool. onDelete lists those that can refuse or redirect a DELETE,
+// and could therefore prevent moving a Goal to quarantine.
 func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		all, onDelete = nil, nil

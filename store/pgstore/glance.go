@@ -11,26 +11,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// GlanceWait is how long a connection that was idle has to answer a glance. It is then replaced.
+// GlanceWait is how long an idle connection has to answer Glance before it is replaced by a new one.
 const GlanceWait = 2 * time.Second
 
 var glanceTx = txOptions{singleFlush: true, glance: true, silenceLimit: GlanceWait}
 
 const (
-	// The lead is asked for as JSON, since an older installation has no such columns.
+	// The owner's columns are read through JSON, because an older installation lacks them.
 	glanceFenceQuery = `SELECT f.state, f.fence_id, coalesce(to_jsonb(f) ->> 'lead', ''), coalesce(to_jsonb(f) ->> 'lead_name', ''),
 		coalesce(to_jsonb(f) ->> 'epoch', '0')::bigint, coalesce(to_jsonb(f) ->> 'step', ''), f.changed_at
 		FROM loopx_control_plane.loopx_migrate_fences AS f WHERE f.tenant_id = $1 AND f.goal_id = $2`
 	sealAtQuery = `SELECT encode(s.seal, 'hex') FROM loopx_control_plane.loopx_migrate_seals AS s WHERE s.tenant_id = $1 AND s.goal_id = $2 AND s.cursor = `
 	headCursor  = `(SELECT h.cursor FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)`
-	// The fence names the migration that closed the place, and the trail what became of that one.
+	// The fence id names the migration that fenced the Goal, and the log of commands has that migration's result.
 	destinationQuery = `SELECT coalesce((SELECT o.facts ->> 'authority' FROM loopx_control_plane.loopx_migrate_outcomes AS o
 		WHERE o.tenant_id = $1 AND o.goal_id = $2 AND o.migration_id = split_part($3, ':', 2) AND o.exit_status = 0
 			AND o.facts ->> 'authority' IN ('file', 'sqlite', 'legacy') ORDER BY o.answered_at DESC LIMIT 1), '')`
 )
 
-// Glance asks identity, newest transaction, seals and fence in one round trip. A Goal that has no row yet has
-// the zero End. A server that did not answer within ConnectWait is ClassUnavailable.
+// Glance reads the identity, the newest commit, the seals and the fence in one round trip, without
+// verifying them. A Goal without rows has the zero End. A server that does not answer within ConnectWait
+// is ClassUnavailable.
 func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	if s.options.Quarantine != "" {
 		return authority.Glance{}, s.wrapError("glance",
@@ -40,7 +41,7 @@ func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	}
 	g, err := s.glance(ctx)
 	if refused, is := errors.AsType[*pgconn.PgError](err); is && refused.Code == codeNoPrivilege {
-		g.Lacks = refused.Message // it names a table or a schema, and no content
+		g.Lacks = refused.Message // safe to show: it names a table or a schema, and has no row data
 	}
 	return g, s.wrapError("glance", err, defaultReadError)
 }
@@ -48,12 +49,12 @@ func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	now := Standing{State: FenceOpen}
 	var changed time.Time
-	var optional []string // the errors that only mean that the rest is not there to be read
+	var optional []string // SQLSTATEs that only mean that the remaining details are unavailable
 	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
 		head := in.queueHeadRow("NULL::text", "")
 		in.queueCheck(func() error {
 			g.Identity, g.End, g.Standby = in.identity, head.toApplied(in.identity), in.standby
-			optional = []string{codeUndefinedTable} // LoopX's schema may stand there without our tables
+			optional = []string{codeUndefinedTable} // LoopX's schema may be installed without this tool's tables
 			return nil
 		})
 		in.queueScan([]any{&now.State, &now.ID, &g.Lead, &g.LeadName, &g.LeadEpoch, &g.LeadStep, &changed}, glanceFenceQuery, in.tenant, in.goal)
@@ -82,8 +83,8 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	return g, nil
 }
 
-// readDestinationKind is where the migration behind a fence took the Goal. An older installation does not know, and no more
-// does a role that may not read the trail.
+// readDestinationKind returns the kind of store to which the fence's migration moved the Goal. It is
+// empty in an older installation, and for a role that may not read the log of commands.
 func (s *Store) readDestinationKind(ctx context.Context, fence string) (kind authority.Kind) {
 	_ = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&kind}, destinationQuery, in.tenant, in.goal, fence)
@@ -91,8 +92,8 @@ func (s *Store) readDestinationKind(ctx context.Context, fence string) (kind aut
 	return kind
 }
 
-// ClockSkew is the server's clock minus this host's, too high by the time that a request travels.
-// It costs no round trip if a transaction began within the last minute.
+// ClockSkew returns the server's clock minus this host's. The result is too high by the travel time of
+// one request. It needs no round trip if a transaction began within the last minute.
 func (s *Store) ClockSkew(ctx context.Context) (time.Duration, error) {
 	if time.Since(s.runner.lastObservation().at) > time.Minute {
 		if err := s.runner.withReadTx(ctx, glanceTx, func(*session) error { return nil }); err != nil {

@@ -14,8 +14,9 @@ import (
 //go:embed sql/hosts.sql
 var hostsSQL string
 
-// Use puts the runtime root of the Options on the list of those that use the Goal, or takes it off. Nothing is
-// decided by that list. ReasonNotInstalled where there is none yet, or where the role may not write to it.
+// Use adds the runtime root in Options.Lead to the list of hosts that use the Goal, or removes it. The
+// list is only informational. Use fails with ReasonNotInstalled if the list is not installed, or if the
+// role may not write to it.
 func (s *Store) Use(ctx context.Context, uses bool) error {
 	root := s.options.Lead
 	err := s.runner.withWriteTx(ctx, writeTx, "join", func(ctx context.Context, in *session) error {
@@ -31,7 +32,7 @@ func (s *Store) Use(ctx context.Context, uses bool) error {
 	return s.wrapError("join", translateAmbiguousCommit(translateHostsAccessError(err), "it is not known whether this was done; run the same command again to find out"), defaultWriteError)
 }
 
-// Users names the runtime roots that use the Goal beside the one that leads it. Errors are those of Use.
+// Users lists the runtime roots that use the Goal, other than its owner. It fails as Use does.
 func (s *Store) Users(ctx context.Context) (names []string, err error) {
 	var all string
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
@@ -42,8 +43,8 @@ func (s *Store) Users(ctx context.Context) (names []string, err error) {
 	return strings.Fields(all), s.wrapError("hosts", translateHostsAccessError(err), defaultReadError)
 }
 
-// Tenants names the other tenants under which a Goal of this name takes writes here, as far as this role may
-// name them. It is empty for none. Errors are those of Use.
+// Tenants lists the other tenants that have a writable Goal with this id, limited to the tenants that
+// this role may use. The result is empty if there is none. It fails as Use does.
 func (s *Store) Tenants(ctx context.Context) (names string, err error) {
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&names}, "SELECT loopx_control_plane.loopx_migrate_tenants($1)", in.goal)
@@ -58,7 +59,7 @@ func translateHostsAccessError(err error) error {
 	return err
 }
 
-// Hosts names every runtime root that leads or uses a Goal of the database, as the owner of the tables.
+// Hosts lists every runtime root that owns or uses a Goal in the database. Connect as the owner of the tables.
 func Hosts(ctx context.Context, server Server) (names []string, err error) {
 	err = runAdminTransaction(ctx, server, "list hosts", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT h.name FROM loopx_control_plane.loopx_migrate_hosts AS h UNION

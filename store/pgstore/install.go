@@ -23,7 +23,7 @@ var loopxSQL string
 //go:embed sql/migrate.sql
 var migrateSQL string
 
-// Plan is SQL that an administrator looks at before it runs, in one transaction.
+// Plan is SQL for an administrator to review. It runs in one transaction.
 type Plan struct {
 	Title string
 	SQL   []string // scripts, each of one or more statements
@@ -34,41 +34,41 @@ func (p Plan) Text() string {
 	return "BEGIN;\n" + strings.Join(p.SQL, "\n") + "\nCOMMIT;\n"
 }
 
-// Digest names the plan.
+// Digest identifies the plan by its text.
 func (p Plan) Digest() authority.Digest { return authority.DigestOf([]byte(p.Text())) }
 
-// InstallOptions says for whom to install. Roles that do not exist are made: they may log
-// in, have no password and no privilege but those of the plan.
+// InstallOptions gives the identity, roles and bindings of an installation. Roles that do not exist are
+// created. They may log in, and have no password and only the privileges that the plan grants.
 type InstallOptions struct {
-	// Identity is what the database becomes if it has no identity yet.
+	// Identity is given to the database if it has none yet.
 	Identity authority.Identity
-	// Runtime are the roles LoopX connects as: they read, insert and move heads, and
-	// can touch neither fences nor seals nor metadata.
+	// Runtime lists the roles LoopX connects as. They read and insert rows and update heads, but cannot
+	// change fences, seals or metadata.
 	Runtime []string
-	// Operators are the roles this tool connects as: they fence, load candidates and set
-	// aside as well.
+	// Operators lists the roles this tool connects as. They can also fence Goals, load candidates and use
+	// the quarantine.
 	Operators []string
-	// Bind and Unbind change which roles are held to which tenants; other bindings stay.
+	// Bind and Unbind add and remove bindings of roles to tenants. Other bindings are kept.
 	Bind, Unbind []Binding
-	// SameDatabase says that a database which lies elsewhere than it did is the one it was, as after
-	// pg_upgrade, and not a copy beside it.
+	// SameDatabase declares that a database whose location has changed, as after pg_upgrade, is the
+	// original and not a copy.
 	SameDatabase bool
 }
 
-// NewIdentity mints an identity for a database.
+// NewIdentity generates a random identity for a database.
 func NewIdentity() authority.Identity {
 	var digits [16]byte
 	_, _ = rand.Read(digits[:]) // documented never to fail
 	return authority.Identity("postgresql:" + hex.EncodeToString(digits[:]))
 }
 
-// roleNamePattern leaves out names that would need care with quotes in a hand-run script.
+// roleNamePattern excludes names that would need careful quoting in a script that is run by hand.
 var roleNamePattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$-]{0,62}$`)
 })
 
-// InstallPlan is the whole of an installation: LoopX's schema, this tool's objects beside
-// it, roles and their privileges. Every statement may run again.
+// InstallPlan returns the complete installation: LoopX's schema, this tool's objects, and the roles with
+// their privileges. Every statement is idempotent.
 func InstallPlan(o InstallOptions) (Plan, error) {
 	plan := Plan{Title: "install"}
 	if !o.Identity.Valid(authority.KindPostgreSQL) {
@@ -124,8 +124,8 @@ END $$;
 
 func quoteIdentifier(name string) string { return pgx.Identifier{name}.Sanitize() }
 
-// runtimeGrants are what LoopX's statements need, and reading the own tenant's fence and
-// seals. Whatever more the role had on these tables it loses.
+// runtimeGrants returns the grants that LoopX's statements need, plus read access to the tenant's fences
+// and seals. It revokes any other privilege that the role has on these tables.
 func runtimeGrants(role string) string {
 	return substituteRole(role, `DO $$ BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), '@name'); END $$;
 REVOKE ALL ON ALL TABLES IN SCHEMA loopx_control_plane FROM @role;
@@ -145,7 +145,7 @@ END $$;
 `)
 }
 
-// substituteRole puts a role into statements, as a name and as a text.
+// substituteRole replaces @role in statements with the quoted role, and @name with its plain name.
 func substituteRole(role, statements string) string {
 	return strings.NewReplacer("@role", quoteIdentifier(role), "@name", role).Replace(statements)
 }
@@ -165,9 +165,9 @@ GRANT EXECUTE ON FUNCTION loopx_control_plane.loopx_migrate_lead, loopx_control_
 `)
 }
 
-// Install runs an install plan as the role of server, which becomes the owner of what is
-// made. A database of another identity is refused (ReasonIdentityMismatch) and stays as
-// it is, as with LoopX's own installer. It returns the identity the database has.
+// Install runs InstallPlan as the connecting role, which becomes the owner of the new objects. Like
+// LoopX's own installer, it refuses a database with another identity (ReasonIdentityMismatch) and leaves
+// it unchanged. It returns the database's identity.
 func Install(ctx context.Context, server Server, o InstallOptions) (authority.Identity, error) {
 	plan, err := InstallPlan(o)
 	if err != nil {
@@ -188,7 +188,7 @@ func Install(ctx context.Context, server Server, o InstallOptions) (authority.Id
 	return o.Identity, wrapStoreError("install", "", translateAdminCommitError(err), defaultWriteError)
 }
 
-// checkIdentity refuses another identity than the one expected.
+// checkIdentity locks the metadata row, and fails unless the database has the wanted identity.
 func checkIdentity(ctx context.Context, conn *pgx.Conn, want authority.Identity) error {
 	var schema, identity string
 	err := conn.QueryRow(ctx, "SELECT schema_version, store_identity FROM loopx_control_plane.authority_store_metadata WHERE singleton = TRUE FOR UPDATE").
@@ -211,7 +211,8 @@ func translateAdminCommitError(err error) error {
 	return translateAmbiguousCommit(err, "PostgreSQL COMMIT outcome is unknown; run it again")
 }
 
-// translateAmbiguousCommit says what a COMMIT without an answer comes to; other errors stay as they are.
+// translateAmbiguousCommit turns an unanswered COMMIT into a ClassAmbiguous refusal with the given
+// detail. It returns other errors unchanged.
 func translateAmbiguousCommit(err error, detail string) error {
 	unknown, is := errors.AsType[*ambiguousCommitError](err)
 	if !is {
@@ -220,7 +221,7 @@ func translateAmbiguousCommit(err error, detail string) error {
 	return refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, detail).Because(unknown)
 }
 
-// runAdminTransaction runs work in one transaction on a connection of its own.
+// runAdminTransaction runs work in one transaction on a dedicated connection.
 func runAdminTransaction(ctx context.Context, server Server, label string, work func(context.Context, *pgx.Conn) error) error {
 	l, conn, err := dial(ctx, server)
 	if err != nil {
@@ -232,7 +233,7 @@ func runAdminTransaction(ctx context.Context, server Server, label string, work 
 	if err := requireVersion(ctx, conn); err != nil {
 		return err
 	}
-	// An installation locks whole tables, and LoopX waits behind it.
+	// Limit the idle time: an installation locks whole tables, and LoopX waits for those locks.
 	if _, err := conn.Exec(ctx, fmt.Sprintf("BEGIN; SET LOCAL row_security = on; SET LOCAL idle_in_transaction_session_timeout = %d",
 		lockedIdleTimeout.Milliseconds())); err != nil {
 		return err
@@ -243,7 +244,7 @@ func runAdminTransaction(ctx context.Context, server Server, label string, work 
 	return l.commit(ctx, conn, label)
 }
 
-// hashFunctionBody identifies a function's text in the catalog.
+// hashFunctionBody returns the SHA-256 of an SQL function's source, for comparison with the catalog.
 func hashFunctionBody(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])

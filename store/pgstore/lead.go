@@ -10,24 +10,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Who may change a Goal's standing. The functions of sql/migrate.sql compare the caller with the
-// runtime root that leads the Goal, in the transaction that makes the change.
+// Reasons for refusing a change to a Goal's fence row. In the transaction that makes the change, the
+// functions in sql/migrate.sql compare the caller with the runtime root that owns the Goal.
 const (
-	// ReasonLedElsewhere: another runtime root leads the Goal.
+	// ReasonLedElsewhere: another runtime root owns the Goal.
 	ReasonLedElsewhere authority.Reason = "led_elsewhere"
-	// ReasonNotLed: the Goal is open and nobody leads it; it has to be adopted first.
+	// ReasonNotLed: the Goal is open and has no owner. It must be adopted first.
 	ReasonNotLed authority.Reason = "not_led"
-	// ReasonCopy: the database was restored from a dump, and nobody said whether it takes the place of
-	// the one it was made of.
+	// ReasonCopy: the database was restored from a dump, and nobody has declared whether it replaces the original.
 	ReasonCopy authority.Reason = "database_copy"
-	// ReasonOutdated: this root leads the Goal, and its record is from before the last change.
+	// ReasonOutdated: this runtime root owns the Goal, but its manifest is older than the last change in the server.
 	ReasonOutdated authority.Reason = "record_outdated"
 )
 
-// ownerErrorPrefix starts the messages of functions that compare the lead: a word, and who leads.
+// ownerErrorPrefix begins the errors that the SQL functions raise when they check the owner. A keyword
+// and the owner's name follow it.
 const ownerErrorPrefix = functionErrorPrefix + "lead:"
 
-// translateOwnerError turns the answer of a function that compared the lead into a refusal.
+// translateOwnerError turns an error from the server's owner check into a refusal.
 func translateOwnerError(err error) error {
 	server, is := errors.AsType[*pgconn.PgError](err)
 	if !is || !strings.HasPrefix(server.Message, ownerErrorPrefix) {
@@ -54,7 +54,8 @@ func translateOwnerError(err error) error {
 	return err
 }
 
-// queueOwnerCheck reads the fence row for who leads the Goal, and locks it behind the head row.
+// queueOwnerCheck queues a query that checks the Goal's owner and reads the fence row. It locks the head
+// row first, and then the fence row.
 func (s *session) queueOwnerCheck() *Standing {
 	now := &Standing{}
 	s.queueScan([]any{&now.State, &now.ID}, `SELECT f.state, f.fence_id
@@ -63,7 +64,8 @@ func (s *session) queueOwnerCheck() *Standing {
 	return now
 }
 
-// Leads refuses what any change of who may write would be refused for now. It changes nothing.
+// Leads checks that this runtime root and role may change the Goal's fence. It returns the refusal that
+// such a change would get now, and changes nothing.
 func (s *Store) Leads(ctx context.Context) error {
 	err := s.runner.withReadTx(ctx, writeTx, func(in *session) error {
 		in.options.singleFlush = true
@@ -79,7 +81,7 @@ func (s *Store) Leads(ctx context.Context) error {
 	return s.wrapError("lead", err, defaultReadError)
 }
 
-// Had reports whether the database had an identity before it was given its present one.
+// Had reports whether id is one of the database's former identities.
 func (s *Store) Had(ctx context.Context, id authority.Identity) (had bool, err error) {
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&had}, "SELECT EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_identities WHERE store_identity = $1)", string(id))
@@ -87,8 +89,8 @@ func (s *Store) Had(ctx context.Context, id authority.Identity) (had bool, err e
 	return had, s.wrapError("identity", err, defaultReadError)
 }
 
-// Aside is the id under which the rows of an empty place were set aside last, empty for none. They stay
-// there until somebody brings them back.
+// Aside returns the quarantine id under which the Goal's rows were last set aside under its current
+// fence, or "" if there is none. The rows stay in quarantine until BringBack.
 func (s *Store) Aside(ctx context.Context) (id string, err error) {
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&id}, `SELECT coalesce((SELECT q.quarantine_id
@@ -100,9 +102,12 @@ func (s *Store) Aside(ctx context.Context) (id string, err error) {
 	return id, s.wrapError("quarantine", err, defaultReadError)
 }
 
-// Claim makes the root of the Options lead a Goal that nobody leads, or that it leads with an older
-// record. ReasonLedElsewhere where another one does, unless it is taken from that one, as the owner of
-// the tables, and while no step is unfinished but one under the fence that the Lead's Step names. ClassMissing where there is no such Goal.
+// Claim makes the runtime root in Options.Lead the owner of a Goal that has no owner, or that this root
+// owns with an outdated manifest. It fails with ClassMissing if the Goal does not exist.
+//
+// If another root owns the Goal, Claim fails with ReasonLedElsewhere unless take is set. Taking a Goal
+// requires the role that owns the tables. No step may be unfinished, except one under the fence that
+// Lead.Step names.
 func (s *Store) Claim(ctx context.Context, take bool) error {
 	lead := s.options.Lead
 	if take {
@@ -111,8 +116,9 @@ func (s *Store) Claim(ctx context.Context, take bool) error {
 	return s.callAdoptFunction(ctx, "claim lead", "claim($1, $2, $3, $4, '')", lead.Root, lead.Name)
 }
 
-// Confirm tells the server that the record has the last change of an open Goal: it takes the step that
-// the record names next. A clone of the record from before that change is outdated from then on.
+// Confirm tells the server that the manifest has recorded the last change of an open Goal. The server
+// stores the next step that the manifest names, so any copy of the manifest from before that change
+// becomes outdated.
 func (s *Store) Confirm(ctx context.Context) error {
 	err := s.runner.withWriteTx(ctx, writeTx, "confirm lead", func(_ context.Context, in *session) error {
 		in.queueFenceUpdate(Standing{State: FenceOpen}, ifSame)
@@ -121,7 +127,7 @@ func (s *Store) Confirm(ctx context.Context) error {
 	return s.wrapError("lead", translateAmbiguousCommit(err, "it is not known whether the server has the record"), defaultWriteError)
 }
 
-// AdoptRows seals the rows that have no seal, as they stand. Their seals say that they were adopted.
+// AdoptRows seals the unsealed rows with their current content. Their seals are marked as adopted.
 func (s *Store) AdoptRows(ctx context.Context) error {
 	return s.callAdoptFunction(ctx, "adopt rows", "adopt($1, $2)")
 }

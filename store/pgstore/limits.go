@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Codes of findings about values that PostgreSQL cannot hold.
+// Codes of findings about values that PostgreSQL cannot store.
 const (
 	// FindingNUL: U+0000 in a key, a string or an id.
 	FindingNUL = "nul_character"
@@ -19,22 +19,22 @@ const (
 	FindingSurrogate = "lone_surrogate"
 	// FindingSize: a commit over Capacity bytes.
 	FindingSize = "commit_too_large"
-	// FindingKey: ids too long for the index over them.
+	// FindingKey: the ids are too long for their index.
 	FindingKey = "id_too_long"
 )
 
-// Capacity is the largest commit LoopX's PostgreSQL store takes, in bytes of the canonical
-// object {events, next_projection, operation_id, receipts}. Other than in SQLite the
-// expected revision is not counted.
+// Capacity is the largest commit that LoopX's PostgreSQL store accepts, in bytes of the canonical object
+// {events, next_projection, operation_id, receipts}. Unlike in SQLite, the expected revision is not
+// counted.
 const Capacity = 16 << 20
 
-// maxIndexKeyBytes is how long tenant, Goal and operation id may be together. An entry of
-// PostgreSQL's B-tree has 2,704 bytes; some go to its header and alignment.
+// maxIndexKeyBytes is the longest allowed total length of tenant, Goal id and operation id. A PostgreSQL
+// B-tree entry has 2,704 bytes, some of which go to its header and alignment.
 const maxIndexKeyBytes = 2600
 
-// CheckRow names everything in a row that PostgreSQL cannot hold exactly, each with its
-// column and path: what a preflight must report before any fence. Columns must be
-// canonical. No finding means that the row can be loaded.
+// CheckRow lists everything in a row that PostgreSQL cannot store exactly, with its column and path, so
+// that it can be reported before any store is fenced. The columns must be canonical. A row without
+// findings can be loaded.
 func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 	var found authority.Findings
 	note := func(code, field, detail string) {
@@ -64,7 +64,7 @@ func CheckRow(tenant, goal string, row authority.Row) authority.Findings {
 
 func hasNUL(text string) bool { return strings.IndexByte(text, 0) >= 0 }
 
-// unstorableReason says what is wrong with a text (WTF-8) for PostgreSQL, empty when nothing is.
+// unstorableReason returns the finding code for a WTF-8 text that PostgreSQL cannot store, or "" if it can.
 func unstorableReason(text string) string {
 	switch {
 	case hasNUL(text):
@@ -75,8 +75,8 @@ func unstorableReason(text string) string {
 	return ""
 }
 
-// hasRejectedEscape reports whether canonical text has an escape that jsonb refuses: \u0000 or
-// \udxxx. A backslash in a string is itself escaped, so pairs are stepped over.
+// hasRejectedEscape reports whether canonical text has an escape that jsonb refuses: \u0000 or \udxxx. It
+// skips the character after each backslash, since that may be an escaped backslash.
 func hasRejectedEscape(text []byte) bool {
 	for {
 		i := bytes.IndexByte(text, '\\')
@@ -90,7 +90,7 @@ func hasRejectedEscape(text []byte) bool {
 	}
 }
 
-// findUnstorableStrings notes the path of every string and key that cannot be held.
+// findUnstorableStrings calls note with the path of every string and key that PostgreSQL cannot store.
 func findUnstorableStrings(path string, text []byte, note func(code, field, detail string)) {
 	if !hasRejectedEscape(text) {
 		return

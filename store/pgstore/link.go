@@ -26,7 +26,7 @@ type txRunner struct {
 	tenant           string
 	goal             string
 	expectedIdentity authority.Identity
-	quarantineID     string // quarantine id, when that is read in the Goal's place
+	quarantineID     string // if set, reads go to this quarantined copy of the Goal
 	lead             authority.Lead
 	isClosed         atomic.Bool
 }
@@ -57,22 +57,22 @@ func (l *txRunner) close() {
 	}
 }
 
-// txOptions is how a transaction begins.
+// txOptions says how a transaction begins, and sets its time limits.
 type txOptions struct {
-	lock         bool          // it may write, and so locks against a rotation of the identity
-	passID       string        // the id of a fence or candidate that this transaction may write under
-	stream       bool          // rows must come by their index, since sorting would print all of them first
-	singleFlush  bool          // the first flush ends it
-	silenceLimit time.Duration // how long the server may be silent; zero is answerWait beyond LockWait
-	glance       bool          // a connection that exceeds the patience is replaced, and a new one has as long as for connecting
-	idleLimit    time.Duration // how long the client may be silent, zero for ever
+	lock         bool          // it may write, and so takes the lock that excludes a rotation of the identity
+	passID       string        // the id of a fence or candidate under which it may write
+	stream       bool          // rows must come from an index scan, since a sort would first materialize all of them
+	singleFlush  bool          // the first flush also ends the transaction
+	silenceLimit time.Duration // how long the server may be silent; zero means LockWait plus answerWait
+	glance       bool          // replace a connection that exceeds silenceLimit; a new one gets the connect time-out
+	idleLimit    time.Duration // how long the client may be silent; zero means no limit
 }
 
-// How long either end waits for the other, unless a deadline comes first.
+// How long client and server wait for each other, unless a deadline comes first.
 const (
 	answerWait        = 30 * time.Second
 	historyWait       = 15 * time.Minute // for a statement that reads or moves a whole history
-	lockedIdleTimeout = 10 * time.Second // the server ends a transaction of ours that keeps writers out
+	lockedIdleTimeout = 10 * time.Second // the server then ends an idle transaction that blocks writers
 	rollbackWait      = 5 * time.Second
 )
 
@@ -89,8 +89,9 @@ func (s *session) silenceLimit() time.Duration {
 
 var errLayout = errors.New("the layout of the database changed")
 
-// run does work in a transaction, which stays open until leave is called. Work is repeated if its first flush
-// finds a connection that died while it was idle, or another layout. None of its readers has run by then.
+// run runs work in a transaction, which stays open until leave is called. It repeats work if the first
+// flush finds that the connection died while idle, or that the layout is not the assumed one. None of
+// work's row callbacks has run by then.
 func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) error) (s *session, leave func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err
@@ -102,7 +103,7 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 		return nil, nil, &connectError{&deadline.Error{Silent: true}}
 	}
 	assumed := layout{cmp.Or(l.lastObservation().format, FormatV0), true}
-	var lost error // what ended the attempt before
+	var lost error // the error of the previous attempt
 	for attempt := 1; ; attempt++ {
 		conn, isNew, err := l.acquire(ctx)
 		l.noteSilence(err)
@@ -134,7 +135,7 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 	}
 }
 
-// addDiagnosis adds what the beginning of the transaction has shown to an error that it accounts for.
+// addDiagnosis adds the cause to an error that is due to a standby server or a missing schema.
 func (s *session) addDiagnosis(err error) error {
 	noSchema := sqlStateOf(err) == codeUndefinedTable && s.identity == ""
 	switch {
@@ -165,12 +166,12 @@ func (s *session) run(ctx context.Context, work func(*session) error) error {
 	return s.flush(ctx)
 }
 
-// finish ends the transaction and gives its connection back.
+// finish rolls the transaction back if it is still open, and returns its connection to the pool.
 func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	if !s.conn.IsClosed() && s.conn.PgConn().TxStatus() != 'I' {
 		w := s.runner.startWait(context.WithoutCancel(ctx), rollbackWait)
 		_, err := s.conn.Exec(w.ctx, "ROLLBACK")
-		_ = w.end(err) // then the connection is dropped
+		_ = w.end(err) // if the ROLLBACK failed, the pool drops the connection
 	}
 	if s.options.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
 		s.runner.addOrphans(s.tag)
@@ -178,12 +179,12 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 	s.runner.release(conn)
 }
 
-// identityLock is the advisory lock that LoopX's commits share and its rotation of the
-// identity takes alone. It belongs to the transaction, so no pooler can strand it.
+// identityLock takes the advisory lock that LoopX's commits take in shared mode, and that a rotation of
+// the identity takes exclusively. It ends with the transaction, so a pooler cannot leave it held.
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
-// settingsQuery asks whether the server is a standby, and sets what every transaction depends on.
-// The administrator's statement_timeout holds where it is shorter.
+// settingsQuery asks whether the server is a standby, and applies the settings that every transaction
+// needs. It keeps the administrator's statement_timeout if that is shorter.
 const settingsQuery = `SELECT pg_is_in_recovery(), set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
 	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
 	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
@@ -200,7 +201,8 @@ const metadataQuery = `SELECT current_setting('loopx.tenant_id', TRUE),
 	m.schema_version, m.store_identity, transaction_timestamp(), ` + versionColumn + `
 	FROM (VALUES (TRUE)) AS one (singleton) LEFT JOIN loopx_control_plane.authority_store_metadata AS m ON m.singleton = one.singleton`
 
-// serverTimeout is a time-out in milliseconds that ends just after the client's, which can say more about the cause.
+// serverTimeout returns a server-side time-out in milliseconds that expires just after the client's,
+// because the client can say more about the cause.
 func serverTimeout(ctx context.Context, ceiling time.Duration) int64 {
 	const margin = 100 * time.Millisecond
 	if ceiling == 0 {
@@ -209,13 +211,13 @@ func serverTimeout(ctx context.Context, ceiling time.Duration) int64 {
 	return min(math.MaxInt32, (max(0, deadline.Left(ctx, ceiling)) + margin).Milliseconds())
 }
 
-// queueBegin queues the beginning of the transaction: the settings, and the check of tenant, identity and layout.
+// queueBegin queues the start of the transaction: BEGIN, the settings, and the checks of tenant, identity and layout.
 func (s *session) queueBegin(ctx context.Context) {
 	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.silenceLimit()
 	if s.options.lock {
 		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
 	} else if s.options.stream {
-		statement = 0 // it takes as long as its reader, and blocks no writer
+		statement = 0 // no time-out: a stream lasts as long as its reader needs, and blocks no writer
 	}
 	s.queue(begin)
 	s.queueEach(func(values [][]byte) error {
@@ -246,7 +248,7 @@ func (s *session) queueBegin(ctx context.Context) {
 	})
 }
 
-// schemaVersion is what a database says that this tool makes, and formats all that it reads.
+// schemaVersion is the schema that this tool installs. formats lists all the schemas that it can read.
 const schemaVersion = "loopx_postgresql_authority_store_v0"
 
 var formats = map[string]authority.Format{schemaVersion: FormatV0, "loopx_postgresql_authority_store_v1": FormatV1}
@@ -267,7 +269,7 @@ func (s *session) checkMetadata(schema, identity *string, expected authority.Ide
 	return nil
 }
 
-// withReadTx runs work on one snapshot and leaves nothing behind.
+// withReadTx runs work in a transaction and then rolls it back.
 func (l *txRunner) withReadTx(ctx context.Context, how txOptions, work func(*session) error) error {
 	_, leave, err := l.run(ctx, how, work)
 	if err == nil {
@@ -276,10 +278,10 @@ func (l *txRunner) withReadTx(ctx context.Context, how txOptions, work func(*ses
 	return err
 }
 
-// ambiguousCommitError is a COMMIT without a proper answer.
+// ambiguousCommitError is the error of a COMMIT whose outcome is unknown.
 type ambiguousCommitError struct{ err error }
 
-// Error is the driver's.
+// Error returns the driver's message.
 func (u *ambiguousCommitError) Error() string { return u.err.Error() }
 
 // Unwrap returns the driver's error.
@@ -287,9 +289,10 @@ func (u *ambiguousCommitError) Unwrap() error { return u.err }
 
 var errRolledBack = errors.New("the server rolled the transaction back")
 
-// withWriteTx runs work in a transaction and commits it. An error before COMMIT means that
-// nothing was written; an error of COMMIT is *uncertain. Once COMMIT is on its way the
-// caller's context no longer ends the wait for its answer; a limit of package deadline does.
+// withWriteTx runs work in a transaction and commits it. An error before COMMIT means that nothing was
+// written. If the outcome of COMMIT is unknown, the error is an *ambiguousCommitError. Once COMMIT is
+// sent, canceling the caller's context no longer ends the wait for its answer; a limit from package
+// deadline does.
 func (l *txRunner) withWriteTx(ctx context.Context, how txOptions, label string, work func(context.Context, *session) error) error {
 	s, leave, err := l.run(ctx, how, func(s *session) error { return work(ctx, s) })
 	if err != nil {

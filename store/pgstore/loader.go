@@ -10,17 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// concurrentBatches is how many batches are on their way at once. The server parses one while it
-// seals the one before; they become durable in order.
+// concurrentBatches is how many batches are sent at once. The server parses one while it seals the
+// previous one. They become durable in order.
 const concurrentBatches = 2
 
-// loader sends batches with goroutines of its own.
+// loader groups a candidate's rows into batches, and commits them in background goroutines.
 type loader struct {
 	c             *Candidate
-	current       *batch // being filled
-	lastSubmitted *batch // the last one passed on, nil before the first
+	current       *batch // the batch being filled
+	lastSubmitted *batch // nil before the first batch is submitted
 	full          chan *batch
-	failed        chan struct{} // closed with the first fault
+	failed        chan struct{} // closed at the first error
 	err           error
 	once          sync.Once
 	cancel        context.CancelFunc
@@ -28,7 +28,7 @@ type loader struct {
 }
 
 func startLoader(ctx context.Context, c *Candidate) *loader {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it outlives the first Append, within its limit
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // outlives the first Append, but keeps its deadline limit
 	l := &loader{c: c, current: newBatch(c.format), full: make(chan *batch), failed: make(chan struct{}), cancel: cancel}
 	for range min(concurrentBatches, c.options.Connections) {
 		l.running.Go(func() { l.run(ctx) })
@@ -59,7 +59,7 @@ func (l *loader) addRow(ctx context.Context, row authority.Row) error {
 	return l.submitBatch(ctx)
 }
 
-// submitBatch passes the batch on when somebody is free to send it.
+// submitBatch passes the current batch to a sending goroutine, and waits until one is free.
 func (l *loader) submitBatch(ctx context.Context) error {
 	b := l.current
 	if b.rows == 0 {
@@ -107,17 +107,17 @@ func (l *loader) stop() {
 	l.running.Wait()
 }
 
-// sendWait lets a full batch travel at 64 KiB a second.
+// sendWait is the time to send a full batch at 64 KiB per second.
 const sendWait = batchBytes / (64 << 10) * time.Second
 
 var errBatchBefore = errors.New("the batch before this one failed")
 
-// commitBatch makes a batch durable, when the one before is, and if the head still stands where
-// the batch begins. A batch that need not wait takes two round trips.
+// commitBatch commits a batch once the previous one is durable, provided that the head is still just
+// before the batch's first row. A batch that need not wait takes two round trips.
 func (c *Candidate) commitBatch(ctx context.Context, b *batch, broken <-chan struct{}) error {
 	how := c.txOptions()
 	how.silenceLimit = c.options.LockWait + answerWait + sendWait
-	how.idleLimit = how.silenceLimit + c.options.CommitWait // for the batch before; a candidate has no writers
+	how.idleLimit = how.silenceLimit + c.options.CommitWait // it may wait for the previous batch; a candidate has no writers to block
 	return c.runner.withWriteTx(ctx, how, "candidate batch", func(ctx context.Context, in *session) error {
 		inserts := b.buildInserts()
 		select {
@@ -134,7 +134,8 @@ func (c *Candidate) commitBatch(ctx context.Context, b *batch, broken <-chan str
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		// Hosts that were given one operation id name their candidates alike, and only one of them leads.
+		// Check the owner: hosts that were given the same operation id use the same candidate id, and
+		// only one of them owns the Goal.
 		in.queueOwnerCheck()
 		h := in.queueHeadRow("NULL::text", " FOR UPDATE")
 		in.queueCheck(func() error {
@@ -155,8 +156,8 @@ func (c *Candidate) commitBatch(ctx context.Context, b *batch, broken <-chan str
 	})
 }
 
-// stageInserts has the server parse the rows into temporary tables while it seals the batch before, and makes the
-// inserts read from there.
+// stageInserts makes the server parse the rows into temporary tables while it is still sealing the
+// previous batch. It changes the inserts to read from those tables.
 func (s *session) stageInserts(ctx context.Context, inserts []insert) error {
 	for i, rows := range inserts {
 		name := "loopx_migrate_staged_" + rows.table

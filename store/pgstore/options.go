@@ -15,33 +15,32 @@ type Mode int
 const (
 	// ReadOnly reads in READ ONLY transactions and refuses to commit or to fence.
 	ReadOnly Mode = iota
-	// ReadWrite reads, commits and fences. A Goal that has no row yet gets one with its
-	// first commit, as in LoopX; the schema is never installed as a side effect.
+	// ReadWrite reads, commits and fences. As in LoopX, a Goal's head row is created by its first commit.
+	// The schema is never installed as a side effect.
 	ReadWrite
 )
 
-// How long things may take where Options leave it open.
+// Defaults for the zero values in Server.
 const (
 	// DefaultLockWait is how long a statement waits for another writer's lock.
 	DefaultLockWait = 5 * time.Second
-	// DefaultConnectWait is how long to wait for a connection, a free one of the pool included.
-	// A longer connect_timeout in the DSN replaces it.
+	// DefaultConnectWait is how long to wait for a connection, whether a new one or a free one in the
+	// pool. A longer connect_timeout in the DSN replaces it.
 	DefaultConnectWait = 10 * time.Second
 	// DefaultCommitWait is how long to wait for the answer to a COMMIT.
 	DefaultCommitWait = 30 * time.Second
-	// DefaultSettleWait is how long to look for what a COMMIT without an answer did.
+	// DefaultSettleWait is how long to try to find out whether an unanswered COMMIT took effect.
 	DefaultSettleWait = 15 * time.Second
 	// DefaultConnections is how many connections one store opens at most.
 	DefaultConnections = 4
 )
 
-// Server says how a database is reached. DSN may hold a password; nothing of it is ever part of
-// an error.
+// Server says how to reach a database. DSN may contain a password, so no part of it ever appears in an error.
 type Server struct {
-	// DSN is a postgres:// URL or a list of key=value, as libpq takes them; what it
-	// leaves out comes from PGHOST, PGPASSFILE and so on.
+	// DSN is a postgres:// URL or a list of key=value pairs, as in libpq. Missing settings come from
+	// PGHOST, PGPASSFILE and so on.
 	DSN string
-	// LockWait, ConnectWait, CommitWait and SettleWait: zero is the default of each.
+	// For each of these time limits, zero selects its default.
 	LockWait, ConnectWait, CommitWait, SettleWait time.Duration
 	// Connections is how many connections are opened at most; zero is DefaultConnections, or 64 in a Pool.
 	Connections int
@@ -58,50 +57,50 @@ func (s *Server) setDefaults() {
 	s.Connections = cmp.Or(s.Connections, DefaultConnections)
 }
 
-// Options says which database, whose, and how.
+// Options selects a Goal in a database, and says how to open it.
 type Options struct {
 	Server
 	// Tenant is the tenant of the Goal. There is no default: without one every table
 	// looks empty.
 	Tenant string
 	GoalID string
-	// ExpectedIdentity, when not empty, is the only identity accepted.
+	// ExpectedIdentity, if not empty, is the identity that the database must have.
 	ExpectedIdentity authority.Identity
 	Mode             Mode
-	// Lead is who asks, where it is to be changed who may write.
+	// Lead identifies the calling runtime root. Changes of the fence check it against the Goal's owner.
 	Lead authority.Lead
-	// Quarantine, when not empty, is the id of what was set aside: every verb reads that in
-	// place of the Goal. ReadOnly only. One that is not there, or was brought back, is
+	// Quarantine, if not empty, is a quarantine id. Every method then reads that quarantined copy instead
+	// of the Goal, and Mode must be ReadOnly. A copy that does not exist, or was brought back, is
 	// ClassMissing.
 	Quarantine string
-	// Marked is the cursor whose seal a glance answers besides the newest, zero for none.
+	// Marked is a cursor whose seal Glance returns in addition to the newest seal; zero for none.
 	Marked authority.Cursor
 }
 
-// Reasons that only this store gives, beside those of package authority.
+// Reasons that are specific to this store, in addition to those of package authority.
 const (
-	// ReasonTenant: no tenant was named, or the server did not take it.
+	// ReasonTenant: no tenant was given, or the server did not accept it.
 	ReasonTenant authority.Reason = "tenant_required"
 	// ReasonDSN: the connection string is not valid.
 	ReasonDSN authority.Reason = "invalid_connection_string"
-	// ReasonUnsealed: a row without a seal; nothing proves it.
+	// ReasonUnsealed: a row has no seal, so it cannot be verified.
 	ReasonUnsealed authority.Reason = "unsealed"
-	// ReasonNotInstalled: the objects of this tool are not in the database, or not whole.
+	// ReasonNotInstalled: this tool's database objects are missing or incomplete.
 	ReasonNotInstalled authority.Reason = "loopx_migrate_not_installed"
-	// ReasonGoalLive: the Goal is open and took commits that the caller does not know.
+	// ReasonGoalLive: the Goal is open and has commits that the caller does not know about.
 	ReasonGoalLive authority.Reason = "goal_live"
-	// ReasonIdentityMismatch: the database is another incarnation than the one expected.
+	// ReasonIdentityMismatch: the database does not have the expected identity.
 	ReasonIdentityMismatch authority.Reason = "store_identity_mismatch"
 )
 
-// LoopX's formats. Rows of v0 hold the whole state; those of v1 hold what changed, and every 64th has
-// the whole state beside it. A database that LoopX upgraded has both.
+// LoopX's formats. A v0 row holds the whole state. A v1 row holds only what changed, and every 64th has a
+// checkpoint with the whole state instead. A database that LoopX upgraded has rows of both formats.
 const (
 	FormatV0 authority.Format = "postgresql-v0"
 	FormatV1 authority.Format = "postgresql-v1"
 )
 
-// Store is one Goal's PostgreSQL authority, as one tenant. It is safe for concurrent use.
+// Store is one tenant's Goal in PostgreSQL. It is safe for concurrent use.
 type Store struct {
 	authority.Named
 	options Options
@@ -115,10 +114,10 @@ var (
 	_ authority.Glancer = (*Store)(nil)
 )
 
-// Open names a store. Nothing is looked up and nothing is connected to: an absent server
-// is an answer of the verbs. Refused as ClassFailed are a tenant (ReasonTenant) or Goal
-// id that is not trimmed non-empty text that PostgreSQL can hold, an identity of another
-// kind, and a connection string that is none (ReasonDSN).
+// Open returns a Store without connecting; an unreachable server is reported by the Store's methods. Open
+// fails with ClassFailed if the tenant (ReasonTenant) or the Goal id is not trimmed, non-empty text that
+// PostgreSQL can store, if the identity is not a PostgreSQL store's, or if the connection string is
+// invalid (ReasonDSN).
 func Open(options Options) (*Store, error) {
 	options.Server.setDefaults()
 	s := &Store{Named: authority.Name(authority.KindPostgreSQL, options.GoalID), options: options}
@@ -157,7 +156,7 @@ func checkTenant(tenant string) error {
 	return refuse(authority.ClassFailed, ReasonTenant, "a tenant must be named: a non-empty trimmed text without NUL").Field("tenant_id")
 }
 
-// isStorableID reports whether an id is one to LoopX and a text to PostgreSQL.
+// isStorableID reports whether id is a valid LoopX id that PostgreSQL can store as text.
 func isStorableID(id string) bool {
 	return canonical.ValidID(id) && utf8.ValidString(id) && !hasNUL(id)
 }

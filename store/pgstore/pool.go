@@ -65,24 +65,24 @@ func (p *Pool) endpoint(server Server) (*endpoint, error) {
 	return p.endpoints[key], nil
 }
 
-// endpoint is the connections to one database, and what transactions on them have learnt.
+// endpoint holds the connections to one database, and what earlier transactions observed about it.
 type endpoint struct {
 	config      *pgxpool.Config
-	connectWait time.Duration // for a connection and its first answer, each
+	connectWait time.Duration // applies separately to connecting and to the first answer
 
 	mu          sync.Mutex
 	pool        *pgxpool.Pool // made on first use
 	closed      bool
 	observed    observation
 	orphans     []int64   // tags of locking transactions whose connection was lost
-	skipUntil   time.Time // the server missed a final limit
-	silentUntil time.Time // the server missed connectWait, so glances do not wait for it again
+	skipUntil   time.Time // the server missed a final deadline; do not try it again until then
+	silentUntil time.Time // the server exceeded connectWait; until then, a glance fails at once
 }
 
 // observation is what the latest transaction saw of the database.
 type observation struct {
 	layout
-	at     time.Time     // zero before the first
+	at     time.Time     // zero before the first transaction
 	offset time.Duration // the server's clock minus ours
 }
 
@@ -112,8 +112,9 @@ func (e *endpoint) connect(ctx context.Context) (*pgx.Conn, error) {
 // startingPause is the time between attempts to connect to a server that says that it is starting.
 const startingPause = 250 * time.Millisecond
 
-// awaitConnection gives a server connectWait to accept a connection. A database that wakes either keeps the
-// client waiting, or says that it is starting. Its errors are *connectError.
+// awaitConnection waits up to connectWait for a connection. A suspended database that is waking up either
+// keeps the client waiting or answers that it is starting; that answer is retried. All errors are
+// *connectError.
 func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(context.Context) (C, error)) (C, error) {
 	w := e.startWait(ctx, e.connectWait)
 	conn, err := connect(w.ctx)
@@ -133,8 +134,8 @@ func isStarting(err error) bool {
 	return is && diagnosis.OfAnswer(said.Code, said.Message) == diagnosis.Starting
 }
 
-// noteSilence remembers a server that stayed silent on a new connection. A command asks many questions, and
-// would otherwise wait for each.
+// noteSilence remembers that the server did not answer on a new connection. A command makes many queries,
+// and would otherwise wait for each of them.
 func (e *endpoint) noteSilence(err error) {
 	if isSilence(err) {
 		e.mu.Lock()
@@ -182,7 +183,7 @@ func (e *endpoint) close() {
 	}
 }
 
-// acquire takes a connection of the pool. Its errors are *connectError.
+// acquire takes a connection from the pool. Its errors are *connectError.
 func (e *endpoint) acquire(ctx context.Context) (conn *pgxpool.Conn, isNew bool, err error) {
 	pool, err := e.openPool()
 	if err != nil {
@@ -196,8 +197,9 @@ func (e *endpoint) acquire(ctx context.Context) (conn *pgxpool.Conn, isNew bool,
 	return conn, isNew, nil
 }
 
-// release gives a connection back; the pool keeps it only if it is outside any transaction. A broken one takes
-// the others with it, since a restart or a failover has probably ended them all.
+// release returns a connection to the pool, which keeps it only if no transaction is open. If the
+// connection is broken, all the others are closed too, since a restart or a failover has probably broken
+// them all.
 func (e *endpoint) release(conn *pgxpool.Conn) {
 	if !conn.Conn().IsClosed() {
 		conn.Release()

@@ -12,12 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// SetAside moves the Goal, which must be fenced or a candidate under this fence id, out of
-// LoopX's tables into the quarantine beside them, in one transaction, and returns the id it
-// is kept under. Called again it returns the same id. A candidate's place is open
-// afterwards; that of a fenced Goal stays fenced, so that whoever still writes there goes
-// on failing, until a candidate is created there. ClassMissing when there is nothing to
-// set aside and nothing was.
+// SetAside moves the Goal from LoopX's tables to the quarantine in one transaction, and returns its
+// quarantine id. The Goal must be fenced, or a candidate, under fenceID. A repeated call returns the same
+// id.
+//
+// A candidate's fence row is open afterwards. A fenced Goal stays fenced until a candidate is created for
+// it, so that remaining writers keep failing. SetAside fails with ClassMissing if there is nothing to
+// move and nothing was moved earlier.
 func (s *Store) SetAside(ctx context.Context, fenceID string) (string, error) {
 	id, err := s.callQuarantineFunction(ctx, "set aside", fenceID, "loopx_migrate_set_aside", fenceID)
 	if sqlStateOf(err) == codeUndefinedFunction {
@@ -26,16 +27,16 @@ func (s *Store) SetAside(ctx context.Context, fenceID string) (string, error) {
 	return id, s.wrapError("quarantine", err, defaultWriteError)
 }
 
-// BringBack moves what was set aside back to its place, which must be empty; it stands
-// there in the state, and under the fence id, that it was set aside with. Brought back
-// already, there is nothing to do. It returns that fence id.
+// BringBack moves a quarantined Goal back to LoopX's tables, where the Goal must be empty. It restores
+// the fence state and fence id from the time of SetAside, and returns that fence id. It does nothing if
+// the Goal was already brought back.
 func (s *Store) BringBack(ctx context.Context, quarantineID string) (string, error) {
 	id, err := s.callQuarantineFunction(ctx, "bring back", quarantineID, "loopx_migrate_bring_back", quarantineID)
 	return id, s.wrapError("quarantine", err, defaultWriteError)
 }
 
-// callQuarantineFunction runs a function of ours that returns the same when it is called again, so that a
-// COMMIT without an answer is settled by calling it once more.
+// callQuarantineFunction calls one of the SQL functions that move a Goal. They are idempotent, so an
+// unanswered COMMIT is resolved by calling the function once more.
 func (s *Store) callQuarantineFunction(ctx context.Context, label, id, function, argument string) (string, error) {
 	if err := authority.CheckFenceID(id); err != nil {
 		return "", err
@@ -71,7 +72,8 @@ func (s *Store) callQuarantineFunction(ctx context.Context, label, id, function,
 	}
 }
 
-// quarantineIDPattern is the form of the ids that SetAside gives: they stand in SQL text.
+// quarantineIDPattern matches the ids that SetAside returns. They must be checked because they are
+// spliced into SQL text.
 var quarantineIDPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`) })
 
 func checkQuarantine(id string, mode Mode) error {
@@ -86,14 +88,14 @@ func checkQuarantine(id string, mode Mode) error {
 	return nil
 }
 
-// quarantineTables are the tables that have a copy in the quarantine, and its name.
+// quarantineTables maps each table to the name suffix of its copy in the quarantine.
 var quarantineTables = map[string]string{
 	"authority_heads": "heads", "authority_commits": "commits", "authority_checkpoints": "checkpoints", "authority_events": "events",
 	"authority_receipts": "receipts", "loopx_migrate_seals": "seals",
 }
 
-// redirectToQuarantine makes the queries of the session read what was set aside. Each of them gives
-// its tables an alias, as a subquery needs one.
+// redirectToQuarantine makes the session's queries read a quarantined copy. It replaces each table with a
+// subquery, so every query must give its tables an alias.
 func (s *session) redirectToQuarantine(id string) {
 	if !s.installed {
 		s.requireTriggers()
@@ -123,8 +125,8 @@ func (s *session) rewriteQuery(text string) string {
 	return s.tables.Replace(text)
 }
 
-// LastSeal is the newest seal and its cursor, zero values when there is none. Together
-// with an audit, which proves that the seals chain up to it, it stands for every row.
+// LastSeal returns the newest seal and its cursor, or zero values if there is none. Once an audit has
+// verified the chain of seals, this seal covers every row.
 func (s *Store) LastSeal(ctx context.Context) (authority.Cursor, authority.Digest, error) {
 	var cursor int64
 	var made []byte
@@ -141,8 +143,9 @@ func (s *Store) LastSeal(ctx context.Context) (authority.Cursor, authority.Diges
 	return authority.Cursor(cursor), seal, s.wrapError("audit", err, defaultReadError)
 }
 
-// Versions is a mark of the rows that were committed. Whoever edits, removes or adds one changes it, whatever triggers he
-// passes: PostgreSQL writes an edited row anew, under a later transaction. No value of a row is read for it.
+// Versions returns a fingerprint of the committed rows, without reading their values. Editing, removing
+// or adding a row changes it, even if triggers are bypassed, because PostgreSQL writes an edited row anew
+// with a later transaction id.
 func (s *Store) Versions(ctx context.Context) (mark string, err error) {
 	err = s.runner.withReadTx(ctx, txOptions{singleFlush: true, silenceLimit: historyWait}, func(in *session) error {
 		tables := []string{"commits", "events", "receipts"}
@@ -163,12 +166,13 @@ func (s *Store) Versions(ctx context.Context) (mark string, err error) {
 	return strings.TrimSuffix(mark, ", "), s.wrapError("versions", err, defaultReadError)
 }
 
-// RecallCandidate makes a Goal that was released as a candidate one again: from then on only
-// the importer writes to it. One that is fenced or a candidate under the same id becomes or
-// stays one whatever its head is. An open Goal must have the expected head, which is the one
-// it was released with: with any other it took commits and is somebody's authority, maybe
-// that of the runtime root this one is a copy of. That is ClassConflict with ReasonGoalLive
-// and changes nothing. A place that another id holds is ReasonFenceHeld.
+// RecallCandidate turns a released Goal back into a candidate, so that only the importer can write to it.
+// A Goal that is fenced or a candidate under the same id is accepted with any head. Under another id the
+// error is ReasonFenceHeld.
+//
+// An open Goal must still have the expected head, with which it was released. Otherwise it has taken
+// commits and is in use as an authority, possibly by the runtime root that this one was copied from.
+// RecallCandidate then fails with ClassConflict and ReasonGoalLive, and changes nothing.
 func (s *Store) RecallCandidate(ctx context.Context, candidateID string, expected authority.Applied) error {
 	return s.changeFence(ctx, "recall candidate", fenceChange{id: candidateID, to: FenceCandidate,
 		allow: func(now Standing, head authority.Applied) error {
@@ -179,10 +183,9 @@ func (s *Store) RecallCandidate(ctx context.Context, candidateID string, expecte
 		}})
 }
 
-// FenceCandidateOf turns a candidate, or a Goal that is open since it was released, into a
-// fenced Goal under that id: nobody writes, the importer included. Fenced already, there is
-// nothing to do. A Goal that is open must end where it was released, as in RecallCandidate. A
-// place that another id holds is ReasonFenceHeld.
+// FenceCandidateOf fences a candidate, or a released Goal, under the candidate's id, so that not even the
+// importer can write. It does nothing if the Goal is already fenced. As in RecallCandidate, an open Goal
+// must still end at the cursor at which it was released. Under another id the error is ReasonFenceHeld.
 func (s *Store) FenceCandidateOf(ctx context.Context, candidateID string, released authority.Cursor) error {
 	return s.changeFence(ctx, "fence candidate", fenceChange{id: candidateID, to: FenceEngaged,
 		allow: func(now Standing, head authority.Applied) error {
@@ -193,7 +196,7 @@ func (s *Store) FenceCandidateOf(ctx context.Context, candidateID string, releas
 		}})
 }
 
-// goalLiveError refuses to take an open Goal out of use that took commits.
+// goalLiveError is the refusal to take an open Goal out of use after it has taken commits.
 func goalLiveError(head authority.Applied) error {
 	live := refuse(authority.ClassConflict, ReasonGoalLive,
 		"the goal is open and its head is not the one it was released with").

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Identity reads the incarnation of the database. Metadata that is missing, of another
-// schema or malformed is ClassFailed/ReasonIdentityInvalid.
+// Identity reads the store identity of the database. Metadata that is missing, malformed or of another
+// schema is ClassFailed with ReasonIdentityInvalid.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	var id authority.Identity
 	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
@@ -32,7 +32,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 	return querySnapshot(ctx, s, "load", s.withSnapshot, loadHead)
 }
 
-// withSnapshot runs work on a snapshot of its own.
+// withSnapshot runs work on a new read-only snapshot.
 func (s *Store) withSnapshot(ctx context.Context, work func(*session) error) error {
 	return s.runner.withReadTx(ctx, snapshotTx, work)
 }
@@ -53,7 +53,7 @@ func (h headRow) toHead(id authority.Identity) (authority.Head, error) {
 	return authority.Head{Cursor: now.Cursor, Revision: now.Revision, Projection: h.projection}, nil
 }
 
-// headRow is a row of authority_heads; the zero value stands for none.
+// headRow is a row of authority_heads. The zero value means that there is none.
 type headRow struct {
 	cursor, revision int64
 	text             []byte // jsonb as the server prints it
@@ -67,7 +67,7 @@ func (h headRow) toApplied(id authority.Identity) authority.Applied {
 	return authority.Applied{Cursor: authority.Cursor(h.cursor), Revision: revisionOf(id, h.revision)}
 }
 
-// readHead reads the head row.
+// readHead reads the head row, including its state.
 func (s *session) readHead(ctx context.Context) (headRow, error) {
 	h := s.queueHead()
 	err := s.flush(ctx)
@@ -85,7 +85,7 @@ func (s *session) queueHead() *headRow {
 	return h
 }
 
-// queueHeadRow reads cursor and revision of the head, and what else column says.
+// queueHeadRow queues a query of the head's cursor and revision, and of the SQL expression column into headRow.text.
 func (s *session) queueHeadRow(column, locking string) *headRow {
 	h := &headRow{}
 	s.queueScan([]any{&h.cursor, &h.revision, &h.text}, headRowQuery(column, locking), s.tenant, s.goal)
@@ -96,10 +96,9 @@ func headRowQuery(column, locking string) string {
 	return "SELECT cursor, provider_revision, " + column + " FROM loopx_control_plane.authority_heads AS h WHERE tenant_id = $1 AND goal_id = $2" + locking
 }
 
-// Receipt reads what the operation got, from its own rows alone: no lineage is proved. An
-// id that PostgreSQL's text cannot hold is ClassUnavailable, as in LoopX, when it has a
-// NUL; one with a lone surrogate is ClassMissing, since LoopX would have kept it as
-// another id.
+// Receipt returns an operation's receipts. It reads only that commit's rows, and does not verify the
+// history. An id with a NUL is ClassUnavailable, as in LoopX. An id with a lone surrogate is
+// ClassMissing, since LoopX would have stored it as a different id.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkReceiptID(operationID); err != nil {
 		return authority.Receipt{}, s.wrapError("receipt", err, defaultReadError)
@@ -126,7 +125,7 @@ func (s *session) readReceipt(ctx context.Context, operationID string) (authorit
 	return authority.Receipt{Cursor: found.Cursor, Revision: found.Revision, Receipts: found.Receipts}, err
 }
 
-// readOperation reads what an operation wrote, of v1 without the state.
+// readOperation reads an operation's commit. In format v1 it omits the state and the events.
 func (s *session) readOperation(ctx context.Context, id string) (t authority.Transaction, err error) {
 	if s.format == FormatV1 {
 		receipts := map[string]authority.Receipt{}
@@ -147,7 +146,7 @@ func (s *session) readOperation(ctx context.Context, id string) (t authority.Tra
 	return found[0], nil
 }
 
-// readFullCommit reads all that an operation wrote; nothing is no error.
+// readFullCommit reads an operation's whole commit. It returns an empty list if there is none.
 func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Transaction, error) {
 	found, err := s.readOperation(ctx, id)
 	if class, _ := authority.DraftReason(err); class == authority.ClassMissing {
@@ -159,7 +158,7 @@ func (s *session) readFullCommit(ctx context.Context, id string) ([]authority.Tr
 	return s.readPage(ctx, int64(found.Cursor-1), 1)
 }
 
-// readPage reads n rows after a cursor. Rows of v1 are read from the grid on.
+// readPage reads n commits after a cursor. In format v1 it replays from the preceding checkpoint.
 func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Transaction, error) {
 	from := after
 	if s.format == FormatV1 {
@@ -171,7 +170,7 @@ func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Tra
 	return rows[min(int(after-from), len(rows)):], err
 }
 
-// readCommits reads rows and brings them into canonical form.
+// readCommits reads the commits that a WHERE clause selects, in canonical form.
 func (s *session) readCommits(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
 	s.queueEach(func(values [][]byte) error {
 		var r commitRow
@@ -188,8 +187,8 @@ func (s *session) readCommits(ctx context.Context, where string, args ...any) (f
 	return found, nil
 }
 
-// Scan reads a page and one row more, and compares the row at the head's cursor with the
-// head. Within a page it proves what LoopX proves; an edited row passes. See Audit.
+// Scan reads a page and one more row, and compares the row at the head's cursor with the head. It makes
+// only the checks that LoopX makes, so it does not notice an edited row; Audit does.
 func (s *Store) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	if err := authority.CheckLimit(limit); err != nil {
 		return authority.Page{}, s.wrapError("scan", err, defaultReadError)
@@ -228,7 +227,7 @@ func (s *session) scanPage(ctx context.Context, after authority.Cursor, limit in
 	return b.Page(rows[:b.Length()]), nil
 }
 
-// verifyPage is what LoopX proves of a page.
+// verifyPage makes LoopX's checks of a page: its length, consecutive cursors, and agreement with the head.
 func (s *session) verifyPage(rows []authority.Transaction, after authority.Cursor, want int64, h headRow) error {
 	if int64(len(rows)) != want {
 		return violation(sentenceScanCover).Field("authority_commits.cursor")

@@ -10,23 +10,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// commitRow is a row of authority_commits with its events and receipts, as the server
-// printed them: jsonb text, which is legal JSON in another order and spelling.
+// commitRow is a row of authority_commits with its events and receipts, as the server prints jsonb: valid
+// JSON, but not in canonical order or formatting.
 type commitRow struct {
 	cursor     int64
 	revision   int64
 	operation  string
-	projection []byte // the whole state, nil in rows of v1
+	projection []byte // the whole state; nil in format v1
 	events     [][]byte
 	receipts   [][]byte
 
-	delta            []byte // of v1: what changed since the row before, nil on the grid
-	digest           []byte // of v1: SHA-256 of the state in hexadecimal
-	checkpoint       []byte // of v1: the state beside the row
-	checkpointDigest []byte // of v1: the digest beside that
+	delta            []byte // v1: the change since the previous row; nil at a checkpoint
+	digest           []byte // v1: SHA-256 of the state, in hexadecimal
+	checkpoint       []byte // v1: the state in this row's checkpoint, if it has one
+	checkpointDigest []byte // v1: the digest stored with that checkpoint
 }
 
-// v1ColumnsPlaceholder stands in a query for the columns of v1, which v0 has not.
+// v1ColumnsPlaceholder marks where a query selects the columns that only format v1 has.
 const v1ColumnsPlaceholder = "@form"
 
 const nullV1Columns = "NULL::text AS delta, NULL::text AS digest, NULL::text AS checkpoint, NULL::text AS sealed"
@@ -40,10 +40,10 @@ var v1ColumnsByFormat = map[authority.Format]string{
 		WHERE k.tenant_id = c.tenant_id AND k.goal_id = c.goal_id AND k.cursor = c.cursor)`,
 }
 
-// commitColumnCount is how many columns a record has.
+// commitColumnCount is the number of columns in commitColumns.
 const commitColumnCount = 10
 
-// commitColumns are what a record is read from; c is authority_commits.
+// commitColumns is the select list for a commitRow; c is authority_commits.
 const commitColumns = `c.cursor, c.provider_revision, c.operation_id, c.projection::text,
 	ARRAY(SELECT e.event::text FROM loopx_control_plane.authority_events AS e
 		WHERE e.tenant_id = c.tenant_id AND e.goal_id = c.goal_id AND e.cursor = c.cursor ORDER BY e.event_index),
@@ -52,8 +52,7 @@ const commitColumns = `c.cursor, c.provider_revision, c.operation_id, c.projecti
 
 var errWireFormat = errors.New("the server sent a value in an unexpected form")
 
-// scan reads the binary values of recordColumns. Its slices are the driver's and live
-// until the next row.
+// scan decodes the binary values of commitColumns. The slices belong to the driver, and are valid until the next row.
 func (r *commitRow) scan(raw [][]byte) (err error) {
 	if len(raw) < commitColumnCount || len(raw[0]) != 8 || len(raw[1]) != 8 {
 		return errWireFormat
@@ -98,15 +97,15 @@ func revisionOf(id authority.Identity, n int64) authority.Revision {
 	return authority.Revision(string(id) + ":" + strconv.FormatInt(n, 10))
 }
 
-// stateReader brings the projections of consecutive rows into canonical form: most of what
-// the server prints is what it printed for the row before.
+// stateReader returns the canonical state after each of a run of consecutive rows. It reuses work between
+// rows, since most of a state is the same as in the previous row.
 type stateReader struct {
-	rebuilder *canonical.Rebuilder // made for the first row
-	length    int                  // of the newest one
+	rebuilder *canonical.Rebuilder // created for the first row
+	length    int                  // length of the last converted state
 
 	cursor int64               // of the newest row
-	newest authority.Canonical // its state
-	tree   *canonical.State    // the same, taken apart for the delta that follows
+	newest authority.Canonical // the state after that row
+	tree   *canonical.State    // the same state, parsed so that the next delta can be applied
 }
 
 func (p *stateReader) canonicalize(text []byte) (authority.Canonical, error) {
@@ -122,7 +121,7 @@ func (p *stateReader) canonicalize(text []byte) (authority.Canonical, error) {
 	return canonicalObject("authority_commits.projection", "transaction projection must be an object", text)
 }
 
-// toTransaction brings a record into canonical form, in LoopX's order of checks.
+// toTransaction converts the row to canonical form, checking its parts in the same order as LoopX.
 func (r *commitRow) toTransaction(id authority.Identity, states *stateReader) (authority.Transaction, error) {
 	var t authority.Transaction
 	if !canonical.ValidID(r.operation) {
@@ -146,7 +145,7 @@ func withRowPosition(err error, cursor int64, operation string) error {
 	return err
 }
 
-// canonicalList prints the canonical list of values that are one row each.
+// canonicalList joins JSON objects, one per table row, into a canonical JSON list.
 func canonicalList(name, column string, values [][]byte) (authority.Canonical, error) {
 	list := []byte{'['}
 	for i, value := range values {
@@ -176,8 +175,9 @@ func canonicalObject(column, sentence string, text []byte) (authority.Canonical,
 	return made, nil
 }
 
-// invalidJSONError is jsonb that is no value to LoopX: a number beyond a double, or text nested so
-// deep that its stack ends, which LoopX reports as a store that cannot be read.
+// invalidJSONError is the refusal for jsonb that LoopX cannot read: a number beyond the range of a
+// double, or nesting so deep that LoopX's stack overflows. LoopX reports the latter as an unavailable
+// store.
 func invalidJSONError(column string, err error) *refusal {
 	if _, is := errors.AsType[*canonical.DepthError](err); is {
 		return refuse(authority.ClassUnavailable, authority.ReasonReadUnavailable, sentenceUnavailable).Field(column).Because(err)

@@ -21,17 +21,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
-// functionErrorPrefix starts every message that functions of ours raise.
+// functionErrorPrefix begins every message that this tool's SQL functions raise.
 const functionErrorPrefix = "loopx_migrate_"
 
-// serverError is what may be told of an error of the server: its code, the objects it
-// names, and its message when the message is ours. Messages of the server quote values.
+// serverError is the part of a server's error that is safe to show: its code, the objects that it names,
+// and its message if that is known to be harmless. Other server messages may quote values.
 type serverError struct {
 	code, table, column, constraint, message string
 	cause                                    diagnosis.Cause
 }
 
-// Error says code and place.
+// Error gives the SQLSTATE and the objects concerned.
 func (e *serverError) Error() string {
 	var b strings.Builder
 	b.WriteString("the server answered SQLSTATE ")
@@ -47,39 +47,39 @@ func (e *serverError) Error() string {
 	return b.String()
 }
 
-// SQLState is the code. Callers recognise an answer of the server by this method.
+// SQLState returns the code. Callers use this method to recognize an error from the server.
 func (e *serverError) SQLState() string { return e.code }
 
-// Diagnosis says what the error comes from, and what helps.
+// Diagnosis returns the error's cause and its remedy.
 func (e *serverError) Diagnosis() diagnosis.Cause { return e.cause }
 
-// driverError is what may be told of any other error of the driver: which kind it was.
+// driverError replaces any other error of the driver. It gives only the kind of failure, which is safe to show.
 type driverError struct {
 	message    string
-	cause      error // one of the errors that say nothing of the connection, or nil
+	cause      error // an error that reveals nothing about the connection, or nil
 	unanswered bool
 }
 
-// Error says the kind.
+// Error gives the kind of failure.
 func (e *driverError) Error() string { return e.message }
 
-// Unanswered reports whether the network failed, as opposed to the driver or what it was given.
+// Unanswered reports whether the network failed, rather than the driver or its input.
 func (e *driverError) Unanswered() bool { return e.unanswered }
 
-// Unwrap returns the cause when it is harmless: the end of a context, an errno.
+// Unwrap returns the cause if it is safe to show, such as a context's error or an errno.
 func (e *driverError) Unwrap() error { return e.cause }
 
-// connectError marks an error of getting a connection: nothing was sent on it.
+// connectError marks a failure to get a connection, which means that no statement was sent.
 type connectError struct{ err error }
 
-// Error is never shown; see redacted.
+// Error returns the driver's message, which redactError replaces before it is shown.
 func (e *connectError) Error() string { return e.err.Error() }
 
 // Unwrap returns the driver's error.
 func (e *connectError) Unwrap() error { return e.err }
 
-// redactError is an error without anything that a connection string, a password or a row
-// could have put into its text. Errors of this tool's own pass.
+// redactError returns an error whose text contains nothing from a connection string, a password or a row.
+// This tool's own errors are returned unchanged.
 func redactError(err error) error {
 	if err == nil {
 		return nil
@@ -103,7 +103,7 @@ func redactError(err error) error {
 		if known, is := errors.AsType[*diagnosedError](err); is {
 			told.cause = known.cause
 		}
-		if strings.HasPrefix(server.Message, functionErrorPrefix) || strings.HasPrefix(server.Message, "permission denied for ") { // that names an object
+		if strings.HasPrefix(server.Message, functionErrorPrefix) || strings.HasPrefix(server.Message, "permission denied for ") { // this one only names an object
 			told.message = server.Message
 		}
 		if name := rejectedParameter().FindStringSubmatch(server.Message); name != nil {
@@ -125,7 +125,7 @@ func redactError(err error) error {
 	return &driverError{message: describeDriverError(err)}
 }
 
-// diagnosedError is an error of the server whose cause its code alone does not tell.
+// diagnosedError is a server error with a cause that its SQLSTATE alone does not show.
 type diagnosedError struct {
 	error
 	cause diagnosis.Cause
@@ -134,8 +134,8 @@ type diagnosedError struct {
 // Unwrap returns the server's error.
 func (e *diagnosedError) Unwrap() error { return e.error }
 
-// diagnoseConnectError recognizes why a server that may be running could not be connected to. The driver has no types
-// for most of these errors.
+// diagnoseConnectError recognizes why connecting failed although the server may be running. It matches
+// message texts, because the driver has no types for most of these errors.
 func diagnoseConnectError(err error) (cause diagnosis.Cause, found bool) {
 	if _, connecting := errors.AsType[*pgconn.ConnectError](err); !connecting {
 		return cause, false
@@ -160,13 +160,13 @@ func diagnoseConnectError(err error) (cause diagnosis.Cause, found bool) {
 	return cause, false
 }
 
-// rejectedParameter finds the name, and never the value, in the refusals of PostgreSQL and PgBouncer.
+// rejectedParameter extracts the name, never the value, of a parameter that PostgreSQL or PgBouncer rejected.
 var rejectedParameter = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(?:unrecognized configuration |invalid value for |permission denied to set )?parameter "|` +
 		`unsupported startup parameter(?: in options)?: )([\w.]+)`)
 })
 
-// isSafeToShow reports whether an error was made here and holds nothing of the driver's.
+// isSafeToShow reports whether this tool made the error, so that it contains no text from the driver.
 func isSafeToShow(err error) bool {
 	var depth *canonical.DepthError
 	var syntax *canonical.SyntaxError
@@ -211,7 +211,7 @@ func errnoOf(err error) error {
 	return nil
 }
 
-// sqlStateOf is the SQLSTATE of a server's error, empty for any other.
+// sqlStateOf returns the SQLSTATE of a server's error, or "" for any other error.
 func sqlStateOf(err error) string {
 	if server, is := errors.AsType[*pgconn.PgError](err); is {
 		return server.Code
@@ -219,7 +219,7 @@ func sqlStateOf(err error) string {
 	return ""
 }
 
-// SQLSTATE codes that are told apart.
+// The SQLSTATE codes that this package handles.
 const (
 	codeUndefinedTable  = "42P01"
 	codeReadOnly        = "25006"

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// LoopX's fixed sentences, as observed.
+// Error messages copied word for word from LoopX.
 const (
 	sentenceUnavailable = "PostgreSQL authority store is unavailable"
 	sentenceTransaction = "PostgreSQL transaction failed before COMMIT"
@@ -21,12 +21,12 @@ const (
 	sentenceUnknown     = "PostgreSQL COMMIT outcome is unknown; read the operation receipt before any retry"
 )
 
-// refusal is what the inner layers return; answerAs makes it the error of a verb.
+// refusal is the error type used inside this package. wrapStoreError turns it into the error of an exported method.
 type refusal = authority.Draft
 
 var refuse, violation = authority.Refuse, authority.Violation
 
-// unreadable and unwritten are what an error of the driver comes to.
+// The errors reported when the driver fails during a read or a write.
 var (
 	defaultReadError = authority.Error{Class: authority.ClassUnavailable, Reason: authority.ReasonReadUnavailable,
 		Detail: sentenceUnavailable}
@@ -38,7 +38,7 @@ func (s *Store) wrapError(verb string, err error, otherwise authority.Error) err
 	return wrapStoreError(verb, s.options.GoalID, err, otherwise)
 }
 
-// querySnapshot puts a question to one snapshot, which read gives, and words the refusal.
+// querySnapshot runs question on the snapshot that read provides, and wraps its error.
 func querySnapshot[T any](ctx context.Context, s *Store, verb string, read func(context.Context, func(*session) error) error,
 	question func(context.Context, *session) (T, error)) (answer T, err error) {
 	err = read(ctx, func(in *session) (err error) {
@@ -48,9 +48,9 @@ func querySnapshot[T any](ctx context.Context, s *Store, verb string, read func(
 	return answer, s.wrapError(verb, err, defaultReadError)
 }
 
-// wrapStoreError turns an error into the *authority.Error of a verb; otherwise is what an error that
-// is no refusal comes to. Causes pass through redacted first: what a driver says may hold a
-// password or a Todo's text.
+// wrapStoreError turns an error into the *authority.Error of the operation named verb. An error that is
+// not a refusal is reported as otherwise. Causes are redacted first, because the driver's text may
+// contain a password or a Todo's text.
 func wrapStoreError(verb, goal string, err error, otherwise authority.Error) error {
 	var connecting *connectError
 	if errors.As(err, &connecting) && otherwise.Class == authority.ClassFailed {

@@ -9,16 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// A row of v1 has no state of its own but on a grid: rows 1, 65, 129 and so on. All others are read
-// from the last row on the grid, or from the last one that LoopX wrote before it upgraded the database.
+// In format v1, only rows 1, 65, 129 and so on have a checkpoint with the whole state. The state of any
+// other row is rebuilt by applying deltas to the last checkpoint, or to the last row that LoopX wrote
+// before it upgraded the database.
 
-// checkpointInterval is how many rows of v1 share a checkpoint.
+// checkpointInterval is the number of v1 rows from one checkpoint to the next.
 const checkpointInterval = 64
 
-// hasCheckpoint reports whether a row of v1 has its whole state beside it.
+// hasCheckpoint reports whether the v1 row at this cursor has a checkpoint.
 func hasCheckpoint(cursor int64) bool { return (cursor-1)%checkpointInterval == 0 }
 
-// LoopX's sentences about rows of v1, as observed.
+// Error messages about v1 rows, copied word for word from LoopX.
 const (
 	sentenceLegacyRow  = "PostgreSQL legacy commit has a conflicting replay record"
 	sentenceCheckpoint = "PostgreSQL commit has a missing or inconsistent checkpoint"
@@ -27,7 +28,7 @@ const (
 	sentenceWindow     = "PostgreSQL authority commit window is incomplete"
 )
 
-// stateAfter is the state after a row, which must be the one after the newest if its delta says it.
+// stateAfter returns the state after a row. A row that holds a delta must directly follow the last row read.
 func (p *stateReader) stateAfter(r *commitRow) (state authority.Canonical, err error) {
 	bare := r.delta == nil && r.digest == nil && r.checkpoint == nil
 	switch {
@@ -47,7 +48,7 @@ func (p *stateReader) stateAfter(r *commitRow) (state authority.Canonical, err e
 	return state, err
 }
 
-// loadCheckpoint takes the state beside a row on the grid.
+// loadCheckpoint returns the state in the row's checkpoint, and verifies its digest.
 func (p *stateReader) loadCheckpoint(r *commitRow) (authority.Canonical, error) {
 	if r.delta != nil || r.checkpoint == nil || !bytes.Equal(r.digest, r.checkpointDigest) {
 		return nil, violation(sentenceCheckpoint).Field("authority_checkpoints")
@@ -60,7 +61,7 @@ func (p *stateReader) loadCheckpoint(r *commitRow) (authority.Canonical, error) 
 	return state, err
 }
 
-// applyDelta makes the state from the one before.
+// applyDelta applies the row's delta to the previous state, and verifies the result's digest.
 func (p *stateReader) applyDelta(r *commitRow) (state authority.Canonical, err error) {
 	if r.delta == nil || r.checkpoint != nil {
 		return nil, violation(sentenceDelta).Field("authority_commits.delta")
@@ -91,7 +92,7 @@ func (p *stateReader) applyDelta(r *commitRow) (state authority.Canonical, err e
 	return state, r.verifyStateDigest(state)
 }
 
-// verifyStateDigest holds a state against the digest of its row.
+// verifyStateDigest checks that state has the digest stored in the row.
 func (r *commitRow) verifyStateDigest(state authority.Canonical) error {
 	if authority.DigestOf(state).String() != string(r.digest) {
 		return violation(sentenceDigest).Field("authority_commits.projection_digest")
@@ -99,7 +100,7 @@ func (r *commitRow) verifyStateDigest(state authority.Canonical) error {
 	return nil
 }
 
-// computeDelta is how a row of v1 holds a state: the delta from the state before, nil on the grid.
+// computeDelta returns the delta that a v1 row stores, or nil for a row that has a checkpoint.
 func computeDelta(cursor int64, before, state authority.Canonical) ([]byte, error) {
 	if hasCheckpoint(cursor) {
 		return nil, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Reasons of a rotation, as LoopX spells them, and one of this tool's.
+// Reasons why a rotation of the identity fails. All but the last are LoopX's own codes.
 const (
 	// ReasonInvalidIdentity: one of the identities is malformed.
 	ReasonInvalidIdentity authority.Reason = "invalid_store_identity"
@@ -17,12 +17,12 @@ const (
 	ReasonIdentityUnchanged authority.Reason = "store_identity_unchanged"
 	// ReasonRotationUnknown: whether the identity was rotated is not known.
 	ReasonRotationUnknown authority.Reason = "store_identity_rotation_outcome_unknown"
-	// ReasonMigrationOpen: a fence or a candidate stands in the database.
+	// ReasonMigrationOpen: the database has a fenced Goal or a candidate.
 	ReasonMigrationOpen authority.Reason = "migration_open"
 )
 
-// RotatePlan gives a restored database an identity of its own, so that every revision
-// handed out before the restore is refused. No row of a Goal is written.
+// RotatePlan returns the plan that gives a restored database a new identity, so that every revision
+// issued before the restore is refused. It writes no row of any Goal.
 func RotatePlan(expected, next authority.Identity) (Plan, error) {
 	err := checkRotation(expected, next)
 	return Plan{Title: "rotate identity", SQL: []string{
@@ -33,8 +33,9 @@ func RotatePlan(expected, next authority.Identity) (Plan, error) {
 	}}, wrapStoreError("rotate", "", err, defaultWriteError)
 }
 
-// recordOldIdentitySQL keeps the old identity, by which selectors and records still name the database, and says
-// that the database is at home where it lies: whoever rotates the identity knows that it is a copy.
+// recordOldIdentitySQL returns SQL that saves the old identity, which selectors and manifests still use.
+// It also records the database's current location as its home, since whoever rotates the identity knows
+// that it is a copy.
 func recordOldIdentitySQL(old authority.Identity) string {
 	return fmt.Sprintf(`DO $$ BEGIN
     IF to_regclass('loopx_control_plane.loopx_migrate_home') IS NOT NULL THEN
@@ -55,10 +56,10 @@ func checkRotation(expected, next authority.Identity) error {
 	return nil
 }
 
-// RotateIdentity does what RotatePlan says, as the owner of the metadata, alone: commits in
-// flight end first. Refused are another identity than the expected one, and any fence or
-// candidate in the database (ReasonMigrationOpen, with how many): a migration's manifest
-// holds the old identity. Fences of Goals that were set aside do not count.
+// RotateIdentity does what RotatePlan describes. It must run as the owner of the metadata, and waits for
+// running commits to end. It refuses a database that does not have the expected identity. It also refuses
+// one with any fence or candidate (ReasonMigrationOpen, with their number), because that migration's
+// manifest holds the old identity. Fences of quarantined Goals do not count.
 func RotateIdentity(ctx context.Context, server Server, expected, next authority.Identity) error {
 	err := checkRotation(expected, next)
 	if err == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Salvage shows the rows that follow a known history, without verifying the database's own rows up to there. Each is
-// checked against its seal. The first one that fails ends it with an error.
+// Salvage passes to visit the rows that follow a known history, without verifying the database's own rows
+// up to that point. It checks each row against its seal, and stops with an error at the first that fails.
 func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error {
 	a := &audit{}
 	var operation string

@@ -8,11 +8,10 @@ import (
 	"slices"
 )
 
-// Seals are made in the database by a trigger; sql/migrate.sql says how. Here they are
-// recomputed from what the server prints, so that neither the trigger nor its table has
-// to be believed.
+// A trigger in sql/migrate.sql computes the seals in the database. This file recomputes them from the
+// rows that the server returns, so that neither the trigger nor its table has to be trusted.
 
-// seal is a row of loopx_migrate_seals, in PostgreSQL's binary forms.
+// seal is the checksum record of one commit: a row of loopx_migrate_seals, in PostgreSQL's binary format.
 type seal struct {
 	exists      bool
 	revision    int64
@@ -26,7 +25,7 @@ type seal struct {
 	seal        []byte
 }
 
-// sealColumns are what a seal is read from; s is loopx_migrate_seals.
+// sealColumns is the select list for a seal; s is loopx_migrate_seals.
 const sealColumns = `s.provider_revision, s.operation_id, timestamptz_send(s.committed_at), s.projection_sha256,
 	s.events_sha256, s.receipts_sha256, timestamptz_send(s.head_updated_at), s.made_by, s.seal`
 
@@ -47,14 +46,14 @@ func (s *seal) scan(raw [][]byte) (err error) {
 	return err
 }
 
-// initialSeal is what stands before the first seal of a Goal.
+// initialSeal returns the value from which a Goal's chain of seals starts.
 func initialSeal(tenant, goal string) []byte {
 	t, g := sha256.Sum256([]byte(tenant)), sha256.Sum256([]byte(goal))
 	link := sha256.Sum256(append(append([]byte("loopx_migrate_seal_v1"), t[:]...), g[:]...))
 	return link[:]
 }
 
-// compute is the seal that must follow previous at this cursor.
+// compute returns the seal that must follow previous at this cursor.
 func (s *seal) compute(previous []byte, cursor int64) []byte {
 	operation := sha256.Sum256([]byte(s.operation))
 	text := binary.BigEndian.AppendUint64(bytes.Clone(previous), uint64(cursor))
@@ -68,7 +67,7 @@ func (s *seal) compute(previous []byte, cursor int64) []byte {
 	return made[:]
 }
 
-// auditRow is a row of the audit: a record, what else its row has, and its seal.
+// auditRow is a commit as an audit reads it: with its timestamp, its list indexes and its seal.
 type auditRow struct {
 	commitRow
 	committedAt            []byte
@@ -83,14 +82,14 @@ const auditRowColumns = commitColumns + `, timestamptz_send(c.committed_at),
 	(SELECT coalesce(max(r.receipt_index), -1)::bigint FROM loopx_control_plane.authority_receipts AS r
 		WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor), ` + sealColumns
 
-// The seal is looked up row by row: LIMIT keeps the planner from joining a table that it
-// believes to be small, which would read all seals again for each row.
+// The seal is looked up row by row. LIMIT keeps the planner from joining a table that it believes to be
+// small, which would read all seals again for each row.
 const auditRowQuery = "SELECT " + auditRowColumns + ` FROM loopx_control_plane.authority_commits AS c
 	LEFT JOIN LATERAL (SELECT * FROM loopx_control_plane.loopx_migrate_seals AS x
 		WHERE x.tenant_id = c.tenant_id AND x.goal_id = c.goal_id AND x.cursor = c.cursor LIMIT 1) AS s ON TRUE
 	WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor >= $3 ORDER BY c.cursor`
 
-// scan reads the values of lineColumns; the slices are the caller's to keep.
+// scan decodes the values of auditRowColumns. The row keeps references to raw.
 func (l *auditRow) scan(raw [][]byte) error {
 	if len(raw) != commitColumnCount+12 || len(raw[commitColumnCount+1]) != 8 || len(raw[commitColumnCount+2]) != 8 {
 		return errWireFormat
@@ -108,7 +107,7 @@ func (l *auditRow) scan(raw [][]byte) error {
 	return l.seal.scan(raw[3:])
 }
 
-// copyValues copies what the driver will overwrite with the next row into buffer.
+// copyValues copies a row's values into buffer, because the driver overwrites them with the next row.
 func copyValues(raw [][]byte, buffer []byte) ([][]byte, []byte) {
 	size := 0
 	for _, value := range raw {
@@ -130,8 +129,8 @@ func copyValues(raw [][]byte, buffer []byte) ([][]byte, []byte) {
 	return kept, buffer
 }
 
-// verifySeal holds the row against its seal and the seal against the one before. The first
-// difference is named by its row and column.
+// verifySeal checks the row against its seal, and the seal against the previous one. The error names the
+// row and column of the first difference.
 func (l *auditRow) verifySeal(previous []byte) error {
 	if !l.seal.exists {
 		return unsealedError(l)

@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// InstalledIdentity is the identity of a database, empty when LoopX's schema is not
-// there. It needs no tenant: the identity belongs to the database and not to a Goal.
+// InstalledIdentity returns the identity of a database, or "" if LoopX's schema is not installed. It
+// needs no tenant, because the identity belongs to the database and not to a Goal.
 func InstalledIdentity(ctx context.Context, server Server) (authority.Identity, error) {
 	var identity authority.Identity
 	err := runAdminTransaction(ctx, server, "read identity", func(ctx context.Context, conn *pgx.Conn) error {
@@ -29,18 +29,18 @@ func InstalledIdentity(ctx context.Context, server Server) (authority.Identity, 
 	return identity, wrapStoreError("identity", "", err, defaultReadError)
 }
 
-// Whereabouts is where a connection ends, whatever host name, address, socket or pooler
-// it was made through. Two equal ones are one database.
+// Whereabouts identifies the database that a connection reaches, regardless of the host name, address,
+// socket or pooler used. Equal values mean the same database.
 type Whereabouts struct {
-	// System is the cluster's system identifier; a standby and a physical copy have the
-	// same, so that a copy made from production still counts as production.
+	// System is the cluster's system identifier. A standby and a physical copy have the same one, so a
+	// copy of production still counts as production.
 	System string
 	// Database is the oid of the database in that cluster and its name.
 	Database string
 }
 
-// Locate asks the server where the connection ends. It reads in one statement and
-// changes nothing. Refusals are *authority.Error, as those of a store.
+// Locate asks the server which database the connection reaches. It runs one query and changes nothing.
+// Its errors are *authority.Error, like those of a store.
 func Locate(ctx context.Context, server Server) (Whereabouts, error) {
 	at, err := locate(ctx, server)
 	return at, wrapStoreError("locate", "", err, defaultReadError)
@@ -57,8 +57,8 @@ func locate(ctx context.Context, server Server) (at Whereabouts, err error) {
 	return at, err
 }
 
-// SessionRole is the role that the server has authenticated a connection as. A role taken
-// on afterwards (SET ROLE) does not count: the server would let many take on the same.
+// SessionRole returns the role that the server authenticated the connection as. It ignores SET ROLE,
+// because many users may be allowed to switch to the same role.
 func SessionRole(ctx context.Context, server Server) (role string, err error) {
 	err = runAdminTransaction(ctx, server, "session role", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, "SELECT session_user::text").Scan(&role)
@@ -66,9 +66,8 @@ func SessionRole(ctx context.Context, server Server) (role string, err error) {
 	return role, wrapStoreError("open", "", err, defaultReadError)
 }
 
-// Database opens the server for a reader that brings its own statements and shares
-// nothing with this store: a verifier. Nothing is connected to before the first of them.
-// Refused is a connection string that cannot be understood (ReasonDSN).
+// Database returns a handle for a verifier that runs its own queries and shares nothing with this store.
+// It does not connect until the first query. An invalid connection string is ReasonDSN.
 func (s Server) Database() (*sql.DB, error) {
 	s.setDefaults()
 	l, err := newTxRunner(s)

@@ -23,29 +23,30 @@ type session struct {
 	runner  *txRunner
 	conn    *pgx.Conn
 	options txOptions
-	tag     int64 // see tagged
+	tag     int64 // see taggedBackendsQuery
 	tenant  string
 	goal    string
 	lead    authority.Lead
-	epoch   int64 // of the change that the transaction made in who may write, zero for none
+	epoch   int64 // the fence row's epoch after this transaction changed it; otherwise zero
 	// identity is empty until the first flush has read it, which is before any queued check runs.
 	identity authority.Identity
 	standby  bool // known once the first flush has begun
-	// tables names the tables that queries mean by LoopX's names; nil: those.
+	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
-	states stateReader // of the rows that were read
+	states stateReader // tracks the state across the rows read
 
 	queued []statement
 	ended  bool // ROLLBACK was sent
 }
 
-// layout is what the text of statements depends on. A session assumes the layout last seen, and verifies it.
+// layout is the properties of the database on which the SQL text depends. A session assumes the layout
+// last seen, and verifies it.
 type layout struct {
 	format    authority.Format
 	installed bool // this tool's tables are in the database
 }
 
-// statement is SQL with the reader of its rows, or a check of what the statements before it returned.
+// statement is a queue entry: either SQL with a callback for its rows, or a check of the earlier results.
 type statement struct {
 	text  string
 	args  []any
@@ -68,19 +69,19 @@ func (s *session) queueScan(dest []any, text string, args ...any) (found *bool) 
 	return found
 }
 
-// queueEach adds a query whose rows may be many or large. The values are in PostgreSQL's binary forms, and valid
-// until visit returns.
+// queueEach adds a query whose rows may be many or large. The values are in PostgreSQL's binary format,
+// and valid until visit returns.
 func (s *session) queueEach(visit func(values [][]byte) error, text string, args ...any) {
 	s.queued = append(s.queued, statement{text: text, args: args, read: func(r *pgconn.ResultReader) error { return visit(r.Values()) }})
 }
 
-// queueCheck adds a judgement of the results so far. If it fails, the server has still run the statements queued behind
-// it. They have no effect, because COMMIT is never queued.
+// queueCheck adds a check of the results so far. If it fails, the server has still run the statements
+// queued after it. They have no effect, because COMMIT is never queued.
 func (s *session) queueCheck(judge func() error) {
 	s.queued = append(s.queued, statement{check: judge})
 }
 
-// queryRow flushes and scans the only row of a query; pgx.ErrNoRows when there is none.
+// queryRow flushes the queue and scans the only row of a query. It returns pgx.ErrNoRows if there is none.
 func (s *session) queryRow(ctx context.Context, dest []any, text string, args ...any) error {
 	found := s.queueScan(dest, text, args...)
 	if err := s.flush(ctx); err != nil || *found {
@@ -91,10 +92,10 @@ func (s *session) queryRow(ctx context.Context, dest []any, text string, args ..
 
 var errEnded = errors.New("a statement was queued after the end of its transaction")
 
-// minLockWatchDelay keeps an ordinary round trip from being taken for a wait for a lock.
+// minLockWatchDelay keeps an ordinary round trip from being mistaken for a lock wait.
 const minLockWatchDelay = 300 * time.Millisecond
 
-// flush sends what is queued and returns the first error, of a statement or a check, in their order.
+// flush sends the queued statements, and returns the error of the first statement or check that fails.
 func (s *session) flush(ctx context.Context) error {
 	switch {
 	case len(s.queued) == 0:
@@ -121,7 +122,8 @@ func (s *session) flush(ctx context.Context) error {
 	return cmp.Or(refused, translateOwnerError(w.end(results.Close())))
 }
 
-// readResults returns the error of a reader or a check. That of the server or the connection is left to Close.
+// readResults runs the row callbacks and checks, and returns their first error. An error of the server or
+// the connection is left for results.Close to report.
 func readResults(w *wait, results *pgconn.MultiResultReader, queued []statement) error {
 	for _, q := range queued {
 		if q.check != nil {
@@ -146,7 +148,7 @@ func readResults(w *wait, results *pgconn.MultiResultReader, queued []statement)
 	return nil
 }
 
-// encodeParameters encodes texts, numbers and lists of texts.
+// encodeParameters encodes query arguments: strings, numbers and lists of strings.
 func encodeParameters(args []any) (values [][]byte, formats []int16) {
 	values, formats = make([][]byte, len(args)), make([]int16, len(args))
 	for i, arg := range args {
@@ -174,7 +176,7 @@ type textArray struct {
 	elements uint32
 }
 
-// arrayHeader is dimensions, null flag, element type, length and lower bound.
+// arrayHeader is the size of the header: dimensions, null flag, element type, length and lower bound.
 const arrayHeader = 5 * 4
 
 // add appends an element; nil is NULL.

@@ -13,23 +13,23 @@ import (
 // GoalRow is one Goal of a database.
 type GoalRow struct {
 	Tenant, Goal string
-	// State is that of the Goal's place, or StateAside where the place is empty and the Goal in the quarantine.
+	// State is the Goal's fence state, or StateAside if its rows are only in the quarantine.
 	State FenceState
-	// Cursor is of the newest transaction, and CommittedAt when its head was written; nil before the first.
+	// Cursor is the newest commit's, and CommittedAt is when its head was written; nil before the first commit.
 	Cursor      authority.Cursor
 	CommittedAt *time.Time
-	// Bytes is what the values of the Goal's rows take as they are stored, compressed, in LoopX's tables and
-	// this tool's. Indexes and free space are not in it.
+	// Bytes is the stored, compressed size of the Goal's values in LoopX's tables and this tool's. It
+	// excludes indexes and free space.
 	Bytes int64
-	// LeadName is the runtime root that leads the Goal, for people; empty for nobody.
+	// LeadName is the display name of the runtime root that owns the Goal; empty if it has no owner.
 	LeadName string
 }
 
-// StateAside is the state of a Goal that is in the quarantine alone.
+// StateAside is the state of a Goal whose rows are only in the quarantine.
 const StateAside FenceState = "set aside"
 
-// sizesQuery makes the query that adds up a Goal's values: the columns are those that LoopX's release has.
-// pg_column_size reads the length of a long value and not the value.
+// sizesQuery generates the query that adds up the sizes of a Goal's values, from the columns that the
+// installed schema has. pg_column_size reads only the length of a long value.
 const sizesQuery = `SELECT string_agg(format('SELECT t.goal_id, %s AS bytes FROM loopx_control_plane.%I AS t WHERE t.tenant_id = $1', s.sum, s.relname), ' UNION ALL ')
 	FROM (SELECT c.relname, string_agg(format('coalesce(pg_column_size(t.%I), 0)', a.attname), ' + ' ORDER BY a.attnum) AS sum
 		FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
@@ -37,7 +37,8 @@ const sizesQuery = `SELECT string_agg(format('SELECT t.goal_id, %s AS bytes FROM
 			AND (starts_with(c.relname::text, 'authority_') OR starts_with(c.relname::text, 'loopx_migrate_'))
 		GROUP BY c.relname HAVING count(*) FILTER (WHERE a.attname IN ('tenant_id', 'goal_id')) = 2) AS s`
 
-// goalsQuery reads the Goals of one tenant. An open place without rows, of which nothing was set aside, is no Goal.
+// goalsQuery reads the Goals of one tenant. It skips an open fence row that has neither a head row nor a
+// quarantined copy.
 const goalsQuery = `WITH sizes AS (SELECT b.goal_id, sum(b.bytes)::bigint AS bytes FROM (@sizes) AS b GROUP BY b.goal_id),
 	heads AS (SELECT h.goal_id, h.cursor, h.updated_at FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1),
 	aside AS (SELECT DISTINCT ON (q.goal_id) q.goal_id, h.cursor, h.updated_at FROM loopx_control_plane.loopx_migrate_quarantine AS q
@@ -49,9 +50,9 @@ const goalsQuery = `WITH sizes AS (SELECT b.goal_id, sum(b.bytes)::bigint AS byt
 	FROM loopx_control_plane.loopx_migrate_fences AS f LEFT JOIN heads AS h USING (goal_id) LEFT JOIN aside AS a USING (goal_id) LEFT JOIN sizes AS s USING (goal_id)
 	WHERE f.tenant_id = $1 AND (f.state <> 'open' OR h.goal_id IS NOT NULL OR a.goal_id IS NOT NULL) ORDER BY f.goal_id COLLATE "C"`
 
-// Goals lists the Goals of every tenant, in one snapshot that changes nothing, as the owner of the tables
-// (ReasonNotOwner). Row-level security stays in force: each tenant is set in turn. ReasonNotInstalled
-// without this tool's objects, which know the tenants.
+// Goals lists the Goals of every tenant from one read-only snapshot. It must run as the owner of the
+// tables (ReasonNotOwner). Row-level security stays in force: each tenant is set in turn. The tenants are
+// taken from this tool's objects, so without those it fails with ReasonNotInstalled.
 func Goals(ctx context.Context, server Server) (all []GoalRow, err error) {
 	err = runAdminTransaction(ctx, server, "list goals", func(ctx context.Context, conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY"); err != nil {

@@ -14,17 +14,18 @@ import (
 //go:embed sql/trail.sql
 var trailSQL string
 
-// encodeOperation is an operation as the database's functions read it, empty for none.
+// encodeOperation returns the operation as JSON for the SQL functions, or "" if there is none.
 func encodeOperation(o authority.Operation) string {
 	if o.ID == "" {
 		return ""
 	}
-	text, _ := json.Marshal(o) // of strings alone
+	text, _ := json.Marshal(o) // cannot fail: it has only strings
 	return string(text)
 }
 
-// Entry returns what the server keeps of an operation on the Goal. It is nil where there is nothing, also in a
-// database from before the trail, and for a role that may not read it: pg doctor names both.
+// Entry returns the server's log entry for an operation on the Goal. It returns nil if there is none, if
+// the installation is too old to have a log, or if the role may not read it. pg doctor reports the last
+// two cases.
 func (s *Store) Entry(ctx context.Context, principal, operation string) (*authority.Entry, error) {
 	e := authority.Entry{Goal: s.options.GoalID, Operation: authority.Operation{Principal: principal, ID: operation}}
 	var fingerprint string
@@ -45,8 +46,8 @@ func (s *Store) Entry(ctx context.Context, principal, operation string) (*author
 	return &e, s.wrapError("trail", err, defaultReadError)
 }
 
-// Keep has the server keep what commands answered. What it knows already stays as it is, and so does the
-// trail of a Goal that another root leads.
+// Keep stores the outcomes of commands in the server's log. It changes neither an outcome that is already
+// stored nor the log of a Goal that another runtime root owns.
 func (s *Store) Keep(ctx context.Context, answered []authority.Entry) error {
 	text, err := json.Marshal(answered)
 	if err != nil {
@@ -60,8 +61,8 @@ func (s *Store) Keep(ctx context.Context, answered []authority.Entry) error {
 	return s.wrapError("trail", translateAmbiguousCommit(err, "it is not known whether the server has stored the outcome"), defaultWriteError)
 }
 
-// Log returns what was done to the Goals of a tenant, or to one of them, oldest first. The role needs the
-// rights of an operator; one that is bound to other tenants sees nothing.
+// Log returns the commands that ran on a tenant's Goals, or on one of them, oldest first. The role needs
+// an operator's privileges. A role that is bound to other tenants sees nothing.
 func Log(ctx context.Context, server Server, tenant, goal string) (entries []authority.Entry, err error) {
 	err = runAdminTransaction(ctx, server, "log", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT at, goal_id, command, outcome, exit_status, operation_id, database_user, host, root,
@@ -85,8 +86,8 @@ func Log(ctx context.Context, server Server, tenant, goal string) (entries []aut
 	return entries, wrapStoreError("log", "", err, defaultReadError)
 }
 
-// Reserve keeps operation ids whose commits were lost from being committed again: a retry is refused. It returns
-// how many were not reserved before. An id that has a commit is not lost, and is left out.
+// Reserve blocks the operation ids of lost commits, so that a retry of one is refused. It skips ids that
+// have a commit, and returns how many it newly reserved.
 func (s *Store) Reserve(ctx context.Context, operations []string) (n int, err error) {
 	err = s.runner.withWriteTx(ctx, writeTx, "reserve operations", func(ctx context.Context, in *session) error {
 		return in.queryRow(ctx, []any{&n}, "SELECT loopx_control_plane.loopx_migrate_reserve($1, $2, $3)", in.tenant, in.goal, operations)

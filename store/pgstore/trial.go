@@ -25,7 +25,7 @@ WHERE c.relnamespace = to_regnamespace('loopx_control_plane')
 	AND c.relname IN ('authority_heads', 'authority_commits', 'authority_events', 'authority_receipts')
 ORDER BY 1, 2`
 
-// isLoopXConstraint reports whether a row of guardsQuery belongs to LoopX's schema.
+// isLoopXConstraint reports whether a row of guardsQuery is a constraint of LoopX's own schema.
 func isLoopXConstraint(kind, name string) bool {
 	return kind == "constraint" && strings.Contains(loopxSQL, "CONSTRAINT "+name+" ")
 }
@@ -59,7 +59,7 @@ func (s *Store) tryCommit(ctx context.Context, guards []string) (string, error) 
 	if class, _ := authority.DraftReason(err); class == authority.ClassConflict { // an agent has just committed
 		return "", nil
 	}
-	// A lock, a lost connection or a limit of this role says nothing about the agents.
+	// A lock, a lost connection or this role's own limits do not show that the agents' commits would fail.
 	if said, is := errors.AsType[*pgconn.PgError](err); is && said.Code != codeNoPrivilege && !strings.HasPrefix(said.Message, functionErrorPrefix) &&
 		!strings.Contains(" 08 25 40 53 55 57 ", " "+said.Code[:2]+" ") {
 		return fmt.Sprintf("a trial commit fails with SQLSTATE %s; somebody has added %s", said.Code, strings.Join(guards, ", ")), nil

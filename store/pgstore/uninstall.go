@@ -26,18 +26,17 @@ const (
 	ReasonNotOwner authority.Reason = "owner_required"
 )
 
-// UninstallPlan takes this tool's objects out of a database, when commits in flight have ended and while no
-// fence is turned. LoopX's tables and rows stay as they are.
+// UninstallPlan returns the plan that removes this tool's objects from a database. It waits for running
+// commits to end, and keeps fences from changing meanwhile. LoopX's tables and rows are not changed.
 func UninstallPlan() Plan {
 	return Plan{Title: "uninstall", SQL: []string{
 		"SELECT pg_advisory_xact_lock(5522768808912313930), pg_advisory_xact_lock(5522768808912313929);\n", unusedSQL, uninstallSQL,
 	}}
 }
 
-// Uninstall does what UninstallPlan says, as the owner of the tables; any other role is ReasonNotOwner.
-// While a place is fenced or holds a candidate, or a Goal is in the quarantine, it is refused (ReasonInUse,
-// with how many). A table that stays locked for LockWait is ReasonLockTimeout. Where nothing is installed
-// there is nothing to do.
+// Uninstall runs UninstallPlan. It must run as the owner of the tables (ReasonNotOwner). It is refused
+// while any Goal is fenced, a candidate or in quarantine (ReasonInUse, with their number). A table that
+// stays locked for LockWait is ReasonLockTimeout. It does nothing if nothing is installed.
 func Uninstall(ctx context.Context, server Server) error {
 	return runAsOwner(ctx, server, "uninstall", UninstallPlan().SQL)
 }
@@ -53,7 +52,7 @@ func runAsOwner(ctx context.Context, server Server, label string, scripts []stri
 		if err := requireTableOwner(ctx, conn); err != nil {
 			return err
 		}
-		// LoopX waits behind whoever waits for a whole table.
+		// Limit the wait: LoopX's statements queue behind a session that waits for a table lock.
 		if _, err := conn.Exec(ctx, "SELECT set_config('lock_timeout', $1, TRUE)", strconv.FormatInt(server.LockWait.Milliseconds(), 10)); err != nil {
 			return err
 		}
@@ -67,8 +66,8 @@ func runAsOwner(ctx context.Context, server Server, label string, scripts []stri
 	return wrapStoreError("uninstall", "", translateAdminCommitError(err), defaultWriteError)
 }
 
-// requireTableOwner refuses a role that does not own every table of LoopX's schema: row-level security would show it a
-// part of them, and that would pass for the whole.
+// requireTableOwner refuses a role that does not own every table of LoopX's schema. Row-level security
+// would show such a role only some of the rows, which would be mistaken for all of them.
 func requireTableOwner(ctx context.Context, conn *pgx.Conn) error {
 	var all bool
 	err := conn.QueryRow(ctx, `SELECT coalesce(bool_and(pg_has_role(c.relowner, 'USAGE')), TRUE) FROM pg_catalog.pg_class AS c
@@ -80,7 +79,7 @@ func requireTableOwner(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// translateUninstallError turns what the scripts are stopped by into a refusal.
+// translateUninstallError turns the scripts' "in use" error and a lock time-out into refusals.
 func translateUninstallError(err error) error {
 	server, is := errors.AsType[*pgconn.PgError](err)
 	if !is {

@@ -39,7 +39,8 @@ func checkVersion(comment string) error {
 	return nil
 }
 
-// requireVersion is checkVersion outside a session. It keeps an installation from downgrading the objects.
+// requireVersion reads and checks the version outside a session. It keeps an installation from
+// downgrading the objects.
 func requireVersion(ctx context.Context, conn *pgx.Conn) error {
 	var comment string
 	if err := conn.QueryRow(ctx, "SELECT "+versionColumn).Scan(&comment); err != nil {

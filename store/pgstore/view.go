@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// view is a transaction that stays open on the snapshot that was audited. It holds a
-// connection of its own, and keeps the server from cleaning up behind it.
+// view is a transaction that stays open on an audited snapshot. It occupies a connection, and keeps the
+// server from vacuuming rows that the snapshot can see.
 type view struct {
 	authority.Named
 	store         *Store
 	lineage       authority.Lineage
 	head          headRow
-	lastOperation string // operation id
+	lastOperation string // id of the last audited operation
 
 	mu    sync.Mutex
 	leave func()
@@ -25,7 +25,7 @@ type view struct {
 	done  bool
 }
 
-// View audits the history and keeps the snapshot it audited. Close it.
+// View audits the history and keeps the audited snapshot open. The caller must close it.
 func (s *Store) View(ctx context.Context) (authority.View, error) {
 	v, err := s.openView(ctx)
 	if err != nil {
@@ -47,11 +47,11 @@ func (s *Store) openView(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.options.silenceLimit = 0 // from here on it reads pages
+	in.options.silenceLimit = 0 // from here on it reads only pages, so the default limit applies
 	return &view{Named: s.Named, store: s, lineage: a.Lineage, head: *a.head, lastOperation: last, leave: leave, in: in}, nil
 }
 
-// Lineage is what the audit proved.
+// Lineage returns the result of the audit.
 func (v *view) Lineage() authority.Lineage { return v.lineage }
 
 // LastOperation is the operation id of the last row that was audited.
@@ -68,7 +68,7 @@ func (v *view) Close() error {
 	return nil
 }
 
-// withSnapshot runs work on the snapshot. A lost connection has lost the snapshot too.
+// withSnapshot runs work on the view's snapshot. If the connection is lost, so is the snapshot.
 func (v *view) withSnapshot(ctx context.Context, work func(*session) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -81,13 +81,13 @@ func (v *view) withSnapshot(ctx context.Context, work func(*session) error) erro
 	return work(v.in)
 }
 
-// Identity is the incarnation that was audited.
+// Identity returns the identity of the audited database.
 func (v *view) Identity(ctx context.Context) (authority.Identity, error) {
 	err := v.withSnapshot(ctx, func(*session) error { return nil })
 	return v.lineage.Identity, v.store.wrapError("identity", err, defaultReadError)
 }
 
-// Load is the head that was audited.
+// Load returns the audited head.
 func (v *view) Load(ctx context.Context) (authority.Head, error) {
 	return querySnapshot(ctx, v.store, "load", v.withSnapshot, func(context.Context, *session) (authority.Head, error) {
 		head, err := v.head.toHead(v.lineage.Identity)
@@ -101,8 +101,7 @@ func (v *view) CheckCommit(ctx context.Context, request authority.CommitRequest)
 	return v.store.checkCommit(ctx, request, v.withSnapshot)
 }
 
-// Receipt looks the operation up by its index. The audit proved the row: its projection
-// is not read again.
+// Receipt looks the operation up in the index. It does not read the commit's state, which the audit has verified.
 func (v *view) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	err := checkReceiptID(operationID)
 	found := map[string]authority.Receipt{}
@@ -116,15 +115,14 @@ func (v *view) Receipt(ctx context.Context, operationID string) (authority.Recei
 	return receipt, v.store.wrapError("receipt", err, defaultReadError)
 }
 
-// Receipts answers for many operations at once; those that are missing, or that no store
-// could hold, are not in the answer.
+// Receipts looks up many operations at once. The result omits ids that are unknown or invalid.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
 	err := v.withSnapshot(ctx, func(in *session) error { return in.readAuditedReceipts(ctx, operationIDs, found) })
 	return found, v.store.wrapError("receipt", err, defaultReadError)
 }
 
-// readAuditedReceipts reads the receipts of rows that an audit proved in this snapshot.
+// readAuditedReceipts adds the receipts of the given operations to found. It does not verify their commits.
 func (s *session) readAuditedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
 	asked := slices.DeleteFunc(slices.Clone(operationIDs), func(id string) bool { return checkReceiptID(id) != nil })
 	read := func(values [][]byte) error {
@@ -149,8 +147,7 @@ func (s *session) readAuditedReceipts(ctx context.Context, operationIDs []string
 	return s.flush(ctx)
 }
 
-// Scan reads the rows of the page and no other: the audit proved that they are there, and
-// what the head is.
+// Scan reads only the rows of the page. The audit has already verified them and the head.
 func (v *view) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
 	return querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (authority.Page, error) {
 		return in.readAuditedPage(ctx, after, limit, v.lineage.End.Cursor)

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
 )
 
-// wait is one wait for the server. It ends with the caller's context, at the limit of package deadline,
-// or after a silence as long as its patience.
+// wait is one wait for the server. It ends with the caller's context, at the limit from package deadline,
+// or when the server has been silent for silenceLimit.
 type wait struct {
 	endpoint     *endpoint
 	caller, ctx  context.Context
@@ -30,17 +30,19 @@ func (e *endpoint) startWait(ctx context.Context, patience time.Duration) *wait 
 	return w
 }
 
-// withoutSilenceTimer hands a row to its reader, whose own time is not the server's silence.
+// withoutSilenceTimer runs a row callback with the timer stopped, since the callback's time is not the
+// server's silence.
 func (w *wait) withoutSilenceTimer(read func() error) error {
 	w.silence.Stop()
 	defer w.silence.Reset(w.silenceLimit)
 	return read()
 }
 
-// skipTime lets a command report a missed final limit without waiting for the same server again.
+// skipTime is how long a server is skipped after it missed a final deadline, so that the command can
+// report that without waiting for it again.
 const skipTime = 3 * time.Second
 
-// end turns the driver's error into a *deadline.Error if the wait was given up.
+// end finishes the wait. If the wait timed out, it turns the driver's error into a *deadline.Error.
 func (w *wait) end(err error) error {
 	code := sqlStateOf(err)
 	expired := code == "" && (w.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) // or the driver's connect_timeout
@@ -65,12 +67,13 @@ func (w *wait) end(err error) error {
 	return &deadline.Error{Blockers: blockers, Silent: silent, Err: w.caller.Err()}
 }
 
-// taggedBackendsQuery selects the backends that run the transactions with the tags $1. Each transaction holds an advisory lock
-// on a random tag, because behind a pooler a client does not know its backend.
+// taggedBackendsQuery selects the backends that run the transactions with the tags $1. Each transaction
+// holds an advisory lock on a random tag, because a client behind a pooler does not know its backend.
 const taggedBackendsQuery = `SELECT l.pid FROM pg_catalog.pg_locks AS l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
 	AND (l.classid::bigint << 32 | l.objid::bigint) = ANY ($1::bigint[])`
 
-// watchLocks asks who blocks a transaction if the wait lasts that long. Afterwards the server no longer knows.
+// watchLocks asks which sessions block the transaction, if the wait lasts longer than after. It must ask
+// during the wait, because afterwards the server no longer knows.
 func (w *wait) watchLocks(tag int64, after time.Duration) {
 	found := make(chan string, 1)
 	timer := time.AfterFunc(after, func() { found <- w.endpoint.blockersOf(w.ctx, tag) })
@@ -82,8 +85,8 @@ func (w *wait) watchLocks(tag int64, after time.Duration) {
 	}
 }
 
-// blockersOf is empty if nobody blocks, or if the server cannot be asked. It omits the sessions' statements, which
-// may hold a Todo's text.
+// blockersOf describes the sessions that block a transaction. It returns "" if there are none, or if the
+// server cannot be asked. It omits the sessions' statements, which may contain a Todo's text.
 func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
 	conn, err := e.connect(ctx) // the whole pool may be waiting for the same lock
 	if err != nil {
@@ -99,21 +102,22 @@ func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
 	var sessions []string
 	var pid int64
 	var role, application, state string
-	_, _ = pgx.ForEachRow(rows, []any{&pid, &role, &application, &state}, func() error { // what was read still helps
+	_, _ = pgx.ForEachRow(rows, []any{&pid, &role, &application, &state}, func() error { // a partial list is still useful
 		sessions = append(sessions, fmt.Sprintf("session %d (role %q, application %q%s)", pid, role, application, state))
 		return nil
 	})
 	return strings.Join(sessions, ", ")
 }
 
-// addOrphans notes transactions that may still hold locks although their connection is lost.
+// addOrphans records transactions that may still hold locks although their connection is lost.
 func (e *endpoint) addOrphans(tags ...int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.orphans = append(e.orphans, tags...)
 }
 
-// terminateOrphans terminates those of them that wait for their client. One that is committing is left to finish.
+// terminateOrphans terminates the orphaned transactions that are waiting for their client. One that is
+// committing is left to finish.
 func (e *endpoint) terminateOrphans(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
 	e.mu.Lock()
 	tags := e.orphans
@@ -125,7 +129,7 @@ func (e *endpoint) terminateOrphans(ctx context.Context, conn *pgx.Conn, patienc
 	w := e.startWait(ctx, patience)
 	_, err := conn.Exec(w.ctx, `SELECT pg_terminate_backend(a.pid) FROM pg_catalog.pg_stat_activity AS a
 		WHERE a.wait_event_type = 'Client' AND a.pid IN (`+taggedBackendsQuery+`)`, tags)
-	if err = w.end(err); err == nil || sqlStateOf(err) == codeNoPrivilege { // then the server's own time-out ends them
+	if err = w.end(err); err == nil || sqlStateOf(err) == codeNoPrivilege { // without the privilege, the server's time-out ends them
 		return nil
 	}
 	e.addOrphans(tags...)

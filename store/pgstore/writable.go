@@ -71,10 +71,10 @@ type blocker struct {
 	transaction string
 }
 
-// Writers names the roles of the agents that could commit to the Goal now, and says what stops the
-// others. They are the tenant's runtime roles, or this session's role if it is one of them or there
-// is none. A lock counts once one transaction has held it for the given time. Writers commits nothing, and
-// takes a lock only to try a trigger or constraint that somebody has added.
+// Writers returns the agents' roles that could commit to the Goal now, and what stops the others. The
+// agents' roles are the tenant's runtime roles, or this session's role if it is one of them or there is
+// none. A lock counts as an obstacle once one transaction has held it for the duration patience. Writers
+// commits nothing, and takes a lock only to test a third-party trigger or constraint.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
 	roles, first, guards, err := s.readWriters(ctx)
 	held := first
@@ -92,7 +92,7 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	for _, r := range roles {
 		if r.obstacle == "" {
 			able = append(able, r.name)
-		} else if r.login || !slices.ContainsFunc(roles, func(r writerRole) bool { return r.login }) { // else it is a group
+		} else if r.login || !slices.ContainsFunc(roles, func(r writerRole) bool { return r.login }) { // skip group roles
 			obstacles = append(obstacles, fmt.Sprintf("%s (role %q)", r.obstacle, r.name))
 		}
 	}
@@ -106,7 +106,8 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	return able, obstacles, err
 }
 
-// readWriters reads the agents' roles, the blocking transaction and any added triggers and constraints in one round trip.
+// readWriters reads the agents' roles, the blocking transaction and any third-party triggers and
+// constraints in one round trip.
 func (s *Store) readWriters(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
 	var foreign []string
 	read := false
