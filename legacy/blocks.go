@@ -12,19 +12,19 @@ type Block struct {
 // Blocks cuts the file into blocks whose texts, joined, are the file again. A heading in a code
 // fence or a comment begins no block. The error is a *SyntaxError.
 func (d *Document) Blocks() (blocks []Block, err error) {
-	if err := d.readable(Later); err != nil {
+	if err := d.checkReadable(Later); err != nil {
 		return nil, err
 	}
-	regions, err := d.regions()
+	regions, err := d.findRegions()
 	if err != nil {
 		return nil, err
 	}
-	isHeading := func(i int) bool { return d.visible(Later, i) && hasPrefix(d.text(i), "## ") }
+	isHeading := func(i int) bool { return d.isVisible(Later, i) && hasPrefix(d.lineText(i), "## ") }
 	var end int
 	for start := 0; start < len(d.lines); start = end {
 		b := Block{FrontMatter: d.kinds[start] == kindFrontMatter, Todos: RoleUnknown}
 		if isHeading(start) {
-			b.Heading = strip(d.text(start)[3:])
+			b.Heading = strip(d.lineText(start)[3:])
 		}
 		if len(regions) > 0 && regions[0].start == start {
 			b.Todos, end, regions = regions[0].role, regions[0].end, regions[1:]

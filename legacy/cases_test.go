@@ -40,8 +40,8 @@ func inspectAt(t *testing.T, dir, goal string) *Goal {
 	return g
 }
 
-// found lists findings as "code todo-or-file:line key".
-func found(g *Goal, codes ...string) []string {
+// findingsWithCodes lists findings as "code todo-or-file:line key".
+func findingsWithCodes(g *Goal, codes ...string) []string {
 	var lines []string
 	for _, f := range g.Findings {
 		if len(codes) > 0 && !slices.Contains(codes, f.Code) {
@@ -128,7 +128,7 @@ func TestCase01WrappedTodoAndMetadata(t *testing.T) {
 			t.Errorf("%s: %q", id, got[id])
 		}
 	}
-	expect(t, found(g, CodeKeyRepeated), "metadata_key_repeated todo_wrap_c:20 status")
+	expect(t, findingsWithCodes(g, CodeKeyRepeated), "metadata_key_repeated todo_wrap_c:20 status")
 	expect(t, blocked(g))
 }
 
@@ -138,7 +138,7 @@ func TestCase02TodosInsideFencesAndComments(t *testing.T) {
 		t.Errorf("rows: %v", got)
 	}
 	peer(t, "02-todos-inside-fences-and-comments", mustRead(t, g.Files.State, Release051))
-	expect(t, found(g, CodeLookAlike), "look_alike :5 front_matter", "look_alike todo_fenced:17 fence",
+	expect(t, findingsWithCodes(g, CodeLookAlike), "look_alike :5 front_matter", "look_alike todo_fenced:17 fence",
 		"look_alike todo_a3eb8bb17ff0:23 fence", "look_alike todo_b8186a0140da:27 comment")
 	expect(t, blocked(g))
 }
@@ -156,7 +156,7 @@ func TestCase04ArchivedRowsWithoutRoleOrIndex(t *testing.T) {
 		archived[0].Role != RoleUnknown || archived[1].TodoID != "" {
 		t.Errorf("archived: %+v", archived)
 	}
-	expect(t, found(g, CodeArchivedRole, CodeArchivedIdentity), "archived_without_role todo_s_old:21", "archived_without_identity :23")
+	expect(t, findingsWithCodes(g, CodeArchivedRole, CodeArchivedIdentity), "archived_without_role todo_s_old:21", "archived_without_identity :23")
 	if outside := g.Outside(); len(outside) != 2 {
 		t.Errorf("outside: %v", outside)
 	}
@@ -169,10 +169,10 @@ func TestCase04ArchivedRowsWithoutRoleOrIndex(t *testing.T) {
 func TestCase06LineBreaksPythonKnows(t *testing.T) {
 	g := caseGoal(t, "06-line-breaks-python-knows", "split-goal")
 	peer(t, "06-line-breaks-python-knows", g.Listing)
-	expect(t, found(g, CodeTextCut, CodeTextBroken), "text_cut_at_line_break todo_l_a:11", "text_cut_at_line_break todo_l_b:14",
+	expect(t, findingsWithCodes(g, CodeTextCut, CodeTextBroken), "text_cut_at_line_break todo_l_a:11", "text_cut_at_line_break todo_l_b:14",
 		"text_cut_at_line_break todo_l_c:17", "line_break_in_text todo_l_d:20")
 	for _, f := range g.Findings {
-		if f.Code == CodeTextCut && breakAt(g.Files.State, f.Offset) == 0 {
+		if f.Code == CodeTextCut && lineBreakLength(g.Files.State, f.Offset) == 0 {
 			t.Errorf("offset %d is no line break", f.Offset)
 		}
 	}
@@ -181,14 +181,14 @@ func TestCase06LineBreaksPythonKnows(t *testing.T) {
 func TestCase07AgentIDWithOddWhitespace(t *testing.T) {
 	g := caseGoal(t, "07-agent-id-with-odd-whitespace", "space-goal")
 	peer(t, "07-agent-id-with-odd-whitespace", g.Listing)
-	expect(t, found(g, CodeValueAltered), "metadata_value_altered todo_w_ax:12 claimed_by", "metadata_value_altered todo_w_bx:14 claimed_by",
+	expect(t, findingsWithCodes(g, CodeValueAltered), "metadata_value_altered todo_w_ax:12 claimed_by", "metadata_value_altered todo_w_bx:14 claimed_by",
 		"metadata_value_altered todo_w_cx:16 claimed_by", "metadata_value_altered todo_w_dx:18 claimed_by")
 }
 
 func TestCase08SameIDUnderTwoRoles(t *testing.T) {
 	g := caseGoal(t, "08-same-id-under-two-roles", "twin-goal")
 	peer(t, "08-same-id-under-two-roles", g.Listing)
-	expect(t, found(g, CodeTodoIDTwice), "todo_id_twice todo_twin:11", "todo_id_twice todo_twin:16")
+	expect(t, findingsWithCodes(g, CodeTodoIDTwice), "todo_id_twice todo_twin:11", "todo_id_twice todo_twin:16")
 	if head, err := g.Projection(); err == nil {
 		t.Errorf("a projection: %s", head)
 	}
@@ -215,7 +215,7 @@ func TestCase12ArchivedRevocationMustTravel(t *testing.T) {
 func TestCase14UnknownAndInvalidMetadata(t *testing.T) {
 	g := caseGoal(t, "14-unknown-and-invalid-metadata", "meta-goal")
 	peer(t, "14-unknown-and-invalid-metadata", g.Listing)
-	expect(t, found(g, CodeKeyUnknown, CodeValueInvalid, CodeKeyRepeated, CodeValueAltered),
+	expect(t, findingsWithCodes(g, CodeKeyUnknown, CodeValueInvalid, CodeKeyRepeated, CodeValueAltered),
 		"metadata_key_unknown todo_x_new:12 future_field", "metadata_value_invalid todo_x_bad:14 status",
 		"metadata_value_invalid todo_x_bad:14 action_kind", "metadata_key_repeated todo_x_dup:16 claimed_by")
 	for _, f := range g.Findings {
@@ -250,14 +250,14 @@ func TestCase17TextLongerThan500(t *testing.T) {
 			t.Errorf("text %d has %d characters", i, n)
 		}
 	}
-	expect(t, found(g, CodeTextOver500), "text_over_500 todo_long_a:11")
+	expect(t, findingsWithCodes(g, CodeTextOver500), "text_over_500 todo_long_a:11")
 }
 
 func TestCase19BrokenRegionMarkers(t *testing.T) {
 	for goal, want := range map[string]string{"rg-a": "state_file_unreadable :9 region_unterminated",
 		"rg-b": "state_file_unreadable :14 region_mismatched", "rg-c": "state_file_unreadable :14 region_foreign_content"} {
 		g := caseGoal(t, "19-broken-region-markers", goal)
-		expect(t, found(g), want)
+		expect(t, findingsWithCodes(g), want)
 		if g.Listing != nil {
 			t.Errorf("%s: a partial list", goal)
 		}
@@ -288,7 +288,7 @@ func TestCase21LeaseFromBeforeEpochAndTTL(t *testing.T) {
 
 func TestCase23LeaseExpiredButActiveStatus(t *testing.T) {
 	g := caseGoal(t, "23-lease-expired-but-active-status", "exp-goal")
-	expect(t, found(g, CodeLeaseActive, CodeLeaseExpired), "lease_active todo_ex_run.json:0", "lease_expired_still_active todo_ex_old.json:0")
+	expect(t, findingsWithCodes(g, CodeLeaseActive, CodeLeaseExpired), "lease_active todo_ex_run.json:0", "lease_expired_still_active todo_ex_old.json:0")
 	for _, f := range g.Holds() {
 		if f.Value != "run-1" || strings.Contains(f.Detail, "run-1") {
 			t.Errorf("the key stands in %q, and the host's own value is %q", f.Detail, f.Value)
@@ -316,7 +316,7 @@ func TestCase25LeaseFolderWithStrangers(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := inspectAt(t, dir, "dir-goal")
-	expect(t, found(g, CodeLeaseResidue, CodeLeaseStranger, CodeLeaseMalformed, CodeLeaseTodoDiffers, CodeLeaseNotRegular),
+	expect(t, findingsWithCodes(g, CodeLeaseResidue, CodeLeaseStranger, CodeLeaseMalformed, CodeLeaseTodoDiffers, CodeLeaseNotRegular),
 		"lease_residue .todo_dr_ok.json.140213.tmp:0", "lease_stranger todo_dr_upper.JSON:0",
 		"lease_malformed todo_dr_bad.json:0", "lease_todo_differs todo_dr_wrong.json:0 todo_id", "lease_not_regular todo_dr_link.json:0")
 	if len(blocked(g)) != 3 || len(g.Leases) != 1 {
@@ -326,7 +326,7 @@ func TestCase25LeaseFolderWithStrangers(t *testing.T) {
 
 func TestCase27OverlappingScopesAlreadyThere(t *testing.T) {
 	g := caseGoal(t, "27-overlapping-scopes-already-there", "scope-goal")
-	expect(t, found(g, CodeLeaseOverlap), "lease_scopes_overlap todo_sc_a.json:0 todo_sc_b")
+	expect(t, findingsWithCodes(g, CodeLeaseOverlap), "lease_scopes_overlap todo_sc_a.json:0 todo_sc_b")
 	if len(g.Leases) != 3 {
 		t.Errorf("%d leases", len(g.Leases))
 	}
@@ -340,13 +340,13 @@ func TestOddBetweenTodosAndLeases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, found(inspectAt(t, dir, "demo-small"), CodeLeaseNotClaimant, CodeResumeUnknown))
+	expect(t, findingsWithCodes(inspectAt(t, dir, "demo-small"), CodeLeaseNotClaimant, CodeResumeUnknown))
 	odd := strings.Replace(string(text), "claimed_by=alice", "claimed_by=bob resume_when=todo_done:todo_gone", 1)
 	if err := os.WriteFile(path, []byte(odd), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	g := inspectAt(t, dir, "demo-small")
-	expect(t, found(g, CodeLeaseNotClaimant, CodeResumeUnknown),
+	expect(t, findingsWithCodes(g, CodeLeaseNotClaimant, CodeResumeUnknown),
 		"resume_todo_unknown todo_fce99541009e:24", "lease_owner_not_claimant todo_fce99541009e.json:0")
 	for _, f := range g.Holds() {
 		if f.Code == CodeLeaseNotClaimant || f.Code == CodeResumeUnknown {

@@ -9,28 +9,28 @@ import (
 
 // Classes that LoopX gives to a Todo whose metadata names none.
 const (
-	classWork  = "advancement_task"
-	classWatch = "continuous_monitor"
+	classWork    = "advancement_task"
+	classMonitor = "continuous_monitor"
 )
 
 // Action kinds that decide the class of a Todo by themselves.
 var (
 	workKinds = strings.Fields("advance analyze benchmark_run codex_run compact_blocker_writeback compare execute fix " +
 		"implement rebuild rebuild_score repair run run_eval test validate writeback")
-	watchKinds = strings.Fields("external_evidence monitor observe poll watch")
+	monitorKinds = strings.Fields("external_evidence monitor observe poll watch")
 )
 
-// words are alternatives: one of them has to stand in a text as a word of its own.
-type words []string
+// wordSet are alternatives: one of them has to stand in a text as a word of its own.
+type wordSet []string
 
 // What a Todo waits for, as LoopX 2.1.1 knows it: words in this order, with anything between them.
 var (
-	somebody = words{"owner", "user", "credential", "prerequisite", "evidence"}
+	waitSubjects = wordSet{"owner", "user", "credential", "prerequisite", "evidence"}
 
-	// waits make a Todo a monitor whatever else it says.
-	waits = [][]words{
+	// strongMonitorPatterns make a Todo a monitor whatever else it says.
+	strongMonitorPatterns = [][]wordSet{
 		{{"do not"}, {"launch", "run", "execute", "start"}, {"until"}},
-		{{"only", "just"}, {"after", "when", "once"}, append(words{"approval"}, somebody...)},
+		{{"only", "just"}, {"after", "when", "once"}, append(wordSet{"approval"}, waitSubjects...)},
 		{{"credential", "gcp", "gcs", "gcp_project", "gcp_sa_key", "gs://"},
 			{"missing", "required", "provide", "proof", "prerequisite", "gate", "gated"}},
 		{{"readiness", "proof"}, {"before any formal"}, {"run"}},
@@ -38,16 +38,16 @@ var (
 		{{"route", "input"}, {"absent"}},
 		{{"0"}, {"candidate", "candidates"}},
 	}
-	// watches make it one if it does not speak of work.
-	watches = [][]words{
-		{{"blocked", "gated", "waiting"}, append(words{"substrate", "proof"}, somebody...)},
+	// weakMonitorPatterns make it one if it does not speak of work.
+	weakMonitorPatterns = [][]wordSet{
+		{{"blocked", "gated", "waiting"}, append(wordSet{"substrate", "proof"}, waitSubjects...)},
 		{{"dependency monitor", "observation lane", "monitor-only"}},
 	}
-	watchVerbs = words{"observe", "poll", "watch"}
+	monitorVerbs = wordSet{"observe", "poll", "watch"}
 
-	workVerbs = words(strings.Fields("implement add make fix build wire define compare run execute test validate rebuild repair " +
+	workVerbs = wordSet(strings.Fields("implement add make fix build wire define compare run execute test validate rebuild repair " +
 		"archive publish merge write attribute collect aggregate generate produce materialize rerun repeat eval evaluate score"))
-	workNames = words{"implementation slice", "validation-backed patch", "smoke fixture", "regression suite",
+	workPhrases = wordSet{"implementation slice", "validation-backed patch", "smoke fixture", "regression suite",
 		"readiness scan", "source preflight", "setup-readiness scan"}
 )
 
@@ -56,60 +56,60 @@ var (
 // assumes the class anew. Compared with 2.1.1 in TestAssumedClassIsLoopXs.
 func assumedClass(kind, text string) string {
 	text = strings.ToLower(text)
-	waiting := func(order []words) bool { return inOrder(text, order) }
+	waiting := func(order []wordSet) bool { return containsInOrder(text, order) }
 	switch {
 	case slices.Contains(workKinds, kind):
 		return classWork
-	case slices.Contains(watchKinds, kind), slices.ContainsFunc(waits, waiting):
-		return classWatch
-	case begins(text, workVerbs), inOrder(text, []words{workNames}):
+	case slices.Contains(monitorKinds, kind), slices.ContainsFunc(strongMonitorPatterns, waiting):
+		return classMonitor
+	case startsWithWord(text, workVerbs), containsInOrder(text, []wordSet{workPhrases}):
 		return classWork
-	case begins(text, watchVerbs), slices.ContainsFunc(watches, waiting):
-		return classWatch
+	case startsWithWord(text, monitorVerbs), slices.ContainsFunc(weakMonitorPatterns, waiting):
+		return classMonitor
 	}
 	return classWork
 }
 
-// inOrder reports whether a text has one of each words, in that order.
-func inOrder(text string, order []words) bool {
+// containsInOrder reports whether a text has one of each words, in that order.
+func containsInOrder(text string, order []wordSet) bool {
 	at := 0
 	for _, alternatives := range order {
-		if at = alternatives.endIn(text, at); at < 0 {
+		if at = alternatives.endOfFirstMatch(text, at); at < 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// endIn is where the first of the words ends that stands in text behind a place, -1 for none.
-func (w words) endIn(text string, from int) int {
+// endOfFirstMatch is where the first of the words ends that stands in text behind a place, -1 for none.
+func (w wordSet) endOfFirstMatch(text string, from int) int {
 	first := -1
 	for _, word := range w {
-		if end := endOf(text, word, from); end >= 0 && (first < 0 || end < first) {
+		if end := endOfWord(text, word, from); end >= 0 && (first < 0 || end < first) {
 			first = end
 		}
 	}
 	return first
 }
 
-func endOf(text, word string, from int) int {
+func endOfWord(text, word string, from int) int {
 	for at := from; ; at++ {
 		next := strings.Index(text[at:], word)
 		if next < 0 {
 			return -1
 		}
 		at += next
-		if end := at + len(word); wordEdge(text, at) && wordEdge(text, end) {
+		if end := at + len(word); isWordBoundary(text, at) && isWordBoundary(text, end) {
 			return end
 		}
 	}
 }
 
-// begins reports whether one of the words begins the text, or what follows a colon in it.
-func begins(text string, w words) bool {
+// startsWithWord reports whether one of the words begins the text, or what follows a colon in it.
+func startsWithWord(text string, w wordSet) bool {
 	for rest, more := text, true; more; {
 		for _, word := range w {
-			if hasPrefix(rest, word) && wordEdge(rest, len(word)) {
+			if hasPrefix(rest, word) && isWordBoundary(rest, len(word)) {
 				return true
 			}
 		}
@@ -122,13 +122,13 @@ func begins(text string, w words) bool {
 	return false
 }
 
-// wordEdge reports whether a word of Python's \w begins or ends there.
-func wordEdge(text string, at int) bool {
+// isWordBoundary reports whether a word of Python's \w begins or ends there.
+func isWordBoundary(text string, at int) bool {
 	before, _ := utf8.DecodeLastRuneInString(text[:at])
 	after, _ := utf8.DecodeRuneInString(text[at:])
-	return inWord(before) != inWord(after)
+	return isWordRune(before) != isWordRune(after)
 }
 
-func inWord(r rune) bool {
+func isWordRune(r rune) bool {
 	return r == '_' || r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsNumber(r))
 }

@@ -4,21 +4,21 @@ import "strings"
 
 // inspectConflict reports the first merge conflict. LoopX reads both of its sides as one Goal.
 func (g *Goal) inspectConflict() {
-	if line := g.Document.conflict(); line > 0 {
-		g.note(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
+	if line := g.Document.firstConflictLine(); line > 0 {
+		g.addFinding(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
 	}
 }
 
-// conflict is the line, counted from 1, of the first conflict marker outside code fences, or 0.
+// firstConflictLine is the line, counted from 1, of the first conflict marker outside code fences, or 0.
 // A row of equals signs is no sign of one: it also underlines a heading.
-func (d *Document) conflict() int {
+func (d *Document) firstConflictLine() int {
 	const usual = 7
 	opened := map[int]int{} // lines of markers of another size, which count only in pairs
 	for i, l := range d.lines {
 		if l.end-l.start < usual || d.src[l.start] != '<' && d.src[l.start] != '>' {
 			continue
 		}
-		text := d.text(i)
+		text := d.lineText(i)
 		label := strings.TrimLeft(text, text[:1])
 		size := len(text) - len(label)
 		switch {

@@ -40,7 +40,7 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 			now.Leases, changed = append(now.Leases, head.Record{TodoID: known.TodoID, Text: record.Spell()}), true
 			continue
 		}
-		if last, lease := (Lease{Record: known.Text}), (Lease{Record: now.Leases[i].Text}); !lease.follows(last) {
+		if last, lease := (Lease{Record: known.Text}), (Lease{Record: now.Leases[i].Text}); !lease.isSameOrLater(last) {
 			record := canonical.MapOf(lease.Record)
 			record["lease_epoch"] = strconv.AppendInt(nil, last.Epoch()+lease.Epoch(), 10)
 			record["version"] = strconv.AppendInt(nil, last.Version()+lease.Version(), 10)
@@ -54,7 +54,7 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 	return now.Spell()
 }
 
-// follows reports whether a lease is the last one, or one after it, by its own count.
-func (l Lease) follows(last Lease) bool {
+// isSameOrLater reports whether a lease is the last one, or one after it, by its own count.
+func (l Lease) isSameOrLater(last Lease) bool {
 	return l.Epoch() > last.Epoch() || l.Epoch() == last.Epoch() && l.text("idempotency_key") == last.text("idempotency_key")
 }

@@ -24,15 +24,15 @@ func (f Files) Declarations() []Validation {
 			continue
 		}
 		d := canonical.MapOf(m["declaration"])
-		known = append(known, Validation{Command: d.Text("validation_command"), Argv: spelling(d["validation_command_argv"]),
-			Label: d.Text("validation_label"), TimeoutSeconds: spelling(d["validation_timeout_seconds"])})
+		known = append(known, Validation{Command: d.Text("validation_command"), Argv: tokenText(d["validation_command_argv"]),
+			Label: d.Text("validation_label"), TimeoutSeconds: tokenText(d["validation_timeout_seconds"])})
 	}
 	return known
 }
 
-// spelling is how a value stands in a metadata token: a string as it is, null not at
+// tokenText is how a value stands in a metadata token: a string as it is, null not at
 // all, anything else as JSON.
-func spelling(value []byte) string {
+func tokenText(value []byte) string {
 	switch {
 	case head.Absent(value):
 		return ""

@@ -52,9 +52,9 @@ func (d *Document) Bytes() []byte {
 // Deprecated: Use HandoffMode.
 func (d *Document) Value(reading Reading, key string) string {
 	if reading == Release051 {
-		return d.values051()[key]
+		return d.frontMatter051()[key]
 	}
-	return d.valuesLater()[key]
+	return d.frontMatterLater()[key]
 }
 
 // String names the reading as findings do.

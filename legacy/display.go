@@ -27,7 +27,7 @@ type Shown struct {
 	Vanished []*Row
 }
 
-var revisionPattern = pattern(`^[A-Za-z0-9_.:-]+$`)
+var revisionPattern = lazyRegexp(`^[A-Za-z0-9_.:-]+$`)
 
 // Display renders the Todo sections of a head into a state file as LoopX's projection
 // does after promotion, byte for byte: canonical heading, markers, watermark with the
@@ -42,33 +42,33 @@ func Display(state []byte, head authority.Canonical, revision authority.Revision
 		return Shown{}, &RenderError{Reason: "revision_invalid"}
 	}
 	d := Parse(state)
-	if err := d.readable(Later); err != nil {
+	if err := d.checkReadable(Later); err != nil {
 		return Shown{}, err
 	}
-	regions, err := d.regions()
+	regions, err := d.findRegions()
 	if err != nil {
 		return Shown{}, err
 	}
-	if err := oncePerRole(regions); err != nil {
+	if err := checkOneSectionPerRole(regions); err != nil {
 		return Shown{}, err
 	}
 	before := d.rowsIn(regions)
-	r := renderer{revision: string(revision), newline: d.newline(), known: byDigest(append(validations(before), known...)), digests: map[Role]string{}}
+	r := renderer{revision: string(revision), newline: d.newline(), known: indexByDigest(append(validationsOf(before), known...)), digests: map[Role]string{}}
 	todos := todosOf(head)
-	sections, err := r.sections(todos, slices.ContainsFunc(regions, func(s section) bool { return s.role == RoleArchive }))
+	sections, err := r.renderSections(todos, slices.ContainsFunc(regions, func(s section) bool { return s.role == RoleArchive }))
 	if err != nil {
 		return Shown{}, err
 	}
-	out := replace(d.src, d.spansOf(regions), sections)
-	shown := Shown{State: out, Changed: !bytes.Equal(out, state), Narrative: d.narrative(regions), Todos: len(todos),
-		Sections: r.digests, Vanished: vanished(before, todos)}
-	if err := provenDisplay(shown, todos, sections); err != nil {
+	out := replaceSections(d.src, d.byteRangesOf(regions), sections)
+	shown := Shown{State: out, Changed: !bytes.Equal(out, state), Narrative: d.narrativeDigest(regions), Todos: len(todos),
+		Sections: r.digests, Vanished: rowsNotInHead(before, todos)}
+	if err := verifyDisplay(shown, todos, sections); err != nil {
 		return Shown{}, err
 	}
 	return shown, nil
 }
 
-func oncePerRole(regions []section) error {
+func checkOneSectionPerRole(regions []section) error {
 	seen := map[Role]bool{}
 	for _, r := range regions {
 		if seen[r.role] {
@@ -86,7 +86,7 @@ func oncePerRole(regions []section) error {
 func (d *Document) rowsIn(regions []section) []*Row {
 	l := &Listing{Reading: Later, sections: regions}
 	for i := range regions {
-		d.rows(l, i)
+		d.appendSectionRows(l, i)
 	}
 	for _, row := range l.Rows {
 		row.TodoID = row.Fields.Text("todo_id")
@@ -94,8 +94,8 @@ func (d *Document) rowsIn(regions []section) []*Row {
 	return l.Rows
 }
 
-// validations are the private declarations of rows.
-func validations(rows []*Row) []Validation {
+// validationsOf are the private declarations of rows.
+func validationsOf(rows []*Row) []Validation {
 	var known []Validation
 	for _, row := range rows {
 		if v := row.Validation(); v != (Validation{}) {
@@ -113,7 +113,7 @@ func todosOf(head []byte) []canonical.Map {
 	return todos
 }
 
-func vanished(rows []*Row, todos []canonical.Map) []*Row {
+func rowsNotInHead(rows []*Row, todos []canonical.Map) []*Row {
 	kept := map[string]bool{}
 	for _, todo := range todos {
 		kept[todo.Text("todo_id")] = true
@@ -121,38 +121,38 @@ func vanished(rows []*Row, todos []canonical.Map) []*Row {
 	return slices.DeleteFunc(slices.Clone(rows), func(r *Row) bool { return kept[r.TodoID] })
 }
 
-// extent is a stretch of bytes that a section takes.
-type extent struct {
+// byteRange is a stretch of bytes that a section takes.
+type byteRange struct {
 	role       Role
 	start, end int
 }
 
-func (d *Document) spansOf(regions []section) []extent {
-	var spans []extent
+func (d *Document) byteRangesOf(regions []section) []byteRange {
+	var spans []byteRange
 	for _, r := range regions {
 		end := len(d.src)
 		if r.end < len(d.lines) {
 			end = d.lines[r.end].start
 		}
-		spans = append(spans, extent{r.role, d.lines[r.start].start, end})
+		spans = append(spans, byteRange{r.role, d.lines[r.start].start, end})
 	}
 	return spans
 }
 
-// narrative is the digest of what stands outside sections.
-func (d *Document) narrative(regions []section) authority.Digest {
+// narrativeDigest is the digest of what stands outside sections.
+func (d *Document) narrativeDigest(regions []section) authority.Digest {
 	var prose []byte
 	at := 0
-	for _, s := range d.spansOf(regions) {
+	for _, s := range d.byteRangesOf(regions) {
 		prose = append(prose, d.src[at:s.start]...)
 		at = s.end
 	}
 	return authority.DigestOf(append(prose, d.src[at:]...))
 }
 
-// replace puts sections into the places of the old ones. A section that had none goes
+// replaceSections puts sections into the places of the old ones. A section that had none goes
 // to its neighbour: user before the first, agent behind user, archive behind the last.
-func replace(src []byte, spans []extent, sections map[Role][]byte) []byte {
+func replaceSections(src []byte, spans []byteRange, sections map[Role][]byte) []byte {
 	texts, placed := make([][]byte, len(spans)), map[Role]int{}
 	for i, s := range spans {
 		texts[i], placed[s.role] = sections[s.role], i
@@ -187,19 +187,19 @@ type renderer struct {
 	digests           map[Role]string
 }
 
-func (r *renderer) sections(todos []canonical.Map, archive bool) (map[Role][]byte, error) {
+func (r *renderer) renderSections(todos []canonical.Map, archive bool) (map[Role][]byte, error) {
 	for _, m := range todos {
 		if role := Role(m.Text("role")); role != RoleUser && role != RoleAgent {
 			return nil, &RenderError{Reason: "role_unknown", TodoID: m.Text("todo_id"), Field: "role"}
 		}
 	}
-	byRole := bySection(todos)
+	byRole := groupBySection(todos)
 	sections := map[Role][]byte{}
 	for _, role := range []Role{RoleUser, RoleAgent, RoleArchive} {
 		if role == RoleArchive && !archive && len(byRole[role]) == 0 {
 			continue
 		}
-		rendered, err := r.section(role, byRole[role])
+		rendered, err := r.renderSection(role, byRole[role])
 		if err != nil {
 			return nil, err
 		}
@@ -208,17 +208,17 @@ func (r *renderer) sections(todos []canonical.Map, archive bool) (map[Role][]byt
 	return sections, nil
 }
 
-func (r *renderer) section(role Role, todos []canonical.Map) ([]byte, error) {
-	digest := digestOf(todos)
+func (r *renderer) renderSection(role Role, todos []canonical.Map) ([]byte, error) {
+	digest := sectionDigest(todos)
 	r.digests[role] = digest
 	out := []string{"## " + headingOf(role), regionMarker(role, "begin"),
 		watermarkPrefix + "role=" + string(role) + " provider_revision=" + r.revision + " records_sha256=" + digest + " -->", ""}
 	for _, todo := range todos {
-		private, err := declaration(todo, r.known)
+		private, err := findDeclaration(todo, r.known)
 		if err != nil {
 			return nil, err
 		}
-		rendered, err := lines(todo, private.spelled(), nil)
+		rendered, err := renderTodoLines(todo, private.normalized(), nil)
 		if err != nil {
 			return nil, err
 		}
@@ -228,8 +228,8 @@ func (r *renderer) section(role Role, todos []canonical.Map) ([]byte, error) {
 	return []byte(strings.Join(out, r.newline)), nil
 }
 
-// bySection are the Todos of each section, in display order.
-func bySection(todos []canonical.Map) map[Role][]canonical.Map {
+// groupBySection are the Todos of each section, in display order.
+func groupBySection(todos []canonical.Map) map[Role][]canonical.Map {
 	sections := map[Role][]canonical.Map{}
 	for _, m := range todos {
 		sections[sectionRole(m)] = append(sections[sectionRole(m)], m)
@@ -240,8 +240,8 @@ func bySection(todos []canonical.Map) map[Role][]canonical.Map {
 	return sections
 }
 
-// digestOf is what a watermark says of the records of its section.
-func digestOf(todos []canonical.Map) string {
+// sectionDigest is what a watermark says of the records of its section.
+func sectionDigest(todos []canonical.Map) string {
 	records := make([][]byte, len(todos))
 	for i, todo := range todos { // LoopX drops the fields that are null before it hashes
 		maps.DeleteFunc(todo, func(_ string, value []byte) bool { return string(value) == "null" })
@@ -263,34 +263,34 @@ func inDisplayOrder(todos []canonical.Map) []canonical.Map {
 	})
 }
 
-// provenDisplay reads the result again: the Todos are those of the head, the prose is
+// verifyDisplay reads the result again: the Todos are those of the head, the prose is
 // what it was, and rendering once more changes nothing.
-func provenDisplay(shown Shown, todos []canonical.Map, sections map[Role][]byte) error {
+func verifyDisplay(shown Shown, todos []canonical.Map, sections map[Role][]byte) error {
 	d := Parse(shown.State)
-	regions, err := d.regions()
+	regions, err := d.findRegions()
 	if err != nil {
 		return err
 	}
-	if d.narrative(regions) != shown.Narrative || !bytes.Equal(replace(d.src, d.spansOf(regions), sections), shown.State) {
+	if d.narrativeDigest(regions) != shown.Narrative || !bytes.Equal(replaceSections(d.src, d.byteRangesOf(regions), sections), shown.State) {
 		return &RenderError{Reason: "prose_changed"}
 	}
 	listing, err := d.Read(Later)
 	if err != nil {
 		return err
 	}
-	return sameTodos(listing, todos)
+	return checkSameTodos(listing, todos)
 }
 
-// sameTodos compares rows that were read with the records of a head, as Markdown can
+// checkSameTodos compares rows that were read with the records of a head, as Markdown can
 // show them, each way.
-func sameTodos(listing *Listing, todos []canonical.Map) error {
+func checkSameTodos(listing *Listing, todos []canonical.Map) error {
 	read := map[string]canonical.Map{}
-	for _, row := range listing.entering() {
-		read[row.TodoID] = carried(row.record())
+	for _, row := range listing.importableRows() {
+		read[row.TodoID] = markdownFields(row.record())
 	}
 	for _, todo := range todos {
 		id := todo.Text("todo_id")
-		if field := differingField(read[id], carried(todo)); field != "" {
+		if field := differingField(read[id], markdownFields(todo)); field != "" {
 			return &RenderError{Reason: "parity_mismatch", TodoID: id, Field: field}
 		}
 		delete(read, id)
@@ -323,24 +323,24 @@ type Watermark struct {
 	Records  string // SHA-256 of its records in canonical form
 }
 
-var watermarkPattern = pattern(`^<!-- loopx:todo-section-projection-v0 role=(user|agent|archive) provider_revision=([A-Za-z0-9_.:-]+) records_sha256=([a-f0-9]{64}) -->$`)
+var watermarkPattern = lazyRegexp(`^<!-- loopx:todo-section-projection-v0 role=(user|agent|archive) provider_revision=([A-Za-z0-9_.:-]+) records_sha256=([a-f0-9]{64}) -->$`)
 
 // Watermarks reads what the displayed sections of a state file say of themselves. Whether
 // a display is missing, stale or edited is then a comparison with what Display makes.
 // The error is a *SyntaxError.
 func Watermarks(state []byte) ([]Watermark, error) {
 	d := Parse(state)
-	if err := d.readable(Later); err != nil {
+	if err := d.checkReadable(Later); err != nil {
 		return nil, err
 	}
-	regions, err := d.regions()
+	regions, err := d.findRegions()
 	if err != nil {
 		return nil, err
 	}
 	var marks []Watermark
 	for _, r := range regions {
 		for i := r.start; i < r.bodyEnd; i++ {
-			if m := watermarkPattern().FindStringSubmatch(d.text(i)); m != nil && Role(m[1]) == r.role {
+			if m := watermarkPattern().FindStringSubmatch(d.lineText(i)); m != nil && Role(m[1]) == r.role {
 				marks = append(marks, Watermark{Role: r.role, Revision: authority.Revision(m[2]), Records: m[3]})
 			}
 		}
@@ -355,9 +355,9 @@ func Shows(state []byte, head authority.Canonical) (marks []Watermark, all bool,
 	if err != nil || len(marks) == 0 {
 		return nil, false, err
 	}
-	sections := bySection(todosOf(head))
+	sections := groupBySection(todosOf(head))
 	for _, mark := range marks {
-		if mark.Records != digestOf(sections[mark.Role]) {
+		if mark.Records != sectionDigest(sections[mark.Role]) {
 			return marks, false, nil
 		}
 		delete(sections, mark.Role)
@@ -372,7 +372,7 @@ func Brings(state []byte, goal string, head authority.Canonical) bool {
 	if err != nil {
 		return false
 	}
-	return maps.EqualFunc(bySection(todosOf(imported)), bySection(todosOf(head)), func(a, b []canonical.Map) bool {
-		return digestOf(a) == digestOf(b)
+	return maps.EqualFunc(groupBySection(todosOf(imported)), groupBySection(todosOf(head)), func(a, b []canonical.Map) bool {
+		return sectionDigest(a) == sectionDigest(b)
 	})
 }

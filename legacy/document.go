@@ -24,27 +24,27 @@ type Document struct {
 	src   []byte
 	lines []line
 	kinds []lineKind // of each line, before Todos are looked for
-	// openEnd is the line of a fence or comment that nothing closes, -1 for none.
-	openEnd int
-	// doubtful marks lines inside fences whose opening line Markdown itself would
+	// unclosedLine is the line of a fence or comment that nothing closes, -1 for none.
+	unclosedLine int
+	// inDoubtfulFence marks lines inside fences whose opening line Markdown itself would
 	// not take for one.
-	doubtful map[int]bool
-	frontErr error
+	inDoubtfulFence map[int]bool
+	frontErr        error
 }
 
 // Parse keeps the bytes of a state file and finds out which lines a reader sees. It
 // never fails: whether the Todos can be told is Read's matter.
 func Parse(src []byte) *Document {
-	d := &Document{src: bytes.Clone(src), openEnd: -1, doubtful: map[int]bool{}}
+	d := &Document{src: bytes.Clone(src), unclosedLine: -1, inDoubtfulFence: map[int]bool{}}
 	d.lines = splitLines(d.src)
-	d.look()
+	d.classifyLines()
 	return d
 }
 
-func (d *Document) text(i int) string { return string(d.src[d.lines[i].start:d.lines[i].end]) }
+func (d *Document) lineText(i int) string { return string(d.src[d.lines[i].start:d.lines[i].end]) }
 
-// visible reports whether a reading sees line i.
-func (d *Document) visible(reading Reading, i int) bool {
+// isVisible reports whether a reading sees line i.
+func (d *Document) isVisible(reading Reading, i int) bool {
 	return reading == Release051 || d.kinds[i] == kindProse
 }
 
@@ -57,8 +57,8 @@ func (d *Document) newline() string {
 	return "\n"
 }
 
-// readable refuses what no reading can take.
-func (d *Document) readable(reading Reading) error {
+// checkReadable refuses what no reading can take.
+func (d *Document) checkReadable(reading Reading) error {
 	if !utf8.Valid(d.src) {
 		return &SyntaxError{Reason: "not_utf8"}
 	}

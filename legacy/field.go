@@ -13,10 +13,10 @@ import (
 // in canonical JSON, and how the value becomes a token again. Source: LoopX's
 // metadata schema, 2.1.1; later marks keys that LoopX 0.5.1 does not know.
 type field struct {
-	key   string
-	read  func(token string) []byte // nil: LoopX ignores the token
-	write func(value []byte) (token string, ok bool)
-	later bool
+	key       string
+	read      func(token string) []byte // nil: LoopX ignores the token
+	write     func(value []byte) (token string, ok bool)
+	laterOnly bool
 	// private fields never enter a record: they are commands of this host.
 	private bool
 }
@@ -24,15 +24,15 @@ type field struct {
 // fields stand in the order in which LoopX writes them.
 var fields = []field{
 	{key: "todo_id", read: readTodoID},
-	{key: "status", read: oneOf("open", "done", "blocked", "deferred")},
-	{key: "role", read: oneOf("user", "agent"), later: true},
-	{key: "task_class", read: oneOf("advancement_task", "continuous_monitor", "user_gate", "user_action", "blocker")},
-	{key: "action_kind", read: matching(pattern(`^[a-z][a-z0-9_-]{0,63}$`))},
-	{key: "task_domain", read: matching(pattern(`^[a-z][a-z0-9_.-]{0,63}$`))},
-	{key: "capability_binding_ref", read: matching(pattern(`^[a-z][a-z0-9_.-]{0,31}:[a-z][a-z0-9_.:-]{2,95}$`))},
+	{key: "status", read: enumReader("open", "done", "blocked", "deferred")},
+	{key: "role", read: enumReader("user", "agent"), laterOnly: true},
+	{key: "task_class", read: enumReader("advancement_task", "continuous_monitor", "user_gate", "user_action", "blocker")},
+	{key: "action_kind", read: patternReader(lazyRegexp(`^[a-z][a-z0-9_-]{0,63}$`))},
+	{key: "task_domain", read: patternReader(lazyRegexp(`^[a-z][a-z0-9_.-]{0,63}$`))},
+	{key: "capability_binding_ref", read: patternReader(lazyRegexp(`^[a-z][a-z0-9_.-]{0,31}:[a-z][a-z0-9_.:-]{2,95}$`))},
 	{key: "task_repository", read: readRepository},
-	{key: "continuation_policy", read: oneOf("independent_handoff", "same_agent_non_delivery")},
-	{key: "removed_continuation_policy", read: oneOf("primary_review", "review_handoff"), later: true},
+	{key: "continuation_policy", read: enumReader("independent_handoff", "same_agent_non_delivery")},
+	{key: "removed_continuation_policy", read: enumReader("primary_review", "review_handoff"), laterOnly: true},
 	{key: "required_write_scopes", read: readWriteScopes, write: writeList},
 	{key: "required_capabilities", read: readCapabilities, write: writeList},
 	{key: "target_capabilities", read: readCapabilities, write: writeList},
@@ -42,22 +42,22 @@ var fields = []field{
 	{key: "decision_outcome", read: readDecision},
 	{key: "decision_scope_outcomes", read: readOutcomes, write: writeOutcomes},
 	{key: "claimed_by", read: readAgent},
-	{key: "last_actor_agent_id", read: readAgent, later: true},
+	{key: "last_actor_agent_id", read: readAgent, laterOnly: true},
 	{key: "bound_agent", read: readAgent},
-	{key: "goal_bound", read: readGate, write: writeWord},
+	{key: "goal_bound", read: readGate, write: writeScalar},
 	{key: "blocks_agent", read: readAgent},
 	{key: "excluded_agents", read: readExcluded, write: writeList},
-	{key: "global_gate", read: readGate, write: writeWord},
+	{key: "global_gate", read: readGate, write: writeScalar},
 	{key: "unblocks_todo_id", read: readTodoID},
 	{key: "successor_todo_ids", read: readTodoIDs, write: writeList},
-	{key: "completion_continuation", read: oneOf("active_goal", "successor", "no_followup")},
-	{key: "completion_recovery", read: oneOf("same_turn_terminal_closeout", "lifecycle_reentry_terminal_closeout")},
+	{key: "completion_continuation", read: enumReader("active_goal", "successor", "no_followup")},
+	{key: "completion_recovery", read: enumReader("same_turn_terminal_closeout", "lifecycle_reentry_terminal_closeout")},
 	{key: "replan_obligation_id", read: readReplan},
 	{key: "resume_when", read: readResume},
-	{key: "resume_monitor_generation", read: readGeneration, write: writeWord, later: true},
-	{key: "no_followup", read: readNoFollowup, write: writeWord},
+	{key: "resume_monitor_generation", read: readGeneration, write: writeScalar, laterOnly: true},
+	{key: "no_followup", read: readNoFollowup, write: writeScalar},
 	{key: "target_key", read: readText},
-	{key: "monitor_effect_id", read: readText, later: true},
+	{key: "monitor_effect_id", read: readText, laterOnly: true},
 	{key: "cadence", read: readText},
 	{key: "next_due_at", read: readText},
 	{key: "expires_at", read: readText},
@@ -65,7 +65,7 @@ var fields = []field{
 	{key: "result_hash", read: readText},
 	{key: "consecutive_no_change", read: readText},
 	{key: "material_change", read: readText},
-	{key: "material_change_generation", read: readGeneration, write: writeWord, later: true},
+	{key: "material_change_generation", read: readGeneration, write: writeScalar, laterOnly: true},
 	{key: "max_no_change_before_replan", read: readText},
 	{key: "watch_only", read: readText},
 	{key: "note", read: readText},
@@ -74,7 +74,7 @@ var fields = []field{
 	{key: "completed_at", read: readText},
 	{key: "updated_at", read: readText},
 	{key: "completion_turn_key", read: readText},
-	{key: "completion_receipt_id", read: readText, later: true},
+	{key: "completion_receipt_id", read: readText, laterOnly: true},
 	{key: "validation_command", read: readText, private: true},
 	{key: "validation_command_argv", read: readText, private: true},
 	{key: "validation_label", read: readText, private: true},
@@ -83,16 +83,16 @@ var fields = []field{
 }
 
 var (
-	readTodoID   = matching(todoIDPattern)
-	readDecision = oneOf("approve", "reject", "cancel")
+	readTodoID   = patternReader(todoIDPattern)
+	readDecision = enumReader("approve", "reject", "cancel")
 )
 
-var todoIDPattern = pattern(`^todo_[a-z0-9_-]{3,64}$`)
+var todoIDPattern = lazyRegexp(`^todo_[a-z0-9_-]{3,64}$`)
 
 // fieldOf finds a key that a reading knows.
 func fieldOf(reading Reading, key string) *field {
 	i := slices.IndexFunc(fields, func(f field) bool { return f.key == key })
-	if i < 0 || reading == Release051 && fields[i].later {
+	if i < 0 || reading == Release051 && fields[i].laterOnly {
 		return nil
 	}
 	return &fields[i]
@@ -119,8 +119,8 @@ func readField(reading Reading, key, token string) (string, []byte) {
 	return key, value
 }
 
-// token spells a value; ok is false for one that reads back as something else.
-func (f *field) token(value []byte) (token string, ok bool) {
+// encodeToken spells a value; ok is false for one that reads back as something else.
+func (f *field) encodeToken(value []byte) (token string, ok bool) {
 	write := f.write
 	if write == nil {
 		write = writeString
@@ -129,18 +129,18 @@ func (f *field) token(value []byte) (token string, ok bool) {
 	return token, ok && token == compact(token) && string(f.read(token)) == string(value)
 }
 
-func literal(s string) []byte { return canonical.AppendString(make([]byte, 0, len(s)+2), s) }
+func jsonString(s string) []byte { return canonical.AppendString(make([]byte, 0, len(s)+2), s) }
 
-func matching(shape func() *regexp.Regexp) func(string) []byte {
-	return func(token string) []byte { return readText(shaped(shape, lower(strip(token)))) }
+func patternReader(shape func() *regexp.Regexp) func(string) []byte {
+	return func(token string) []byte { return readText(matchOrEmpty(shape, lower(strip(token)))) }
 }
 
-func oneOf(words ...string) func(string) []byte {
+func enumReader(words ...string) func(string) []byte {
 	return func(token string) []byte {
 		if token = lower(strip(token)); !slices.Contains(words, token) {
 			return nil
 		}
-		return literal(token)
+		return jsonString(token)
 	}
 }
 
@@ -148,37 +148,37 @@ func readText(token string) []byte {
 	if token == "" {
 		return nil
 	}
-	return literal(token)
+	return jsonString(token)
 }
 
-var replanPattern = pattern(`^replan-[a-f0-9]{16}$`)
+var replanPattern = lazyRegexp(`^replan-[a-f0-9]{16}$`)
 
-func readReplan(token string) []byte { return readText(shaped(replanPattern, token)) }
+func readReplan(token string) []byte { return readText(matchOrEmpty(replanPattern, token)) }
 
-var agentPattern = pattern(`^[a-z][a-z0-9_.:@-]{0,79}$`)
+var agentPattern = lazyRegexp(`^[a-z][a-z0-9_.:@-]{0,79}$`)
 
-func agent(token string) string {
-	return shaped(agentPattern, strings.ReplaceAll(lower(compact(token)), " ", "-"))
+func normalizeAgent(token string) string {
+	return matchOrEmpty(agentPattern, strings.ReplaceAll(lower(compact(token)), " ", "-"))
 }
 
-// shaped is a text of that shape, or nothing.
-func shaped(shape func() *regexp.Regexp, text string) string {
+// matchOrEmpty is a text of that shape, or nothing.
+func matchOrEmpty(shape func() *regexp.Regexp, text string) string {
 	if !shape().MatchString(text) {
 		return ""
 	}
 	return text
 }
 
-func readAgent(token string) []byte { return readText(agent(token)) }
+func readAgent(token string) []byte { return readText(normalizeAgent(token)) }
 
 func readExcluded(token string) []byte {
-	names := each(strings.Split(token, ","), agent)
+	names := normalizeItems(strings.Split(token, ","), normalizeAgent)
 	slices.Sort(names)
-	return list(names)
+	return distinctJSONList(names)
 }
 
-// each reads the parts of a list; those that read as nothing fall out.
-func each(parts []string, read func(string) string) []string {
+// normalizeItems reads the parts of a list; those that read as nothing fall out.
+func normalizeItems(parts []string, read func(string) string) []string {
 	var found []string
 	for _, part := range parts {
 		if item := read(part); item != "" {
@@ -188,8 +188,8 @@ func each(parts []string, read func(string) string) []string {
 	return found
 }
 
-// list spells an ordered list of distinct strings; nil when it is empty.
-func list(items []string) []byte {
+// distinctJSONList spells an ordered list of distinct strings; nil when it is empty.
+func distinctJSONList(items []string) []byte {
 	var distinct []string
 	for _, item := range items {
 		if !slices.Contains(distinct, item) {
@@ -202,17 +202,17 @@ func list(items []string) []byte {
 	return canonical.ListOfTexts(distinct)
 }
 
-// parts splits a list as LoopX does, at comma, semicolon and bar.
-func parts(token string) []string {
+// splitList splits a list as LoopX does, at comma, semicolon and bar.
+func splitList(token string) []string {
 	return strings.FieldsFunc(token, func(r rune) bool { return r == ',' || r == ';' || r == '|' })
 }
 
-const scopeLength = 160 // code points
+const maxScopeLength = 160 // code points
 
 func readWriteScopes(token string) []byte {
-	return list(each(parts(token), func(part string) string {
+	return distinctJSONList(normalizeItems(splitList(token), func(part string) string {
 		scope := compact(part)
-		if len([]rune(scope)) > scopeLength || hasPrefix(scope, "/") || hasPrefix(scope, "~") ||
+		if len([]rune(scope)) > maxScopeLength || hasPrefix(scope, "/") || hasPrefix(scope, "~") ||
 			slices.Contains(strings.Split(scope, "/"), "..") || strings.ContainsFunc(scope, isSpace) || strings.ContainsAny(scope, "<>") {
 			return ""
 		}
@@ -220,34 +220,36 @@ func readWriteScopes(token string) []byte {
 	}))
 }
 
-var capabilityPattern = pattern(`^[a-z][a-z0-9_:-]{0,63}$`)
+var capabilityPattern = lazyRegexp(`^[a-z][a-z0-9_:-]{0,63}$`)
 
 func readCapabilities(token string) []byte {
-	return list(each(parts(token), func(part string) string {
-		return shaped(capabilityPattern, strings.NewReplacer("-", "_", " ", "_").Replace(lower(compact(part))))
+	return distinctJSONList(normalizeItems(splitList(token), func(part string) string {
+		return matchOrEmpty(capabilityPattern, strings.NewReplacer("-", "_", " ", "_").Replace(lower(compact(part))))
 	}))
 }
 
-var nodePattern = pattern(`^[A-Za-z][A-Za-z0-9_.:-]{0,95}$`)
+var nodePattern = lazyRegexp(`^[A-Za-z][A-Za-z0-9_.:-]{0,95}$`)
 
 func readNodeRefs(token string) []byte {
-	return list(each(parts(token), func(part string) string { return shaped(nodePattern, compact(part)) }))
+	return distinctJSONList(normalizeItems(splitList(token), func(part string) string { return matchOrEmpty(nodePattern, compact(part)) }))
 }
 
 // firstElements cuts a canonical list.
 func firstElements(value []byte, n int) []byte {
 	texts := canonical.Texts(value)
-	return list(texts[:min(n, len(texts))])
+	return distinctJSONList(texts[:min(n, len(texts))])
 }
 
-func readGate(token string) []byte { return truth(lower(compact(token)), "global_gate", "global-gate") }
+func readGate(token string) []byte {
+	return parseBool(lower(compact(token)), "global_gate", "global-gate")
+}
 
 func readNoFollowup(token string) []byte {
-	return truth(lower(strip(token)), "no_followup", "no-followup")
+	return parseBool(lower(strip(token)), "no_followup", "no-followup")
 }
 
-// truth reads yes and no; the names of the field itself are a yes too.
-func truth(word string, itself ...string) []byte {
+// parseBool reads yes and no; the names of the field itself are a yes too.
+func parseBool(word string, itself ...string) []byte {
 	switch {
 	case slices.Contains(itself, word), slices.Contains([]string{"1", "true", "yes", "y"}, word):
 		return []byte("true")
@@ -257,7 +259,7 @@ func truth(word string, itself ...string) []byte {
 	return nil
 }
 
-var generationPattern = pattern(`^\+?[0-9]+(_[0-9]+)*$`)
+var generationPattern = lazyRegexp(`^\+?[0-9]+(_[0-9]+)*$`)
 
 // readGeneration: a count that is a number in the record, spelled as Python spells
 // integers. One beyond 15 digits would not survive JavaScript and is refused here.
@@ -277,8 +279,8 @@ func writeString(value []byte) (string, bool) {
 	return canonical.Text(value), canonical.Kind(value) == canonical.String
 }
 
-// writeWord spells true, false and numbers as they are.
-func writeWord(value []byte) (string, bool) {
+// writeScalar spells true, false and numbers as they are.
+func writeScalar(value []byte) (string, bool) {
 	kind := canonical.Kind(value)
 	return string(value), kind == canonical.Bool || kind == canonical.Number
 }

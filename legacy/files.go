@@ -55,13 +55,13 @@ type EventLog struct {
 // that a writer at work is an error and not half an answer. It refuses files
 // beyond the limits in docs/locations.md, with which no migration begins.
 func Load(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
-	return admitted.load(place, stateFile, logs)
+	return admissionLimits.load(place, stateFile, logs)
 }
 
 // LoadUnlimited is Load for a Goal whose migration has begun. An earlier release may have
 // admitted larger files, and a state file grows after its Goal has moved.
 func LoadUnlimited(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
-	return begun.load(place, stateFile, logs)
+	return inProgressLimits.load(place, stateFile, logs)
 }
 
 func (l limits) load(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
@@ -92,7 +92,7 @@ func (l limits) loadOnce(place authority.Place, stateFile string, logs map[strin
 	if err != nil {
 		return f, err
 	}
-	if f.LockHolder, err = optional(system.HolderPath(stateFile + ".lock")); err != nil {
+	if f.LockHolder, err = readOptionalFile(system.HolderPath(stateFile + ".lock")); err != nil {
 		return f, err
 	}
 	if f.Leases, err = l.readFolder(place.LeaseDir()); err != nil {
@@ -109,11 +109,11 @@ func (l limits) loadOnce(place authority.Place, stateFile string, logs map[strin
 		}
 		f.Validations = append(f.Validations, found...)
 	}
-	f.EventLogs, err = eventLogs(stateFile, logs)
+	f.EventLogs, err = findEventLogs(stateFile, logs)
 	return f, err
 }
 
-func eventLogs(stateFile string, logs map[string]string) ([]EventLog, error) {
+func findEventLogs(stateFile string, logs map[string]string) ([]EventLog, error) {
 	candidates := map[string]string{"events.jsonl": filepath.Join(filepath.Dir(stateFile), "events.jsonl")}
 	for key, path := range logs {
 		candidates[key] = path
@@ -133,7 +133,7 @@ func eventLogs(stateFile string, logs map[string]string) ([]EventLog, error) {
 	return found, nil
 }
 
-func optional(path string) ([]byte, error) {
+func readOptionalFile(path string) ([]byte, error) {
 	text, err := system.ReadAtMost(path, system.MaxMarker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -141,8 +141,8 @@ func optional(path string) ([]byte, error) {
 	return text, err
 }
 
-// litterName matches what operating systems and editors leave in any folder that they open.
-var litterName = pattern(`^(\._.*|\.#.*|#.*#|\..*\.sw[a-p]|.*~|.*:Zone\.Identifier|\.DS_Store|\.directory|(?i:thumbs\.db|desktop\.ini))$`)
+// junkFileName matches what operating systems and editors leave in any folder that they open.
+var junkFileName = lazyRegexp(`^(\._.*|\.#.*|#.*#|\..*\.sw[a-p]|.*~|.*:Zone\.Identifier|\.DS_Store|\.directory|(?i:thumbs\.db|desktop\.ini))$`)
 
 // readFolder reads a folder by name. Links are not followed, also not when one is put in
 // the place of a file between the look and the read.
@@ -157,7 +157,7 @@ func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 	var entries []LeaseEntry
 	size := 0
 	for _, found := range listed {
-		if litterName().MatchString(found.Name()) {
+		if junkFileName().MatchString(found.Name()) {
 			continue
 		}
 		e := LeaseEntry{Name: found.Name(), Regular: found.Type().IsRegular(), Folder: found.IsDir()}
@@ -166,7 +166,7 @@ func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 			if record {
 				limit = l.lease
 			}
-			e.Bytes, err = readPlain(system.HolderPath(filepath.Join(dir, e.Name)), limit)
+			e.Bytes, err = readNoFollow(system.HolderPath(filepath.Join(dir, e.Name)), limit)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue // a lock or a temporary file, also of a writer that a fence refuses; Load notices a lease
 			}
@@ -185,7 +185,7 @@ func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 	return entries, nil
 }
 
-func readPlain(path string, limit int) ([]byte, error) {
+func readNoFollow(path string, limit int) ([]byte, error) {
 	f, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return nil, err
@@ -198,17 +198,17 @@ func readPlain(path string, limit int) ([]byte, error) {
 // records and their lifecycle fences. Lock files and residue do not enter. A freeze
 // compares it before and after it fences.
 func (f Files) Digest() authority.Digest {
-	m := canonical.Map{"state": literal(authority.DigestOf(f.State).String()), "state_missing": boolean(f.StateMissing)}
+	m := canonical.Map{"state": jsonString(authority.DigestOf(f.State).String()), "state_missing": jsonBool(f.StateMissing)}
 	leases := canonical.Map{}
 	for _, e := range f.Leases {
-		if code, _, _ := judgeEntry(e); code != CodeLeaseResidue && code != CodeLeaseStranger {
-			leases[e.Name] = literal(authority.DigestOf(e.Bytes).String())
+		if code, _, _ := classifyLeaseEntry(e); code != CodeLeaseResidue && code != CodeLeaseStranger {
+			leases[e.Name] = jsonString(authority.DigestOf(e.Bytes).String())
 		}
 	}
 	m["leases"] = leases.Spell()
 	fences := canonical.Map{}
 	for _, e := range f.LifecycleFences {
-		fences[e.Name] = literal(authority.DigestOf(e.Bytes).String())
+		fences[e.Name] = jsonString(authority.DigestOf(e.Bytes).String())
 	}
 	m["lifecycle_fences"] = fences.Spell()
 	for _, log := range f.EventLogs {

@@ -24,8 +24,8 @@ func readFile(t testing.TB, path string) []byte {
 	return text
 }
 
-// one is the single file that matches a pattern.
-func one(t testing.TB, pattern string) string {
+// globOne is the single file that matches a pattern.
+func globOne(t testing.TB, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) != 1 {
@@ -36,13 +36,13 @@ func one(t testing.TB, pattern string) string {
 
 func stateOf(t testing.TB, goal string) []byte {
 	t.Helper()
-	return readFile(t, one(t, fixtures+"legacy/"+goal+"/project/.codex/goals/*/ACTIVE_GOAL_STATE.md"))
+	return readFile(t, globOne(t, fixtures+"legacy/"+goal+"/project/.codex/goals/*/ACTIVE_GOAL_STATE.md"))
 }
 
 // caseState is the state file of a case, of the Goal named or the only one.
 func caseState(t testing.TB, name string) []byte {
 	t.Helper()
-	return readFile(t, one(t, "../testdata/cases/"+name+"/goal/project/.codex/goals/*/ACTIVE_GOAL_STATE.md"))
+	return readFile(t, globOne(t, "../testdata/cases/"+name+"/goal/project/.codex/goals/*/ACTIVE_GOAL_STATE.md"))
 }
 
 func decode[T any](t testing.TB, path string) T {

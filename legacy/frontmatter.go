@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// values051 takes what stands between the first two "---" of the whole text, wherever
+// frontMatter051 takes what stands between the first two "---" of the whole text, wherever
 // they are. Of a key that comes twice the later one counts.
-func (d *Document) values051() map[string]string {
+func (d *Document) frontMatter051() map[string]string {
 	text := strings.ReplaceAll(strings.ReplaceAll(string(d.src), "\r\n", "\n"), "\r", "\n")
 	parts := strings.SplitN(text, "---", 3)
 	values := map[string]string{}
@@ -26,10 +26,10 @@ func (d *Document) values051() map[string]string {
 	return values
 }
 
-// valuesLater takes the lines between a first line "---" and the next line "---",
+// frontMatterLater takes the lines between a first line "---" and the next line "---",
 // blanks behind them allowed. Only LF ends a line; a value that is a JSON string
 // literal is decoded as one.
-func (d *Document) valuesLater() map[string]string {
+func (d *Document) frontMatterLater() map[string]string {
 	values := map[string]string{}
 	rest, found := afterDashes(string(d.src))
 	if !found {
@@ -49,7 +49,7 @@ func (d *Document) valuesLater() map[string]string {
 	for _, text := range pending {
 		key, value, found := strings.Cut(text, ":")
 		if found {
-			values[strip(key)] = frontValue(strip(value))
+			values[strip(key)] = decodeFrontMatterValue(strip(value))
 		}
 	}
 	return values
@@ -73,7 +73,7 @@ func afterDashes(text string) (string, bool) {
 	return "", false
 }
 
-func frontValue(value string) string {
+func decodeFrontMatterValue(value string) string {
 	if hasPrefix(value, `"`) {
 		if decoded, err := canonical.ParseString([]byte(value)); err == nil {
 			return decoded
@@ -96,8 +96,8 @@ func InMode(state []byte, mode string) []byte {
 	return append([]byte("---\n"+line+"---\n"), state...)
 }
 
-// mode is the handoff mode of a head of these files.
-func (f Files) mode(d *Document) string {
+// handoffMode is the handoff mode of a head of these files.
+func (f Files) handoffMode(d *Document) string {
 	named, _ := d.HandoffMode(Later)
 	return cmp.Or(f.Mode, named)
 }
@@ -106,9 +106,9 @@ func (f Files) mode(d *Document) string {
 // ok is false for a value that LoopX refuses (invalid_handoff_mode). LoopX 0.5.1 has two
 // readers of front matter that disagree; of the mode the one decides that is followed here.
 func (d *Document) HandoffMode(reading Reading) (mode string, ok bool) {
-	values := d.valuesLater
+	values := d.frontMatterLater
 	if reading == Release051 {
-		values = d.values051
+		values = d.frontMatter051
 	}
 	switch mode = values()["handoff_mode"]; mode {
 	case "":

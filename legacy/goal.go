@@ -21,7 +21,7 @@ type Goal struct {
 	Findings []Finding
 	Clock    time.Time // against which leases were judged
 
-	unlisted []unlisted
+	unlisted []unlistedRow
 }
 
 // Inspect judges the files. It never fails: what cannot be read is a finding.
@@ -31,22 +31,22 @@ func Inspect(files Files, now time.Time) *Goal {
 	g.Leases, g.Findings = appendLeases(g.Findings, files)
 	active, claimants := g.activeIDs(), g.claimants()
 	for _, lease := range g.Leases {
-		if f := judgeLease(lease, now); f != nil {
+		if f := activeLeaseFinding(lease, now); f != nil {
 			g.Findings = append(g.Findings, *f)
 			if claimant := claimants[lease.TodoID]; claimant != "" && claimant != lease.Owner() {
-				g.note(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
+				g.addFinding(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
 					Detail: "one agent claimed the Todo and another one holds its lease: the claim blocks what the holder does"})
 			}
 		}
 		if g.Listing != nil && !active[lease.TodoID] {
-			g.note(Finding{Code: CodeLeaseOutside, File: lease.File, TodoID: lease.TodoID,
+			g.addFinding(Finding{Code: CodeLeaseOutside, File: lease.File, TodoID: lease.TodoID,
 				Detail: "its Todo is archived or gone; the file stays where it is and keeps its epoch"})
 		}
 	}
-	g.Findings = append(g.Findings, overlaps(g.Leases)...)
+	g.Findings = append(g.Findings, findOverlaps(g.Leases)...)
 	for _, log := range files.EventLogs {
 		if log.Size > 0 {
-			g.note(Finding{Code: CodeEventLog, Weight: Blocking, Key: log.Name,
+			g.addFinding(Finding{Code: CodeEventLog, Weight: Blocking, Key: log.Name,
 				Detail: "a Todo event log overrides the Markdown; LoopX has retired it and refuses"})
 		}
 	}
@@ -71,7 +71,7 @@ func appendLeases(findings []Finding, files Files) ([]Lease, []Finding) {
 	leases, found := parseLeases(files.Goal, files.Leases)
 	findings = append(findings, found...)
 	for _, e := range files.LifecycleFences {
-		if code, detail := judgeLifecycleFence(e); code != "" {
+		if code, detail := checkLifecycleFence(e); code != "" {
 			findings = append(findings, Finding{Code: code, Weight: Blocking, File: ".lifecycle-fences/" + e.Name, Detail: detail})
 		}
 	}
@@ -80,7 +80,7 @@ func appendLeases(findings []Finding, files Files) ([]Lease, []Finding) {
 
 // judgeLifecycleFence: a receipt task_lease_fence_receipt_v0 that is not closed is a
 // writer between its lease and its Todo.
-func judgeLifecycleFence(e LeaseEntry) (code, detail string) {
+func checkLifecycleFence(e LeaseEntry) (code, detail string) {
 	if residueName().MatchString(e.Name) || lockName().MatchString(e.Name) {
 		return "", ""
 	}
@@ -96,7 +96,7 @@ func judgeLifecycleFence(e LeaseEntry) (code, detail string) {
 	return CodeLeaseFenceHeld, "a writer holds a lease for a change that is not finished: " + receipt.State
 }
 
-func (g *Goal) note(f Finding) { g.Findings = append(g.Findings, f) }
+func (g *Goal) addFinding(f Finding) { g.Findings = append(g.Findings, f) }
 
 func (g *Goal) activeIDs() map[string]bool {
 	ids := map[string]bool{}
@@ -138,7 +138,7 @@ func (g *Goal) Counts() Counts {
 		switch {
 		case !row.Archived:
 			c.Active[row.Role][row.Status]++
-		case row.enters():
+		case row.isImportable():
 			c.Archived[row.Status]++
 		default:
 			c.Archived[row.Status]++
@@ -148,9 +148,9 @@ func (g *Goal) Counts() Counts {
 	return c
 }
 
-// enters reports whether a row can be in a head: an archived one needs an identity
+// isImportable reports whether a row can be in a head: an archived one needs an identity
 // and a role.
-func (r *Row) enters() bool {
+func (r *Row) isImportable() bool {
 	_, known := r.RoleKnown()
 	return known && r.TodoID != ""
 }
@@ -190,12 +190,12 @@ func (g *Goal) Projection() (authority.Canonical, error) {
 			leases = append(leases, lease.Record)
 		}
 	}
-	return head.New(g.Files.Goal, g.Files.mode(g.Document), recordsOf(g.Listing), canonical.List(leases...)), nil
+	return head.New(g.Files.Goal, g.Files.handoffMode(g.Document), cachedTodoRecords(g.Listing), canonical.List(leases...)), nil
 }
 
-// todos is the list of records that enter a head, by id.
-func (l *Listing) todos() []byte {
-	rows := l.entering()
+// encodeTodos is the list of records that enter a head, by id.
+func (l *Listing) encodeTodos() []byte {
+	rows := l.importableRows()
 	slices.SortFunc(rows, func(a, b *Row) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
 	var todos [][]byte
 	for _, row := range rows {
@@ -216,5 +216,5 @@ func (g *Goal) Outside() []*Row {
 	if g.Listing == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(g.Listing.Rows), (*Row).enters)
+	return slices.DeleteFunc(slices.Clone(g.Listing.Rows), (*Row).isImportable)
 }

@@ -110,7 +110,7 @@ func fixtureGoal(t testing.TB, name, goal string) *Goal {
 // TestInspectOfFixtures: the holds of Goals with a known trap. Counts were taken with grep.
 func TestInspectOfFixtures(t *testing.T) {
 	fence := fixtureGoal(t, "fencetrap", "demo-fence")
-	hidden := found(fence, CodeHiddenTodo)
+	hidden := findingsWithCodes(fence, CodeHiddenTodo)
 	if len(hidden) != 41 { // 40 agent Todos behind the fence and the example before them
 		t.Errorf("%d hidden Todos", len(hidden))
 	}
@@ -123,11 +123,11 @@ func TestInspectOfFixtures(t *testing.T) {
 		c.Outside != 0 || c.Leases["active"]+c.Leases["released"] != 25 {
 		t.Errorf("%+v", c)
 	}
-	if got := found(complex, CodeArchivedRole, CodeArchivedDecision); len(got) != 0 || len(complex.Outside()) != 0 {
+	if got := findingsWithCodes(complex, CodeArchivedRole, CodeArchivedDecision); len(got) != 0 || len(complex.Outside()) != 0 {
 		t.Errorf("%v, outside %d", got, len(complex.Outside()))
 	}
 	recreate := fixtureGoal(t, "recreate", "demo-recreate")
-	expect(t, found(recreate, CodeTodoIDTwice), "todo_id_twice todo_6463dd6e56dc:19", "todo_id_twice todo_6463dd6e56dc:34")
+	expect(t, findingsWithCodes(recreate, CodeTodoIDTwice), "todo_id_twice todo_6463dd6e56dc:19", "todo_id_twice todo_6463dd6e56dc:34")
 }
 
 // TestHostileFiles: what a crash or an editor leaves is named, and never read as little.
@@ -149,7 +149,7 @@ func TestHostileFiles(t *testing.T) {
 		g := Inspect(Files{Goal: "demo-small", State: []byte(try.state)}, caseClock)
 		f := slices.IndexFunc(g.Findings, func(f Finding) bool { return f.Code == try.code })
 		if f < 0 || g.Findings[f].Weight != Blocking {
-			t.Errorf("%s: %v", name, found(g))
+			t.Errorf("%s: %v", name, findingsWithCodes(g))
 		}
 		if head, err := g.Projection(); err == nil {
 			t.Errorf("%s: a projection %s", name, head)
@@ -165,7 +165,7 @@ func TestSecondSection(t *testing.T) {
 	if row.TodoID != "todo_further" || row.Index != 5 || row.Section != HeadingAgent {
 		t.Errorf("%+v", row)
 	}
-	expect(t, found(g, CodeSectionRepeated), "section_repeated :37 agent")
+	expect(t, findingsWithCodes(g, CodeSectionRepeated), "section_repeated :37 agent")
 }
 
 func TestFilesDigestAndEventLog(t *testing.T) {
@@ -184,7 +184,7 @@ func TestFilesDigestAndEventLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, found(Inspect(files, caseClock)), "event_log_overrides :0 events.jsonl")
+	expect(t, findingsWithCodes(Inspect(files, caseClock)), "event_log_overrides :0 events.jsonl")
 	before := files.Digest()
 	files.Leases = []LeaseEntry{{Name: ".x.json.1.tmp", Regular: true}}
 	if files.Digest() != before {
@@ -249,7 +249,7 @@ func TestFieldsWriteWhatTheyRead(t *testing.T) {
 				if canonical.Check(value) != nil {
 					t.Errorf("%s=%s: not canonical: %s", token.Key, token.Raw, value)
 				}
-				written, ok := fieldOf(Later, key).token(value)
+				written, ok := fieldOf(Later, key).encodeToken(value)
 				if !ok || quote(written) != token.Raw {
 					t.Errorf("%s=%s is written %s, %v", token.Key, token.Raw, quote(written), ok)
 				}

@@ -15,54 +15,54 @@ import (
 
 // inspectState judges the state file as a whole, then its Todos.
 func (g *Goal) inspectState() {
-	said := inspectText(g.Files.State)
-	g.Document = said.Document
+	result := inspectText(g.Files.State)
+	g.Document = result.Document
 	switch {
 	case g.Files.StateMissing:
-		g.note(Finding{Code: CodeStateMissing, Weight: Blocking, Detail: Moved})
+		g.addFinding(Finding{Code: CodeStateMissing, Weight: Blocking, Detail: Moved})
 		return
 	case len(bytes.TrimSpace(g.Files.State)) == 0:
-		g.note(Finding{Code: CodeStateEmpty, Weight: Blocking, Detail: "the state file is empty: a writer of LoopX 0.5.1 that is killed leaves it empty"})
+		g.addFinding(Finding{Code: CodeStateEmpty, Weight: Blocking, Detail: "the state file is empty: a writer of LoopX 0.5.1 that is killed leaves it empty"})
 		return
 	}
-	if holderOpen(g.Files.LockHolder) {
-		g.note(Finding{Code: CodeWriterDied, Weight: Acceptable, Detail: "the last writer did not record that it finished: it is still running, or it died and may have truncated the file"})
+	if isLockUnreleased(g.Files.LockHolder) {
+		g.addFinding(Finding{Code: CodeWriterDied, Weight: Acceptable, Detail: "the last writer did not record that it finished: it is still running, or it died and may have truncated the file"})
 	}
-	g.Listing, g.Findings = g.Files.listed(said.Listing), append(g.Findings, said.Findings...)
-	g.unlisted = said.unlisted
+	g.Listing, g.Findings = g.Files.applyImportRules(result.Listing), append(g.Findings, result.Findings...)
+	g.unlisted = result.unlisted
 }
 
-// inspected is what the text of a state file said last. A migration judges the same text seven times, and nothing but
+// inspectionCache is what the text of a state file result last. A migration judges the same text seven times, and nothing but
 // the text decides what it says. Nobody changes a Document or a Listing that was read.
-var inspected struct {
+var inspectionCache struct {
 	sync.Mutex
-	said  Goal
-	todos []byte // of said.Listing, once asked for
+	result Goal
+	todos  []byte // of result.Listing, once asked for
 }
 
-// recordsOf is l.todos, computed once for the text that was inspected last.
-func recordsOf(l *Listing) []byte {
-	inspected.Lock()
-	defer inspected.Unlock()
-	if l != inspected.said.Listing {
-		return l.todos()
+// cachedTodoRecords is l.todos, computed once for the text that was inspected last.
+func cachedTodoRecords(l *Listing) []byte {
+	inspectionCache.Lock()
+	defer inspectionCache.Unlock()
+	if l != inspectionCache.result.Listing {
+		return l.encodeTodos()
 	}
-	if inspected.todos == nil {
-		inspected.todos = l.todos()
+	if inspectionCache.todos == nil {
+		inspectionCache.todos = l.encodeTodos()
 	}
-	return inspected.todos
+	return inspectionCache.todos
 }
 
 // inspectText judges the text alone.
 func inspectText(state []byte) Goal {
-	inspected.Lock()
-	defer inspected.Unlock()
-	if g := &inspected.said; g.Document == nil || !bytes.Equal(g.Document.src, state) {
-		*g, inspected.todos = Goal{Document: Parse(state)}, nil
+	inspectionCache.Lock()
+	defer inspectionCache.Unlock()
+	if g := &inspectionCache.result; g.Document == nil || !bytes.Equal(g.Document.src, state) {
+		*g, inspectionCache.todos = Goal{Document: Parse(state)}, nil
 		g.inspectConflict()
 		g.inspectTodos()
 	}
-	return inspected.said
+	return inspectionCache.result
 }
 
 func (g *Goal) inspectTodos() {
@@ -72,7 +72,7 @@ func (g *Goal) inspectTodos() {
 	later, err := g.Document.Read(Later)
 	reading.Wait()
 	if broken, is := errors.AsType[*SyntaxError](err); is {
-		g.note(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.Error()})
+		g.addFinding(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.Error()})
 		return
 	}
 	g.Listing = later
@@ -88,8 +88,8 @@ func (g *Goal) inspectTodos() {
 	}
 }
 
-// holderOpen reports whether a lock's holder record says no end.
-func holderOpen(text []byte) bool {
+// isLockUnreleased reports whether a lock's holder record says no end.
+func isLockUnreleased(text []byte) bool {
 	var holder struct {
 		PID      int    `json:"pid"`
 		Released string `json:"released_at"`
@@ -100,20 +100,20 @@ func holderOpen(text []byte) bool {
 func (g *Goal) inspectFile() {
 	d := g.Document
 	if bytes.HasPrefix(d.src, []byte("\ufeff")) {
-		g.note(Finding{Code: CodeByteOrderMark, Weight: Blocking, Line: 1, Detail: "a byte order mark hides the first line from LoopX; remove it"})
+		g.addFinding(Finding{Code: CodeByteOrderMark, Weight: Blocking, Line: 1, Detail: "a byte order mark hides the first line from LoopX; remove it"})
 	}
 	if bytes.Contains(d.src, []byte("\r")) {
-		g.note(Finding{Code: CodeCarriageReturns, Detail: "lines end with CR; LoopX 0.5.1 rewrites the whole file to LF"})
+		g.addFinding(Finding{Code: CodeCarriageReturns, Detail: "lines end with CR; LoopX 0.5.1 rewrites the whole file to LF"})
 	}
 	mode, ok := d.HandoffMode(Later)
 	if !ok {
-		g.note(Finding{Code: CodeModeInvalid, Weight: Blocking, Key: "handoff_mode", Value: mode, Detail: "LoopX does not know this handoff mode"})
+		g.addFinding(Finding{Code: CodeModeInvalid, Weight: Blocking, Key: "handoff_mode", Value: mode, Detail: "LoopX does not know this handoff mode"})
 	}
 	if old, _ := d.HandoffMode(Release051); old != mode {
-		g.note(Finding{Code: CodeModeDiffers, Weight: Blocking, Key: "handoff_mode", Detail: "LoopX 0.5.1 reads another mode than later releases, as the front matter holds three hyphens inside a value or a value in another spelling"})
+		g.addFinding(Finding{Code: CodeModeDiffers, Weight: Blocking, Key: "handoff_mode", Detail: "LoopX 0.5.1 reads another mode than later releases, as the front matter holds three hyphens inside a value or a value in another spelling"})
 	}
-	if d.openEnd >= 0 {
-		g.note(Finding{Code: CodeOpenFence, Line: d.openEnd + 1, Detail: "this fence or comment is never closed: LoopX does not see what follows"})
+	if d.unclosedLine >= 0 {
+		g.addFinding(Finding{Code: CodeOpenFence, Line: d.unclosedLine + 1, Detail: "this fence or comment is never closed: LoopX does not see what follows"})
 	}
 }
 
@@ -127,7 +127,7 @@ func (g *Goal) inspectIdentities() {
 	}
 	for _, row := range g.Listing.Rows {
 		if awaited, is := strings.CutPrefix(row.Fields.Text("resume_when"), "todo_done:"); is && len(places[awaited]) == 0 {
-			g.note(Finding{Code: CodeResumeUnknown, TodoID: row.TodoID, Line: row.Line, Detail: "it waits for a Todo that does not exist, and would wait forever"})
+			g.addFinding(Finding{Code: CodeResumeUnknown, TodoID: row.TodoID, Line: row.Line, Detail: "it waits for a Todo that does not exist, and would wait forever"})
 		}
 		f := Finding{TodoID: row.TodoID, Line: row.Line}
 		_, known := row.RoleKnown()
@@ -145,14 +145,14 @@ func (g *Goal) inspectIdentities() {
 		default:
 			continue
 		}
-		g.note(f)
+		g.addFinding(f)
 	}
 }
 
 // inspectRow judges text and metadata of one Todo.
 func (g *Goal) inspectRow(row *Row) {
 	add := func(code string, weight Weight, detail string) {
-		g.note(Finding{Code: code, Weight: weight, TodoID: row.TodoID, Line: row.Line, Detail: detail})
+		g.addFinding(Finding{Code: code, Weight: weight, TodoID: row.TodoID, Line: row.Line, Detail: detail})
 	}
 	if row.Text == "" {
 		add(CodeTextEmpty, Blocking, "a Todo without text, which LoopX refuses to project")
@@ -169,20 +169,20 @@ func (g *Goal) inspectRow(row *Row) {
 	if role := row.Fields.Text("role"); !row.Archived && role != "" && role != string(row.Role) {
 		add(CodeRoleContradicts, Note, "the line says "+role+"; the section counts")
 	}
-	for _, line := range row.joined {
-		g.note(Finding{Code: CodeMetadataIsText, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})
+	for _, line := range row.metadataReadAsText {
+		g.addFinding(Finding{Code: CodeMetadataIsText, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})
 	}
 	for _, t := range row.Tokens {
-		if f, found := judgeToken(t); found {
+		if f, found := checkToken(t); found {
 			f.TodoID, f.Line, f.Key, f.Value = row.TodoID, t.Line, t.Key, t.Raw
-			g.note(f)
+			g.addFinding(f)
 		}
 	}
 	g.inspectBreaks(row)
 }
 
-// judgeToken says what LoopX loses or changes of a token.
-func judgeToken(t Token) (Finding, bool) {
+// checkToken says what LoopX loses or changes of a token.
+func checkToken(t Token) (Finding, bool) {
 	switch t.Fate {
 	case "unknown":
 		return Finding{Code: CodeKeyUnknown, Weight: Acceptable, Detail: "LoopX ignores this key and drops it when it rewrites the line"}, true
@@ -193,11 +193,11 @@ func judgeToken(t Token) (Finding, bool) {
 	}
 	token := compact(unquote(t.Raw))
 	key, value := readField(Later, t.Key, token)
-	written, _ := fieldOf(Later, key).token(value)
+	written, _ := fieldOf(Later, key).encodeToken(value)
 	if written == token {
 		return Finding{}, false
 	}
-	if canonical.Kind(value) == canonical.Array && len(slices.Collect(canonical.Elements(value))) < len(parts(token)) {
+	if canonical.Kind(value) == canonical.Array && len(slices.Collect(canonical.Elements(value))) < len(splitList(token)) {
 		return Finding{Code: CodeValueDropped, Weight: Acceptable, Detail: "LoopX leaves out items of this list"}, true
 	}
 	return Finding{Code: CodeValueAltered, Detail: "LoopX normalises this value"}, true
@@ -213,13 +213,13 @@ func (g *Goal) inspectBreaks(row *Row) {
 		}
 		f := Finding{Code: CodeTextCut, TodoID: row.TodoID, Line: p.line + 1, Offset: l.end,
 			Detail: "LoopX ends the line at this character; what follows belongs to no Todo"}
-		switch next := d.text(p.line + 1); {
+		switch next := d.lineText(p.line + 1); {
 		case strip(next) == "":
 			continue
-		case indented(next):
+		case isIndented(next):
 			f.Code, f.Detail = CodeTextBroken, "LoopX ends the line at this character; what follows is joined with a space"
 		}
-		g.note(f)
+		g.addFinding(f)
 	}
 }
 
@@ -228,25 +228,25 @@ func (g *Goal) inspectSections() {
 	d, seen := g.Document, map[Role]bool{}
 	for _, s := range g.Listing.sections {
 		if seen[s.role] {
-			g.note(Finding{Code: CodeSectionRepeated, Weight: Acceptable, Line: s.start + 1, Key: string(s.role),
+			g.addFinding(Finding{Code: CodeSectionRepeated, Weight: Acceptable, Line: s.start + 1, Key: string(s.role),
 				Detail: "a second section of this role: its Todos are read, but LoopX's editors do not find them and its projection refuses the file"})
 		}
 		seen[s.role] = true
 		for i := s.start + 1; i < s.bodyEnd; i++ {
-			line := d.text(i)
+			line := d.lineText(i)
 			if hasPrefix(line, regionPrefix) || hasPrefix(line, watermarkPrefix) {
 				continue // what a display leaves
 			}
-			if _, is := metadataBody(line); is && d.visible(Later, i) && !indented(line) {
-				g.note(Finding{Code: CodeMetadataUnindented, Weight: Acceptable, Line: i + 1, Detail: "LoopX does not read metadata at the start of a line"})
+			if _, is := metadataBody(line); is && d.isVisible(Later, i) && !isIndented(line) {
+				g.addFinding(Finding{Code: CodeMetadataUnindented, Weight: Acceptable, Line: i + 1, Detail: "LoopX does not read metadata at the start of a line"})
 			}
 		}
 	}
 	switch {
 	case len(seen) == 0:
-		g.note(g.missingSection(Blocking, "there is no Todo section"))
+		g.addFinding(g.missingSectionFinding(Blocking, "there is no Todo section"))
 	case !seen[RoleAgent]:
-		g.note(g.missingSection(Acceptable, "there is no section of agent Todos"))
+		g.addFinding(g.missingSectionFinding(Acceptable, "there is no section of agent Todos"))
 	}
 }
 
@@ -267,22 +267,22 @@ func (g *Goal) inspectReadings(old *Listing) {
 		if taken[i+1] {
 			continue
 		}
-		if t, is := parseTask(d.text(i)); is {
-			g.note(d.lookAlike(i, t, byLine[i+1]))
+		if t, is := parseTask(d.lineText(i)); is {
+			g.addFinding(d.lookAlikeFinding(i, t, byLine[i+1]))
 		}
 	}
 }
 
-// lookAlike judges a line that looks like a Todo and is none under Later. old is what
+// lookAlikeFinding judges a line that looks like a Todo and is none under Later. old is what
 // 0.5.1 makes of it, nil for nothing.
-func (d *Document) lookAlike(i int, t task, old *Row) Finding {
+func (d *Document) lookAlikeFinding(i int, t task, old *Row) Finding {
 	f := Finding{Code: CodeLookAlike, Line: i + 1, Offset: d.lines[i].start, Key: string(d.kinds[i]), Value: t.text,
 		Detail: "looks like a Todo but is read as text: it is in a fence, a comment, front matter or outside the Todo sections"}
 	if old == nil {
 		return f
 	}
 	f.TodoID = old.TodoID
-	hidden := d.kinds[i] == kindProse || d.doubtful[i] || d.openEnd >= 0 && i > d.openEnd
+	hidden := d.kinds[i] == kindProse || d.inDoubtfulFence[i] || d.unclosedLine >= 0 && i > d.unclosedLine
 	if hidden {
 		f.Code, f.Weight = CodeHiddenTodo, Blocking
 		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: move it into its section"
@@ -290,8 +290,8 @@ func (d *Document) lookAlike(i int, t task, old *Row) Finding {
 	return f
 }
 
-// mattering are the fields whose meaning may not depend on who reads.
-var mattering = []string{"todo_id", "role", "status", "claimed_by", "archive_state"}
+// criticalFields are the fields whose meaning may not depend on who reads.
+var criticalFields = []string{"todo_id", "role", "status", "claimed_by", "archive_state"}
 
 // compareRow notes the fields in which the readings disagree about one Todo. Keys that
 // 0.5.1 does not know are not a disagreement, nor is the number it counts to.
@@ -301,23 +301,23 @@ func (g *Goal) compareRow(later, old *Row) {
 	}
 	a, b := later.record(), old.record()
 	if p, title := Priority(Release051, old.Text); p != "" {
-		b["priority"], b["title"] = literal(p), literal(title)
+		b["priority"], b["title"] = jsonString(p), jsonString(title)
 	}
 	for _, name := range head.LegacyContract().Fields {
 		if bytes.Equal(a[name], b[name]) || name == "index" {
 			continue
 		}
-		if f := fieldOf(Later, name); f != nil && f.later && name != "role" {
+		if f := fieldOf(Later, name); f != nil && f.laterOnly && name != "role" {
 			continue
 		}
 		if name == "role" && later.Archived {
 			continue // 0.5.1 writes no roles into its archive
 		}
 		weight := Note
-		if slices.Contains(mattering, name) {
+		if slices.Contains(criticalFields, name) {
 			weight = Blocking
 		}
-		g.note(Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID, Line: later.Line, Key: name,
+		g.addFinding(Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID, Line: later.Line, Key: name,
 			Detail: "LoopX 0.5.1 and later releases read this field differently"})
 	}
 }

@@ -80,7 +80,7 @@ func DecodeKept(text []byte) (Kept, error) {
 // With are the files after a way back was laid over them.
 func (f Files) With(r Returned) Files {
 	f.State, f.StateMissing = r.State, false
-	f.Leases = overlay(f.Leases, r.Leases)
+	f.Leases = overlayFiles(f.Leases, r.Leases)
 	return f
 }
 
@@ -107,10 +107,10 @@ func KeepsOutside(kept, live []byte) bool {
 	}
 	have := map[string]int{}
 	for i := range after.lines {
-		have[after.text(i)]++
+		have[after.lineText(i)]++
 	}
-	for i := range linesOf(slices.DeleteFunc(old.Rows, (*Row).enters)) {
-		line := before.text(i)
+	for i := range lineSetOf(slices.DeleteFunc(old.Rows, (*Row).isImportable)) {
+		line := before.lineText(i)
 		if have[line]--; have[line] < 0 {
 			return false
 		}
@@ -121,22 +121,22 @@ func KeepsOutside(kept, live []byte) bool {
 // SameNarrative reports whether two state files differ in nothing but Todos, what marks
 // their sections, and blank lines; false for files that cannot be read.
 func SameNarrative(a, b []byte) bool {
-	x, okX := Parse(a).told()
-	y, okY := Parse(b).told()
+	x, okX := Parse(a).narrativeText()
+	y, okY := Parse(b).narrativeText()
 	return okX && okY && bytes.Equal(x, y)
 }
 
-// told are the lines that are neither of a Todo nor made by a display nor blank.
-func (d *Document) told() ([]byte, bool) {
+// narrativeText are the lines that are neither of a Todo nor made by a display nor blank.
+func (d *Document) narrativeText() ([]byte, bool) {
 	listing, err := d.Read(Later)
 	if err != nil {
 		return nil, false
 	}
-	machine := linesOf(listing.Rows)
+	machine := lineSetOf(listing.Rows)
 	var told []byte
 	for i := range d.lines {
-		line := d.text(i)
-		shown := d.visible(Later, i) && (hasPrefix(line, watermarkPrefix) || hasPrefix(line, regionPrefix) ||
+		line := d.lineText(i)
+		shown := d.isVisible(Later, i) && (hasPrefix(line, watermarkPrefix) || hasPrefix(line, regionPrefix) ||
 			line == "## "+HeadingUser || line == "## "+HeadingAgent || line == "## "+HeadingArchive)
 		if !machine[i] && !shown && strip(line) != "" {
 			told = append(append(told, line...), '\n')

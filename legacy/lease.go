@@ -53,10 +53,10 @@ func (l Lease) Scopes() []string {
 }
 
 var (
-	leaseName    = pattern(`^[A-Za-z0-9_-][A-Za-z0-9_.-]*\.json$`)
-	residueName  = pattern(`^\..+\.[0-9]+\.tmp$`)
-	lockName     = pattern(`\.lock(\.incidents\.jsonl|\.holder(\.json)?)?$|\.ts-effect\.lock`)
-	companyNames = []string{".lifecycle-operations", ".lifecycle-fences"}
+	leaseName        = lazyRegexp(`^[A-Za-z0-9_-][A-Za-z0-9_.-]*\.json$`)
+	residueName      = lazyRegexp(`^\..+\.[0-9]+\.tmp$`)
+	lockName         = lazyRegexp(`\.lock(\.incidents\.jsonl|\.holder(\.json)?)?$|\.ts-effect\.lock`)
+	lifecycleFolders = []string{".lifecycle-operations", ".lifecycle-fences"}
 )
 
 // parseLeases reads a lease folder. Only a plain file with LoopX's kind of name is a
@@ -65,10 +65,10 @@ func parseLeases(goal string, entries []LeaseEntry) ([]Lease, []Finding) {
 	var leases []Lease
 	var findings []Finding
 	for _, e := range entries {
-		if isLoopXsOwn(e) {
+		if isLockOrLifecycleFolder(e) {
 			continue
 		}
-		code, weight, detail := judgeEntry(e)
+		code, weight, detail := classifyLeaseEntry(e)
 		if code != "" {
 			findings = append(findings, Finding{Code: code, Weight: weight, File: e.Name, Detail: detail})
 			continue
@@ -84,15 +84,15 @@ func parseLeases(goal string, entries []LeaseEntry) ([]Lease, []Finding) {
 	return leases, findings
 }
 
-// isLoopXsOwn reports whether an entry is one of LoopX's locks or lifecycle folders.
-func isLoopXsOwn(e LeaseEntry) bool {
-	return slices.Contains(companyNames, e.Name) && e.Folder || lockName().MatchString(e.Name)
+// isLockOrLifecycleFolder reports whether an entry is one of LoopX's locks or lifecycle folders.
+func isLockOrLifecycleFolder(e LeaseEntry) bool {
+	return slices.Contains(lifecycleFolders, e.Name) && e.Folder || lockName().MatchString(e.Name)
 }
 
-// judgeEntry says what an entry of the lease folder is; "" is a lease.
-func judgeEntry(e LeaseEntry) (code string, weight Weight, detail string) {
+// classifyLeaseEntry says what an entry of the lease folder is; "" is a lease.
+func classifyLeaseEntry(e LeaseEntry) (code string, weight Weight, detail string) {
 	switch {
-	case isLoopXsOwn(e):
+	case isLockOrLifecycleFolder(e):
 		return CodeLeaseStranger, Note, "LoopX's own lock or lifecycle folder; it is not a lease"
 	case residueName().MatchString(e.Name):
 		return CodeLeaseResidue, Note, "left by a writer that died; LoopX ignores it"
@@ -131,25 +131,25 @@ func parseLease(goal string, e LeaseEntry) (Lease, *Finding) {
 			return refuse(CodeLeaseNumber, key, "not a number")
 		}
 	}
-	if unsafeNumber(value) {
+	if hasUnsafeNumber(value) {
 		return refuse(CodeLeaseNumber, "", "a number that is not an integer below 2^53")
 	}
 	return lease, nil
 }
 
-var safeInteger = pattern(`^-?[0-9]{1,15}$`)
+var safeInteger = lazyRegexp(`^-?[0-9]{1,15}$`)
 
-// unsafeNumber reports whether canonical text holds a number that two languages may
+// hasUnsafeNumber reports whether canonical text holds a number that two languages may
 // take differently.
-func unsafeNumber(value []byte) bool {
+func hasUnsafeNumber(value []byte) bool {
 	switch canonical.Kind(value) {
 	case canonical.Number:
 		return !safeInteger().MatchString(string(value))
 	case canonical.Array:
-		return slices.ContainsFunc(slices.Collect(canonical.Elements(value)), unsafeNumber)
+		return slices.ContainsFunc(slices.Collect(canonical.Elements(value)), hasUnsafeNumber)
 	case canonical.Object:
 		for _, member := range canonical.Members(value) {
-			if unsafeNumber(member) {
+			if hasUnsafeNumber(member) {
 				return true
 			}
 		}
@@ -157,9 +157,9 @@ func unsafeNumber(value []byte) bool {
 	return false
 }
 
-// judgeLease describes a lease that is marked active, and is nil for any other. LoopX never writes an
+// activeLeaseFinding describes a lease that is marked active, and is nil for any other. LoopX never writes an
 // expiry. An expired lease moves as it is: the confirmation that writers are stopped covers its agent.
-func judgeLease(l Lease, now time.Time) *Finding {
+func activeLeaseFinding(l Lease, now time.Time) *Finding {
 	if l.Status() != "active" {
 		return nil
 	}

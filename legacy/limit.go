@@ -14,27 +14,27 @@ type limits struct {
 }
 
 var (
-	// admitted are the files that a migration may begin with (docs/locations.md).
-	admitted = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, todoLine: 1 << 20}
-	// watched leaves room for a display's markers and for later Todos.
-	watched = limits{state: 2 * admitted.state, lines: 2 * admitted.lines, boxes: 2 * admitted.boxes, todoLine: 2 * admitted.todoLine}
-	// begun is what any release read. It must never be lowered: a migration could not be finished or rolled back.
-	begun = limits{state: system.MaxFile, lease: system.MaxFile}
+	// admissionLimits are the files that a migration may begin with (docs/locations.md).
+	admissionLimits = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, todoLine: 1 << 20}
+	// reportLimits leaves room for a display's markers and for later Todos.
+	reportLimits = limits{state: 2 * admissionLimits.state, lines: 2 * admissionLimits.lines, boxes: 2 * admissionLimits.boxes, todoLine: 2 * admissionLimits.todoLine}
+	// inProgressLimits is what any release read. It must never be lowered: a migration could not be finished or rolled back.
+	inProgressLimits = limits{state: system.MaxFile, lease: system.MaxFile}
 )
 
 // ReadState reads a state file for a report. It refuses one of more than twice the limits in docs/locations.md unparsed.
-func ReadState(path string) ([]byte, error) { return watched.readState(path) }
+func ReadState(path string) ([]byte, error) { return reportLimits.readState(path) }
 
 func (l limits) readState(path string) ([]byte, error) {
 	text, err := system.ReadAtMost(path, l.state)
 	if err != nil || l.lines == 0 {
 		return text, err
 	}
-	ends := count(text, "\n", "\r", "\v", "\f", "\x1c", "\x1d", "\x1e", "\u0085", "\u2028", "\u2029") - count(text, "\r\n")
+	ends := countAll(text, "\n", "\r", "\v", "\f", "\x1c", "\x1d", "\x1e", "\u0085", "\u2028", "\u2029") - countAll(text, "\r\n")
 	if ends > l.lines {
 		return nil, system.TooLarge(path, decimal(l.lines)+" lines")
 	}
-	if count(text, "[ ]", "[x]", "[X]", "[-]") > l.boxes {
+	if countAll(text, "[ ]", "[x]", "[X]", "[-]") > l.boxes {
 		return nil, system.TooLarge(path, decimal(l.boxes)+" Todos")
 	}
 	if len(text) <= l.todoLine {
@@ -52,7 +52,7 @@ func (l limits) readState(path string) ([]byte, error) {
 	return text, nil
 }
 
-func count(text []byte, marks ...string) (n int) {
+func countAll(text []byte, marks ...string) (n int) {
 	for _, mark := range marks {
 		n += bytes.Count(text, []byte(mark))
 	}

@@ -5,15 +5,15 @@ import "bytes"
 // WithLineEndsOf converts a text that has only LF, or only CRLF, to the kind that all lines of
 // another one have. Git converts whole files, so mixed ones are left alone.
 func WithLineEndsOf(other, text []byte) []byte {
-	from, to := lineEnd(text), lineEnd(other)
+	from, to := uniformLineEnd(text), uniformLineEnd(other)
 	if from == "" || to == "" || from == to {
 		return text
 	}
 	return bytes.ReplaceAll(text, []byte(from), []byte(to))
 }
 
-func lineEnd(text []byte) string {
-	switch lf, crlf := count(text, "\n"), count(text, "\r\n"); {
+func uniformLineEnd(text []byte) string {
+	switch lf, crlf := countAll(text, "\n"), countAll(text, "\r\n"); {
 	case lf > 0 && crlf == 0:
 		return "\n"
 	case lf > 0 && crlf == lf:

@@ -36,27 +36,27 @@ type Row struct {
 	// Tokens are all tokens of its metadata lines in file order.
 	Tokens []Token
 
-	parts   []part
-	section int  // index into Listing.sections
-	minted  Role // of an archived row, what its id was made of
-	joined  []int
+	parts              []rowLine
+	section            int  // index into Listing.sections
+	roleFromID         Role // of an archived row, what its id was made of
+	metadataReadAsText []int
 
 	continued  []string // lines of text that are not yet in Text
 	firstRules bool     // see Files.FirstRules
 }
 
-// part is one line that belongs to a row.
-type part struct {
+// rowLine is one line that belongs to a row.
+type rowLine struct {
 	line int
 	kind lineKind
 }
 
 // Read finds the Todos. The error is a *SyntaxError: nothing of the file may be used.
 func (d *Document) Read(reading Reading) (*Listing, error) {
-	if err := d.readable(reading); err != nil {
+	if err := d.checkReadable(reading); err != nil {
 		return nil, err
 	}
-	sections, err := d.sections(reading)
+	sections, err := d.findSections(reading)
 	if err != nil {
 		return nil, err
 	}
@@ -67,22 +67,22 @@ func (d *Document) Read(reading Reading) (*Listing, error) {
 			firstHeading[s.role] = s.heading
 		}
 		from := len(l.Rows)
-		d.rows(l, i)
+		d.appendSectionRows(l, i)
 		for _, row := range l.Rows[from:] {
 			counts[s.role]++
-			row.place(s, firstHeading[s.role], counts[s.role])
+			row.setPosition(s, firstHeading[s.role], counts[s.role])
 		}
 	}
-	l.findMinted(firstHeading)
+	l.inferRolesFromIDs(firstHeading)
 	return l, nil
 }
 
-// entering are the rows that can be in a head.
-func (l *Listing) entering() []*Row {
-	return slices.DeleteFunc(slices.Clone(l.Rows), func(r *Row) bool { return !r.enters() })
+// importableRows are the rows that can be in a head.
+func (l *Listing) importableRows() []*Row {
+	return slices.DeleteFunc(slices.Clone(l.Rows), func(r *Row) bool { return !r.isImportable() })
 }
 
-func linesOf(rows []*Row) map[int]bool {
+func lineSetOf(rows []*Row) map[int]bool {
 	lines := map[int]bool{}
 	for _, row := range rows {
 		for _, p := range row.parts {
@@ -92,24 +92,24 @@ func linesOf(rows []*Row) map[int]bool {
 	return lines
 }
 
-// rows appends the Todos of one section. A Todo ends at the next one, at the end of
+// appendSectionRows appends the Todos of one section. A Todo ends at the next one, at the end of
 // the section and at an invisible line; blank and unindented lines do not end it.
-func (d *Document) rows(l *Listing, index int) {
+func (d *Document) appendSectionRows(l *Listing, index int) {
 	s, open, from := l.sections[index], false, len(l.Rows)
 	for i := s.start + 1; i < s.bodyEnd; i++ {
-		text := d.text(i)
-		if !d.visible(l.Reading, i) {
+		text := d.lineText(i)
+		if !d.isVisible(l.Reading, i) {
 			open = false
 			continue
 		}
 		if t, is := parseTask(text); is {
 			l.Rows = append(l.Rows, &Row{Line: i + 1, Status: t.status(), Text: t.text, Fields: canonical.Map{},
-				parts: []part{{i, kindTodo}}, section: index})
+				parts: []rowLine{{i, kindTodo}}, section: index})
 			open = true
 			continue
 		}
-		if open && indented(text) {
-			l.Rows[len(l.Rows)-1].take(l.Reading, i, text)
+		if open && isIndented(text) {
+			l.Rows[len(l.Rows)-1].addIndentedLine(l.Reading, i, text)
 		}
 	}
 	for _, row := range l.Rows[from:] {
@@ -119,14 +119,14 @@ func (d *Document) rows(l *Listing, index int) {
 	}
 }
 
-// take adds an indented line to a Todo: metadata, or text behind a blank.
-func (r *Row) take(reading Reading, i int, text string) {
+// addIndentedLine adds an indented line to a Todo: metadata, or text behind a blank.
+func (r *Row) addIndentedLine(reading Reading, i int, text string) {
 	values, seen, ok := parseMetadata(reading, text)
 	for t := range seen {
 		seen[t].Line = i + 1
 	}
 	if ok {
-		r.parts = append(r.parts, part{i, kindMetadata})
+		r.parts = append(r.parts, rowLine{i, kindMetadata})
 		maps.Copy(r.Fields, values)
 		r.Tokens = append(r.Tokens, seen...)
 		return
@@ -134,15 +134,15 @@ func (r *Row) take(reading Reading, i int, text string) {
 	if strip(text) == "" {
 		return
 	}
-	r.parts = append(r.parts, part{i, kindContinuation})
+	r.parts = append(r.parts, rowLine{i, kindContinuation})
 	r.continued = append(r.continued, text)
 	if seen != nil {
-		r.joined = append(r.joined, i+1)
+		r.metadataReadAsText = append(r.metadataReadAsText, i+1)
 	}
 }
 
-// place completes a row by where it stands.
-func (r *Row) place(s section, section string, index int) {
+// setPosition completes a row by where it stands.
+func (r *Row) setPosition(s section, section string, index int) {
 	r.Index, r.Role, r.Section, r.Archived = index, s.role, section, s.role == RoleArchive
 	if r.Archived {
 		r.Section, r.Role = s.heading, Role(r.Fields.Text("role"))
@@ -151,14 +151,14 @@ func (r *Row) place(s section, section string, index int) {
 		r.Status = status
 	}
 	r.Done = r.Status == "done" || r.Status == "deferred" // for LoopX
-	r.settleTokens()
+	r.markOverriddenTokens()
 	if r.TodoID = r.Fields.Text("todo_id"); r.TodoID == "" && !r.Archived {
-		r.TodoID, r.Derived = mintID(r.Role, r.Section, r.Index, cutText(r.Text)), true // it moves with place and text
+		r.TodoID, r.Derived = deriveTodoID(r.Role, r.Section, r.Index, truncateText(r.Text)), true // it moves with place and text
 	}
 }
 
-// settleTokens marks the tokens that a later one of the same key overrides.
-func (r *Row) settleTokens() {
+// markOverriddenTokens marks the tokens that a later one of the same key overrides.
+func (r *Row) markOverriddenTokens() {
 	last := map[string]int{}
 	for i, t := range r.Tokens {
 		if t.Fate != "used" {

@@ -37,7 +37,7 @@ var declared = []struct {
 func wholeText(row *Row, ours, listed record) bool {
 	text, _ := ours["text"].(string)
 	cut, _ := listed["text"].(string)
-	return len([]rune(text)) > 500 && cutText(text) == cut
+	return len([]rune(text)) > 500 && truncateText(text) == cut
 }
 
 func unlabelled(row *Row, ours, listed record) bool {
@@ -171,7 +171,7 @@ func TestArchivedRolesAreFound(t *testing.T) {
 		if role, known := row.RoleKnown(); !known || role != told.Rows[i].Role {
 			t.Errorf("%s: role %q, was %q", row.TodoID, role, told.Rows[i].Role)
 		}
-		if row.minted != RoleUnknown {
+		if row.roleFromID != RoleUnknown {
 			minted++
 		}
 	}

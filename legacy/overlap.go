@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// overlaps names, for each active lease, the first earlier one that may write the same path.
+// findOverlaps names, for each active lease, the first earlier one that may write the same path.
 // Naming every pair would take quadratic time and space.
-func overlaps(leases []Lease) (findings []Finding) {
+func findOverlaps(leases []Lease) (findings []Finding) {
 	all, byRepository := newScopeTree(), map[string]*scopeTree{"": newScopeTree()}
 	for i, lease := range leases {
 		if lease.Status() != "active" {
@@ -28,7 +28,7 @@ func overlaps(leases []Lease) (findings []Finding) {
 		first := noLease
 		for _, scope := range scopes {
 			for _, tree := range rivals {
-				first = min(first, tree.meets(scope))
+				first = min(first, tree.firstOverlap(scope))
 			}
 		}
 		if first != noLease {
@@ -78,8 +78,8 @@ func (t *scopeTree) add(scope []string, lease int) {
 	t.below, t.covers = min(t.below, lease), min(t.covers, lease)
 }
 
-// meets returns the first lease with a scope that overlaps this one.
-func (t *scopeTree) meets(scope []string) int {
+// firstOverlap returns the first lease with a scope that overlaps this one.
+func (t *scopeTree) firstOverlap(scope []string) int {
 	switch {
 	case t == nil:
 		return noLease
@@ -88,10 +88,10 @@ func (t *scopeTree) meets(scope []string) int {
 	}
 	first := t.covers
 	if key := segmentKey(scope[0]); key != "*" {
-		return min(first, t.children[key].meets(scope[1:]), t.children["*"].meets(scope[1:]))
+		return min(first, t.children[key].firstOverlap(scope[1:]), t.children["*"].firstOverlap(scope[1:]))
 	}
 	for _, child := range t.children {
-		first = min(first, child.meets(scope[1:]))
+		first = min(first, child.firstOverlap(scope[1:]))
 	}
 	return first
 }

@@ -42,7 +42,7 @@ func TestOverlapsAgreeWithComparingEveryPair(t *testing.T) {
 				want = append(want, leases[first].TodoID+" "+b.TodoID)
 			}
 		}
-		for _, f := range overlaps(leases) {
+		for _, f := range findOverlaps(leases) {
 			got = append(got, f.TodoID+" "+f.Key)
 		}
 		if named += len(want); !slices.Equal(got, want) {

@@ -2,19 +2,19 @@ package legacy
 
 import "slices"
 
-// prove reads the new files: the Todos are the head's, every other row and all prose
+// verifyResult reads the new files: the Todos are the head's, every other row and all prose
 // are what they were, and nothing blocks that did not block before.
-func (e *editor) prove(r Returned) error {
+func (e *editor) verifyResult(r Returned) error {
 	after := e.kept
-	after.State, after.Leases = r.State, overlay(e.kept.Leases, r.Leases)
+	after.State, after.Leases = r.State, overlayFiles(e.kept.Leases, r.Leases)
 	g := Inspect(after, e.now)
 	if g.Listing == nil {
 		return &RenderError{Reason: "parity_mismatch", Field: "state"}
 	}
-	if err := sameTodos(g.Listing, e.records); err != nil {
+	if err := checkSameTodos(g.Listing, e.records); err != nil {
 		return err
 	}
-	if f := e.newlyBlocked(g); f != nil {
+	if f := e.findNewBlocker(g); f != nil {
 		return &RenderError{Reason: "parity_mismatch", TodoID: f.TodoID, Field: f.Code}
 	}
 	if !sameProse(e.doc, g.Document) {
@@ -23,8 +23,8 @@ func (e *editor) prove(r Returned) error {
 	return nil
 }
 
-// newlyBlocked is what blocks the files that were made and did not block those that were kept, nil for nothing.
-func (e *editor) newlyBlocked(made *Goal) *Finding {
+// findNewBlocker is what blocks the files that were made and did not block those that were kept, nil for nothing.
+func (e *editor) findNewBlocker(made *Goal) *Finding {
 	var before map[[2]string]bool
 	for _, f := range made.Holds() {
 		if !f.preventsHead() {
@@ -43,8 +43,8 @@ func (e *editor) newlyBlocked(made *Goal) *Finding {
 	return nil
 }
 
-// overlay is a folder after some of its files were written.
-func overlay(kept, changed []LeaseEntry) []LeaseEntry {
+// overlayFiles is a folder after some of its files were written.
+func overlayFiles(kept, changed []LeaseEntry) []LeaseEntry {
 	written := bytesByName(changed)
 	out := slices.DeleteFunc(slices.Clone(kept), func(k LeaseEntry) bool {
 		_, replaced := written[k.Name]
@@ -64,7 +64,7 @@ func bytesByName(entries []LeaseEntry) map[string][]byte {
 // sameProse reports whether every line of a file that is no Todo of a head stands in another
 // file too, in order, with nothing between but Todos, blank lines and canonical headings.
 func sameProse(before, after *Document) bool {
-	old, now := before.prose(), after.prose()
+	old, now := before.proseLines(), after.proseLines()
 	i := 0
 	for _, l := range now {
 		switch {
@@ -81,16 +81,16 @@ func sameProse(before, after *Document) bool {
 // proseLine is a line with its terminator.
 type proseLine struct{ text, end string }
 
-// prose are the lines that are not of a Todo that can be in a head.
-func (d *Document) prose() []proseLine {
+// proseLines are the lines that are not of a Todo that can be in a head.
+func (d *Document) proseLines() []proseLine {
 	var machine map[int]bool
 	if listing, err := d.Read(Later); err == nil {
-		machine = linesOf(listing.entering())
+		machine = lineSetOf(listing.importableRows())
 	}
 	var lines []proseLine
 	for i, l := range d.lines {
 		if !machine[i] {
-			lines = append(lines, proseLine{d.text(i), string(d.src[l.end:l.next])})
+			lines = append(lines, proseLine{d.lineText(i), string(d.src[l.end:l.next])})
 		}
 	}
 	return lines

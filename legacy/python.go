@@ -24,7 +24,7 @@ func splitLines(src []byte) []line {
 	var lines []line
 	start := 0
 	for i := 0; i < len(src); {
-		n := breakAt(src, i)
+		n := lineBreakLength(src, i)
 		if n == 0 {
 			i++
 			continue
@@ -39,8 +39,8 @@ func splitLines(src []byte) []line {
 	return lines
 }
 
-// breakAt is the length of the line break at src[i:], 0 if there is none.
-func breakAt(src []byte, i int) int {
+// lineBreakLength is the length of the line break at src[i:], 0 if there is none.
+func lineBreakLength(src []byte, i int) int {
 	switch c := src[i]; {
 	case c == '\r' && i+1 < len(src) && src[i+1] == '\n':
 		return 2
@@ -88,9 +88,9 @@ func lower(s string) string {
 // textLimit is where LoopX's views cut a text, in code points.
 const textLimit = 500
 
-// cutText is the view of a compacted text: at most textLimit code points, the last
+// truncateText is the view of a compacted text: at most textLimit code points, the last
 // of which is an ellipsis when something was cut.
-func cutText(s string) string {
+func truncateText(s string) string {
 	if utf8.RuneCountInString(s) <= textLimit {
 		return s
 	}
@@ -156,9 +156,9 @@ func isAlnum(c byte) bool {
 // isWord is Python's \w for one character.
 func isWord(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsNumber(r) }
 
-// pattern is a regular expression that is compiled when it is first asked for. There are
+// lazyRegexp is a regular expression that is compiled when it is first asked for. There are
 // two dozen of them, bounded repetitions most: compiled at the start of the process they
 // would cost every command more than the rest of its start.
-func pattern(text string) func() *regexp.Regexp {
+func lazyRegexp(text string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
 }

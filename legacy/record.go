@@ -22,12 +22,12 @@ func (r *Row) record() canonical.Map {
 		state = "archive"
 	}
 	m := canonical.Map{
-		"schema_version": literal(head.ItemLegacy), "todo_id": literal(r.TodoID), "role": literal(string(role)),
-		"status": literal(r.Status), "done": boolean(r.Done), "text": literal(r.Text),
-		"archive_state": literal(state), "source_section": literal(r.Section), "index": []byte(decimal(r.Index)),
+		"schema_version": jsonString(head.ItemLegacy), "todo_id": jsonString(r.TodoID), "role": jsonString(string(role)),
+		"status": jsonString(r.Status), "done": jsonBool(r.Done), "text": jsonString(r.Text),
+		"archive_state": jsonString(state), "source_section": jsonString(r.Section), "index": []byte(decimal(r.Index)),
 	}
 	if priority, title := Priority(Later, r.Text); priority != "" {
-		m["priority"], m["title"] = literal(priority), literal(title)
+		m["priority"], m["title"] = jsonString(priority), jsonString(title)
 	}
 	for key, value := range r.Fields {
 		if _, set := m[key]; !set && !fieldOf(Later, key).private {
@@ -38,21 +38,21 @@ func (r *Row) record() canonical.Map {
 		m.SetText("task_class", assumedClass(r.Fields.Text("action_kind"), r.Text))
 	}
 	if digest := r.Validation().Digest(); digest != "" {
-		m["completion_validation_required"] = boolean(true)
-		m["completion_validation_sha256"] = literal(digest)
+		m["completion_validation_required"] = jsonBool(true)
+		m["completion_validation_sha256"] = jsonString(digest)
 		m["completion_validation_revision"] = []byte("0")
 		m["completion_validation_revision_history"] = []byte("[]")
 	}
 	return m
 }
 
-func boolean(b bool) []byte { return strconv.AppendBool(nil, b) }
+func jsonBool(b bool) []byte { return strconv.AppendBool(nil, b) }
 
 // The label in brackets that gives a Todo its priority. LoopX 0.5.1 let anything
 // follow the digit; later releases want a blank or a hyphen.
 var (
-	priority051   = pattern(`(?is)^\[(P[0-4][^\]]*)\](.+)$`)
-	priorityLater = pattern(`(?is)^\[(P[0-4](?:[-\s\x{1c}-\x{1f}\x{85}\p{Z}][^\]]*)?)\](.+)$`)
+	priority051   = lazyRegexp(`(?is)^\[(P[0-4][^\]]*)\](.+)$`)
+	priorityLater = lazyRegexp(`(?is)^\[(P[0-4](?:[-\s\x{1c}-\x{1f}\x{85}\p{Z}][^\]]*)?)\](.+)$`)
 )
 
 // Priority splits a text into priority (in capitals) and title; priority is "" when
@@ -84,7 +84,7 @@ func (r *Row) Validation() Validation {
 		Label: r.Fields.Text("validation_label"), TimeoutSeconds: r.Fields.Text("validation_timeout_seconds")}
 }
 
-var secondsPattern = pattern(`^0*([0-9]{1,15})$`)
+var secondsPattern = lazyRegexp(`^0*([0-9]{1,15})$`)
 
 // Digest is the SHA-256 of LoopX's canonical form of the declaration, "" when there is
 // none: the argument list as a list, the time limit as a number, null for what is not set.
@@ -103,9 +103,9 @@ func (v Validation) Digest() string {
 	return authority.DigestOf(m.Spell()).String()
 }
 
-// spelled is the declaration as LoopX's projection spells it: the argument list without
+// normalized is the declaration as LoopX's projection spells it: the argument list without
 // blanks and escapes, the time limit without leading zeros.
-func (v Validation) spelled() Validation {
+func (v Validation) normalized() Validation {
 	if argv, err := canonical.Append(nil, []byte(v.Argv)); err == nil && canonical.Kind(argv) == canonical.Array {
 		v.Argv = string(argv)
 	}
@@ -119,5 +119,5 @@ func orNull(s string) []byte {
 	if s == "" {
 		return []byte("null")
 	}
-	return literal(s)
+	return jsonString(s)
 }

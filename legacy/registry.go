@@ -26,10 +26,10 @@ func RegistryEntry(document []byte, goal, project string) (entry Registered, ok 
 	if err != nil || found == nil {
 		return entry, false
 	}
-	return registered(found, project), true
+	return parseRegistryEntry(found, project), true
 }
 
-func registered(g registry.Object, project string) Registered {
+func parseRegistryEntry(g registry.Object, project string) Registered {
 	r := Registered{EventLogs: map[string]string{}}
 	var coordination, spawn struct {
 		Agents []any `json:"registered_agents"`
@@ -40,7 +40,7 @@ func registered(g registry.Object, project string) Registered {
 	_ = json.Unmarshal(g.Get("registered_agents"), &own)
 	_ = json.Unmarshal(g.Get("spawn_policy"), &spawn)
 	for _, item := range slices.Concat(coordination.Agents, own, spawn.Agents) {
-		if name := agent(agentID(item)); name != "" && !slices.Contains(r.Agents, name) {
+		if name := normalizeAgent(agentID(item)); name != "" && !slices.Contains(r.Agents, name) {
 			r.Agents = append(r.Agents, name)
 		}
 	}

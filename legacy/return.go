@@ -54,20 +54,20 @@ func Return(kept Files, projection authority.Canonical, known []Validation, now 
 		return Returned{}, err
 	}
 	e.now = now
-	findings := e.judge()
+	findings := e.checkHead()
 	blocking := slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return !f.preventsHead() })
 	if len(blocking) > 0 {
 		return Returned{}, &HoldError{Holds: blocking}
 	}
-	if err := e.plan(); err != nil {
+	if err := e.planEdits(); err != nil {
 		return Returned{}, err
 	}
 	r := e.out
-	r.State, r.Findings = e.apply(), findings
-	if r.Leases, err = e.leases(); err != nil {
+	r.State, r.Findings = e.applyEdits(), findings
+	if r.Leases, err = e.renderLeaseFiles(); err != nil {
 		return Returned{}, err
 	}
-	if err := e.prove(r); err != nil {
+	if err := e.verifyResult(r); err != nil {
 		return Returned{}, err
 	}
 	return r, nil
@@ -84,9 +84,9 @@ type editor struct {
 	known   map[string]Validation
 	now     time.Time
 
-	edits []edit
-	fresh map[Role][]string // lines of new Todos by section role
-	out   Returned
+	edits    []edit
+	newLines map[Role][]string // lines of new Todos by section role
+	out      Returned
 }
 
 // edit replaces bytes of the file. Edits at one place apply in the order they were made.
@@ -97,30 +97,30 @@ type edit struct {
 
 func newEditor(kept Files, head authority.Canonical, known []Validation) (*editor, error) {
 	kept.State = Unmarked(kept.State)
-	e := &editor{kept: kept, doc: Parse(kept.State), head: canonical.MapOf(head), rows: map[string]*Row{}, fresh: map[Role][]string{}}
+	e := &editor{kept: kept, doc: Parse(kept.State), head: canonical.MapOf(head), rows: map[string]*Row{}, newLines: map[Role][]string{}}
 	var err error
 	if e.listing, err = e.doc.Read(Later); err != nil {
 		return nil, err
 	}
-	e.listing = kept.listed(e.listing)
-	for _, row := range e.listing.entering() {
+	e.listing = kept.applyImportRules(e.listing)
+	for _, row := range e.listing.importableRows() {
 		if e.rows[row.TodoID] != nil { // prose was written between Todos before they were displayed
 			return nil, &RenderError{Reason: CodeTodoIDTwice, TodoID: row.TodoID, Field: "todo_id"}
 		}
 		e.rows[row.TodoID] = row
 	}
-	e.known = byDigest(append(validations(e.listing.Rows), known...))
+	e.known = indexByDigest(append(validationsOf(e.listing.Rows), known...))
 	e.records = inDisplayOrder(todosOf(head))
 	return e, nil
 }
 
-// judge finds what stands against the way back before anything is rendered.
-func (e *editor) judge() []Finding {
+// checkHead finds what stands against the way back before anything is rendered.
+func (e *editor) checkHead() []Finding {
 	var findings []Finding
 	if goal := e.head.Text("goal_id"); goal != e.kept.Goal {
 		findings = append(findings, Finding{Code: CodeHeadForeign, Weight: Blocking, Key: "goal_id", Detail: "the head is that of another Goal"})
 	}
-	if mode := e.head.Text("handoff_mode"); mode != e.kept.mode(e.doc) {
+	if mode := e.head.Text("handoff_mode"); mode != e.kept.handoffMode(e.doc) {
 		findings = append(findings, Finding{Code: CodeHeadMode, Weight: Acceptable, Key: "handoff_mode",
 			Detail: "it was changed in the store to " + mode + ", and the files keep the one that they had"})
 	}
@@ -134,23 +134,23 @@ func (e *editor) judge() []Finding {
 	present := map[string]bool{}
 	for _, m := range e.records {
 		present[m.Text("todo_id")] = true
-		findings = append(findings, judgeRecord(m)...)
+		findings = append(findings, findLostFields(m)...)
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(e.rows), canonical.CompareKeys) {
 		if !present[id] {
 			findings = append(findings, Finding{Code: CodeTodoVanished, Weight: Blocking, TodoID: id, Line: e.rows[id].Line, Detail: "it was imported and is no longer in the head; this tool never deletes a Todo"})
 		}
 	}
-	return append(findings, e.judgeLeases()...)
+	return append(findings, e.checkLeases()...)
 }
 
-// judgeRecord names the fields of a record that are lost on the way.
-func judgeRecord(m canonical.Map) []Finding {
+// findLostFields names the fields of a record that are lost on the way.
+func findLostFields(m canonical.Map) []Finding {
 	var findings []Finding
 	lost := func(key string) {
 		findings = append(findings, Finding{Code: CodeFieldNotHeld, Weight: Acceptable, TodoID: m.Text("todo_id"), Key: key, Detail: "Markdown has no place for this field"})
 	}
-	for _, key := range slices.Sorted(maps.Keys(unheld)) {
+	for _, key := range slices.Sorted(maps.Keys(fieldsNotInMarkdown)) {
 		if !head.Absent(m[key]) {
 			lost(key)
 		}
@@ -165,7 +165,7 @@ func judgeRecord(m canonical.Map) []Finding {
 }
 
 // judgeLeases: none runs, none is gone, none is older than its file.
-func (e *editor) judgeLeases() []Finding {
+func (e *editor) checkLeases() []Finding {
 	files, _ := parseLeases(e.kept.Goal, e.kept.Leases)
 	before := map[string]Lease{}
 	for _, lease := range files {
@@ -175,7 +175,7 @@ func (e *editor) judgeLeases() []Finding {
 	present := map[string]bool{}
 	for _, lease := range e.headLeases() {
 		present[lease.TodoID] = true
-		if f := judgeLease(lease, e.now); f != nil && f.Weight != Note {
+		if f := activeLeaseFinding(lease, e.now); f != nil && f.Weight != Note {
 			findings = append(findings, *f)
 		}
 		if old, had := before[lease.TodoID]; had && (lease.Version() < old.Version() || lease.Epoch() < old.Epoch()) {
@@ -199,8 +199,8 @@ func (e *editor) headLeases() []Lease {
 	return leases
 }
 
-// leases renders the lease files that change.
-func (e *editor) leases() ([]LeaseEntry, error) {
+// renderLeaseFiles renders the lease files that change.
+func (e *editor) renderLeaseFiles() ([]LeaseEntry, error) {
 	var files []LeaseEntry
 	kept := bytesByName(e.kept.Leases)
 	for _, lease := range e.headLeases() {

@@ -82,7 +82,7 @@ func withMode(t testing.TB, head authority.Canonical, kept Files) authority.Cano
 	t.Helper()
 	mode, _ := Parse(kept.State).HandoffMode(Later)
 	m := members(head)
-	m["handoff_mode"] = literal(mode)
+	m["handoff_mode"] = jsonString(mode)
 	return object(m)
 }
 
@@ -169,26 +169,26 @@ func mutateOnce(head authority.Canonical, random *rand.Rand, n int) authority.Ca
 	m := members(todos[i])
 	switch random.IntN(7) {
 	case 0:
-		m["claimed_by"] = literal("agent-" + decimal(n))
+		m["claimed_by"] = jsonString("agent-" + decimal(n))
 	case 1:
-		m["status"], m["done"] = literal("done"), boolean(true)
-		m["evidence"] = literal("50% | a=b, <c> --> Ü")
+		m["status"], m["done"] = jsonString("done"), jsonBool(true)
+		m["evidence"] = jsonString("50% | a=b, <c> --> Ü")
 	case 2:
-		m["text"] = literal(fmt.Sprintf("[P%d] New text %d – ✓ <!-- x --> ```", n%5, n))
+		m["text"] = jsonString(fmt.Sprintf("[P%d] New text %d – ✓ <!-- x --> ```", n%5, n))
 		priority, title := Priority(Later, text(m["text"]))
-		m["priority"], m["title"] = literal(priority), literal(title)
+		m["priority"], m["title"] = jsonString(priority), jsonString(title)
 	case 3:
-		m["archive_state"], m["status"], m["done"] = literal("archive"), literal("done"), boolean(true)
+		m["archive_state"], m["status"], m["done"] = jsonString("archive"), jsonString("done"), jsonBool(true)
 	case 4:
-		m["archive_state"], m["status"], m["done"] = literal("active"), literal("blocked"), boolean(false)
+		m["archive_state"], m["status"], m["done"] = jsonString("active"), jsonString("blocked"), jsonBool(false)
 	case 5:
 		delete(m, "note")
-		m["successor_todo_ids"] = list([]string{"todo_next_" + decimal(n), "todo_abc"})
+		m["successor_todo_ids"] = distinctJSONList([]string{"todo_next_" + decimal(n), "todo_abc"})
 	default:
 		id := fmt.Sprintf("todo_new_%03d", n)
-		return withTodos(head, append(todos, object(map[string][]byte{"schema_version": literal(ItemLegacy), "todo_id": literal(id),
-			"role": literal([]string{"user", "agent"}[n%2]), "status": literal("open"), "done": boolean(false), "text": literal("Made in the store"),
-			"archive_state": literal("active"), "source_section": literal(HeadingAgent), "task_class": literal("continuous_monitor")})))
+		return withTodos(head, append(todos, object(map[string][]byte{"schema_version": jsonString(ItemLegacy), "todo_id": jsonString(id),
+			"role": jsonString([]string{"user", "agent"}[n%2]), "status": jsonString("open"), "done": jsonBool(false), "text": jsonString("Made in the store"),
+			"archive_state": jsonString("active"), "source_section": jsonString(HeadingAgent), "task_class": jsonString("continuous_monitor")})))
 	}
 	todos[i] = object(m)
 	return withTodos(head, todos)
@@ -260,13 +260,13 @@ func TestReturnRefusals(t *testing.T) {
 	}
 	todos := elements(members(head)["todos"])
 	for reason, wrong := range map[string]authority.Canonical{
-		"text_not_expressible":      on(func(m map[string][]byte) { m["text"] = literal("a\u2028b") }),
-		"validation_missing":        on(func(m map[string][]byte) { m["completion_validation_required"] = boolean(true) }),
-		"field_not_expressible":     on(func(m map[string][]byte) { m["claimed_by"] = literal("Not An Agent") }),
-		"parity_mismatch":           on(func(m map[string][]byte) { m["done"], m["note"] = boolean(false), literal("open but done") }),
-		"field_unknown":             on(func(m map[string][]byte) { m["colour"] = literal("red") }),
+		"text_not_expressible":      on(func(m map[string][]byte) { m["text"] = jsonString("a\u2028b") }),
+		"validation_missing":        on(func(m map[string][]byte) { m["completion_validation_required"] = jsonBool(true) }),
+		"field_not_expressible":     on(func(m map[string][]byte) { m["claimed_by"] = jsonString("Not An Agent") }),
+		"parity_mismatch":           on(func(m map[string][]byte) { m["done"], m["note"] = jsonBool(false), jsonString("open but done") }),
+		"field_unknown":             on(func(m map[string][]byte) { m["colour"] = jsonString("red") }),
 		"field_missing":             on(func(m map[string][]byte) { delete(m, "source_section") }),
-		"records_mixed":             on(func(m map[string][]byte) { m["schema_version"] = literal(ItemNative) }),
+		"records_mixed":             on(func(m map[string][]byte) { m["schema_version"] = jsonString(ItemNative) }),
 		CodeTodoVanished:            withTodos(head, todos[1:]),
 		CodeLeaseBackwards:          lease("version", "0"),
 		"lease_without_todo":        lease("todo_id", `"todo_nobody"`),
@@ -282,7 +282,7 @@ func TestReturnRefusals(t *testing.T) {
 		t.Errorf("a lease that runs: %+v, %v", running.Findings, err)
 	}
 	mode := members(head)
-	mode["handoff_mode"] = literal("soft_claim")
+	mode["handoff_mode"] = jsonString("soft_claim")
 	back, err := Return(kept, object(mode), nil, caseClock)
 	if err != nil || len(back.Findings) == 0 || back.Findings[0].Code != CodeHeadMode || back.Findings[0].Weight != Acceptable {
 		t.Errorf("a mode that was set in the store: %+v, %v", back.Findings, err)
@@ -308,12 +308,12 @@ func TestReturnOfANativeHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	native := members(mutate(head, func(_ string, m map[string][]byte) {
-		m["schema_version"], m["created_by"] = literal(ItemNative), []byte("null")
+		m["schema_version"], m["created_by"] = jsonString(ItemNative), []byte("null")
 		delete(m, "index")
 		delete(m, "source_section")
 	}))
 	model := members(native["todo_read_model"])
-	model["schema_version"] = literal(DomainReadRecord)
+	model["schema_version"] = jsonString(DomainReadRecord)
 	native["todo_read_model"] = object(model)
 	back, err := Return(kept, object(native), nil, caseClock)
 	if err != nil || !bytes.Equal(back.State, kept.State) || back.Findings != nil {

@@ -21,42 +21,42 @@ func (r *Row) RoleKnown() (Role, bool) {
 	case class == "user_gate", class == "user_action":
 		return RoleUser, true
 	}
-	return r.minted, r.minted != RoleUnknown
+	return r.roleFromID, r.roleFromID != RoleUnknown
 }
 
-// mintID is the id that LoopX gives to a Todo: it depends on its role, the heading of its section, its
+// deriveTodoID is the id that LoopX gives to a Todo: it depends on its role, the heading of its section, its
 // place there, counted from 1, and its text.
-func mintID(role Role, section string, index int, text string) string {
+func deriveTodoID(role Role, section string, index int, text string) string {
 	sum := sha1.Sum([]byte(string(role) + "|" + section + "|" + decimal(index) + "|" + text))
 	return "todo_" + hex.EncodeToString(sum[:])[:12]
 }
 
-var mintedPattern = pattern(`^todo_[0-9a-f]{12}$`)
+var derivedIDPattern = lazyRegexp(`^todo_[0-9a-f]{12}$`)
 
-// removed is how many Todos may be gone from a file since LoopX gave an id to one that is still there.
-const removed = 1000
+// maxRemovedTodos is how many Todos may be gone from a file since LoopX gave an id to one that is still there.
+const maxRemovedTodos = 1000
 
-// findMinted looks for the role that the id of an archived row was made of, where nothing else tells it.
+// inferRolesFromIDs looks for the role that the id of an archived row was made of, where nothing else tells it.
 // There is none if somebody edited the text or wrote the id. The place in the section has to be tried;
 // Todos are archived in order, so that the next place is mostly the right one.
-func (l *Listing) findMinted(headings map[Role]string) {
-	places, at := len(l.Rows)+removed, 0
+func (l *Listing) inferRolesFromIDs(headings map[Role]string) {
+	places, at := len(l.Rows)+maxRemovedTodos, 0
 	for _, row := range l.Rows {
-		if _, known := row.RoleKnown(); known || !mintedPattern().MatchString(row.TodoID) {
+		if _, known := row.RoleKnown(); known || !derivedIDPattern().MatchString(row.TodoID) {
 			continue
 		}
-		for n := 0; n < places && row.minted == RoleUnknown; n++ {
+		for n := 0; n < places && row.roleFromID == RoleUnknown; n++ {
 			index := (at+n)%places + 1
-			if row.minted = row.mintedAt(index, headings); row.minted != RoleUnknown {
+			if row.roleFromID = row.roleMatchingID(index, headings); row.roleFromID != RoleUnknown {
 				at = index
 			}
 		}
 	}
 }
 
-func (r *Row) mintedAt(index int, headings map[Role]string) Role {
+func (r *Row) roleMatchingID(index int, headings map[Role]string) Role {
 	for _, role := range []Role{RoleAgent, RoleUser} {
-		if mintID(role, cmp.Or(headings[role], headingOf(role)), index, r.Text) == r.TodoID {
+		if deriveTodoID(role, cmp.Or(headings[role], headingOf(role)), index, r.Text) == r.TodoID {
 			return role
 		}
 	}

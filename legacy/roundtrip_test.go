@@ -69,7 +69,7 @@ func TestKinds(t *testing.T) {
 	if err != nil || len(listing.Rows) != 1 {
 		t.Fatalf("%+v, %v", listing, err)
 	}
-	if of := []part{{5, kindTodo}, {6, kindContinuation}, {7, kindMetadata}}; !slices.Equal(listing.Rows[0].parts, of) {
+	if of := []rowLine{{5, kindTodo}, {6, kindContinuation}, {7, kindMetadata}}; !slices.Equal(listing.Rows[0].parts, of) {
 		t.Errorf("%v", listing.Rows[0].parts)
 	}
 }
@@ -119,16 +119,16 @@ func withoutMarks(state []byte) []string {
 // that is neither empty nor a Todo's must be in the new one.
 func fuzzReturn(t *testing.T, kept Files, head authority.Canonical, clock time.Time) {
 	changed := mutate(head, func(_ string, m map[string][]byte) {
-		m["note"] = literal("changed")
+		m["note"] = jsonString("changed")
 		if text(m["role"]) == "user" {
-			m["text"], m["archive_state"] = literal("moved"), literal("archive")
+			m["text"], m["archive_state"] = jsonString("moved"), jsonString("archive")
 			delete(m, "priority")
 			delete(m, "title")
 		}
 	})
-	changed = withTodos(changed, append(elements(members(changed)["todos"]), object(map[string][]byte{"schema_version": literal(ItemLegacy),
-		"todo_id": literal("todo_fresh"), "role": literal("user"), "status": literal("open"), "done": boolean(false), "text": literal("fresh"),
-		"archive_state": literal("active"), "source_section": literal(HeadingUser)})))
+	changed = withTodos(changed, append(elements(members(changed)["todos"]), object(map[string][]byte{"schema_version": jsonString(ItemLegacy),
+		"todo_id": jsonString("todo_fresh"), "role": jsonString("user"), "status": jsonString("open"), "done": jsonBool(false), "text": jsonString("fresh"),
+		"archive_state": jsonString("active"), "source_section": jsonString(HeadingUser)})))
 	back, err := Return(kept, changed, nil, clock)
 	if err != nil {
 		var render *RenderError
@@ -181,7 +181,7 @@ func identified(t *testing.T, state []byte) []byte {
 	}
 	for i, row := range l.Rows {
 		last := row.parts[len(row.parts)-1].line
-		e.after(last, []string{"  <!-- loopx:todo todo_id=todo_row" + decimal(i) + " -->"})
+		e.insertAfter(last, []string{"  <!-- loopx:todo todo_id=todo_row" + decimal(i) + " -->"})
 	}
-	return e.apply()
+	return e.applyEdits()
 }

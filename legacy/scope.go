@@ -11,11 +11,11 @@ import (
 var (
 	scopeKinds         = []string{"private_read", "write_scope", "resource", "production", "public_claim", "direction", "other"}
 	scopeGranularities = []string{"action", "lane", "goal", "project", "global"}
-	scopeKeyPattern    = pattern(`^(?:\*|[a-z0-9][a-z0-9_.:@*/-]{0,95})$`)
+	scopeKeyPattern    = lazyRegexp(`^(?:\*|[a-z0-9][a-z0-9_.:@*/-]{0,95})$`)
 )
 
-// scopeParts checks kind:granularity:key; the key may hold colons.
-func scopeParts(token string) ([]string, bool) {
+// parseScope checks kind:granularity:key; the key may hold colons.
+func parseScope(token string) ([]string, bool) {
 	p := strings.SplitN(lower(compact(token)), ":", 3)
 	if len(p) != 3 {
 		return nil, false
@@ -28,12 +28,12 @@ func scopeParts(token string) ([]string, bool) {
 
 // readScope gives the object decision_scope_v0.
 func readScope(token string) []byte {
-	p, ok := scopeParts(token)
+	p, ok := parseScope(token)
 	if !ok {
 		return nil
 	}
-	return canonical.Map{"schema_version": literal("decision_scope_v0"),
-		"kind": literal(p[0]), "granularity": literal(p[1]), "scope_key": literal(p[2])}.Spell()
+	return canonical.Map{"schema_version": jsonString("decision_scope_v0"),
+		"kind": jsonString(p[0]), "granularity": jsonString(p[1]), "scope_key": jsonString(p[2])}.Spell()
 }
 
 // writeScope refuses a scope with a decision_id, which Markdown has no place for.
@@ -44,14 +44,14 @@ func writeScope(value []byte) (string, bool) {
 }
 
 func readScopes(token string) []byte {
-	return join(parts(token), readScope, func(scope []byte) string { return string(scope) })
+	return readDistinctItems(splitList(token), readScope, func(scope []byte) string { return string(scope) })
 }
 
 func writeScopes(value []byte) (string, bool) { return writeJoined(value, writeScope) }
 
-// join reads each part and lists those that are something. A part with the identity
+// readDistinctItems reads each part and lists those that are something. A part with the identity
 // of an earlier one takes its place.
-func join(items []string, read func(string) []byte, identity func([]byte) string) []byte {
+func readDistinctItems(items []string, read func(string) []byte, identity func([]byte) string) []byte {
 	var values [][]byte
 	for _, item := range items {
 		value := read(item)
@@ -93,12 +93,12 @@ func readOutcome(token string) []byte {
 	if outcome == nil || scope == nil || source == nil {
 		return nil
 	}
-	return canonical.Map{"schema_version": literal("todo_decision_scope_outcome_v0"),
+	return canonical.Map{"schema_version": jsonString("todo_decision_scope_outcome_v0"),
 		"outcome": outcome, "decision_scope": scope, "source_todo_id": source}.Spell()
 }
 
 func readOutcomes(token string) []byte {
-	return join(strings.Split(token, ","), readOutcome, func(o []byte) string { return string(canonical.Member(o, "decision_scope")) })
+	return readDistinctItems(strings.Split(token, ","), readOutcome, func(o []byte) string { return string(canonical.Member(o, "decision_scope")) })
 }
 
 func writeOutcomes(value []byte) (string, bool) {
@@ -127,7 +127,7 @@ func readTodoIDs(token string) []byte {
 	if whole := lower(strip(token)); todoIDPattern().MatchString(whole) {
 		ids = append(ids, whole)
 	}
-	return list(ids)
+	return distinctJSONList(ids)
 }
 
 // idAt is the longest run of id characters at the start of s that ends at a word
@@ -152,9 +152,9 @@ func idAt(s string) string {
 }
 
 var (
-	resumePattern   = pattern(`^[a-z][a-z0-9_-]{0,31}(?::[a-z0-9_.:@-]{1,96})?$`)
-	resumePRPattern = pattern(`^pr_merged:(?:[a-z\d_.-]{1,80}/[a-z\d_.-]{1,100})?#[1-9]\d{0,8}$`)
-	resumeAtPattern = pattern(`(?i)^resume_at:([1-9]\d{3}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(?:\.\d{1,3})?)(Z|[+-]\d{2}:\d{2})$`)
+	resumePattern   = lazyRegexp(`^[a-z][a-z0-9_-]{0,31}(?::[a-z0-9_.:@-]{1,96})?$`)
+	resumePRPattern = lazyRegexp(`^pr_merged:(?:[a-z\d_.-]{1,80}/[a-z\d_.-]{1,100})?#[1-9]\d{0,8}$`)
+	resumeAtPattern = lazyRegexp(`(?i)^resume_at:([1-9]\d{3}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(?:\.\d{1,3})?)(Z|[+-]\d{2}:\d{2})$`)
 )
 
 // readResume: a condition in lower case. A point in time is kept in UTC.
@@ -167,7 +167,7 @@ func readResume(token string) []byte {
 	if hasPrefix(token, "resume_at:") || !resumePRPattern().MatchString(token) && !resumePattern().MatchString(token) {
 		return nil
 	}
-	return literal(token)
+	return jsonString(token)
 }
 
 func readResumeAt(clock, zone string) []byte {
@@ -186,13 +186,13 @@ func readResumeAt(clock, zone string) []byte {
 	if at.Nanosecond() != 0 {
 		layout = "2006-01-02T15:04:05.000Z"
 	}
-	return literal("resume_at:" + at.Format(layout))
+	return jsonString("resume_at:" + at.Format(layout))
 }
 
 var (
-	repositoryPattern = pattern(`^git:([a-z0-9.-]+(?::[0-9]{1,5})?)/([A-Za-z0-9._~+/-]+)$`)
-	scpPattern        = pattern(`^(?:[^@/]+@)?([^:/]+):(.+)$`)
-	remotePattern     = pattern(`^(git|https?|ssh)://(?:[^@/:?#]*@)?([^@/:?#\[\]]+)(?::([0-9]{1,5}))?(/[^?#]*)$`)
+	repositoryPattern = lazyRegexp(`^git:([a-z0-9.-]+(?::[0-9]{1,5})?)/([A-Za-z0-9._~+/-]+)$`)
+	scpPattern        = lazyRegexp(`^(?:[^@/]+@)?([^:/]+):(.+)$`)
+	remotePattern     = lazyRegexp(`^(git|https?|ssh)://(?:[^@/:?#]*@)?([^@/:?#\[\]]+)(?::([0-9]{1,5}))?(/[^?#]*)$`)
 	defaultPorts      = map[string]string{"git": "9418", "http": "80", "https": "443", "ssh": "22"}
 )
 
@@ -200,7 +200,7 @@ var (
 func readRepository(token string) []byte {
 	token = strip(token)
 	if m := repositoryPattern().FindStringSubmatch(token); m != nil {
-		return repository(m[1], m[2])
+		return repositoryValue(m[1], m[2])
 	}
 	if m := scpPattern().FindStringSubmatch(token); m != nil && !strings.Contains(token, "://") {
 		token = "ssh://" + m[1] + "/" + m[2]
@@ -213,16 +213,16 @@ func readRepository(token string) []byte {
 	if m[3] != "" && m[3] != defaultPorts[m[1]] {
 		host += ":" + m[3]
 	}
-	return repository(host, m[4])
+	return repositoryValue(host, m[4])
 }
 
-var slashes = pattern(`/+`)
+var slashes = lazyRegexp(`/+`)
 
-func repository(host, path string) []byte {
+func repositoryValue(host, path string) []byte {
 	path = strings.TrimSuffix(strings.Trim(slashes().ReplaceAllString(path, "/"), "/"), ".git")
 	segments := strings.Split(path, "/")
 	if path == "" || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
 		return nil
 	}
-	return literal("git:" + host + "/" + path)
+	return jsonString("git:" + host + "/" + path)
 }

@@ -22,10 +22,10 @@ type section struct {
 	marked       bool
 }
 
-// sections finds the Todo sections of a reading, in file order.
-func (d *Document) sections(reading Reading) ([]section, error) {
+// findSections finds the Todo sections of a reading, in file order.
+func (d *Document) findSections(reading Reading) ([]section, error) {
 	if reading == Later {
-		regions, err := d.regions()
+		regions, err := d.findRegions()
 		if err != nil {
 			return nil, err
 		}
@@ -37,8 +37,8 @@ func (d *Document) sections(reading Reading) ([]section, error) {
 	}
 	var found []section
 	for i := range d.lines {
-		text := d.text(i)
-		if !d.visible(reading, i) || !hasPrefix(text, "## ") {
+		text := d.lineText(i)
+		if !d.isVisible(reading, i) || !hasPrefix(text, "## ") {
 			continue
 		}
 		if n := len(found); n > 0 && found[n-1].end == 0 {
@@ -85,18 +85,18 @@ var exactHeadings = map[string]Role{
 	"completed work archive": RoleArchive,
 }
 
-// regions finds what LoopX's projection may replace: sections with an exact heading,
+// findRegions finds what LoopX's projection may replace: sections with an exact heading,
 // up to their end marker or, without markers, up to the first line that is none of
 // its own. A marker anywhere else is an error: somebody edited a generated region.
-func (d *Document) regions() ([]section, error) {
+func (d *Document) findRegions() ([]section, error) {
 	var found []section
 	for i := 0; i < len(d.lines); i++ {
-		text := d.text(i)
-		if !d.visible(Later, i) {
+		text := d.lineText(i)
+		if !d.isVisible(Later, i) {
 			continue
 		}
 		if strings.Contains(text, regionPrefix) {
-			return nil, &SyntaxError{Reason: "region_orphan", Line: i + 1, above: d.typedAbove(i)}
+			return nil, &SyntaxError{Reason: "region_orphan", Line: i + 1, above: d.lineBeforeMarker(i)}
 		}
 		if !hasPrefix(text, "## ") {
 			continue
@@ -106,7 +106,7 @@ func (d *Document) regions() ([]section, error) {
 		if !known {
 			continue
 		}
-		r, err := d.region(i, role)
+		r, err := d.parseRegion(i, role)
 		if err != nil {
 			return nil, err
 		}
@@ -117,25 +117,25 @@ func (d *Document) regions() ([]section, error) {
 	return found, nil
 }
 
-// region measures the region whose heading is line start.
-func (d *Document) region(start int, role Role) (section, error) {
+// parseRegion measures the region whose heading is line start.
+func (d *Document) parseRegion(start int, role Role) (section, error) {
 	r := section{role: role, start: start}
 	i := start + 1
-	if i < len(d.lines) && d.text(i) == regionMarker(role, "begin") {
+	if i < len(d.lines) && d.lineText(i) == regionMarker(role, "begin") {
 		r.marked = true
 		i++
 	}
 	folding := false // a Todo may still go on, as LoopX 0.5.1 folded them
 	for ; i < len(d.lines); i++ {
-		text := d.text(i)
+		text := d.lineText(i)
 		if r.marked && text == regionMarker(role, "end") {
 			r.bodyEnd, r.end = i, i+1
 			return r, nil
 		}
 		if strings.Contains(text, regionPrefix) {
-			return r, &SyntaxError{Reason: "region_mismatched", Line: i + 1, above: d.typedAbove(i)}
+			return r, &SyntaxError{Reason: "region_mismatched", Line: i + 1, above: d.lineBeforeMarker(i)}
 		}
-		if !d.generated(i, !r.marked && folding) {
+		if !d.isGeneratedLine(i, !r.marked && folding) {
 			break
 		}
 		switch {
@@ -155,18 +155,18 @@ func (d *Document) region(start int, role Role) (section, error) {
 	return r, nil
 }
 
-// typedAbove is the number of the first line that separates the begin marker in line i from its heading,
+// lineBeforeMarker is the number of the first line that separates the begin marker in line i from its heading,
 // preferring one that is not blank. It is 0 if line i is another marker, or stands in another section.
-func (d *Document) typedAbove(i int) (line int) {
-	for at := i - 1; at >= 0 && !strings.Contains(d.text(at), regionPrefix); at-- {
-		text := d.text(at)
+func (d *Document) lineBeforeMarker(i int) (line int) {
+	for at := i - 1; at >= 0 && !strings.Contains(d.lineText(at), regionPrefix); at-- {
+		text := d.lineText(at)
 		if !hasPrefix(text, "## ") {
 			if line == 0 || strip(text) != "" {
 				line = at + 1
 			}
 			continue
 		}
-		if role, known := exactHeadings[lower(strip(text[3:]))]; known && d.text(i) == regionMarker(role, "begin") {
+		if role, known := exactHeadings[lower(strip(text[3:]))]; known && d.lineText(i) == regionMarker(role, "begin") {
 			return line
 		}
 		break
@@ -174,17 +174,17 @@ func (d *Document) typedAbove(i int) (line int) {
 	return 0
 }
 
-// generated reports whether line i can be LoopX's own inside a region. folded: an
+// isGeneratedLine reports whether line i can be LoopX's own inside a region. folded: an
 // indented line there continues a Todo.
-func (d *Document) generated(i int, folded bool) bool {
-	if !d.visible(Later, i) {
+func (d *Document) isGeneratedLine(i int, folded bool) bool {
+	if !d.isVisible(Later, i) {
 		return false
 	}
-	text := d.text(i)
+	text := d.lineText(i)
 	if strip(text) == "" || isTask(text) || hasPrefix(text, watermarkPrefix) {
 		return true
 	}
-	return usableMetadata(Later, text) || folded && indented(text)
+	return hasUsableMetadata(Later, text) || folded && isIndented(text)
 }
 
-func indented(text string) bool { return hasPrefix(text, " ") || hasPrefix(text, "\t") }
+func isIndented(text string) bool { return hasPrefix(text, " ") || hasPrefix(text, "\t") }

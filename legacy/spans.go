@@ -30,11 +30,11 @@ type Span struct {
 //
 // Deprecated: Use Read, whose rows have their lines.
 func (d *Document) Spans() []Span {
-	kinds, rows := d.classify()
+	kinds, rows := d.spanKinds()
 	var spans []Span
 	for i, l := range d.lines {
 		last := len(spans) - 1
-		if last >= 0 && spans[last].Kind == kinds[i] && spans[last].Row == rows[i] && joins(kinds[i]) {
+		if last >= 0 && spans[last].Kind == kinds[i] && spans[last].Row == rows[i] && isMultiLineKind(kinds[i]) {
 			spans[last].End = l.next
 			continue
 		}
@@ -43,8 +43,8 @@ func (d *Document) Spans() []Span {
 	return spans
 }
 
-// joins reports whether neighbouring lines of a kind make one span.
-func joins(kind SpanKind) bool {
+// isMultiLineKind reports whether neighbouring lines of a kind make one span.
+func isMultiLineKind(kind SpanKind) bool {
 	switch kind {
 	case SpanFrontMatter, SpanProse, SpanFence, SpanComment, SpanContinuation:
 		return true
@@ -52,16 +52,16 @@ func joins(kind SpanKind) bool {
 	return false
 }
 
-// classify gives each line its kind and the Todo it belongs to. A file whose Todos
+// spanKinds gives each line its kind and the Todo it belongs to. A file whose Todos
 // cannot be told has none.
-func (d *Document) classify() ([]SpanKind, []int) {
+func (d *Document) spanKinds() ([]SpanKind, []int) {
 	kinds, rows := make([]SpanKind, len(d.lines)), make([]int, len(d.lines))
 	for i := range d.lines {
 		kinds[i], rows[i] = SpanKind(d.kinds[i]), -1
 		if kinds[i] != SpanProse {
 			continue
 		}
-		switch text := d.text(i); {
+		switch text := d.lineText(i); {
 		case hasPrefix(text, "## "):
 			kinds[i] = SpanHeading
 		case hasPrefix(text, regionPrefix):

@@ -84,7 +84,7 @@ func TestLimitsOfAStateFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(fixture.BakeryState+c.more), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := admitted.readState(path)
+		_, err := admissionLimits.readState(path)
 		if limit, is := errors.AsType[*system.LimitError](err); is && limit.Limit != c.limit || !is && (err != nil || c.limit != "") {
 			t.Errorf("%s: %v, want the limit %q", name, err, c.limit)
 		}

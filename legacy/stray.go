@@ -33,7 +33,7 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 			todos[todo.TodoID], texts[compact(m.Text("text"))] = append(todos[todo.TodoID], m), true
 		}
 		for _, lease := range h.Leases {
-			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.term()] = true
+			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.grantKey()] = true
 		}
 	}
 	stray := map[string]bool{}
@@ -48,15 +48,15 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 	written, _ := parseLeases(files.Goal, files.Leases)
 	for _, lease := range written {
 		ends, _ := lease.Expires()
-		if !leases[lease.term()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
+		if !leases[lease.grantKey()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
 			s.Leased = append(s.Leased, lease.TodoID)
 		}
 	}
 	return s
 }
 
-// term tells one acquisition or renewal of a lease from another.
-func (l Lease) term() [3]string {
+// grantKey tells one acquisition or renewal of a lease from another.
+func (l Lease) grantKey() [3]string {
 	return [3]string{l.TodoID, l.text("idempotency_key"), l.text("expires_at")}
 }
 
@@ -70,9 +70,9 @@ func (d *Document) writtenRows() (rows []*Row) {
 	if err != nil {
 		return rows
 	}
-	seen := linesOf(rows)
+	seen := lineSetOf(rows)
 	for _, row := range old.Rows {
-		if !seen[row.Line-1] && d.visible(Later, row.Line-1) {
+		if !seen[row.Line-1] && d.isVisible(Later, row.Line-1) {
 			rows = append(rows, row)
 		}
 	}
@@ -86,13 +86,13 @@ func (r *Row) differsFrom(stored []canonical.Map) bool {
 		value := record.Text(key)
 		return value != "" && !slices.ContainsFunc(stored, func(m canonical.Map) bool {
 			known := compact(m.Text(key))
-			return known == value || abridges(known, value) || abridges(value, known)
+			return known == value || isTruncationOf(known, value) || isTruncationOf(value, known)
 		})
 	})
 }
 
-// abridges reports whether short is long as LoopX cuts it.
-func abridges(short, long string) bool {
+// isTruncationOf reports whether short is long as LoopX cuts it.
+func isTruncationOf(short, long string) bool {
 	start := strings.TrimSuffix(strings.TrimSuffix(short, "…"), "...")
 	return start != short && strings.HasPrefix(long, start)
 }

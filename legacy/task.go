@@ -67,11 +67,11 @@ func metadataBody(text string) (string, bool) {
 // rawToken is one key=value of a metadata line as it stands there.
 type rawToken struct{ key, raw string }
 
-var keyPattern = pattern(`^[a-z_][a-z0-9_]*=`)
+var keyPattern = lazyRegexp(`^[a-z_][a-z0-9_]*=`)
 
-// tokens cuts a metadata body: a key follows white space or the start, a value ends
+// splitTokens cuts a metadata body: a key follows white space or the start, a value ends
 // before white space, "<" or ">".
-func tokens(body string) []rawToken {
+func splitTokens(body string) []rawToken {
 	var found []rawToken
 	for i := 0; i < len(body); {
 		word := body[i:]
@@ -113,7 +113,7 @@ func parseMetadata(reading Reading, text string) (values canonical.Map, seen []T
 		return nil, nil, false
 	}
 	values = canonical.Map{}
-	for _, t := range tokens(body) {
+	for _, t := range splitTokens(body) {
 		key, value := readField(reading, t.key, compact(unquote(t.raw)))
 		fate := "used"
 		switch {
@@ -129,7 +129,7 @@ func parseMetadata(reading Reading, text string) (values canonical.Map, seen []T
 	return values, seen, len(values) > 0
 }
 
-func usableMetadata(reading Reading, text string) bool {
+func hasUsableMetadata(reading Reading, text string) bool {
 	_, _, ok := parseMetadata(reading, text)
 	return ok
 }

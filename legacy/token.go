@@ -8,35 +8,35 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// skipped are the fields of a record that no metadata key carries and that need none:
+// implicitFields are the fields of a record that no metadata key carries and that need none:
 // they follow from place and text, or LoopX derives them when it reads.
-var skipped = map[string]bool{
+var implicitFields = map[string]bool{
 	"schema_version": true, "index": true, "source_section": true, "done": true, "text": true, "archive_state": true,
 	"priority": true, "title": true, "resume_condition": true, "resume_ready": true,
 	"completion_validation_required": true, "completion_validation_sha256": true,
 	"completion_validation_revision": true, "completion_validation_revision_history": true,
 }
 
-// unheld are the fields that Markdown has no place for: LoopX's own projection leaves
+// fieldsNotInMarkdown are the fields that Markdown has no place for: LoopX's own projection leaves
 // them out, so a way back loses them unless the operator accepts it.
-var unheld = map[string]bool{"created_by": true, "completion_result": true, "handoff_note": true}
+var fieldsNotInMarkdown = map[string]bool{"created_by": true, "completion_result": true, "handoff_note": true}
 
-// lines renders a record as its Todo line and its metadata line, without line ends.
+// renderTodoLines renders a record as its Todo line and its metadata line, without line ends.
 // extra tokens, verbatim, follow behind. A field that cannot be written so that it
 // reads back the same is a *RenderError.
-func lines(m canonical.Map, private Validation, extra []Token) ([]string, error) {
+func renderTodoLines(m canonical.Map, private Validation, extra []Token) ([]string, error) {
 	id, body := m.Text("todo_id"), m.Text("text")
 	if body == "" || body != compact(body) {
 		return nil, &RenderError{Reason: "text_not_expressible", TodoID: id, Field: "text"}
 	}
-	metadata, err := metadataLine(m, private, extra)
+	metadata, err := renderMetadataLine(m, private, extra)
 	if err != nil {
 		return nil, err
 	}
-	return []string{"- [" + marker(m.Text("status")) + "] " + body, metadata}, nil
+	return []string{"- [" + checkBoxMarker(m.Text("status")) + "] " + body, metadata}, nil
 }
 
-func marker(status string) string {
+func checkBoxMarker(status string) string {
 	switch status {
 	case "done":
 		return "x"
@@ -46,7 +46,7 @@ func marker(status string) string {
 	return " "
 }
 
-func metadataLine(m canonical.Map, private Validation, extra []Token) (string, error) {
+func renderMetadataLine(m canonical.Map, private Validation, extra []Token) (string, error) {
 	id := m.Text("todo_id")
 	out := []string{"  <!-- loopx:todo"}
 	for i := range fields {
@@ -64,14 +64,14 @@ func metadataLine(m canonical.Map, private Validation, extra []Token) (string, e
 		if head.Absent(value) || f.key == "role" && m.Text("archive_state") != "archive" {
 			continue
 		}
-		token, ok := f.token(value)
+		token, ok := f.encodeToken(value)
 		if !ok {
 			return "", &RenderError{Reason: "field_not_expressible", TodoID: id, Field: f.key}
 		}
 		out = append(out, key+"="+quote(token))
 	}
 	for name := range m {
-		if f := fieldOf(Later, name); (f == nil || f.private) && !skipped[name] && !unheld[name] && !head.Absent(m[name]) {
+		if f := fieldOf(Later, name); (f == nil || f.private) && !implicitFields[name] && !fieldsNotInMarkdown[name] && !head.Absent(m[name]) {
 			return "", &RenderError{Reason: "field_not_expressible", TodoID: id, Field: name}
 		}
 	}
@@ -115,8 +115,8 @@ func (e *RenderError) Error() string {
 	return out
 }
 
-// byDigest indexes declarations. Of those with one digest the first counts.
-func byDigest(all []Validation) map[string]Validation {
+// indexByDigest indexes declarations. Of those with one digest the first counts.
+func indexByDigest(all []Validation) map[string]Validation {
 	known := map[string]Validation{}
 	for _, v := range slices.Backward(all) {
 		known[v.Digest()] = v
@@ -125,8 +125,8 @@ func byDigest(all []Validation) map[string]Validation {
 	return known
 }
 
-// declaration finds the private declaration that a record's digest stands for.
-func declaration(m canonical.Map, known map[string]Validation) (Validation, error) {
+// findDeclaration finds the private declaration that a record's digest stands for.
+func findDeclaration(m canonical.Map, known map[string]Validation) (Validation, error) {
 	if string(m["completion_validation_required"]) != "true" {
 		return Validation{}, nil
 	}
@@ -149,7 +149,7 @@ func Compatible(projection []byte) []byte {
 	archived := map[string]bool{}
 	for _, todo := range h.Todos {
 		m := canonical.MapOf(todo.Text)
-		todos = append(todos, carried(m).Spell())
+		todos = append(todos, markdownFields(m).Spell())
 		archived[todo.TodoID] = m.Text("archive_state") == "archive"
 	}
 	for _, lease := range h.Leases {
@@ -165,11 +165,11 @@ func Compatible(projection []byte) []byte {
 // CompatibleName is the name of the projection that Compatible makes.
 const CompatibleName = "loopx_migrate_legacy_v1"
 
-// carried are the fields of a record that Markdown carries.
-func carried(record canonical.Map) canonical.Map {
+// markdownFields are the fields of a record that Markdown carries.
+func markdownFields(record canonical.Map) canonical.Map {
 	m := make(canonical.Map, len(record))
 	for key, value := range record {
-		if !head.Absent(value) && !unheld[key] && !placed[key] {
+		if !head.Absent(value) && !fieldsNotInMarkdown[key] && !positionalFields[key] {
 			m[key] = value
 		}
 	}
@@ -190,6 +190,6 @@ func setDefault(m canonical.Map, key, value string) {
 	}
 }
 
-// placed are the fields that say where a record stands or what was derived of it.
-var placed = map[string]bool{"index": true, "source_section": true, "schema_version": true, "resume_condition": true, "resume_ready": true,
+// positionalFields are the fields that say where a record stands or what was derived of it.
+var positionalFields = map[string]bool{"index": true, "source_section": true, "schema_version": true, "resume_condition": true, "resume_ready": true,
 	"completion_validation_revision": true, "completion_validation_revision_history": true}

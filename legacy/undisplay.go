@@ -8,18 +8,18 @@ import "github.com/loopx-project/loopx-migrate/authority"
 // from before, comes back as it is.
 func Undisplayed(before, shown []byte) []byte {
 	old, now := Parse(before), Parse(shown)
-	was, errWas := old.regions()
-	is, errIs := now.regions()
-	if errWas != nil || errIs != nil || oncePerRole(was) != nil || oncePerRole(is) != nil {
+	was, errWas := old.findRegions()
+	is, errIs := now.findRegions()
+	if errWas != nil || errIs != nil || checkOneSectionPerRole(was) != nil || checkOneSectionPerRole(is) != nil {
 		return shown
 	}
 	texts := map[Role][]byte{}
-	for _, s := range old.spansOf(was) {
+	for _, s := range old.byteRangesOf(was) {
 		texts[s.role] = old.src[s.start:s.end]
 	}
 	var out []byte
 	at := 0
-	for i, s := range now.spansOf(is) {
+	for i, s := range now.byteRangesOf(is) {
 		if is[i].marked {
 			out = append(append(out, now.src[at:s.start]...), texts[s.role]...)
 			at = s.end
@@ -32,7 +32,7 @@ func Undisplayed(before, shown []byte) []byte {
 // marker, and later releases read nothing there.
 func Unmarked(state []byte) []byte {
 	d := Parse(state)
-	regions, err := d.regions()
+	regions, err := d.findRegions()
 	if err != nil {
 		return state // whoever reads the Todos says what is the matter
 	}
@@ -40,13 +40,13 @@ func Unmarked(state []byte) []byte {
 	at := 0
 	for _, r := range regions {
 		for i := r.start + 1; i < r.end; i++ {
-			text, l := d.text(i), d.lines[i]
+			text, l := d.lineText(i), d.lines[i]
 			if !hasPrefix(text, regionPrefix) && !hasPrefix(text, watermarkPrefix) {
 				continue
 			}
 			out = append(out, d.src[at:l.start]...)
 			at = l.next
-			if text == regionMarker(r.role, "end") && i+1 < len(d.lines) && strip(d.text(i+1)) != "" {
+			if text == regionMarker(r.role, "end") && i+1 < len(d.lines) && strip(d.lineText(i+1)) != "" {
 				at = l.end // a blank line stays between the section and what follows
 			}
 		}
@@ -64,11 +64,11 @@ func Strays(shown, made []byte, head authority.Canonical) []int {
 	}
 	written := map[string]bool{}
 	for i := range after.lines {
-		written[after.text(i)] = true
+		written[after.lineText(i)] = true
 	}
 	var strays []int
-	for _, row := range vanished(listing.Rows, todosOf(head)) {
-		if !written[d.text(row.Line-1)] {
+	for _, row := range rowsNotInHead(listing.Rows, todosOf(head)) {
+		if !written[d.lineText(row.Line-1)] {
 			strays = append(strays, row.Line)
 		}
 	}
@@ -82,7 +82,7 @@ func Unknown(state []byte, head authority.Canonical) (ids []string) {
 	if err != nil {
 		return nil
 	}
-	for _, row := range vanished(listing.Rows, todosOf(head)) {
+	for _, row := range rowsNotInHead(listing.Rows, todosOf(head)) {
 		if !row.Archived && !row.Derived && row.TodoID != "" {
 			ids = append(ids, row.TodoID)
 		}

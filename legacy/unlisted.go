@@ -2,32 +2,32 @@ package legacy
 
 import "slices"
 
-// unlisted is a row with a Todo id that stands outside the Todo sections. LoopX does not list it,
+// unlistedRow is a row with a Todo id that stands outside the Todo sections. LoopX does not list it,
 // but whoever moved it there may still take it for a Todo.
-type unlisted struct {
+type unlistedRow struct {
 	line    int // counted from 1
 	heading int // the line of the heading above it, 0 for none
 }
 
 // findUnlisted leaves out examples in fences and comments, and stale copies of listed Todos.
-func (d *Document) findUnlisted(l *Listing) (rows []unlisted) {
+func (d *Document) findUnlisted(l *Listing) (rows []unlistedRow) {
 	known := map[string]bool{"": true}
 	for _, row := range l.Rows {
 		known[row.TodoID] = true
 	}
 	heading, task := 0, 0
 	for i := range d.lines {
-		switch text := d.text(i); {
-		case !d.visible(Later, i):
+		switch text := d.lineText(i); {
+		case !d.isVisible(Later, i):
 			task = 0
 		case hasPrefix(text, "#"):
 			heading, task = i+1, 0
 		case isTask(text):
 			task = i + 1
-		case task > 0 && indented(text) && !l.hasLine(i):
+		case task > 0 && isIndented(text) && !l.hasLine(i):
 			fields, _, _ := parseMetadata(Later, text)
 			if id := fields.Text("todo_id"); !known[id] {
-				rows, known[id], task = append(rows, unlisted{task, heading}), true, 0
+				rows, known[id], task = append(rows, unlistedRow{task, heading}), true, 0
 			}
 		}
 	}
@@ -48,34 +48,34 @@ func (l *Listing) hasLine(i int) bool {
 // inspectUnlisted notes the rows that a migration would leave behind unnoticed.
 func (g *Goal) inspectUnlisted() {
 	if g.unlisted = g.Document.findUnlisted(g.Listing); len(g.unlisted) > 0 {
-		f := g.aboutUnlisted()
+		f := g.describeUnlisted()
 		f.Code, f.Line = CodeRowsUnlisted, g.unlisted[0].line
 		f.Detail += ". To migrate such rows, move them under `## " + HeadingAgent + "` or `## User Todo`"
-		g.note(f)
+		g.addFinding(f)
 	}
 }
 
-// aboutUnlisted says where those rows are. The heading is the user's text, so it is in Value.
-func (g *Goal) aboutUnlisted() (f Finding) {
+// describeUnlisted says where those rows are. The heading is the user's text, so it is in Value.
+func (g *Goal) describeUnlisted() (f Finding) {
 	f.Detail = decimal(len(g.unlisted)) + " rows with Todo ids stand"
 	if len(g.unlisted) == 1 {
 		f.Detail = "1 row with a Todo id stands"
 	}
 	first := g.unlisted[0]
-	if first.heading == 0 || roleOfHeading(g.Document.text(first.heading-1)) != RoleUnknown {
+	if first.heading == 0 || roleOfHeading(g.Document.lineText(first.heading-1)) != RoleUnknown {
 		f.Detail += " where LoopX does not read Todos (line " + decimal(first.line) + ")"
 		return f
 	}
-	f.Value = g.Document.text(first.heading - 1)
+	f.Value = g.Document.lineText(first.heading - 1)
 	f.Detail += " under a heading that LoopX does not read (line " + decimal(first.heading) + ")"
 	return f
 }
 
-// missingSection is the finding of a file without a section of agent Todos.
-func (g *Goal) missingSection(weight Weight, what string) Finding {
+// missingSectionFinding is the finding of a file without a section of agent Todos.
+func (g *Goal) missingSectionFinding(weight Weight, what string) Finding {
 	f := Finding{Detail: "the file may be truncated"}
 	if len(g.unlisted) > 0 {
-		f = g.aboutUnlisted()
+		f = g.describeUnlisted()
 	}
 	f.Code, f.Weight, f.Detail = CodeSectionMissing, weight, what+": "+f.Detail
 	return f

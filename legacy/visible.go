@@ -2,18 +2,18 @@ package legacy
 
 import "strings"
 
-// look finds which lines stand in front matter, in code fences or in comments of
+// classifyLines finds which lines stand in front matter, in code fences or in comments of
 // several lines. Those are invisible to LoopX since September 2026.
-func (d *Document) look() {
+func (d *Document) classifyLines() {
 	d.kinds = make([]lineKind, len(d.lines))
-	i := d.frontMatter()
+	i := d.markFrontMatter()
 	for i < len(d.lines) {
-		text := d.text(i)
+		text := d.lineText(i)
 		switch mark := fenceMark(text); {
 		case mark != "":
-			i = d.fence(i, mark)
+			i = d.markCodeFence(i, mark)
 		case hasPrefix(stripLeft(text), "<!--") && !strings.Contains(text, "-->"):
-			i = d.comment(i)
+			i = d.markComment(i)
 		default:
 			d.kinds[i] = kindProse
 			i++
@@ -21,58 +21,58 @@ func (d *Document) look() {
 	}
 }
 
-// frontMatter marks the front matter and returns the line behind it. Its first line,
+// markFrontMatter marks the front matter and returns the line behind it. Its first line,
 // trimmed, is "---"; it ends with the next line that trimmed is "---" or "...".
-func (d *Document) frontMatter() int {
-	if len(d.lines) == 0 || strip(d.text(0)) != "---" {
+func (d *Document) markFrontMatter() int {
+	if len(d.lines) == 0 || strip(d.lineText(0)) != "---" {
 		return 0
 	}
 	for i := 1; i < len(d.lines); i++ {
-		if end := strip(d.text(i)); end == "---" || end == "..." {
-			d.mark(kindFrontMatter, 0, i+1)
+		if end := strip(d.lineText(i)); end == "---" || end == "..." {
+			d.setKind(kindFrontMatter, 0, i+1)
 			return i + 1
 		}
 	}
 	d.frontErr = &SyntaxError{Reason: "front_matter_unterminated", Line: 1}
-	d.mark(kindFrontMatter, 0, len(d.lines))
+	d.setKind(kindFrontMatter, 0, len(d.lines))
 	return len(d.lines)
 }
 
-// fence marks the code fence that begins at line i and returns the line behind it.
-func (d *Document) fence(i int, mark string) int {
+// markCodeFence marks the code fence that begins at line i and returns the line behind it.
+func (d *Document) markCodeFence(i int, mark string) int {
 	end := i + 1
-	for end < len(d.lines) && !closesFence(d.text(end), mark) {
+	for end < len(d.lines) && !closesFence(d.lineText(end), mark) {
 		end++
 	}
 	if end == len(d.lines) {
-		d.openEnd = i
+		d.unclosedLine = i
 	} else {
 		end++
 	}
-	info := strings.TrimLeft(d.text(i), " ")[len(mark):]
+	info := strings.TrimLeft(d.lineText(i), " ")[len(mark):]
 	for l := i; l < end && mark[0] == '`' && strings.Contains(info, "`"); l++ {
-		d.doubtful[l] = true // Markdown takes such a line for text with code in it
+		d.inDoubtfulFence[l] = true // Markdown takes such a line for text with code in it
 	}
-	d.mark(kindFence, i, end)
+	d.setKind(kindFence, i, end)
 	return end
 }
 
-// comment marks the comment that begins at line i and returns the line behind it.
-func (d *Document) comment(i int) int {
+// markComment marks the comment that begins at line i and returns the line behind it.
+func (d *Document) markComment(i int) int {
 	end := i + 1
-	for end < len(d.lines) && !strings.Contains(d.text(end), "-->") {
+	for end < len(d.lines) && !strings.Contains(d.lineText(end), "-->") {
 		end++
 	}
 	if end == len(d.lines) {
-		d.openEnd = i
+		d.unclosedLine = i
 	} else {
 		end++
 	}
-	d.mark(kindComment, i, end)
+	d.setKind(kindComment, i, end)
 	return end
 }
 
-func (d *Document) mark(kind lineKind, from, to int) {
+func (d *Document) setKind(kind lineKind, from, to int) {
 	for i := from; i < to; i++ {
 		d.kinds[i] = kind
 	}
