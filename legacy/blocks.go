@@ -5,12 +5,12 @@ package legacy
 type Block struct {
 	Text        string
 	FrontMatter bool
-	Heading     string // without "## "; empty if the block does not begin with one
-	Todos       Role   // of a section that Display replaces, otherwise RoleUnknown
+	Heading     string // without "## "; empty if the block does not begin with a heading
+	Todos       Role   // the role of a section that Display replaces; otherwise RoleUnknown
 }
 
-// Blocks cuts the file into blocks whose texts, joined, are the file again. A heading in a code
-// fence or a comment begins no block. The error is a *SyntaxError.
+// Blocks splits the file into blocks that, concatenated, equal the file. A heading inside a code fence or
+// a comment does not start a block. The error is a *SyntaxError.
 func (d *Document) Blocks() (blocks []Block, err error) {
 	if err := d.checkReadable(Later); err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Classes that LoopX gives to a Todo whose metadata names none.
+// The task classes that LoopX assumes for a Todo whose metadata gives none.
 const (
 	classWork    = "advancement_task"
 	classMonitor = "continuous_monitor"
@@ -20,14 +20,15 @@ var (
 	monitorKinds = strings.Fields("external_evidence monitor observe poll watch")
 )
 
-// wordSet are alternatives: one of them has to stand in a text as a word of its own.
+// wordSet is a list of alternatives. It matches a text that contains one of them as a whole word.
 type wordSet []string
 
-// What a Todo waits for, as LoopX 2.1.1 knows it: words in this order, with anything between them.
+// The phrases by which LoopX 2.1.1 classifies a Todo. A pattern matches if its word sets occur in order,
+// with any text between them.
 var (
 	waitSubjects = wordSet{"owner", "user", "credential", "prerequisite", "evidence"}
 
-	// strongMonitorPatterns make a Todo a monitor whatever else it says.
+	// strongMonitorPatterns make a Todo a monitor, whatever else its text says.
 	strongMonitorPatterns = [][]wordSet{
 		{{"do not"}, {"launch", "run", "execute", "start"}, {"until"}},
 		{{"only", "just"}, {"after", "when", "once"}, append(wordSet{"approval"}, waitSubjects...)},
@@ -38,7 +39,7 @@ var (
 		{{"route", "input"}, {"absent"}},
 		{{"0"}, {"candidate", "candidates"}},
 	}
-	// weakMonitorPatterns make it one if it does not speak of work.
+	// weakMonitorPatterns make a Todo a monitor unless its text also describes work.
 	weakMonitorPatterns = [][]wordSet{
 		{{"blocked", "gated", "waiting"}, append(wordSet{"substrate", "proof"}, waitSubjects...)},
 		{{"dependency monitor", "observation lane", "monitor-only"}},
@@ -51,9 +52,10 @@ var (
 		"readiness scan", "source preflight", "setup-readiness scan"}
 )
 
-// assumedClass is the class that LoopX's import gives to a Todo without one: by its action kind, else by
-// its text. A head without it is refused by LoopX's own display, which reads its output back and
-// assumes the class anew. Compared with 2.1.1 in TestAssumedClassIsLoopXs.
+// assumedClass returns the task class that LoopX's import gives to a Todo without one: from its action
+// kind, or else from its text. The head must store this class, because LoopX reads back the state file
+// that it renders, assumes the class again, and refuses a head that differs. TestAssumedClassIsLoopXs
+// compares the result with LoopX 2.1.1.
 func assumedClass(kind, text string) string {
 	text = strings.ToLower(text)
 	waiting := func(order []wordSet) bool { return containsInOrder(text, order) }
@@ -70,7 +72,7 @@ func assumedClass(kind, text string) string {
 	return classWork
 }
 
-// containsInOrder reports whether a text has one of each words, in that order.
+// containsInOrder reports whether text has a word from each set, in the given order.
 func containsInOrder(text string, order []wordSet) bool {
 	at := 0
 	for _, alternatives := range order {
@@ -81,7 +83,7 @@ func containsInOrder(text string, order []wordSet) bool {
 	return true
 }
 
-// endOfFirstMatch is where the first of the words ends that stands in text behind a place, -1 for none.
+// endOfFirstMatch returns the earliest offset at which one of the words ends in text[from:], or -1.
 func (w wordSet) endOfFirstMatch(text string, from int) int {
 	first := -1
 	for _, word := range w {
@@ -105,7 +107,7 @@ func endOfWord(text, word string, from int) int {
 	}
 }
 
-// startsWithWord reports whether one of the words begins the text, or what follows a colon in it.
+// startsWithWord reports whether one of the words comes at the start of the text, or right after a colon.
 func startsWithWord(text string, w wordSet) bool {
 	for rest, more := text, true; more; {
 		for _, word := range w {
@@ -122,7 +124,7 @@ func startsWithWord(text string, w wordSet) bool {
 	return false
 }
 
-// isWordBoundary reports whether a word of Python's \w begins or ends there.
+// isWordBoundary reports whether Python's \b matches at this offset.
 func isWordBoundary(text string, at int) bool {
 	before, _ := utf8.DecodeLastRuneInString(text[:at])
 	after, _ := utf8.DecodeRuneInString(text[at:])

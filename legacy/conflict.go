@@ -2,18 +2,18 @@ package legacy
 
 import "strings"
 
-// inspectConflict reports the first merge conflict. LoopX reads both of its sides as one Goal.
+// inspectConflict reports the first merge conflict, because LoopX would read both of its sides as one Goal.
 func (g *Goal) inspectConflict() {
 	if line := g.Document.firstConflictLine(); line > 0 {
 		g.addFinding(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
 	}
 }
 
-// firstConflictLine is the line, counted from 1, of the first conflict marker outside code fences, or 0.
-// A row of equals signs is no sign of one: it also underlines a heading.
+// firstConflictLine returns the line, counted from 1, of the first merge conflict marker outside code
+// fences, or 0. A line of equals signs does not count, because it can also underline a heading.
 func (d *Document) firstConflictLine() int {
 	const usual = 7
-	opened := map[int]int{} // lines of markers of another size, which count only in pairs
+	opened := map[int]int{} // opening line by marker length; unusual markers count only in pairs
 	for i, l := range d.lines {
 		if l.end-l.start < usual || d.src[l.start] != '<' && d.src[l.start] != '>' {
 			continue

@@ -9,12 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// CountOn gives the leases in a head of the files the epochs that follow those of the store which the Goal was in
-// before; store is the last head there. LoopX 0.5.1 removes the file of a lease that ends, and the next lease of that
-// Todo begins at epoch 1 again. A resource that was guarded by a higher one would refuse it, and one that was guarded
-// by epoch 1 would take it for the first lease. A lease whose file is gone has ended, and comes in as released.
+// CountOn makes the lease epochs in a head imported from Markdown files continue from those in store, the
+// last head of the store that the Goal was in before.
 //
-// What files have no place for, as a Goal's acceptance criteria, is again what it was in the store.
+// LoopX 0.5.1 removes the file of a lease that ends, so that Todo's next lease starts at epoch 1 again. A
+// resource guarded by a higher epoch would refuse that lease, and one guarded by epoch 1 would mistake it
+// for the first. A lease whose file is gone has ended, and is included as released.
+//
+// Members that the files cannot hold, such as a Goal's acceptance criteria, are restored from the store's head.
 func CountOn(files, store authority.Canonical) authority.Canonical {
 	now, before, changed := head.Of(files), head.Of(store), false
 	for key, value := range before.Members {
@@ -22,7 +24,7 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 			now.Members[key], changed = value, true
 		}
 	}
-	active, leases := map[string]bool{}, map[string]int{} // Records takes linear time to miss an id
+	active, leases := map[string]bool{}, map[string]int{} // maps, because Records takes linear time for a missing id
 	for _, todo := range now.Todos {
 		active[todo.TodoID] = canonical.Text(canonical.Member(todo.Text, "archive_state")) != "archive"
 	}
@@ -31,7 +33,7 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 	}
 	for _, known := range before.Leases {
 		if !active[known.TodoID] {
-			continue // LoopX keeps no lease of such a Todo in a head
+			continue // a LoopX head has no lease for an archived or missing Todo
 		}
 		i, filed := leases[known.TodoID]
 		if !filed {
@@ -54,7 +56,7 @@ func CountOn(files, store authority.Canonical) authority.Canonical {
 	return now.Spell()
 }
 
-// isSameOrLater reports whether a lease is the last one, or one after it, by its own count.
+// isSameOrLater reports whether l is the lease last, or has a higher epoch.
 func (l Lease) isSameOrLater(last Lease) bool {
 	return l.Epoch() > last.Epoch() || l.Epoch() == last.Epoch() && l.text("idempotency_key") == last.text("idempotency_key")
 }

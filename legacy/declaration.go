@@ -8,10 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Declarations are the private validation declarations that LoopX keeps as files (schema
-// loopx_todo_completion_validation_declaration_v0, or a blob of one): Display and Return
-// take them as known. Files of another kind give none, and a record whose digest nothing
-// stands for is refused by name there.
+// Declarations returns the validation commands that LoopX keeps in private files (schema
+// loopx_todo_completion_validation_declaration_v0, or a blob of one). Pass them as known to Display and
+// Return, which refuse a Todo whose validation digest matches no declaration. Files of other kinds are
+// skipped.
 func (f Files) Declarations() []Validation {
 	var known []Validation
 	for _, e := range f.Validations {
@@ -30,8 +30,8 @@ func (f Files) Declarations() []Validation {
 	return known
 }
 
-// tokenText is how a value stands in a metadata token: a string as it is, null not at
-// all, anything else as JSON.
+// tokenText returns a JSON value as it is written in a metadata token: a string as it is, null as "", and
+// anything else as JSON.
 func tokenText(value []byte) string {
 	switch {
 	case head.Absent(value):

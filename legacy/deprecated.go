@@ -46,8 +46,8 @@ func (d *Document) Bytes() []byte {
 	return bytes.Clone(d.src)
 }
 
-// Value is one value of the front matter, "" when the key is absent. LoopX 0.5.1 has
-// two readers of it that disagree; this is the one that decides (handoff_mode).
+// Value returns one value of the front matter, or "" if the key is absent. LoopX 0.5.1 has two front
+// matter parsers that disagree; Value follows the one that decides handoff_mode.
 //
 // Deprecated: Use HandoffMode.
 func (d *Document) Value(reading Reading, key string) string {
@@ -57,7 +57,7 @@ func (d *Document) Value(reading Reading, key string) string {
 	return d.frontMatterLater()[key]
 }
 
-// String names the reading as findings do.
+// String returns the name that findings use for the reading.
 func (r Reading) String() string {
 	if r == Release051 {
 		return "loopx-0.5.1"

@@ -13,30 +13,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Shown is a state file with the Todo sections of a promoted Goal.
+// Shown is the result of Display: a state file that shows the Todos of a Goal that is in a store.
 type Shown struct {
 	State []byte
-	// Changed: State differs from what was given.
+	// Changed reports whether State differs from the input.
 	Changed bool
-	// Narrative is the SHA-256 of everything outside the sections, the same before and after.
+	// Narrative is the SHA-256 of everything outside the Todo sections. Display does not change it.
 	Narrative authority.Digest
 	Todos     int
-	Sections  map[Role]string // records_sha256 of each, as its watermark says
-	// Vanished are the Todos of the sections before that the head does not have, which
-	// LoopX's projection drops from the file; archived ones of old mostly.
+	Sections  map[Role]string // each section's records_sha256, as in its watermark
+	// Vanished lists the Todos that were in the file but are not in the head, mostly old archived ones.
+	// Rendering drops them from the file, as LoopX's does.
 	Vanished []*Row
 }
 
 var revisionPattern = lazyRegexp(`^[A-Za-z0-9_.:-]+$`)
 
-// Display renders the Todo sections of a head into a state file as LoopX's projection
-// does after promotion, byte for byte: canonical heading, markers, watermark with the
-// provider revision and the digest of the section's records, one Todo and one metadata
-// line a record. Everything outside the sections keeps its bytes. The result is parsed
-// back and compared. Errors: *SyntaxError for the file, *RenderError for the head.
+// Display renders a head's Todos into a state file, byte for byte as LoopX does once the Goal is in a
+// store. Each section gets its canonical heading, markers, a watermark with the revision and the digest
+// of its records, and a Todo line and a metadata line for each record. Everything outside the sections is
+// unchanged. The result is parsed again and compared. The error is a *SyntaxError for the file, or a
+// *RenderError for the head.
 //
-// What was derived for LoopX is shown, never read for a decision. known are the private
-// declarations of this host, beside those in the file.
+// Values derived for LoopX are only displayed, never used for a decision. known lists this host's
+// validation commands, in addition to those in the file.
 func Display(state []byte, head authority.Canonical, revision authority.Revision, known []Validation) (Shown, error) {
 	if !revisionPattern().MatchString(string(revision)) {
 		return Shown{}, &RenderError{Reason: "revision_invalid"}
@@ -82,7 +82,7 @@ func checkOneSectionPerRole(regions []section) error {
 	return nil
 }
 
-// rowsIn reads the Todos of regions, without their place.
+// rowsIn reads the Todos in the regions, without setting their role, section or index.
 func (d *Document) rowsIn(regions []section) []*Row {
 	l := &Listing{Reading: Later, sections: regions}
 	for i := range regions {
@@ -94,7 +94,7 @@ func (d *Document) rowsIn(regions []section) []*Row {
 	return l.Rows
 }
 
-// validationsOf are the private declarations of rows.
+// validationsOf returns the rows' validation commands.
 func validationsOf(rows []*Row) []Validation {
 	var known []Validation
 	for _, row := range rows {
@@ -121,7 +121,7 @@ func rowsNotInHead(rows []*Row, todos []canonical.Map) []*Row {
 	return slices.DeleteFunc(slices.Clone(rows), func(r *Row) bool { return kept[r.TodoID] })
 }
 
-// byteRange is a stretch of bytes that a section takes.
+// byteRange is the part of the file that a section occupies.
 type byteRange struct {
 	role       Role
 	start, end int
@@ -139,7 +139,7 @@ func (d *Document) byteRangesOf(regions []section) []byteRange {
 	return spans
 }
 
-// narrativeDigest is the digest of what stands outside sections.
+// narrativeDigest returns the digest of the text outside the Todo sections.
 func (d *Document) narrativeDigest(regions []section) authority.Digest {
 	var prose []byte
 	at := 0
@@ -150,8 +150,8 @@ func (d *Document) narrativeDigest(regions []section) authority.Digest {
 	return authority.DigestOf(append(prose, d.src[at:]...))
 }
 
-// replaceSections puts sections into the places of the old ones. A section that had none goes
-// to its neighbour: user before the first, agent behind user, archive behind the last.
+// replaceSections replaces the old sections with the new ones. A section that the file lacked is
+// inserted: user before the first section, agent after user, and archive after the last.
 func replaceSections(src []byte, spans []byteRange, sections map[Role][]byte) []byte {
 	texts, placed := make([][]byte, len(spans)), map[Role]int{}
 	for i, s := range spans {
@@ -228,7 +228,7 @@ func (r *renderer) renderSection(role Role, todos []canonical.Map) ([]byte, erro
 	return []byte(strings.Join(out, r.newline)), nil
 }
 
-// groupBySection are the Todos of each section, in display order.
+// groupBySection returns the Todos of each section, in display order.
 func groupBySection(todos []canonical.Map) map[Role][]canonical.Map {
 	sections := map[Role][]canonical.Map{}
 	for _, m := range todos {
@@ -240,7 +240,7 @@ func groupBySection(todos []canonical.Map) map[Role][]canonical.Map {
 	return sections
 }
 
-// sectionDigest is what a watermark says of the records of its section.
+// sectionDigest returns the digest of a section's records, as written in its watermark.
 func sectionDigest(todos []canonical.Map) string {
 	records := make([][]byte, len(todos))
 	for i, todo := range todos { // LoopX drops the fields that are null before it hashes
@@ -263,8 +263,8 @@ func inDisplayOrder(todos []canonical.Map) []canonical.Map {
 	})
 }
 
-// verifyDisplay reads the result again: the Todos are those of the head, the prose is
-// what it was, and rendering once more changes nothing.
+// verifyDisplay parses the result again. It checks that the Todos are the head's, that the prose is
+// unchanged, and that rendering again changes nothing.
 func verifyDisplay(shown Shown, todos []canonical.Map, sections map[Role][]byte) error {
 	d := Parse(shown.State)
 	regions, err := d.findRegions()
@@ -281,8 +281,8 @@ func verifyDisplay(shown Shown, todos []canonical.Map, sections map[Role][]byte)
 	return checkSameTodos(listing, todos)
 }
 
-// checkSameTodos compares rows that were read with the records of a head, as Markdown can
-// show them, each way.
+// checkSameTodos checks that the parsed rows and a head's records are the same Todos, in the fields that
+// Markdown can hold.
 func checkSameTodos(listing *Listing, todos []canonical.Map) error {
 	read := map[string]canonical.Map{}
 	for _, row := range listing.importableRows() {
@@ -301,7 +301,7 @@ func checkSameTodos(listing *Listing, todos []canonical.Map) error {
 	return nil
 }
 
-// differingField is a field in which two records differ, "" for none.
+// differingField returns a field in which two records differ, or "" if there is none.
 func differingField(a, b canonical.Map) string {
 	for key := range b {
 		if !bytes.Equal(a[key], b[key]) {
@@ -316,7 +316,7 @@ func differingField(a, b canonical.Map) string {
 	return ""
 }
 
-// Watermark is what a displayed section says of itself.
+// Watermark is the comment in a displayed section that records what it was rendered from.
 type Watermark struct {
 	Role     Role
 	Revision authority.Revision
@@ -325,9 +325,8 @@ type Watermark struct {
 
 var watermarkPattern = lazyRegexp(`^<!-- loopx:todo-section-projection-v0 role=(user|agent|archive) provider_revision=([A-Za-z0-9_.:-]+) records_sha256=([a-f0-9]{64}) -->$`)
 
-// Watermarks reads what the displayed sections of a state file say of themselves. Whether
-// a display is missing, stale or edited is then a comparison with what Display makes.
-// The error is a *SyntaxError.
+// Watermarks reads the watermarks of a state file's displayed sections. Comparing them with Display's
+// result shows whether the display is missing, stale or edited. The error is a *SyntaxError.
 func Watermarks(state []byte) ([]Watermark, error) {
 	d := Parse(state)
 	if err := d.checkReadable(Later); err != nil {
@@ -348,8 +347,9 @@ func Watermarks(state []byte) ([]Watermark, error) {
 	return marks, nil
 }
 
-// Shows reads the watermarks of a state file, and whether the file shows all Todos of a head. It goes by their records:
-// a commit that only touched a lease changes none, and LoopX leaves the file as it is then.
+// Shows returns a state file's watermarks, and whether the file displays all Todos of a head. It compares
+// the digests of the records and not the revision, because LoopX does not rewrite the file after a commit
+// that only changed a lease.
 func Shows(state []byte, head authority.Canonical) (marks []Watermark, all bool, err error) {
 	marks, err = Watermarks(state)
 	if err != nil || len(marks) == 0 {
@@ -365,7 +365,7 @@ func Shows(state []byte, head authority.Canonical) (marks []Watermark, all bool,
 	return marks, len(sections) == 0, nil
 }
 
-// Brings reports whether an import of a state file would bring the Todos of a head, and no others.
+// Brings reports whether importing a state file would yield exactly the Todos of a head.
 func Brings(state []byte, goal string, head authority.Canonical) bool {
 	files := Files{Goal: goal, State: state, Mode: canonical.Text(canonical.Member(head, "handoff_mode"))}
 	imported, err := Inspect(files, time.Time{}).Projection()

@@ -1,20 +1,21 @@
-// Package legacy reads and writes what a Goal was before it had a store: the
-// Markdown file ACTIVE_GOAL_STATE.md and the task-lease JSON files.
+// Package legacy reads and writes a Goal's Markdown files: the state file ACTIVE_GOAL_STATE.md and the
+// JSON lease files.
 //
-// A state file is kept whole. [Parse] cuts it into lines (front matter, prose, fences,
-// comments) that joined again are the file, byte for byte; whatever is not a Todo is
-// never touched.
+// [Parse] keeps a state file whole. It classifies the lines as front matter, prose, code fences or
+// comments, and joining them gives the file again, byte for byte. Text that is not a Todo is never
+// changed.
 //
-// LoopX has read that file in two ways: release 0.5.1 knows no code fences and no
-// regions, later releases do. [Document.Read] gives either [Reading]; where they
-// differ, [Inspect] says so, since one of them may have written what the other
-// cannot see. [Goal.Projection] is the head that a store gets: the record contract
-// of LoopX's releases, by code point, archived rows included when they have an
-// identity and a role. [Return] is the way back: a head becomes a state file and
-// lease files again, proved by reading them. [Display] renders what LoopX shows of
-// a promoted Goal.
+// LoopX has had two grammars for that file: release 0.5.1 does not know code fences or marked regions,
+// and later releases do. [Document.Read] parses with either [Reading]. [Inspect] reports where they
+// differ, since one release may have written Todos that the other cannot see.
 //
-// Nothing here decides where files are or when they are written; [Load] only reads.
-// Sources of the grammar: LoopX 0.5.1 (its recorded answers), LoopX 2.1.1 (run and read);
-// docs/legacy-format.md lists where this package and they differ.
+// [Goal.Projection] returns the head that a store imports. Its records have the fields of LoopX's
+// releases and are sorted by code point. It includes archived Todos that have an id and a role. [Return]
+// does the reverse for a rollback: it turns a head into a state file and lease files, and verifies them
+// by reading them back. [Display] renders the Todo sections that LoopX shows for a Goal that is in a
+// store.
+//
+// This package does not decide where the files are or when they are written; [Load] only reads. The
+// grammar was derived from recorded answers of LoopX 0.5.1, and from running and reading LoopX 2.1.1.
+// docs/legacy-format.md lists where this package differs from them.
 package legacy

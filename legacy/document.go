@@ -8,32 +8,30 @@ import (
 
 type lineKind string
 
-// The kinds of line under the reading Later; the last three are those of a Todo.
+// The kinds of line in the Later grammar. The last three belong to a Todo.
 const (
 	kindFrontMatter  lineKind = "front_matter"
 	kindProse        lineKind = "prose"
 	kindFence        lineKind = "fence"
-	kindComment      lineKind = "comment" // of several lines
+	kindComment      lineKind = "comment" // part of a multi-line comment
 	kindTodo         lineKind = "todo"    // the line with the check box
 	kindContinuation lineKind = "continuation"
 	kindMetadata     lineKind = "metadata"
 )
 
-// Document is a state file, kept whole. The zero Document is the empty file.
+// Document is a parsed state file that keeps all its bytes. The zero Document is the empty file.
 type Document struct {
 	src   []byte
 	lines []line
-	kinds []lineKind // of each line, before Todos are looked for
-	// unclosedLine is the line of a fence or comment that nothing closes, -1 for none.
+	kinds []lineKind // the kind of each line; Todo lines count as prose here
+	// unclosedLine is the line that opens a code fence or comment that is never closed, or -1.
 	unclosedLine int
-	// inDoubtfulFence marks lines inside fences whose opening line Markdown itself would
-	// not take for one.
+	// inDoubtfulFence marks the lines in a code fence that LoopX recognizes but standard Markdown does not.
 	inDoubtfulFence map[int]bool
 	frontErr        error
 }
 
-// Parse keeps the bytes of a state file and finds out which lines a reader sees. It
-// never fails: whether the Todos can be told is Read's matter.
+// Parse copies a state file and classifies its lines. It never fails; Read reports syntax errors.
 func Parse(src []byte) *Document {
 	d := &Document{src: bytes.Clone(src), unclosedLine: -1, inDoubtfulFence: map[int]bool{}}
 	d.lines = splitLines(d.src)
@@ -43,13 +41,12 @@ func Parse(src []byte) *Document {
 
 func (d *Document) lineText(i int) string { return string(d.src[d.lines[i].start:d.lines[i].end]) }
 
-// isVisible reports whether a reading sees line i.
+// isVisible reports whether the given grammar looks for Todos in line i.
 func (d *Document) isVisible(reading Reading, i int) bool {
 	return reading == Release051 || d.kinds[i] == kindProse
 }
 
-// newline is the terminator that new lines of this file get: CRLF if there is any,
-// as LoopX's projection does it.
+// newline returns the line ending for new lines: CRLF if the file has any, as in LoopX's rendering.
 func (d *Document) newline() string {
 	if bytes.Contains(d.src, []byte("\r\n")) {
 		return "\r\n"
@@ -57,7 +54,7 @@ func (d *Document) newline() string {
 	return "\n"
 }
 
-// checkReadable refuses what no reading can take.
+// checkReadable refuses text that is not UTF-8 and, in the Later grammar, unterminated front matter.
 func (d *Document) checkReadable(reading Reading) error {
 	if !utf8.Valid(d.src) {
 		return &SyntaxError{Reason: "not_utf8"}

@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// planEdits decides what happens to each Todo of the head.
+// planEdits records the edits that add, move or rewrite each changed Todo of the head.
 func (e *editor) planEdits() error {
-	// A derived id depends on the row's place, so it is written down once any row leaves its section.
+	// A derived id depends on the row's position, so it must be written out once any row leaves its section.
 	shifts := slices.ContainsFunc(e.records, func(m canonical.Map) bool {
 		row := e.rows[m.Text("todo_id")]
 		return row != nil && e.listing.sections[row.section].role != sectionRole(m)
@@ -51,7 +51,7 @@ func (e *editor) planEdits() error {
 	return nil
 }
 
-// sectionRole is the kind of section that a record stands in.
+// sectionRole returns the role of the section that a record belongs in.
 func sectionRole(m canonical.Map) Role {
 	if m.Text("archive_state") == "archive" {
 		return RoleArchive
@@ -59,7 +59,7 @@ func sectionRole(m canonical.Map) Role {
 	return Role(m.Text("role"))
 }
 
-// ignoredTokens are the tokens of a row that LoopX would drop when it rewrites the line.
+// ignoredTokens returns a row's unknown and invalid tokens, which LoopX would drop when it rewrites the line.
 func (e *editor) ignoredTokens(row *Row) []Token {
 	if row == nil {
 		return nil
@@ -67,7 +67,7 @@ func (e *editor) ignoredTokens(row *Row) []Token {
 	return slices.DeleteFunc(slices.Clone(row.Tokens), func(t Token) bool { return t.Fate != "unknown" && t.Fate != "invalid" })
 }
 
-// replaceLine replaces the content of line i, and with a nil text the line itself.
+// replaceLine replaces the content of line i, and keeps its line ending.
 func (e *editor) replaceLine(i int, text string) {
 	l := e.doc.lines[i]
 	e.edits = append(e.edits, edit{l.start, l.end, text})
@@ -84,8 +84,8 @@ func (e *editor) deleteRow(row *Row) {
 	}
 }
 
-// rewriteRow gives a row new lines where it stands. While its text is the same, the Todo
-// line keeps its bullet, its blanks and its folding; only the marker changes.
+// rewriteRow replaces a row's lines in place. If its text is unchanged, the Todo line keeps its bullet,
+// spacing and line wrapping, and only the check box changes.
 func (e *editor) rewriteRow(row *Row, rendered []string, text string) {
 	first := row.parts[0].line
 	same := row.Text == text
@@ -109,7 +109,7 @@ func (e *editor) rewriteRow(row *Row, rendered []string, text string) {
 	}
 }
 
-// setCheckBox puts another marker into the box of a Todo line.
+// setCheckBox sets the character in the check box of a Todo line.
 func (e *editor) setCheckBox(i int, marker byte) {
 	l := e.doc.lines[i]
 	box := l.start + strings.IndexByte(e.doc.lineText(i), '[') + 1
@@ -121,18 +121,18 @@ func (e *editor) setCheckBox(i int, marker byte) {
 func (e *editor) insertAfter(i int, texts []string) {
 	l, nl := e.doc.lines[i], e.doc.newline()
 	if string(e.doc.src[l.end:l.next]) == "\r" && texts[0] == "" {
-		texts = texts[1:] // a line feed here would make one line end of two
+		texts = texts[1:] // a line feed here would merge with the CR into one line ending
 	}
 	block := strings.Join(texts, nl)
-	if l.end == l.next { // the last line, without an end
+	if l.end == l.next { // the last line has no line ending
 		e.edits = append(e.edits, edit{l.next, l.next, nl + block})
 		return
 	}
 	e.edits = append(e.edits, edit{l.next, l.next, block + nl})
 }
 
-// appendToSection puts new Todos at the end of the last section of a role, before the blank
-// lines that end it. A role without a section gets one.
+// appendToSection adds new Todos to the end of the role's last section, before its trailing blank lines.
+// It creates the section if there is none.
 func (e *editor) appendToSection(role Role, texts []string) {
 	sections := e.listing.sections
 	for i := len(sections) - 1; i >= 0; i-- {
@@ -142,7 +142,7 @@ func (e *editor) appendToSection(role Role, texts []string) {
 		}
 		last := s.bodyEnd - 1
 		if open := e.doc.unclosedLine; open > s.start && open <= last {
-			last = open - 1 // behind it nothing would be seen
+			last = open - 1 // LoopX would not see anything after the unclosed line
 		}
 		for strip(e.doc.lineText(last)) == "" {
 			last--
@@ -156,8 +156,8 @@ func (e *editor) appendToSection(role Role, texts []string) {
 	e.createSection(role, texts)
 }
 
-// createSection makes a section: user before the agents', agent before "## Next Action", the
-// archive at the end of the file, and each at the end when there is no such place.
+// createSection adds a section: user before the agent section, agent before "## Next Action", and the
+// archive at the end of the file. A section also goes to the end if its neighbour is missing.
 func (e *editor) createSection(role Role, texts []string) {
 	nl := e.doc.newline()
 	block := append([]string{"## " + headingOf(role), ""}, texts...)
@@ -173,7 +173,7 @@ func (e *editor) createSection(role Role, texts []string) {
 	e.insertAfter(len(e.doc.lines)-1, append([]string{""}, block...))
 }
 
-// newSectionLine is the line that a new section of a role stands before, -1 for none.
+// newSectionLine returns the line before which the role's new section goes, or -1 for the end of the file.
 func (e *editor) newSectionLine(role Role) int {
 	if role == RoleUser {
 		for _, s := range e.listing.sections {
@@ -194,7 +194,7 @@ func (e *editor) newSectionLine(role Role) int {
 
 func (e *editor) applyEdits() []byte {
 	slices.SortStableFunc(e.edits, func(a, b edit) int {
-		// What is put behind a line comes before what is done to the next one.
+		// At the same offset, an insertion after one line comes before a change to the next line.
 		return cmp.Or(a.start-b.start, min(a.end-a.start, 1)-min(b.end-b.start, 1))
 	})
 	var out []byte

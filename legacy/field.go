@@ -9,19 +9,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// field is one metadata key: how its decoded token becomes a value of the record,
-// in canonical JSON, and how the value becomes a token again. Source: LoopX's
-// metadata schema, 2.1.1; later marks keys that LoopX 0.5.1 does not know.
+// field describes one key of LoopX 2.1.1's Todo metadata: how its decoded token becomes a canonical JSON
+// value of the record, and how that value becomes a token again. laterOnly marks keys that LoopX 0.5.1
+// does not know.
 type field struct {
 	key       string
-	read      func(token string) []byte // nil: LoopX ignores the token
+	read      func(token string) []byte // returns nil if LoopX ignores the token
 	write     func(value []byte) (token string, ok bool)
 	laterOnly bool
-	// private fields never enter a record: they are commands of this host.
+	// private fields hold this host's validation commands, and are never stored in a record.
 	private bool
 }
 
-// fields stand in the order in which LoopX writes them.
+// fields lists the metadata keys in the order in which LoopX writes them.
 var fields = []field{
 	{key: "todo_id", read: readTodoID},
 	{key: "status", read: enumReader("open", "done", "blocked", "deferred")},
@@ -89,7 +89,7 @@ var (
 
 var todoIDPattern = lazyRegexp(`^todo_[a-z0-9_-]{3,64}$`)
 
-// fieldOf finds a key that a reading knows.
+// fieldOf returns the field with this key, or nil if the grammar does not know it.
 func fieldOf(reading Reading, key string) *field {
 	i := slices.IndexFunc(fields, func(f field) bool { return f.key == key })
 	if i < 0 || reading == Release051 && fields[i].laterOnly {
@@ -98,9 +98,8 @@ func fieldOf(reading Reading, key string) *field {
 	return &fields[i]
 }
 
-// readField gives the record's key and value for a token. An unknown key gives "", a
-// value that LoopX ignores gives nil. A removed continuation policy keeps its value
-// under a key of its own.
+// readField returns the record's key and value for a token. The key is "" if it is unknown, and the value
+// is nil if LoopX ignores it. A continuation policy that LoopX has removed is kept under a separate key.
 func readField(reading Reading, key, token string) (string, []byte) {
 	f := fieldOf(reading, key)
 	if f == nil {
@@ -119,7 +118,7 @@ func readField(reading Reading, key, token string) (string, []byte) {
 	return key, value
 }
 
-// encodeToken spells a value; ok is false for one that reads back as something else.
+// encodeToken converts a value to a token. ok is false if the token would not read back as the same value.
 func (f *field) encodeToken(value []byte) (token string, ok bool) {
 	write := f.write
 	if write == nil {
@@ -161,7 +160,7 @@ func normalizeAgent(token string) string {
 	return matchOrEmpty(agentPattern, strings.ReplaceAll(lower(compact(token)), " ", "-"))
 }
 
-// matchOrEmpty is a text of that shape, or nothing.
+// matchOrEmpty returns text if it matches the pattern, and "" otherwise.
 func matchOrEmpty(shape func() *regexp.Regexp, text string) string {
 	if !shape().MatchString(text) {
 		return ""
@@ -177,7 +176,7 @@ func readExcluded(token string) []byte {
 	return distinctJSONList(names)
 }
 
-// normalizeItems reads the parts of a list; those that read as nothing fall out.
+// normalizeItems applies read to each item, and drops those for which it returns "".
 func normalizeItems(parts []string, read func(string) string) []string {
 	var found []string
 	for _, part := range parts {
@@ -188,7 +187,7 @@ func normalizeItems(parts []string, read func(string) string) []string {
 	return found
 }
 
-// distinctJSONList spells an ordered list of distinct strings; nil when it is empty.
+// distinctJSONList encodes items as a JSON list without duplicates, or returns nil if there are none.
 func distinctJSONList(items []string) []byte {
 	var distinct []string
 	for _, item := range items {
@@ -202,7 +201,7 @@ func distinctJSONList(items []string) []byte {
 	return canonical.ListOfTexts(distinct)
 }
 
-// splitList splits a list as LoopX does, at comma, semicolon and bar.
+// splitList splits a list as LoopX does: at commas, semicolons and vertical bars.
 func splitList(token string) []string {
 	return strings.FieldsFunc(token, func(r rune) bool { return r == ',' || r == ';' || r == '|' })
 }
@@ -234,7 +233,7 @@ func readNodeRefs(token string) []byte {
 	return distinctJSONList(normalizeItems(splitList(token), func(part string) string { return matchOrEmpty(nodePattern, compact(part)) }))
 }
 
-// firstElements cuts a canonical list.
+// firstElements truncates a JSON list of strings to n elements.
 func firstElements(value []byte, n int) []byte {
 	texts := canonical.Texts(value)
 	return distinctJSONList(texts[:min(n, len(texts))])
@@ -248,7 +247,7 @@ func readNoFollowup(token string) []byte {
 	return parseBool(lower(strip(token)), "no_followup", "no-followup")
 }
 
-// parseBool reads yes and no; the names of the field itself are a yes too.
+// parseBool reads a yes or no value. The field's own names, given in itself, also mean yes.
 func parseBool(word string, itself ...string) []byte {
 	switch {
 	case slices.Contains(itself, word), slices.Contains([]string{"1", "true", "yes", "y"}, word):
@@ -261,8 +260,8 @@ func parseBool(word string, itself ...string) []byte {
 
 var generationPattern = lazyRegexp(`^\+?[0-9]+(_[0-9]+)*$`)
 
-// readGeneration: a count that is a number in the record, spelled as Python spells
-// integers. One beyond 15 digits would not survive JavaScript and is refused here.
+// readGeneration converts a count in Python's integer syntax to a JSON number. It rejects more than 15
+// digits, which JavaScript may not represent exactly.
 func readGeneration(token string) []byte {
 	token = strip(token)
 	if !generationPattern().MatchString(token) {
@@ -279,7 +278,7 @@ func writeString(value []byte) (string, bool) {
 	return canonical.Text(value), canonical.Kind(value) == canonical.String
 }
 
-// writeScalar spells true, false and numbers as they are.
+// writeScalar writes a boolean or a number as it is.
 func writeScalar(value []byte) (string, bool) {
 	kind := canonical.Kind(value)
 	return string(value), kind == canonical.Bool || kind == canonical.Number

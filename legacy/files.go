@@ -13,30 +13,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Files is everything that legacy writers of one Goal keep, as bytes. A freeze keeps
-// exactly this; what comes back is made from it.
+// Files holds the bytes of a Goal's Markdown files and of the other files that their writers maintain. A
+// freeze saves exactly this, and a rollback starts from it.
 type Files struct {
 	Goal         string
 	State        []byte
 	StateMissing bool
-	// Mode is the handoff mode of the head that the files stand for, empty for the one that they name. LoopX
-	// takes no Goal in mode legacy into a store, and the files keep theirs for the way back.
+	// Mode overrides the handoff mode of the imported head; if it is empty, the state file's mode is
+	// used. LoopX does not move a Goal in mode legacy into a store, and the files keep their own mode for
+	// a rollback.
 	Mode   string
-	Leases []LeaseEntry // everything in the lease folder, by name
+	Leases []LeaseEntry // every entry of the lease folder, sorted by name
 	// LifecycleFences are the receipts in task-leases/.lifecycle-fences.
 	LifecycleFences []LeaseEntry
-	// Validations are the private declarations of todo-validation-declarations and of the
-	// blobs below it.
+	// Validations are the files in todo-validation-declarations and in its blobs folder.
 	Validations []LeaseEntry
-	// EventLogs are the candidates for a Todo event log that exist.
+	// EventLogs are the Todo event log files that exist.
 	EventLogs []EventLog
-	// LockHolder is what the state file's kernel lock file holds, nil when there is none.
+	// LockHolder is the content of the state file's lock file, or nil if there is none.
 	LockHolder []byte
-	// FirstRules reads the files as the first release of this tool did, for a migration that it began.
+	// FirstRules applies the import rules of this tool's first release, for a migration that it began.
 	FirstRules bool
 }
 
-// LeaseEntry is one thing in a folder. Bytes are those of a plain file.
+// LeaseEntry is one entry of a folder. Bytes is set only for a regular file.
 type LeaseEntry struct {
 	Name    string `json:"name"`
 	Regular bool   `json:"regular"`
@@ -44,16 +44,16 @@ type LeaseEntry struct {
 	Bytes   []byte `json:"bytes_base64,omitempty"`
 }
 
-// EventLog is a file that overrides the Markdown when it is not empty.
+// EventLog is a Todo event log. If it is not empty, it overrides the state file.
 type EventLog struct {
 	Name string // the registry key that names it, or events.jsonl
 	Size int64
 }
 
-// Load reads the files of a Goal. The state file is the one the registry names; logs
-// are paths from the registry by key (see Registered). It reads twice and compares, so
-// that a writer at work is an error and not half an answer. It refuses files
-// beyond the limits in docs/locations.md, with which no migration begins.
+// Load reads a Goal's Markdown files. stateFile is the path in the registry, and logs are the event log
+// paths by registry key (see Registered). Load reads everything twice and compares, so that a concurrent
+// write gives ErrMoving instead of an inconsistent result. It refuses files beyond the limits in
+// docs/locations.md, because no migration may begin with those.
 func Load(place authority.Place, stateFile string, logs map[string]string) (Files, error) {
 	return admissionLimits.load(place, stateFile, logs)
 }
@@ -141,11 +141,11 @@ func readOptionalFile(path string) ([]byte, error) {
 	return text, err
 }
 
-// junkFileName matches what operating systems and editors leave in any folder that they open.
+// junkFileName matches the files that operating systems and editors leave in any folder that they open.
 var junkFileName = lazyRegexp(`^(\._.*|\.#.*|#.*#|\..*\.sw[a-p]|.*~|.*:Zone\.Identifier|\.DS_Store|\.directory|(?i:thumbs\.db|desktop\.ini))$`)
 
-// readFolder reads a folder by name. Links are not followed, also not when one is put in
-// the place of a file between the look and the read.
+// readFolder reads a folder's entries, sorted by name. It follows no link, even one that replaces a file
+// between the listing and the read.
 func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 	listed, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -168,10 +168,12 @@ func (l limits) readFolder(dir string) ([]LeaseEntry, error) {
 			}
 			e.Bytes, err = readNoFollow(system.HolderPath(filepath.Join(dir, e.Name)), limit)
 			if errors.Is(err, fs.ErrNotExist) {
-				continue // a lock or a temporary file, also of a writer that a fence refuses; Load notices a lease
+				// A lock or temporary file has vanished; even a fenced writer creates those. Load notices a
+				// vanished lease.
+				continue
 			}
 			if errors.Is(err, system.ErrTooLong) && !record {
-				err = nil // a log or an archive is no record; only its name is reported
+				err = nil // an oversized log or archive is not a lease; only its name is reported
 			}
 			if err != nil {
 				return nil, err
@@ -194,9 +196,9 @@ func readNoFollow(path string, limit int) ([]byte, error) {
 	return text, errors.Join(err, f.Close())
 }
 
-// Digest is a SHA-256 over what writers keep in these files: the state file, the lease
-// records and their lifecycle fences. Lock files and residue do not enter. A freeze
-// compares it before and after it fences.
+// Digest returns a SHA-256 over the state file, the lease records, their lifecycle fences and the sizes
+// of the event logs. It ignores lock files and leftover temporary files. A freeze compares it before and
+// after engaging the fence.
 func (f Files) Digest() authority.Digest {
 	m := canonical.Map{"state": jsonString(authority.DigestOf(f.State).String()), "state_missing": jsonBool(f.StateMissing)}
 	leases := canonical.Map{}

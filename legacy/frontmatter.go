@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// frontMatter051 takes what stands between the first two "---" of the whole text, wherever
-// they are. Of a key that comes twice the later one counts.
+// frontMatter051 parses the front matter as LoopX 0.5.1 does: it is the text between the first two "---",
+// even if the second is inside a line. For a repeated key, the last value is used.
 func (d *Document) frontMatter051() map[string]string {
 	text := strings.ReplaceAll(strings.ReplaceAll(string(d.src), "\r\n", "\n"), "\r", "\n")
 	parts := strings.SplitN(text, "---", 3)
@@ -26,9 +26,9 @@ func (d *Document) frontMatter051() map[string]string {
 	return values
 }
 
-// frontMatterLater takes the lines between a first line "---" and the next line "---",
-// blanks behind them allowed. Only LF ends a line; a value that is a JSON string
-// literal is decoded as one.
+// frontMatterLater parses the front matter as later releases do: it is the lines between a first line
+// "---" and the next line "---", each of which may have trailing blanks. Only LF ends a line. A value
+// that is a JSON string literal is decoded.
 func (d *Document) frontMatterLater() map[string]string {
 	values := map[string]string{}
 	rest, found := afterDashes(string(d.src))
@@ -42,7 +42,7 @@ func (d *Document) frontMatterLater() map[string]string {
 		}
 		text, after, more := strings.Cut(rest, "\n")
 		if !more {
-			return values // nothing ends it, so it is none
+			return values // unterminated front matter counts as none
 		}
 		pending, rest = append(pending, text), after
 	}
@@ -55,7 +55,7 @@ func (d *Document) frontMatterLater() map[string]string {
 	return values
 }
 
-// afterDashes is what follows a line "---" at the start of text.
+// afterDashes returns the text after its first line, if that line is "---".
 func afterDashes(text string) (string, bool) {
 	rest, found := strings.CutPrefix(text, "---")
 	if !found {
@@ -82,7 +82,8 @@ func decodeFrontMatterValue(value string) string {
 	return strings.Trim(value, `"`)
 }
 
-// InMode is a state file with another handoff mode, for a copy of the Goal: of a key the last line counts.
+// InMode returns a state file with another handoff mode, for a copy of the Goal. It appends a line to the
+// front matter, where the last value of a key is used.
 func InMode(state []byte, mode string) []byte {
 	line := "handoff_mode: " + mode + "\n"
 	rest, more := afterDashes(string(state))
@@ -96,15 +97,15 @@ func InMode(state []byte, mode string) []byte {
 	return append([]byte("---\n"+line+"---\n"), state...)
 }
 
-// handoffMode is the handoff mode of a head of these files.
+// handoffMode returns the mode of the head that is imported from these files.
 func (f Files) handoffMode(d *Document) string {
 	named, _ := d.HandoffMode(Later)
 	return cmp.Or(f.Mode, named)
 }
 
-// HandoffMode is the mode that the front matter gives: legacy when it gives none.
-// ok is false for a value that LoopX refuses (invalid_handoff_mode). LoopX 0.5.1 has two
-// readers of front matter that disagree; of the mode the one decides that is followed here.
+// HandoffMode returns the mode in the front matter, or "legacy" if there is none. ok is false for a value
+// that LoopX refuses (invalid_handoff_mode). LoopX 0.5.1 has two front matter parsers that disagree; this
+// follows the one that decides the mode.
 func (d *Document) HandoffMode(reading Reading) (mode string, ok bool) {
 	values := d.frontMatterLater
 	if reading == Release051 {

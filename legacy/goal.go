@@ -10,21 +10,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Goal is what the legacy files of a Goal say, with everything that stands against
-// carrying it over.
+// Goal is the parsed content of a Goal's Markdown files, with the findings that may block its migration.
 type Goal struct {
 	Files    Files
 	Document *Document
-	// Listing is the reading Later; nil when the state file cannot be read.
+	// Listing has the Todos as the Later grammar reads them; nil if the state file cannot be parsed.
 	Listing  *Listing
-	Leases   []Lease // by Todo id; files that are no lease are in Findings
+	Leases   []Lease // sorted by Todo id; other files of the lease folder are in Findings
 	Findings []Finding
-	Clock    time.Time // against which leases were judged
+	Clock    time.Time // the time against which lease expiry was checked
 
 	unlisted []unlistedRow
 }
 
-// Inspect judges the files. It never fails: what cannot be read is a finding.
+// Inspect parses and checks the files. It never fails: anything unreadable becomes a finding.
 func Inspect(files Files, now time.Time) *Goal {
 	g := &Goal{Files: files, Clock: now}
 	g.inspectState()
@@ -53,7 +52,7 @@ func Inspect(files Files, now time.Time) *Goal {
 	return g
 }
 
-// claimants are the agents that claimed Todos, by Todo id.
+// claimants maps each claimed Todo's id to the agent that claimed it.
 func (g *Goal) claimants() map[string]string {
 	claimants := map[string]string{}
 	if g.Listing == nil {
@@ -78,8 +77,8 @@ func appendLeases(findings []Finding, files Files) ([]Lease, []Finding) {
 	return leases, findings
 }
 
-// judgeLifecycleFence: a receipt task_lease_fence_receipt_v0 that is not closed is a
-// writer between its lease and its Todo.
+// checkLifecycleFence reports a task_lease_fence_receipt_v0 that is unreadable or not closed. An open one
+// means that a writer has checked its lease but has not finished changing its Todo.
 func checkLifecycleFence(e LeaseEntry) (code, detail string) {
 	if residueName().MatchString(e.Name) || lockName().MatchString(e.Name) {
 		return "", ""
@@ -111,21 +110,20 @@ func (g *Goal) activeIDs() map[string]bool {
 	return ids
 }
 
-// Holds are the findings that stand against a migration, those that can be accepted
-// by name among them.
+// Holds returns the findings that block a migration, including those that can be accepted.
 func (g *Goal) Holds() []Finding {
 	return slices.DeleteFunc(slices.Clone(g.Findings), func(f Finding) bool { return f.Weight == Note })
 }
 
-// Counts is how many Todos and leases there are.
+// Counts gives the numbers of Todos and leases.
 type Counts struct {
 	Active   map[Role]map[string]int // by role and status
 	Archived map[string]int          // by status
-	Outside  int                     // archived rows that no head can have, and rows with Todo ids outside the sections
+	Outside  int                     // rows that are not imported: archived without id or role, or outside the sections
 	Leases   map[string]int          // by status
 }
 
-// Counts counts. Of a file that cannot be read there are none.
+// Counts counts the Todos and leases. A state file that cannot be parsed has no Todos.
 func (g *Goal) Counts() Counts {
 	c := Counts{Active: map[Role]map[string]int{RoleUser: {}, RoleAgent: {}}, Archived: map[string]int{}, Leases: map[string]int{}, Outside: len(g.unlisted)}
 	for _, lease := range g.Leases {
@@ -148,17 +146,16 @@ func (g *Goal) Counts() Counts {
 	return c
 }
 
-// isImportable reports whether a row can be in a head: an archived one needs an identity
-// and a role.
+// isImportable reports whether a row can be in a head. An archived row may lack the required id or role.
 func (r *Row) isImportable() bool {
 	_, known := r.RoleKnown()
 	return known && r.TodoID != ""
 }
 
-// HoldError refuses a projection of files that something blocks.
+// HoldError is returned when blocking findings prevent a conversion between Markdown files and a head.
 type HoldError struct{ Holds []Finding }
 
-// Error names the first reason.
+// Error names the first finding.
 func (e *HoldError) Error() string {
 	f := e.Holds[0]
 	text := "Markdown files cannot be carried over: " + f.Code
@@ -174,10 +171,12 @@ func (e *HoldError) Error() string {
 	return text
 }
 
-// Projection is the head that a store gets. Its Todos are every active one and every
-// archived one that has an identity and a role, its leases those of active Todos, each
-// list by id in code points; records are of [head.LegacyContract], leases verbatim. A blocking
-// finding of any kind refuses it, with a *HoldError; acceptable ones are the caller's.
+// Projection returns the head that a store imports. It has every active Todo, every archived one with an
+// id and a role, and the leases of the active Todos. Each list is sorted by id, in code point order.
+// Records follow [head.LegacyContract], and leases are unchanged.
+//
+// A blocking finding gives a *HoldError, unless it is an active lease or a merge conflict. Those, and the
+// acceptable findings, are left to the caller.
 func (g *Goal) Projection() (authority.Canonical, error) {
 	blocking := slices.DeleteFunc(g.Holds(), func(f Finding) bool { return !f.preventsHead() })
 	if len(blocking) > 0 {
@@ -193,7 +192,7 @@ func (g *Goal) Projection() (authority.Canonical, error) {
 	return head.New(g.Files.Goal, g.Files.handoffMode(g.Document), cachedTodoRecords(g.Listing), canonical.List(leases...)), nil
 }
 
-// encodeTodos is the list of records that enter a head, by id.
+// encodeTodos returns the JSON list of the importable rows' records, sorted by id.
 func (l *Listing) encodeTodos() []byte {
 	rows := l.importableRows()
 	slices.SortFunc(rows, func(a, b *Row) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
@@ -204,14 +203,15 @@ func (l *Listing) encodeTodos() []byte {
 	return canonical.List(todos...)
 }
 
-// preventsHead reports whether the files give no head. An active lease holds a freeze, but a head can be read beside it.
-// So does a merge conflict, with which earlier releases began migrations.
+// preventsHead reports whether the finding makes it impossible to build a head. An active lease blocks a
+// freeze, but not the building of a head. The same goes for a merge conflict, because earlier releases
+// began migrations despite one.
 func (f Finding) preventsHead() bool {
 	return f.Weight == Blocking && f.Code != CodeLeaseActive && f.Code != CodeLeaseExpiry && f.Code != CodeStateConflict
 }
 
-// Outside lists, one by one, the archived rows that no head has. Once the Goal is in a store,
-// LoopX erases them from the state file, and only the files kept at the freeze have them.
+// Outside lists the archived rows that cannot be imported. Once the Goal is in a store, LoopX erases them
+// from the state file, and they survive only in the copy saved at the freeze.
 func (g *Goal) Outside() []*Row {
 	if g.Listing == nil {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// inspectState judges the state file as a whole, then its Todos.
+// inspectState checks the state file as a whole, and then its Todos.
 func (g *Goal) inspectState() {
 	result := inspectText(g.Files.State)
 	g.Document = result.Document
@@ -32,15 +32,16 @@ func (g *Goal) inspectState() {
 	g.unlisted = result.unlisted
 }
 
-// inspectionCache is what the text of a state file result last. A migration judges the same text seven times, and nothing but
-// the text decides what it says. Nobody changes a Document or a Listing that was read.
+// inspectionCache holds the result for the last state file text that was inspected. A migration inspects
+// the same text seven times, and the result depends only on the text. A parsed Document or Listing is
+// never modified, so it can be shared.
 var inspectionCache struct {
 	sync.Mutex
 	result Goal
-	todos  []byte // of result.Listing, once asked for
+	todos  []byte // result.Listing's encoded Todos, computed on first use
 }
 
-// cachedTodoRecords is l.todos, computed once for the text that was inspected last.
+// cachedTodoRecords returns l.encodeTodos(), from the cache if l is the last inspected listing.
 func cachedTodoRecords(l *Listing) []byte {
 	inspectionCache.Lock()
 	defer inspectionCache.Unlock()
@@ -53,7 +54,7 @@ func cachedTodoRecords(l *Listing) []byte {
 	return inspectionCache.todos
 }
 
-// inspectText judges the text alone.
+// inspectText makes the checks that depend only on the state file's text, and caches the result.
 func inspectText(state []byte) Goal {
 	inspectionCache.Lock()
 	defer inspectionCache.Unlock()
@@ -66,7 +67,7 @@ func inspectText(state []byte) Goal {
 }
 
 func (g *Goal) inspectTodos() {
-	var old *Listing // stays nil for text that is not UTF-8, which the later reading refuses
+	var old *Listing // stays nil for text that is not UTF-8, which the Later grammar also refuses
 	var reading sync.WaitGroup
 	reading.Go(func() { old, _ = g.Document.Read(Release051) })
 	later, err := g.Document.Read(Later)
@@ -88,7 +89,7 @@ func (g *Goal) inspectTodos() {
 	}
 }
 
-// isLockUnreleased reports whether a lock's holder record says no end.
+// isLockUnreleased reports whether a lock file names a holder but no release time.
 func isLockUnreleased(text []byte) bool {
 	var holder struct {
 		PID      int    `json:"pid"`
@@ -117,11 +118,12 @@ func (g *Goal) inspectFile() {
 	}
 }
 
-// inspectIdentities: each id once, each Todo an id.
+// inspectIdentities checks that ids are present and unique, that archived rows have a role, and that
+// awaited Todos exist.
 func (g *Goal) inspectIdentities() {
 	places := map[string][]string{}
 	for _, row := range g.Listing.Rows {
-		if len(places[row.TodoID]) < 10 { // each of the rows names them all
+		if len(places[row.TodoID]) < 10 { // limit the list, because each duplicate's finding repeats it
 			places[row.TodoID] = append(places[row.TodoID], decimal(row.Line))
 		}
 	}
@@ -149,7 +151,7 @@ func (g *Goal) inspectIdentities() {
 	}
 }
 
-// inspectRow judges text and metadata of one Todo.
+// inspectRow checks the text and metadata of one Todo.
 func (g *Goal) inspectRow(row *Row) {
 	add := func(code string, weight Weight, detail string) {
 		g.addFinding(Finding{Code: code, Weight: weight, TodoID: row.TodoID, Line: row.Line, Detail: detail})
@@ -181,7 +183,7 @@ func (g *Goal) inspectRow(row *Row) {
 	g.inspectBreaks(row)
 }
 
-// checkToken says what LoopX loses or changes of a token.
+// checkToken returns a finding if LoopX drops or changes a token's value.
 func checkToken(t Token) (Finding, bool) {
 	switch t.Fate {
 	case "unknown":
@@ -203,7 +205,7 @@ func checkToken(t Token) (Finding, bool) {
 	return Finding{Code: CodeValueAltered, Detail: "LoopX normalises this value"}, true
 }
 
-// inspectBreaks looks for text behind characters that end a line for Python only.
+// inspectBreaks reports Todo text after a character that only Python treats as a line break.
 func (g *Goal) inspectBreaks(row *Row) {
 	d := g.Document
 	for _, p := range row.parts {
@@ -223,7 +225,7 @@ func (g *Goal) inspectBreaks(row *Row) {
 	}
 }
 
-// inspectSections looks at what stands between the Todos.
+// inspectSections reports repeated or missing sections, and metadata lines that are not indented.
 func (g *Goal) inspectSections() {
 	d, seen := g.Document, map[Role]bool{}
 	for _, s := range g.Listing.sections {
@@ -235,7 +237,7 @@ func (g *Goal) inspectSections() {
 		for i := s.start + 1; i < s.bodyEnd; i++ {
 			line := d.lineText(i)
 			if hasPrefix(line, regionPrefix) || hasPrefix(line, watermarkPrefix) {
-				continue // what a display leaves
+				continue // a marker or watermark of a displayed section
 			}
 			if _, is := metadataBody(line); is && d.isVisible(Later, i) && !isIndented(line) {
 				g.addFinding(Finding{Code: CodeMetadataUnindented, Weight: Acceptable, Line: i + 1, Detail: "LoopX does not read metadata at the start of a line"})
@@ -250,8 +252,7 @@ func (g *Goal) inspectSections() {
 	}
 }
 
-// inspectReadings compares the two grammars, and names every line that looks like a
-// Todo and is none.
+// inspectReadings compares the two grammars, and reports every line that looks like a Todo but is not read as one.
 func (g *Goal) inspectReadings(old *Listing) {
 	d := g.Document
 	byLine := map[int]*Row{}
@@ -273,8 +274,8 @@ func (g *Goal) inspectReadings(old *Listing) {
 	}
 }
 
-// lookAlikeFinding judges a line that looks like a Todo and is none under Later. old is what
-// 0.5.1 makes of it, nil for nothing.
+// lookAlikeFinding describes a line that looks like a Todo but is not one in the Later grammar. old is
+// the row that LoopX 0.5.1 reads there, or nil.
 func (d *Document) lookAlikeFinding(i int, t task, old *Row) Finding {
 	f := Finding{Code: CodeLookAlike, Line: i + 1, Offset: d.lines[i].start, Key: string(d.kinds[i]), Value: t.text,
 		Detail: "looks like a Todo but is read as text: it is in a fence, a comment, front matter or outside the Todo sections"}
@@ -290,11 +291,11 @@ func (d *Document) lookAlikeFinding(i int, t task, old *Row) Finding {
 	return f
 }
 
-// criticalFields are the fields whose meaning may not depend on who reads.
+// criticalFields are the fields that block a migration if the two grammars read them differently.
 var criticalFields = []string{"todo_id", "role", "status", "claimed_by", "archive_state"}
 
-// compareRow notes the fields in which the readings disagree about one Todo. Keys that
-// 0.5.1 does not know are not a disagreement, nor is the number it counts to.
+// compareRow reports the fields of one Todo that the two grammars read differently. It ignores the index,
+// and keys that LoopX 0.5.1 does not know.
 func (g *Goal) compareRow(later, old *Row) {
 	if old == nil {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Lease is one record task_lease_v0 as a file holds it. Nothing is filled in: what an
-// older LoopX did not write stays absent from Record.
+// Lease is the task_lease_v0 record in one lease file. No defaults are added: a field that an older LoopX
+// did not write is absent from Record.
 type Lease struct {
 	File   string // name in the lease folder
 	TodoID string
@@ -23,13 +23,13 @@ func (l Lease) text(key string) string { return canonical.Text(canonical.Member(
 // Status is active or released; an expired lease stays active in its file.
 func (l Lease) Status() string { return l.text("status") }
 
-// Owner is the agent that has it.
+// Owner is the agent that holds the lease.
 func (l Lease) Owner() string { return l.text("owner") }
 
-// Epoch is the fencing generation: 1 when the record, being old, has none.
+// Epoch is the lease epoch, or 1 for an old record that has none.
 func (l Lease) Epoch() int64 { return l.number("lease_epoch", 1) }
 
-// Version is the record's own counter, 0 when it has none.
+// Version is the record's change counter, or 0 if it has none.
 func (l Lease) Version() int64 { return l.number("version", 0) }
 
 func (l Lease) number(key string, missing int64) int64 {
@@ -40,14 +40,13 @@ func (l Lease) number(key string, missing int64) int64 {
 	return n
 }
 
-// Expires is when an active lease ends; ok is false when the record does not say it
-// in a form that can be read.
+// Expires returns when an active lease ends. ok is false if the record has no valid expiry time.
 func (l Lease) Expires() (at time.Time, ok bool) {
 	at, err := time.Parse(time.RFC3339, l.text("expires_at"))
 	return at, err == nil
 }
 
-// Scopes are the paths it may write.
+// Scopes are the paths that the lease's holder may write.
 func (l Lease) Scopes() []string {
 	return canonical.Texts(canonical.Member(l.Record, "write_scopes"))
 }
@@ -59,8 +58,9 @@ var (
 	lifecycleFolders = []string{".lifecycle-operations", ".lifecycle-fences"}
 )
 
-// parseLeases reads a lease folder. Only a plain file with LoopX's kind of name is a
-// lease; each other thing but LoopX's own is named, and none is followed.
+// parseLeases parses the entries of a lease folder. Only a regular file with a name of LoopX's form is a
+// lease. Every other entry gets a finding, except LoopX's locks and lifecycle folders. Links are not
+// followed.
 func parseLeases(goal string, entries []LeaseEntry) ([]Lease, []Finding) {
 	var leases []Lease
 	var findings []Finding
@@ -89,7 +89,7 @@ func isLockOrLifecycleFolder(e LeaseEntry) bool {
 	return slices.Contains(lifecycleFolders, e.Name) && e.Folder || lockName().MatchString(e.Name)
 }
 
-// classifyLeaseEntry says what an entry of the lease folder is; "" is a lease.
+// classifyLeaseEntry returns the finding for an entry of the lease folder. The code is "" if the entry is a lease.
 func classifyLeaseEntry(e LeaseEntry) (code string, weight Weight, detail string) {
 	switch {
 	case isLockOrLifecycleFolder(e):
@@ -139,8 +139,7 @@ func parseLease(goal string, e LeaseEntry) (Lease, *Finding) {
 
 var safeInteger = lazyRegexp(`^-?[0-9]{1,15}$`)
 
-// hasUnsafeNumber reports whether canonical text holds a number that two languages may
-// take differently.
+// hasUnsafeNumber reports whether canonical JSON has a number that Python and JavaScript may read differently.
 func hasUnsafeNumber(value []byte) bool {
 	switch canonical.Kind(value) {
 	case canonical.Number:
@@ -157,13 +156,14 @@ func hasUnsafeNumber(value []byte) bool {
 	return false
 }
 
-// activeLeaseFinding describes a lease that is marked active, and is nil for any other. LoopX never writes an
-// expiry. An expired lease moves as it is: the confirmation that writers are stopped covers its agent.
+// activeLeaseFinding describes a lease that is marked active, and returns nil for any other. LoopX never
+// marks a lease as expired. An expired lease is moved unchanged, because the operator's confirmation that
+// writers are stopped covers its agent.
 func activeLeaseFinding(l Lease, now time.Time) *Finding {
 	if l.Status() != "active" {
 		return nil
 	}
-	// An agent proves itself with its idempotency key, so that what may be shared has a digest of it.
+	// The idempotency key is the agent's credential, so the shareable detail has only a digest of it.
 	key := l.text("idempotency_key")
 	f := &Finding{Code: CodeLeaseActive, Weight: Blocking, File: l.File, TodoID: l.TodoID, Value: key}
 	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at")

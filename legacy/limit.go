@@ -6,23 +6,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// limits bound the memory that legacy files take: parsing costs some for each line and each Todo,
-// however short. The zero count is no limit.
+// limits bounds the memory needed for Markdown files. Parsing costs some for each line and each Todo,
+// however short. Zero means no limit.
 type limits struct {
 	state, lease, folder   int // bytes
 	lines, boxes, todoLine int // todoLine is in bytes; a line of prose has no limit
 }
 
 var (
-	// admissionLimits are the files that a migration may begin with (docs/locations.md).
+	// admissionLimits apply to the files with which a migration begins (docs/locations.md).
 	admissionLimits = limits{state: system.MaxState, lease: system.MaxMarker, folder: system.MaxFolder, lines: 1_000_000, boxes: 50_000, todoLine: 1 << 20}
-	// reportLimits leaves room for a display's markers and for later Todos.
+	// reportLimits leave room for a display's markers and for Todos added later.
 	reportLimits = limits{state: 2 * admissionLimits.state, lines: 2 * admissionLimits.lines, boxes: 2 * admissionLimits.boxes, todoLine: 2 * admissionLimits.todoLine}
-	// inProgressLimits is what any release read. It must never be lowered: a migration could not be finished or rolled back.
+	// inProgressLimits admit everything that any release has admitted. Never lower them, or a migration
+	// that has begun could not be finished or rolled back.
 	inProgressLimits = limits{state: system.MaxFile, lease: system.MaxFile}
 )
 
-// ReadState reads a state file for a report. It refuses one of more than twice the limits in docs/locations.md unparsed.
+// ReadState reads a state file for a report. It refuses, without parsing it, a file that exceeds twice
+// the limits in docs/locations.md.
 func ReadState(path string) ([]byte, error) { return reportLimits.readState(path) }
 
 func (l limits) readState(path string) ([]byte, error) {

@@ -2,8 +2,8 @@ package legacy
 
 import "bytes"
 
-// WithLineEndsOf converts a text that has only LF, or only CRLF, to the kind that all lines of
-// another one have. Git converts whole files, so mixed ones are left alone.
+// WithLineEndsOf converts text to the line endings of other, if each uses only LF or only CRLF. Git
+// converts whole files, so files with mixed endings are left alone.
 func WithLineEndsOf(other, text []byte) []byte {
 	from, to := uniformLineEnd(text), uniformLineEnd(other)
 	if from == "" || to == "" || from == to {

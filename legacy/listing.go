@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Listing is what one reading finds in a state file.
+// Listing is the Todos that one grammar finds in a state file.
 type Listing struct {
 	Reading Reading
 	// Rows are all Todos in file order, archived ones included.
@@ -18,30 +18,29 @@ type Listing struct {
 
 // Row is one Todo of a state file.
 type Row struct {
-	Role     Role   // of its section; of an archived row what its line says
+	Role     Role   // its section's role; for an archived row, the role in its metadata
 	Archived bool   //
 	Section  string // LoopX's source_section: the first heading of the role, or the archive's own
-	Index    int    // counted from 1 over all sections of the role
-	Line     int    // of its first line, counted from 1
+	Index    int    // position among the rows of all the role's sections, counted from 1
+	Line     int    // its first line, counted from 1
 
 	TodoID  string // "" for an archived row without one
-	Derived bool   // the id is LoopX's derivation from place and text, not written down
+	Derived bool   // the id is not in the file; LoopX derives it from position and text
 	Status  string // open, done, blocked, deferred
 	Done    bool
-	Text    string // compacted, whole
+	Text    string // the full text, with white space collapsed
 
-	// Fields are the values of its metadata by key, canonical JSON, private ones
-	// (validation commands) included.
+	// Fields are its metadata values by key, as canonical JSON. They include validation commands.
 	Fields canonical.Map
 	// Tokens are all tokens of its metadata lines in file order.
 	Tokens []Token
 
 	parts              []rowLine
 	section            int  // index into Listing.sections
-	roleFromID         Role // of an archived row, what its id was made of
+	roleFromID         Role // for an archived row, the role from which its id was derived
 	metadataReadAsText []int
 
-	continued  []string // lines of text that are not yet in Text
+	continued  []string // continuation lines that are not yet joined to Text
 	firstRules bool     // see Files.FirstRules
 }
 
@@ -51,7 +50,7 @@ type rowLine struct {
 	kind lineKind
 }
 
-// Read finds the Todos. The error is a *SyntaxError: nothing of the file may be used.
+// Read parses the Todos. The error is a *SyntaxError, after which nothing in the file may be used.
 func (d *Document) Read(reading Reading) (*Listing, error) {
 	if err := d.checkReadable(reading); err != nil {
 		return nil, err
@@ -77,7 +76,7 @@ func (d *Document) Read(reading Reading) (*Listing, error) {
 	return l, nil
 }
 
-// importableRows are the rows that can be in a head.
+// importableRows returns the rows that can be in a head.
 func (l *Listing) importableRows() []*Row {
 	return slices.DeleteFunc(slices.Clone(l.Rows), func(r *Row) bool { return !r.isImportable() })
 }
@@ -92,8 +91,8 @@ func lineSetOf(rows []*Row) map[int]bool {
 	return lines
 }
 
-// appendSectionRows appends the Todos of one section. A Todo ends at the next one, at the end of
-// the section and at an invisible line; blank and unindented lines do not end it.
+// appendSectionRows appends the Todos of one section. A Todo ends at the next Todo, at the end of the
+// section, or at a line that the grammar skips. Blank and unindented lines do not end it.
 func (d *Document) appendSectionRows(l *Listing, index int) {
 	s, open, from := l.sections[index], false, len(l.Rows)
 	for i := s.start + 1; i < s.bodyEnd; i++ {
@@ -113,13 +112,13 @@ func (d *Document) appendSectionRows(l *Listing, index int) {
 		}
 	}
 	for _, row := range l.Rows[from:] {
-		if row.continued != nil { // joined once: line by line it would take quadratic time
+		if row.continued != nil { // join once; joining line by line would take quadratic time
 			row.Text, row.continued = compact(row.Text+" "+strings.Join(row.continued, " ")), nil
 		}
 	}
 }
 
-// addIndentedLine adds an indented line to a Todo: metadata, or text behind a blank.
+// addIndentedLine adds an indented line to a Todo, either as metadata or as a continuation of its text.
 func (r *Row) addIndentedLine(reading Reading, i int, text string) {
 	values, seen, ok := parseMetadata(reading, text)
 	for t := range seen {
@@ -141,7 +140,7 @@ func (r *Row) addIndentedLine(reading Reading, i int, text string) {
 	}
 }
 
-// setPosition completes a row by where it stands.
+// setPosition sets a row's index, role and section, and then its status and id.
 func (r *Row) setPosition(s section, section string, index int) {
 	r.Index, r.Role, r.Section, r.Archived = index, s.role, section, s.role == RoleArchive
 	if r.Archived {
@@ -150,14 +149,14 @@ func (r *Row) setPosition(s section, section string, index int) {
 	if status := r.Fields.Text("status"); status != "" {
 		r.Status = status
 	}
-	r.Done = r.Status == "done" || r.Status == "deferred" // for LoopX
+	r.Done = r.Status == "done" || r.Status == "deferred" // LoopX counts deferred as done
 	r.markOverriddenTokens()
 	if r.TodoID = r.Fields.Text("todo_id"); r.TodoID == "" && !r.Archived {
-		r.TodoID, r.Derived = deriveTodoID(r.Role, r.Section, r.Index, truncateText(r.Text)), true // it moves with place and text
+		r.TodoID, r.Derived = deriveTodoID(r.Role, r.Section, r.Index, truncateText(r.Text)), true // changes with position and text
 	}
 }
 
-// markOverriddenTokens marks the tokens that a later one of the same key overrides.
+// markOverriddenTokens marks the tokens that a later one with the same key overrides.
 func (r *Row) markOverriddenTokens() {
 	last := map[string]int{}
 	for i, t := range r.Tokens {

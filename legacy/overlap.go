@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// findOverlaps names, for each active lease, the first earlier one that may write the same path.
-// Naming every pair would take quadratic time and space.
+// findOverlaps reports, for each active lease, the first earlier one that may write the same path.
+// Reporting every pair would take quadratic time and space.
 func findOverlaps(leases []Lease) (findings []Finding) {
 	all, byRepository := newScopeTree(), map[string]*scopeTree{"": newScopeTree()}
 	for i, lease := range leases {

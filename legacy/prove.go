@@ -2,8 +2,8 @@ package legacy
 
 import "slices"
 
-// verifyResult reads the new files: the Todos are the head's, every other row and all prose
-// are what they were, and nothing blocks that did not block before.
+// verifyResult parses the new files. It checks that their Todos are the head's, that all other rows and
+// the prose are unchanged, and that there is no new blocking finding.
 func (e *editor) verifyResult(r Returned) error {
 	after := e.kept
 	after.State, after.Leases = r.State, overlayFiles(e.kept.Leases, r.Leases)
@@ -23,14 +23,14 @@ func (e *editor) verifyResult(r Returned) error {
 	return nil
 }
 
-// findNewBlocker is what blocks the files that were made and did not block those that were kept, nil for nothing.
+// findNewBlocker returns a blocking finding of the new files that the saved files did not have, or nil.
 func (e *editor) findNewBlocker(made *Goal) *Finding {
 	var before map[[2]string]bool
 	for _, f := range made.Holds() {
 		if !f.preventsHead() {
 			continue
 		}
-		if before == nil { // seldom: to read the files again takes as long as all the rest
+		if before == nil { // only when needed: inspecting the saved files takes as long as all the rest
 			before = map[[2]string]bool{}
 			for _, b := range Inspect(e.kept, e.now).Holds() {
 				before[[2]string{b.Code, b.TodoID}] = true
@@ -43,7 +43,7 @@ func (e *editor) findNewBlocker(made *Goal) *Finding {
 	return nil
 }
 
-// overlayFiles is a folder after some of its files were written.
+// overlayFiles returns a folder's entries after the changed ones are written to it.
 func overlayFiles(kept, changed []LeaseEntry) []LeaseEntry {
 	written := bytesByName(changed)
 	out := slices.DeleteFunc(slices.Clone(kept), func(k LeaseEntry) bool {
@@ -61,8 +61,8 @@ func bytesByName(entries []LeaseEntry) map[string][]byte {
 	return files
 }
 
-// sameProse reports whether every line of a file that is no Todo of a head stands in another
-// file too, in order, with nothing between but Todos, blank lines and canonical headings.
+// sameProse reports whether after has all the prose lines of before, in order, with only Todos, blank
+// lines and canonical headings added.
 func sameProse(before, after *Document) bool {
 	old, now := before.proseLines(), after.proseLines()
 	i := 0
@@ -81,7 +81,7 @@ func sameProse(before, after *Document) bool {
 // proseLine is a line with its terminator.
 type proseLine struct{ text, end string }
 
-// proseLines are the lines that are not of a Todo that can be in a head.
+// proseLines returns the lines that do not belong to an importable Todo.
 func (d *Document) proseLines() []proseLine {
 	var machine map[int]bool
 	if listing, err := d.Read(Later); err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// LoopX reads state files with Python's str methods. What Python takes for a line
-// and for white space is neither what Go nor what JavaScript takes for it.
+// LoopX reads state files with Python's str methods. Python's definitions of a line and of white space
+// differ from those of Go and JavaScript, so this file reproduces them.
 
 // line is one line of a text as Python's str.splitlines cuts it: src[start:end] is
 // its content, src[end:next] its terminator.
@@ -39,7 +39,7 @@ func splitLines(src []byte) []line {
 	return lines
 }
 
-// lineBreakLength is the length of the line break at src[i:], 0 if there is none.
+// lineBreakLength returns the length of the line break at src[i:], or 0 if there is none.
 func lineBreakLength(src []byte, i int) int {
 	switch c := src[i]; {
 	case c == '\r' && i+1 < len(src) && src[i+1] == '\n':
@@ -63,13 +63,13 @@ func isSpace(r rune) bool {
 	return r >= 0x2000 && r <= 0x200a || r == 0x2028 || r == 0x2029 || r == 0x202f || r == 0x205f || r == 0x3000
 }
 
-// strip is str.strip.
+// strip is Python's str.strip.
 func strip(s string) string { return strings.TrimFunc(s, isSpace) }
 
-// stripLeft is str.lstrip.
+// stripLeft is Python's str.lstrip.
 func stripLeft(s string) string { return strings.TrimLeftFunc(s, isSpace) }
 
-// compact is " ".join(s.split()).
+// compact collapses white space, like Python's " ".join(s.split()).
 func compact(s string) string {
 	for i, r := range s {
 		if isSpace(r) && (r != ' ' || i == 0 || i == len(s)-1 || s[i-1] == ' ') {
@@ -79,17 +79,17 @@ func compact(s string) string {
 	return s
 }
 
-// lower is str.lower as far as LoopX's tokens can tell: U+0130 becomes two
-// characters in Python, so it must not pass for the letter i here.
+// lower matches Python's str.lower for LoopX's tokens. Python turns U+0130 into two characters, so it
+// must not become a plain i here.
 func lower(s string) string {
 	return strings.ToLower(strings.ReplaceAll(s, "\u0130", "i\u0307"))
 }
 
-// textLimit is where LoopX's views cut a text, in code points.
+// textLimit is the length, in code points, to which LoopX truncates a Todo's text when it lists it.
 const textLimit = 500
 
-// truncateText is the view of a compacted text: at most textLimit code points, the last
-// of which is an ellipsis when something was cut.
+// truncateText shortens a compacted text as LoopX's listings do: to at most textLimit code points, the
+// last of which is then an ellipsis.
 func truncateText(s string) string {
 	if utf8.RuneCountInString(s) <= textLimit {
 		return s
@@ -98,8 +98,8 @@ func truncateText(s string) string {
 	return strings.TrimRightFunc(kept, isSpace) + "…"
 }
 
-// unquote is urllib.parse.unquote: percent sequences are bytes of UTF-8, what is no
-// UTF-8 becomes U+FFFD, a plus sign stays one.
+// unquote is Python's urllib.parse.unquote: percent sequences are UTF-8 bytes, invalid UTF-8 becomes
+// U+FFFD, and a plus sign is kept.
 func unquote(s string) string {
 	if !strings.Contains(s, "%") {
 		return s
@@ -118,8 +118,8 @@ func unquote(s string) string {
 	return replaceIllFormed(decoded)
 }
 
-// replaceIllFormed decodes UTF-8 as Python does with errors="replace": one U+FFFD
-// for each longest beginning of a character that is not one.
+// replaceIllFormed decodes UTF-8 as Python does with errors="replace": each maximal ill-formed
+// subsequence becomes one U+FFFD.
 func replaceIllFormed(b []byte) string {
 	if utf8.Valid(b) {
 		return string(b)
@@ -156,9 +156,9 @@ func isAlnum(c byte) bool {
 // isWord is Python's \w for one character.
 func isWord(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsNumber(r) }
 
-// lazyRegexp is a regular expression that is compiled when it is first asked for. There are
-// two dozen of them, bounded repetitions most: compiled at the start of the process they
-// would cost every command more than the rest of its start.
+// lazyRegexp returns a regular expression that is compiled on first use. This package has two dozen, most
+// with bounded repetitions. Compiling them all at startup would take longer than the rest of a command's
+// startup.
 func lazyRegexp(text string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
 }

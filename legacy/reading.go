@@ -3,24 +3,24 @@ package legacy
 // Reading is one of the two grammars that LoopX has had for a state file.
 type Reading uint8
 
-// The readings. Later is the one to follow; Release051 is read beside it because
-// its writers may have worked on the file.
+// The grammars. Later is the authoritative one. Release051 is checked too, because that release may have
+// written the file.
 const (
-	// Later: LoopX of September 2026 to 2.1.1. Front matter, code fences and
-	// comments of several lines are invisible; marked regions are strict.
+	// Later is the grammar of LoopX from September 2026 to 2.1.1. It skips front matter, code fences and
+	// multi-line comments, and is strict about marked regions.
 	Later Reading = iota
-	// Release051: LoopX 0.5.1, which sees a Todo in every line that looks like one.
+	// Release051 is the grammar of LoopX 0.5.1, which reads every line that looks like a Todo as one.
 	Release051
 )
 
 // Role says whose Todo it is.
 type Role string
 
-// The roles. RoleUnknown is that of an archived Todo whose line does not say.
+// The roles. An archived Todo whose metadata gives no role has RoleUnknown.
 const (
 	RoleUser    Role = "user"
 	RoleAgent   Role = "agent"
-	RoleArchive Role = "archive" // of a section, never of a Todo
+	RoleArchive Role = "archive" // only for a section, never for a Todo
 	RoleUnknown Role = ""
 )
 
@@ -41,14 +41,14 @@ func headingOf(role Role) string {
 	return HeadingArchive
 }
 
-// SyntaxError refuses a state file whose Todos cannot be told: nothing of it is used.
+// SyntaxError means that a state file's Todos cannot be parsed. Nothing in the file is then used.
 type SyntaxError struct {
 	// Reason is not_utf8, front_matter_unterminated, region_unterminated,
 	// region_mismatched, region_orphan or region_foreign_content.
 	Reason string
 	Line   int // counted from 1, as Python counts lines; 0 for the whole file
 
-	above int // a line that was typed between a heading and the marker in Line; 0 for none
+	above int // a line that someone inserted between a heading and the marker in Line; 0 for none
 }
 
 var syntaxTexts = map[string]string{
@@ -60,7 +60,7 @@ var syntaxTexts = map[string]string{
 	"region_foreign_content":    "a marked Todo region holds non-generated content",
 }
 
-// Error says what and where.
+// Error gives the line and the reason.
 func (e *SyntaxError) Error() string {
 	if e.above != 0 {
 		return "line " + decimal(e.above) + " stands between a Todo heading and LoopX's marker; move it out of that section or delete it (" + e.Reason + ")"

@@ -9,10 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Record is the row as a head keeps it: the fields of [head.LegacyContract] that it has, none
-// of them null. The text is whole. What only a view knows (a class guessed from the
-// text, resume_ready, links to files) is left out. An archived row of unknown role has
-// no record; see RoleKnown.
+// Record returns the row as a head stores it: those fields of [head.LegacyContract] that it has, none of
+// them null, with the full text. It omits what LoopX computes only for listings, such as resume_ready and
+// links to files. An archived row of unknown role has no record; see RoleKnown.
 func (r *Row) Record() authority.Canonical { return r.record().Spell() }
 
 func (r *Row) record() canonical.Map {
@@ -48,15 +47,15 @@ func (r *Row) record() canonical.Map {
 
 func jsonBool(b bool) []byte { return strconv.AppendBool(nil, b) }
 
-// The label in brackets that gives a Todo its priority. LoopX 0.5.1 let anything
-// follow the digit; later releases want a blank or a hyphen.
+// Patterns for the label in brackets that gives a Todo its priority. LoopX 0.5.1 allows anything after
+// the digit; later releases require a blank or a hyphen.
 var (
 	priority051   = lazyRegexp(`(?is)^\[(P[0-4][^\]]*)\](.+)$`)
 	priorityLater = lazyRegexp(`(?is)^\[(P[0-4](?:[-\s\x{1c}-\x{1f}\x{85}\p{Z}][^\]]*)?)\](.+)$`)
 )
 
-// Priority splits a text into priority (in capitals) and title; priority is "" when
-// the text begins with no label that the reading knows.
+// Priority splits a text into its priority, in upper case, and its title. priority is "" if the text does
+// not begin with a label that the grammar knows.
 func Priority(reading Reading, text string) (priority, title string) {
 	if len(text) > len("[P0]") && hasPrefix(text, "[P") && '0' <= text[2] && text[2] <= '4' && text[3] == ']' {
 		return text[1:3], strip(text[4:]) // the usual label needs no regular expression
@@ -72,13 +71,13 @@ func Priority(reading Reading, text string) (priority, title string) {
 	return strings.ToUpper(m[1]), strip(m[2])
 }
 
-// Validation is what a Todo asks to be run before it counts as complete. It stays on
-// its host: a record carries its digest only. The values are as decoded, "" for none.
+// Validation is a Todo's validation command, which LoopX runs before it completes the Todo. It stays on
+// its host; a record has only its digest. The values are decoded, and "" if not set.
 type Validation struct {
 	Command, Argv, Label, TimeoutSeconds string
 }
 
-// Validation returns the row's own, empty when it has none.
+// Validation returns the row's validation command, or the zero value if it has none.
 func (r *Row) Validation() Validation {
 	return Validation{Command: r.Fields.Text("validation_command"), Argv: r.Fields.Text("validation_command_argv"),
 		Label: r.Fields.Text("validation_label"), TimeoutSeconds: r.Fields.Text("validation_timeout_seconds")}
@@ -86,8 +85,8 @@ func (r *Row) Validation() Validation {
 
 var secondsPattern = lazyRegexp(`^0*([0-9]{1,15})$`)
 
-// Digest is the SHA-256 of LoopX's canonical form of the declaration, "" when there is
-// none: the argument list as a list, the time limit as a number, null for what is not set.
+// Digest returns the SHA-256 of LoopX's canonical form of the declaration, or "" for the zero value. In
+// that form the arguments are a list, the time limit is a number, and unset values are null.
 func (v Validation) Digest() string {
 	if v == (Validation{}) {
 		return ""
@@ -103,8 +102,8 @@ func (v Validation) Digest() string {
 	return authority.DigestOf(m.Spell()).String()
 }
 
-// normalized is the declaration as LoopX's projection spells it: the argument list without
-// blanks and escapes, the time limit without leading zeros.
+// normalized returns the declaration as LoopX renders it: the argument list as canonical JSON, and the
+// time limit without leading zeros.
 func (v Validation) normalized() Validation {
 	if argv, err := canonical.Append(nil, []byte(v.Argv)); err == nil && canonical.Kind(argv) == canonical.Array {
 		v.Argv = string(argv)

@@ -8,18 +8,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
-// Registered is what LoopX's registry says of a Goal beyond where its files are.
+// Registered holds a Goal's agents and event logs from LoopX's registry.
 type Registered struct {
-	// Agents are the registered agents, normalised as a claim is, without repeats: those
-	// of coordination, of the Goal and of its spawn_policy, in that order.
+	// Agents are the registered agents, normalised like claimed_by and without duplicates. They come from
+	// coordination, the Goal itself and its spawn_policy, in that order.
 	Agents []string
 	// EventLogs are the paths of Todo event logs by the registry key that names them.
 	EventLogs map[string]string
 }
 
-// RegistryEntry picks a Goal out of a registry document (schema "0.1"; a release
-// candidate wrote the number 1). project is the folder that relative paths belong to.
-// ok is false when the document is no registry or names no such Goal.
+// RegistryEntry reads a Goal's entry from a registry document (schema "0.1", or the number 1 that a
+// release candidate wrote). Relative paths are resolved against project. ok is false if the document is
+// not a registry or has no such Goal.
 func RegistryEntry(document []byte, goal, project string) (entry Registered, ok bool) {
 	parsed, err := registry.Parse(document)
 	found := parsed.Entry(goal)
@@ -35,7 +35,7 @@ func parseRegistryEntry(g registry.Object, project string) Registered {
 		Agents []any `json:"registered_agents"`
 	}
 	var own []any
-	// What is not of the expected shape is as good as absent to LoopX too.
+	// LoopX also treats a value of the wrong type as absent.
 	_ = json.Unmarshal(g.Get("coordination"), &coordination)
 	_ = json.Unmarshal(g.Get("registered_agents"), &own)
 	_ = json.Unmarshal(g.Get("spawn_policy"), &spawn)
@@ -52,7 +52,7 @@ func parseRegistryEntry(g registry.Object, project string) Registered {
 	return r
 }
 
-// agentID takes an item of a list of agents: a name, or an object with one.
+// agentID returns the name in an item of an agent list, which is either a string or an object.
 func agentID(item any) string {
 	if name, is := item.(string); is {
 		return name

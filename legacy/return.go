@@ -12,39 +12,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Returned are the legacy files of a head.
+// Returned is the result of Return: the Markdown files for a head.
 type Returned struct {
 	State []byte
-	// Leases are the lease files to write; every other file of the folder stays.
+	// Leases are the lease files to write. The folder's other files stay unchanged.
 	Leases []LeaseEntry
-	// Findings are what the operator has to accept, and the leases that run: the files can be made beside
-	// them, and must not be written before they have ended.
+	// Findings lists what the operator must accept, and the active leases. Those do not prevent building
+	// the files, but the files must not be written until the leases have ended.
 	Findings []Finding
-	// Added, Rewritten and Moved name the Todos whose lines changed; all others keep
-	// theirs byte for byte.
+	// Added, Rewritten and Moved list the Todos whose lines changed. All other lines are kept byte for byte.
 	Added, Rewritten, Moved []string
 }
 
-// Codes of findings of the way back.
+// Codes of the findings of a rollback to Markdown files.
 const (
 	CodeTodoVanished   = "todo_vanished"         // the head lacks a Todo that was imported
 	CodeLeaseVanished  = "lease_vanished"        // the head lacks a lease that was imported
 	CodeLeaseBackwards = "lease_went_backwards"  // version or epoch is lower than in the file
-	CodeFieldNotHeld   = "field_not_in_markdown" // Key is lost with the way back
+	CodeFieldNotHeld   = "field_not_in_markdown" // a rollback loses the field Key
 	CodeHeadForeign    = "head_of_another_goal"  //
-	CodeHeadMode       = "handoff_mode_differs"  // the files keep theirs
+	CodeHeadMode       = "handoff_mode_differs"  // the files keep their own mode
 )
 
-// Return makes legacy files out of a head and the files that were kept at the freeze:
-// a Todo that did not change keeps its bytes, one that did gets a new Todo and metadata
-// line, a new one goes to the end of its section; rows that never entered a head, prose,
-// fences and comments keep their bytes. Tokens of metadata that LoopX does not know stay
-// on their line. The marks of a display go: no store is behind the file any more. known are
-// the private declarations of this host, beside those in kept.
+// Return builds the Markdown files for a rollback, from a head and the files saved at the freeze. An
+// unchanged Todo keeps its bytes, a changed one gets new Todo and metadata lines, and a new one goes to
+// the end of its section. Rows that were never imported, prose, code fences and comments keep their
+// bytes. Metadata tokens that LoopX does not know stay on their line. Display markers are removed, since
+// the file no longer displays a store. known lists this host's validation commands, in addition to those
+// in kept. Lease expiry is checked against now.
 //
-// The result was read again: its Todos and leases are those of the head, its prose is
-// that of kept. It refuses before anything else if something cannot be expressed, with
-// a *HoldError, *RenderError, *head.RecordError or *SyntaxError. Clock is now.
+// Return parses the result again, and checks that its Todos and leases are the head's and that its prose
+// is that of kept. If something cannot be expressed, it returns only an error: a *HoldError,
+// *RenderError, *head.RecordError or *SyntaxError.
 func Return(kept Files, projection authority.Canonical, known []Validation, now time.Time) (Returned, error) {
 	if err := head.Check(projection); err != nil {
 		return Returned{}, err
@@ -73,12 +72,12 @@ func Return(kept Files, projection authority.Canonical, known []Validation, now 
 	return r, nil
 }
 
-// editor turns one state file into that of a head.
+// editor edits a state file so that it has the Todos of a head.
 type editor struct {
 	kept    Files
 	doc     *Document
 	listing *Listing
-	rows    map[string]*Row // those that can be in a head, by id
+	rows    map[string]*Row // the importable rows, by id
 	head    canonical.Map
 	records []canonical.Map // in display order
 	known   map[string]Validation
@@ -89,7 +88,7 @@ type editor struct {
 	out      Returned
 }
 
-// edit replaces bytes of the file. Edits at one place apply in the order they were made.
+// edit replaces a range of the file's bytes. Edits at the same offset apply in the order in which they were made.
 type edit struct {
 	start, end int
 	text       string
@@ -104,7 +103,7 @@ func newEditor(kept Files, head authority.Canonical, known []Validation) (*edito
 	}
 	e.listing = kept.applyImportRules(e.listing)
 	for _, row := range e.listing.importableRows() {
-		if e.rows[row.TodoID] != nil { // prose was written between Todos before they were displayed
+		if e.rows[row.TodoID] != nil { // can happen if there was prose between the Todos before they were displayed
 			return nil, &RenderError{Reason: CodeTodoIDTwice, TodoID: row.TodoID, Field: "todo_id"}
 		}
 		e.rows[row.TodoID] = row
@@ -114,7 +113,7 @@ func newEditor(kept Files, head authority.Canonical, known []Validation) (*edito
 	return e, nil
 }
 
-// checkHead finds what stands against the way back before anything is rendered.
+// checkHead returns the findings against a rollback, before anything is rendered.
 func (e *editor) checkHead() []Finding {
 	var findings []Finding
 	if goal := e.head.Text("goal_id"); goal != e.kept.Goal {
@@ -144,7 +143,7 @@ func (e *editor) checkHead() []Finding {
 	return append(findings, e.checkLeases()...)
 }
 
-// findLostFields names the fields of a record that are lost on the way.
+// findLostFields reports the fields of a record that Markdown cannot hold.
 func findLostFields(m canonical.Map) []Finding {
 	var findings []Finding
 	lost := func(key string) {
@@ -164,7 +163,7 @@ func findLostFields(m canonical.Map) []Finding {
 	return findings
 }
 
-// judgeLeases: none runs, none is gone, none is older than its file.
+// checkLeases reports leases that are active, missing from the head, or older than their saved file.
 func (e *editor) checkLeases() []Finding {
 	files, _ := parseLeases(e.kept.Goal, e.kept.Leases)
 	before := map[string]Lease{}
@@ -223,8 +222,8 @@ func (e *editor) renderLeaseFiles() ([]LeaseEntry, error) {
 var leaseKeys = []string{"schema_version", "goal_id", "todo_id", "owner", "idempotency_key", "write_scopes", "write_repository",
 	"acquire_ttl_seconds", "version", "lease_epoch", "acquired_at", "updated_at", "expires_at", "status", "released_at"}
 
-// renderLease writes a record as LoopX does: two blanks of indent and a final newline.
-// Keys that this tool does not know follow by code point.
+// renderLease formats a record as LoopX does: indented by two spaces, with a final newline. Keys that
+// this tool does not know come last, in code point order.
 func renderLease(record []byte) []byte {
 	m := canonical.MapOf(record)
 	keys := slices.DeleteFunc(slices.Clone(leaseKeys), func(key string) bool { return m[key] == nil })
@@ -241,7 +240,7 @@ func renderLease(record []byte) []byte {
 	flat[0] = '{'
 	var out bytes.Buffer
 	if err := json.Indent(&out, append(flat, '}'), "", "  "); err != nil {
-		return nil // the proof that reads it again refuses an empty file
+		return nil // the caller parses the result, and refuses an empty file
 	}
 	return append(out.Bytes(), '\n')
 }

@@ -6,9 +6,9 @@ import (
 	"encoding/hex"
 )
 
-// RoleKnown reports the role of a row as a record may have it. LoopX 0.5 writes no role into its archive,
-// but two other things tell it: a task class belongs to one role alone, since LoopX refuses it for the
-// other, and the id that LoopX gave to a Todo was made of its role.
+// RoleKnown returns a row's role, and whether it could be determined. LoopX 0.5 writes no role into its
+// archive, but two other things reveal it. Each task class belongs to only one role, since LoopX refuses
+// it for the other, and the id that LoopX generates is a hash that includes the role.
 func (r *Row) RoleKnown() (Role, bool) {
 	if r.Role != RoleUnknown {
 		return r.Role, true
@@ -24,8 +24,8 @@ func (r *Row) RoleKnown() (Role, bool) {
 	return r.roleFromID, r.roleFromID != RoleUnknown
 }
 
-// deriveTodoID is the id that LoopX gives to a Todo: it depends on its role, the heading of its section, its
-// place there, counted from 1, and its text.
+// deriveTodoID returns the id that LoopX generates for a Todo, from its role, its section's heading, its
+// position in that section (counted from 1) and its text.
 func deriveTodoID(role Role, section string, index int, text string) string {
 	sum := sha1.Sum([]byte(string(role) + "|" + section + "|" + decimal(index) + "|" + text))
 	return "todo_" + hex.EncodeToString(sum[:])[:12]
@@ -33,12 +33,13 @@ func deriveTodoID(role Role, section string, index int, text string) string {
 
 var derivedIDPattern = lazyRegexp(`^todo_[0-9a-f]{12}$`)
 
-// maxRemovedTodos is how many Todos may be gone from a file since LoopX gave an id to one that is still there.
+// maxRemovedTodos is how many Todos may have left the file since LoopX generated a remaining Todo's id.
+// It bounds the search in inferRolesFromIDs.
 const maxRemovedTodos = 1000
 
-// inferRolesFromIDs looks for the role that the id of an archived row was made of, where nothing else tells it.
-// There is none if somebody edited the text or wrote the id. The place in the section has to be tried;
-// Todos are archived in order, so that the next place is mostly the right one.
+// inferRolesFromIDs finds the role of each archived row that has no other sign of one, by recomputing its
+// id. This fails if someone edited the text or chose the id. The original position is unknown, so each is
+// tried in turn. Todos are archived in order, so the position after the last match is usually right.
 func (l *Listing) inferRolesFromIDs(headings map[Role]string) {
 	places, at := len(l.Rows)+maxRemovedTodos, 0
 	for _, row := range l.Rows {

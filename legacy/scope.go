@@ -14,7 +14,7 @@ var (
 	scopeKeyPattern    = lazyRegexp(`^(?:\*|[a-z0-9][a-z0-9_.:@*/-]{0,95})$`)
 )
 
-// parseScope checks kind:granularity:key; the key may hold colons.
+// parseScope splits and validates a decision scope, kind:granularity:key. The key may contain colons.
 func parseScope(token string) ([]string, bool) {
 	p := strings.SplitN(lower(compact(token)), ":", 3)
 	if len(p) != 3 {
@@ -26,7 +26,7 @@ func parseScope(token string) ([]string, bool) {
 	return p, slices.Contains(scopeKinds, p[0]) && slices.Contains(scopeGranularities, p[1]) && scopeKeyPattern().MatchString(p[2])
 }
 
-// readScope gives the object decision_scope_v0.
+// readScope converts a token to a decision_scope_v0 object.
 func readScope(token string) []byte {
 	p, ok := parseScope(token)
 	if !ok {
@@ -36,7 +36,7 @@ func readScope(token string) []byte {
 		"kind": jsonString(p[0]), "granularity": jsonString(p[1]), "scope_key": jsonString(p[2])}.Spell()
 }
 
-// writeScope refuses a scope with a decision_id, which Markdown has no place for.
+// writeScope converts a scope to a token. It refuses one with a decision_id, which Markdown cannot hold.
 func writeScope(value []byte) (string, bool) {
 	scope := canonical.MapOf(value)
 	token := scope.Text("kind") + ":" + scope.Text("granularity") + ":" + scope.Text("scope_key")
@@ -49,8 +49,8 @@ func readScopes(token string) []byte {
 
 func writeScopes(value []byte) (string, bool) { return writeJoined(value, writeScope) }
 
-// readDistinctItems reads each part and lists those that are something. A part with the identity
-// of an earlier one takes its place.
+// readDistinctItems reads each item, and returns the valid ones as a JSON list. An item replaces an
+// earlier one with the same identity.
 func readDistinctItems(items []string, read func(string) []byte, identity func([]byte) string) []byte {
 	var values [][]byte
 	for _, item := range items {
@@ -83,7 +83,7 @@ func writeJoined(value []byte, write func([]byte) (string, bool)) (string, bool)
 	return strings.Join(items, ","), len(items) > 0
 }
 
-// readOutcome gives the object todo_decision_scope_outcome_v0 for outcome|scope|todo.
+// readOutcome converts a token outcome|scope|todo to a todo_decision_scope_outcome_v0 object.
 func readOutcome(token string) []byte {
 	p := strings.SplitN(token, "|", 3)
 	if len(p) != 3 {
@@ -109,7 +109,7 @@ func writeOutcomes(value []byte) (string, bool) {
 	})
 }
 
-// readTodoIDs finds every todo_... in a token that stands between word boundaries.
+// readTodoIDs finds every Todo id in a token that is delimited by word boundaries.
 func readTodoIDs(token string) []byte {
 	const start = "todo_"
 	var ids []string
@@ -157,7 +157,7 @@ var (
 	resumeAtPattern = lazyRegexp(`(?i)^resume_at:([1-9]\d{3}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(?:\.\d{1,3})?)(Z|[+-]\d{2}:\d{2})$`)
 )
 
-// readResume: a condition in lower case. A point in time is kept in UTC.
+// readResume reads a resume_when condition. It converts a time to UTC, and anything else to lower case.
 func readResume(token string) []byte {
 	token = compact(token)
 	if m := resumeAtPattern().FindStringSubmatch(token); m != nil {
@@ -196,7 +196,7 @@ var (
 	defaultPorts      = map[string]string{"git": "9418", "http": "80", "https": "443", "ssh": "22"}
 )
 
-// readRepository gives git:<host>/<path> for that form, a URL or an scp address.
+// readRepository normalizes a repository to git:<host>/<path>. It accepts that form, a URL or an scp address.
 func readRepository(token string) []byte {
 	token = strip(token)
 	if m := repositoryPattern().FindStringSubmatch(token); m != nil {

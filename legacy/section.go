@@ -2,7 +2,7 @@ package legacy
 
 import "strings"
 
-// The machine text of LoopX's projection (docs/formats.md names the release).
+// Prefixes of the comments that LoopX generates in a displayed section (docs/formats.md names the release).
 const (
 	regionPrefix    = "<!-- loopx:todo-region-v0 "
 	watermarkPrefix = "<!-- loopx:todo-section-projection-v0 "
@@ -22,7 +22,7 @@ type section struct {
 	marked       bool
 }
 
-// findSections finds the Todo sections of a reading, in file order.
+// findSections returns the Todo sections that the grammar finds, in file order.
 func (d *Document) findSections(reading Reading) ([]section, error) {
 	if reading == Later {
 		regions, err := d.findRegions()
@@ -64,7 +64,7 @@ var headingMarks = []struct {
 	{RoleAgent, []string{"agent todo", "codex todo", "project agent todo"}},
 }
 
-// roleOfHeading looks for LoopX's marks in a heading; an archive is looked for first.
+// roleOfHeading returns the role whose keywords a heading contains. The archive's keywords are tried first.
 func roleOfHeading(heading string) Role {
 	heading = lower(heading)
 	for _, m := range headingMarks {
@@ -77,7 +77,7 @@ func roleOfHeading(heading string) Role {
 	return RoleUnknown
 }
 
-// exactHeadings are those that a generated region may have, in lower case.
+// exactHeadings maps the headings that a generated region may have, in lower case, to their roles.
 var exactHeadings = map[string]Role{
 	"user todo": RoleUser, "user todo / owner review reading queue": RoleUser,
 	"owner review reading queue": RoleUser, "owner reading queue": RoleUser,
@@ -85,9 +85,9 @@ var exactHeadings = map[string]Role{
 	"completed work archive": RoleArchive,
 }
 
-// findRegions finds what LoopX's projection may replace: sections with an exact heading,
-// up to their end marker or, without markers, up to the first line that is none of
-// its own. A marker anywhere else is an error: somebody edited a generated region.
+// findRegions returns the sections that LoopX may replace when it renders the Todos. Each starts at an
+// exact heading, and runs to its end marker or, without markers, to the first line that LoopX could not
+// have generated. A marker anywhere else is an error, because someone has edited a generated region.
 func (d *Document) findRegions() ([]section, error) {
 	var found []section
 	for i := 0; i < len(d.lines); i++ {
@@ -117,7 +117,7 @@ func (d *Document) findRegions() ([]section, error) {
 	return found, nil
 }
 
-// parseRegion measures the region whose heading is line start.
+// parseRegion finds the end of the region whose heading is in line start.
 func (d *Document) parseRegion(start int, role Role) (section, error) {
 	r := section{role: role, start: start}
 	i := start + 1
@@ -125,7 +125,7 @@ func (d *Document) parseRegion(start int, role Role) (section, error) {
 		r.marked = true
 		i++
 	}
-	folding := false // a Todo may still go on, as LoopX 0.5.1 folded them
+	folding := false // the next line may continue a Todo, since LoopX 0.5.1 wrapped long ones
 	for ; i < len(d.lines); i++ {
 		text := d.lineText(i)
 		if r.marked && text == regionMarker(role, "end") {
@@ -155,8 +155,9 @@ func (d *Document) parseRegion(start int, role Role) (section, error) {
 	return r, nil
 }
 
-// lineBeforeMarker is the number of the first line that separates the begin marker in line i from its heading,
-// preferring one that is not blank. It is 0 if line i is another marker, or stands in another section.
+// lineBeforeMarker returns the number of the first line that separates the begin marker in line i from
+// its heading, preferring a line that is not blank. It returns 0 if line i is another marker, or is in
+// another section.
 func (d *Document) lineBeforeMarker(i int) (line int) {
 	for at := i - 1; at >= 0 && !strings.Contains(d.lineText(at), regionPrefix); at-- {
 		text := d.lineText(at)
@@ -174,8 +175,8 @@ func (d *Document) lineBeforeMarker(i int) (line int) {
 	return 0
 }
 
-// isGeneratedLine reports whether line i can be LoopX's own inside a region. folded: an
-// indented line there continues a Todo.
+// isGeneratedLine reports whether LoopX could have written line i inside a region. If folded is set, an
+// indented line counts as the continuation of a Todo.
 func (d *Document) isGeneratedLine(i int, folded bool) bool {
 	if !d.isVisible(Later, i) {
 		return false

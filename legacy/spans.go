@@ -9,12 +9,12 @@ const (
 	SpanHeading      SpanKind = "heading" // a line that begins with "## "
 	SpanProse        SpanKind = "prose"
 	SpanFence        SpanKind = "fence"
-	SpanComment      SpanKind = "comment" // of several lines
+	SpanComment      SpanKind = "comment" // a multi-line comment
 	SpanTodo         SpanKind = "todo"    // the line with the check box
 	SpanContinuation SpanKind = "continuation"
 	SpanMetadata     SpanKind = "metadata"
 	SpanRegion       SpanKind = "region_marker" // begin or end
-	SpanWatermark    SpanKind = "watermark"     // what a projection says about itself
+	SpanWatermark    SpanKind = "watermark"     // the revision and digest of a displayed section
 )
 
 // Span is a run of whole lines of one kind. Offsets are bytes of the file.
@@ -25,8 +25,7 @@ type Span struct {
 	Row        int // index into Listing.Rows under Later, -1 for none
 }
 
-// Spans cuts the file into spans that joined are the file again: the first starts
-// at 0, each starts where the one before ends, the last ends with the file.
+// Spans splits the file into contiguous spans that cover all of it.
 //
 // Deprecated: Use Read, whose rows have their lines.
 func (d *Document) Spans() []Span {
@@ -43,7 +42,7 @@ func (d *Document) Spans() []Span {
 	return spans
 }
 
-// isMultiLineKind reports whether neighbouring lines of a kind make one span.
+// isMultiLineKind reports whether adjacent lines of this kind form one span.
 func isMultiLineKind(kind SpanKind) bool {
 	switch kind {
 	case SpanFrontMatter, SpanProse, SpanFence, SpanComment, SpanContinuation:
@@ -52,8 +51,8 @@ func isMultiLineKind(kind SpanKind) bool {
 	return false
 }
 
-// spanKinds gives each line its kind and the Todo it belongs to. A file whose Todos
-// cannot be told has none.
+// spanKinds returns each line's kind, and the index of the Todo that it belongs to. If the Todos cannot
+// be parsed, no line belongs to one.
 func (d *Document) spanKinds() ([]SpanKind, []int) {
 	kinds, rows := make([]SpanKind, len(d.lines)), make([]int, len(d.lines))
 	for i := range d.lines {

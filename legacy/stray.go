@@ -10,20 +10,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Stray is work in the legacy files that a store does not have, by Todo id.
+// Stray lists, by Todo id, the work in the Markdown files that a store does not have.
 type Stray struct {
 	Added, Changed []string
-	Leased         []string // running leases, and those of added or changed Todos
+	Leased         []string // active leases, and the leases of added or changed Todos
 }
 
-// None reports whether there is no such work.
+// None reports whether there is no stray work.
 func (s Stray) None() bool { return len(s.Added)+len(s.Changed)+len(s.Leased) == 0 }
 
-// workFields are what a writer changes when it works on a Todo, and every release stores as written.
+// workFields are the fields that an agent changes when it works on a Todo. Every LoopX release stores
+// them as written.
 var workFields = []string{"status", "text", "claimed_by", "evidence", "note", "reason"}
 
-// StrayWork finds what the files say and none of the heads does. Given the newest head and those that
-// the files were imported as or rendered from, a display that merely lags is no stray work.
+// StrayWork finds the changes that are in the files but in none of the heads. Pass the newest head and
+// those that the files were imported as or rendered from, so that an outdated display does not count as
+// stray work.
 func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stray) {
 	todos, texts, leases := map[string][]canonical.Map{}, map[string]bool{}, map[[3]string]bool{}
 	for _, projection := range heads {
@@ -55,13 +57,13 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 	return s
 }
 
-// grantKey tells one acquisition or renewal of a lease from another.
+// grantKey identifies one acquisition or renewal of a lease.
 func (l Lease) grantKey() [3]string {
 	return [3]string{l.TodoID, l.text("idempotency_key"), l.text("expires_at")}
 }
 
-// writtenRows are the Todos that any release wrote: LoopX 0.5 appends behind a display's end marker,
-// where later releases do not look. Examples in fences and comments are left out.
+// writtenRows returns the Todos that any LoopX release wrote. LoopX 0.5 appends after a display's end
+// marker, where later releases do not look. Examples in code fences and comments are left out.
 func (d *Document) writtenRows() (rows []*Row) {
 	if later, err := d.Read(Later); err == nil {
 		rows = later.Rows
@@ -91,14 +93,14 @@ func (r *Row) differsFrom(stored []canonical.Map) bool {
 	})
 }
 
-// isTruncationOf reports whether short is long as LoopX cuts it.
+// isTruncationOf reports whether short is long, truncated with an ellipsis as LoopX does it.
 func isTruncationOf(short, long string) bool {
 	start := strings.TrimSuffix(strings.TrimSuffix(short, "…"), "...")
 	return start != short && strings.HasPrefix(long, start)
 }
 
-// Related reports whether a state file can be a later version of another: it has one of its Todos,
-// if there were any.
+// Related reports whether state can be a later version of the state file earlier: it shares a Todo with
+// that file, or that file had none.
 func Related(earlier, state []byte) bool {
 	ids := map[string]bool{}
 	for _, row := range Parse(earlier).writtenRows() {

@@ -12,8 +12,8 @@ type task struct {
 	text   string
 }
 
-// parseTask reads a Todo line. Behind the box at least one character must follow a
-// blank; it may itself be a blank, which gives a Todo with an empty text.
+// parseTask parses a Todo line. The check box must be followed by a blank and at least one more
+// character. If that is a blank too, the Todo's text is empty.
 func parseTask(text string) (task, bool) {
 	rest := stripLeft(text)
 	if rest == "" || rest[0] != '-' && rest[0] != '*' {
@@ -36,7 +36,7 @@ func isTask(text string) bool {
 	return is
 }
 
-// status is what the marker says when no metadata does.
+// status returns the status that the check box shows. Metadata can override it.
 func (t task) status() string {
 	switch t.marker {
 	case 'x', 'X':
@@ -47,7 +47,7 @@ func (t task) status() string {
 	return "open"
 }
 
-// metadataBody is what a comment <!-- loopx:todo ... --> or <!-- loopx: ... --> holds.
+// metadataBody returns the content of a comment <!-- loopx:todo ... --> or <!-- loopx: ... -->.
 func metadataBody(text string) (string, bool) {
 	inner, opens := strings.CutPrefix(strip(text), "<!--")
 	inner, closes := strings.CutSuffix(inner, "-->")
@@ -64,13 +64,13 @@ func metadataBody(text string) (string, bool) {
 	return body, true
 }
 
-// rawToken is one key=value of a metadata line as it stands there.
+// rawToken is one key=value of a metadata line, before decoding.
 type rawToken struct{ key, raw string }
 
 var keyPattern = lazyRegexp(`^[a-z_][a-z0-9_]*=`)
 
-// splitTokens cuts a metadata body: a key follows white space or the start, a value ends
-// before white space, "<" or ">".
+// splitTokens splits a metadata body into tokens. A key starts at the beginning or after white space, and
+// a value ends before white space, "<" or ">".
 func splitTokens(body string) []rawToken {
 	var found []rawToken
 	for i := 0; i < len(body); {
@@ -95,18 +95,18 @@ func splitTokens(body string) []rawToken {
 	return found
 }
 
-// Token is one key=value that a metadata line gives to a Todo.
+// Token is one key=value in a Todo's metadata.
 type Token struct {
 	Key  string
-	Raw  string // as it stands in the file, percent-encoded
+	Raw  string // as written in the file, percent-encoded
 	Line int    // counted from 1
-	// Fate says what became of it: used, overridden (a later one counts), unknown
-	// (no key of this reading), invalid (LoopX ignores the value).
+	// Fate says how the token was treated: "used", "overridden" (by a later one), "unknown" (the grammar
+	// has no such key) or "invalid" (LoopX ignores the value).
 	Fate string
 }
 
-// parseMetadata reads the metadata of a line. ok is false when the line is none, or
-// when no token of it gives a value: it is then text.
+// parseMetadata parses a metadata line. ok is false if the line is not metadata, or if none of its tokens
+// has a valid value; LoopX then reads it as text.
 func parseMetadata(reading Reading, text string) (values canonical.Map, seen []Token, ok bool) {
 	body, is := metadataBody(text)
 	if !is {

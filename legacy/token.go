@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// implicitFields are the fields of a record that no metadata key carries and that need none:
-// they follow from place and text, or LoopX derives them when it reads.
+// implicitFields are the record fields that need no metadata key: they follow from the row's position and
+// text, or LoopX derives them when it reads.
 var implicitFields = map[string]bool{
 	"schema_version": true, "index": true, "source_section": true, "done": true, "text": true, "archive_state": true,
 	"priority": true, "title": true, "resume_condition": true, "resume_ready": true,
@@ -17,13 +17,12 @@ var implicitFields = map[string]bool{
 	"completion_validation_revision": true, "completion_validation_revision_history": true,
 }
 
-// fieldsNotInMarkdown are the fields that Markdown has no place for: LoopX's own projection leaves
-// them out, so a way back loses them unless the operator accepts it.
+// fieldsNotInMarkdown are the fields that Markdown cannot hold. LoopX's own rendering omits them too. A
+// rollback loses them, which the operator must accept.
 var fieldsNotInMarkdown = map[string]bool{"created_by": true, "completion_result": true, "handoff_note": true}
 
-// renderTodoLines renders a record as its Todo line and its metadata line, without line ends.
-// extra tokens, verbatim, follow behind. A field that cannot be written so that it
-// reads back the same is a *RenderError.
+// renderTodoLines renders a record as its Todo line and its metadata line, without line endings. The
+// extra tokens are appended unchanged. A field that would not read back the same is a *RenderError.
 func renderTodoLines(m canonical.Map, private Validation, extra []Token) ([]string, error) {
 	id, body := m.Text("todo_id"), m.Text("text")
 	if body == "" || body != compact(body) {
@@ -59,7 +58,7 @@ func renderMetadataLine(m canonical.Map, private Validation, extra []Token) (str
 			value = m["removed_continuation_policy"]
 			f = fieldOf(Later, "removed_continuation_policy")
 		} else if f.key == "removed_continuation_policy" {
-			continue // its value stands under continuation_policy, where both readings find it
+			continue // written under continuation_policy, where both grammars find it
 		}
 		if head.Absent(value) || f.key == "role" && m.Text("archive_state") != "archive" {
 			continue
@@ -93,7 +92,7 @@ func (v Validation) field(key string) string {
 	return v.TimeoutSeconds
 }
 
-// RenderError refuses to write a head into Markdown, before anything is written.
+// RenderError means that a head cannot be expressed in Markdown. Nothing has been written.
 type RenderError struct {
 	// Reason is text_not_expressible, field_not_expressible, validation_missing,
 	// section_missing, section_repeated, revision_invalid, role_unknown,
@@ -103,7 +102,7 @@ type RenderError struct {
 	Field  string
 }
 
-// Error names Todo and field.
+// Error names the reason, the Todo and the field.
 func (e *RenderError) Error() string {
 	out := "cannot be written into Markdown: " + e.Reason
 	if e.TodoID != "" {
@@ -115,7 +114,7 @@ func (e *RenderError) Error() string {
 	return out
 }
 
-// indexByDigest indexes declarations. Of those with one digest the first counts.
+// indexByDigest maps digests to validation commands. Of several with the same digest, the first is used.
 func indexByDigest(all []Validation) map[string]Validation {
 	known := map[string]Validation{}
 	for _, v := range slices.Backward(all) {
@@ -125,7 +124,7 @@ func indexByDigest(all []Validation) map[string]Validation {
 	return known
 }
 
-// findDeclaration finds the private declaration that a record's digest stands for.
+// findDeclaration returns the validation command whose digest the record has.
 func findDeclaration(m canonical.Map, known map[string]Validation) (Validation, error) {
 	if string(m["completion_validation_required"]) != "true" {
 		return Validation{}, nil
@@ -136,13 +135,12 @@ func findDeclaration(m canonical.Map, known map[string]Validation) (Validation, 
 	return Validation{}, &RenderError{Reason: "validation_missing", TodoID: m.Text("todo_id"), Field: "completion_validation_sha256"}
 }
 
-// Compatible is a head as legacy files can show it, for comparing an arm that has no
-// journal. Todos keep the fields that Markdown carries: nulls, empty lists, place,
-// schema, authorship, derived conditions, results and revision receipts are left out,
-// priority and title are those of the text where the record has none. Leases and
-// handoff mode stay whole, but for leases of archived Todos: files keep them outside of
-// any head, as LoopX's import leaves them there. CompatibleName names this projection in a
-// report.
+// Compatible reduces a head to what Markdown files can hold, so that it can be compared with them.
+// Reports call this projection CompatibleName.
+//
+// Todos lose nulls, empty lists, position, schema, authorship, derived conditions, results and revision
+// receipts. A missing priority or title is taken from the text. The handoff mode and the leases are kept
+// whole, except the leases of archived Todos, which LoopX's import leaves in their files.
 func Compatible(projection []byte) []byte {
 	h := head.Of(projection)
 	var todos, leases [][]byte
@@ -165,7 +163,7 @@ func Compatible(projection []byte) []byte {
 // CompatibleName is the name of the projection that Compatible makes.
 const CompatibleName = "loopx_migrate_legacy_v1"
 
-// markdownFields are the fields of a record that Markdown carries.
+// markdownFields returns the fields of a record that Markdown can hold.
 func markdownFields(record canonical.Map) canonical.Map {
 	m := make(canonical.Map, len(record))
 	for key, value := range record {
@@ -178,7 +176,7 @@ func markdownFields(record canonical.Map) canonical.Map {
 		setDefault(m, "priority", priority)
 		setDefault(m, "title", title)
 	}
-	if text != "" && m["task_class"] == nil { // heads that an earlier release of this tool made have no class
+	if text != "" && m["task_class"] == nil { // an earlier release of this tool stored no class
 		setDefault(m, "task_class", assumedClass(m.Text("action_kind"), text))
 	}
 	return m
@@ -190,6 +188,6 @@ func setDefault(m canonical.Map, key, value string) {
 	}
 }
 
-// positionalFields are the fields that say where a record stands or what was derived of it.
+// positionalFields give a record's position or schema, or are derived from it. Comparisons with Markdown ignore them.
 var positionalFields = map[string]bool{"index": true, "source_section": true, "schema_version": true, "resume_condition": true, "resume_ready": true,
 	"completion_validation_revision": true, "completion_validation_revision_history": true}

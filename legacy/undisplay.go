@@ -2,10 +2,10 @@ package legacy
 
 import "github.com/loopx-project/loopx-migrate/authority"
 
-// Undisplayed takes a display out of a state file: each section that LoopX's projection or
-// Display made becomes again what stood there in before, the file as it was first displayed.
-// Everything outside keeps its bytes. A file without a display, and one that cannot be told
-// from before, comes back as it is.
+// Undisplayed removes the displayed sections from the state file shown. Each section that LoopX or
+// Display rendered gets back its text from before, the file as it was when it was first displayed.
+// Everything else is unchanged. It returns shown as it is if that has no displayed section, or if the
+// sections of the two files cannot be matched.
 func Undisplayed(before, shown []byte) []byte {
 	old, now := Parse(before), Parse(shown)
 	was, errWas := old.findRegions()
@@ -28,13 +28,13 @@ func Undisplayed(before, shown []byte) []byte {
 	return append(out, now.src[at:]...)
 }
 
-// Unmarked returns a state file without the marks of its displayed sections. LoopX 0.5 writes new Todos behind an end
-// marker, and later releases read nothing there.
+// Unmarked returns a state file without the markers and watermarks of its displayed sections. Otherwise
+// LoopX 0.5 would write new Todos after an end marker, where later releases do not read them.
 func Unmarked(state []byte) []byte {
 	d := Parse(state)
 	regions, err := d.findRegions()
 	if err != nil {
-		return state // whoever reads the Todos says what is the matter
+		return state // reading the Todos reports this error later
 	}
 	var out []byte
 	at := 0
@@ -54,11 +54,12 @@ func Unmarked(state []byte) []byte {
 	return append(out, d.src[at:]...)
 }
 
-// Strays are the lines, counted from 1, of Todos that somebody wrote into a displayed state file
-// by hand or with LoopX 0.5: the head does not have them, and the file made from it neither.
+// Strays returns the lines, counted from 1, of the Todos that someone added to the displayed state file
+// shown, by hand or with LoopX 0.5. They are neither in the head nor in made, the file built from the
+// head.
 func Strays(shown, made []byte, head authority.Canonical) []int {
 	d, after := Parse(shown), Parse(made)
-	listing, err := d.Read(Release051) // it sees more than later releases do
+	listing, err := d.Read(Release051) // this grammar sees more than the later one
 	if err != nil {
 		return nil
 	}
@@ -75,8 +76,9 @@ func Strays(shown, made []byte, head authority.Canonical) []int {
 	return strays
 }
 
-// Unknown are the Todos in a state file, by their ids, that the head of a store does not have. LoopX 0.5 heeds no
-// fence: it adds them as if the file were the authority, and LoopX's next write of the sections drops them.
+// Unknown returns the ids of the Todos in a state file that a store's head does not have. LoopX 0.5
+// ignores the writer fence and adds them as if the file were the authority. They are dropped when LoopX
+// next renders the sections.
 func Unknown(state []byte, head authority.Canonical) (ids []string) {
 	listing, err := Parse(state).Read(Release051)
 	if err != nil {

@@ -2,14 +2,15 @@ package legacy
 
 import "slices"
 
-// unlistedRow is a row with a Todo id that stands outside the Todo sections. LoopX does not list it,
-// but whoever moved it there may still take it for a Todo.
+// unlistedRow is a row with a Todo id outside the Todo sections. LoopX does not list it, but the person
+// who moved it there may still regard it as a Todo.
 type unlistedRow struct {
 	line    int // counted from 1
 	heading int // the line of the heading above it, 0 for none
 }
 
-// findUnlisted leaves out examples in fences and comments, and stale copies of listed Todos.
+// findUnlisted returns the rows with Todo ids outside the sections. It skips examples in code fences and
+// comments, and stale copies of listed Todos.
 func (d *Document) findUnlisted(l *Listing) (rows []unlistedRow) {
 	known := map[string]bool{"": true}
 	for _, row := range l.Rows {
@@ -45,7 +46,7 @@ func (l *Listing) hasLine(i int) bool {
 	return found
 }
 
-// inspectUnlisted notes the rows that a migration would leave behind unnoticed.
+// inspectUnlisted reports the rows that a migration would otherwise leave behind unnoticed.
 func (g *Goal) inspectUnlisted() {
 	if g.unlisted = g.Document.findUnlisted(g.Listing); len(g.unlisted) > 0 {
 		f := g.describeUnlisted()
@@ -55,7 +56,8 @@ func (g *Goal) inspectUnlisted() {
 	}
 }
 
-// describeUnlisted says where those rows are. The heading is the user's text, so it is in Value.
+// describeUnlisted returns a finding that says where the unlisted rows are. Their heading is the user's
+// text, so it goes into Value.
 func (g *Goal) describeUnlisted() (f Finding) {
 	f.Detail = decimal(len(g.unlisted)) + " rows with Todo ids stand"
 	if len(g.unlisted) == 1 {
@@ -71,7 +73,7 @@ func (g *Goal) describeUnlisted() (f Finding) {
 	return f
 }
 
-// missingSectionFinding is the finding of a file without a section of agent Todos.
+// missingSectionFinding returns the finding for a file without a section of agent Todos.
 func (g *Goal) missingSectionFinding(weight Weight, what string) Finding {
 	f := Finding{Detail: "the file may be truncated"}
 	if len(g.unlisted) > 0 {

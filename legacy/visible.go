@@ -2,8 +2,8 @@ package legacy
 
 import "strings"
 
-// classifyLines finds which lines stand in front matter, in code fences or in comments of
-// several lines. Those are invisible to LoopX since September 2026.
+// classifyLines finds the lines in front matter, code fences and multi-line comments. LoopX has skipped
+// those since September 2026.
 func (d *Document) classifyLines() {
 	d.kinds = make([]lineKind, len(d.lines))
 	i := d.markFrontMatter()
@@ -21,8 +21,8 @@ func (d *Document) classifyLines() {
 	}
 }
 
-// markFrontMatter marks the front matter and returns the line behind it. Its first line,
-// trimmed, is "---"; it ends with the next line that trimmed is "---" or "...".
+// markFrontMatter marks the front matter and returns the line after it. Ignoring surrounding white space,
+// it starts with a line "---" and ends with the next line "---" or "...".
 func (d *Document) markFrontMatter() int {
 	if len(d.lines) == 0 || strip(d.lineText(0)) != "---" {
 		return 0
@@ -38,7 +38,7 @@ func (d *Document) markFrontMatter() int {
 	return len(d.lines)
 }
 
-// markCodeFence marks the code fence that begins at line i and returns the line behind it.
+// markCodeFence marks the code fence that begins at line i, and returns the line after it.
 func (d *Document) markCodeFence(i int, mark string) int {
 	end := i + 1
 	for end < len(d.lines) && !closesFence(d.lineText(end), mark) {
@@ -51,13 +51,13 @@ func (d *Document) markCodeFence(i int, mark string) int {
 	}
 	info := strings.TrimLeft(d.lineText(i), " ")[len(mark):]
 	for l := i; l < end && mark[0] == '`' && strings.Contains(info, "`"); l++ {
-		d.inDoubtfulFence[l] = true // Markdown takes such a line for text with code in it
+		d.inDoubtfulFence[l] = true // standard Markdown reads such an opening line as text with inline code
 	}
 	d.setKind(kindFence, i, end)
 	return end
 }
 
-// markComment marks the comment that begins at line i and returns the line behind it.
+// markComment marks the comment that begins at line i, and returns the line after it.
 func (d *Document) markComment(i int) int {
 	end := i + 1
 	for end < len(d.lines) && !strings.Contains(d.lineText(end), "-->") {
@@ -78,8 +78,8 @@ func (d *Document) setKind(kind lineKind, from, to int) {
 	}
 }
 
-// fenceMark is the run of backticks or tildes that opens a fence, "" if none does:
-// at least three, after at most three spaces.
+// fenceMark returns the backticks or tildes that open a code fence, or "" if there are none. There must
+// be at least three, after at most three spaces.
 func fenceMark(text string) string {
 	rest := strings.TrimLeft(text, " ")
 	if len(text)-len(rest) > 3 || rest == "" || rest[0] != '`' && rest[0] != '~' {
@@ -92,7 +92,8 @@ func fenceMark(text string) string {
 	return rest[:n]
 }
 
-// closesFence: the same character, at least as often, and nothing but blanks after it.
+// closesFence reports whether a line closes the code fence that mark opened: it has the same character at
+// least as often, followed only by blanks.
 func closesFence(text, mark string) bool {
 	closing := fenceMark(text)
 	if len(closing) < len(mark) || closing[0] != mark[0] {
