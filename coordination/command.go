@@ -66,39 +66,39 @@ type Command struct {
 // parameters are the members of a command beside type and Todo, in the order in which they are read.
 var parameters = []struct {
 	key  string
-	read func(*Command, *fields)
+	read func(*Command, *fieldReader)
 }{
-	{"expected_todo_revision", func(c *Command, f *fields) {
+	{"expected_todo_revision", func(c *Command, f *fieldReader) {
 		n := f.integer("expected_todo_revision", 0)
 		c.ExpectedRevision = &n
 	}},
-	{"expected_preconditions", func(c *Command, f *fields) { f.nested("expected_preconditions", c.readTokens) }},
-	{"lease_id", func(c *Command, f *fields) { c.LeaseID = f.text("lease_id", leasePattern.MatchString) }},
-	{"expected_lease_epoch", func(c *Command, f *fields) { c.LeaseEpoch = f.integer("expected_lease_epoch", 1) }},
-	{"lease_ttl_seconds", func(c *Command, f *fields) {
+	{"expected_preconditions", func(c *Command, f *fieldReader) { f.nested("expected_preconditions", c.readPreconditions) }},
+	{"lease_id", func(c *Command, f *fieldReader) { c.LeaseID = f.text("lease_id", leasePattern.MatchString) }},
+	{"expected_lease_epoch", func(c *Command, f *fieldReader) { c.LeaseEpoch = f.integer("expected_lease_epoch", 1) }},
+	{"lease_ttl_seconds", func(c *Command, f *fieldReader) {
 		if c.TTLSeconds = f.integer("lease_ttl_seconds", 1); c.TTLSeconds > MaxLeaseSeconds {
-			f.blame("lease_ttl_seconds", "longer than a day")
+			f.fail("lease_ttl_seconds", "longer than a day")
 		}
 	}},
-	{"write_scopes", func(c *Command, f *fields) { c.Scopes = append([]string{}, f.texts("write_scopes", isScope)...) }},
-	{"no_followup", func(c *Command, f *fields) { c.NoFollowup = f.flag("no_followup") }},
-	{"successor_todo_ids", func(c *Command, f *fields) {
+	{"write_scopes", func(c *Command, f *fieldReader) { c.Scopes = append([]string{}, f.texts("write_scopes", isScope)...) }},
+	{"no_followup", func(c *Command, f *fieldReader) { c.NoFollowup = f.flag("no_followup") }},
+	{"successor_todo_ids", func(c *Command, f *fieldReader) {
 		c.Successors = f.texts("successor_todo_ids", todoPattern.MatchString)
 	}},
-	{"evidence", func(c *Command, f *fields) { c.Evidence = new(Evidence); f.nested("evidence", c.Evidence.read) }},
-	{"set", func(c *Command, f *fields) { f.nested("set", c.readSet) }},
-	{"clear", func(c *Command, f *fields) {
+	{"evidence", func(c *Command, f *fieldReader) { c.Evidence = new(Evidence); f.nested("evidence", c.Evidence.read) }},
+	{"set", func(c *Command, f *fieldReader) { f.nested("set", c.readSet) }},
+	{"clear", func(c *Command, f *fieldReader) {
 		c.Clear = append([]string{}, f.texts("clear", codeWordPattern.MatchString)...)
 	}},
-	{"superseded_by", func(c *Command, f *fields) { c.SupersededBy = f.text("superseded_by", todoPattern.MatchString) }},
-	{"new_owner", func(c *Command, f *fields) { c.NewOwner = f.text("new_owner", agentPattern.MatchString) }},
-	{"reason_code", func(c *Command, f *fields) { c.ReasonCode = f.text("reason_code", codeWordPattern.MatchString) }},
-	{"handoff_mode", func(c *Command, f *fields) { c.Mode = Mode(f.oneOf("handoff_mode", modeWords...)) }},
+	{"superseded_by", func(c *Command, f *fieldReader) { c.SupersededBy = f.text("superseded_by", todoPattern.MatchString) }},
+	{"new_owner", func(c *Command, f *fieldReader) { c.NewOwner = f.text("new_owner", agentPattern.MatchString) }},
+	{"reason_code", func(c *Command, f *fieldReader) { c.ReasonCode = f.text("reason_code", codeWordPattern.MatchString) }},
+	{"handoff_mode", func(c *Command, f *fieldReader) { c.Mode = Mode(f.oneOf("handoff_mode", modeWords...)) }},
 }
 
-// spell is the command with the members that were given.
-func (c Command) spell() []byte {
-	o := object{"type": spellText(string(c.Type))}
+// encode is the command with the members that were given.
+func (c Command) encode() []byte {
+	o := object{"type": jsonString(string(c.Type))}
 	for key, text := range map[string]string{"todo_id": c.TodoID, "lease_id": c.LeaseID, "superseded_by": c.SupersededBy,
 		"new_owner": c.NewOwner, "reason_code": c.ReasonCode, "handoff_mode": string(c.Mode)} {
 		setText(o, key, text)
@@ -115,23 +115,23 @@ func (c Command) spell() []byte {
 	}
 	for key, n := range map[string]int64{"expected_lease_epoch": c.LeaseEpoch, "lease_ttl_seconds": c.TTLSeconds} {
 		if n != 0 {
-			o[key] = spellInteger(n)
+			o[key] = jsonInteger(n)
 		}
 	}
 	if c.ExpectedRevision != nil {
-		o["expected_todo_revision"] = spellInteger(*c.ExpectedRevision)
+		o["expected_todo_revision"] = jsonInteger(*c.ExpectedRevision)
 	}
 	if c.Type == CompleteWork {
-		o["no_followup"], o["successor_todo_ids"] = spellBool(c.NoFollowup), canonical.ListOfTexts(c.Successors)
+		o["no_followup"], o["successor_todo_ids"] = jsonBool(c.NoFollowup), canonical.ListOfTexts(c.Successors)
 	}
 	if c.Evidence != nil {
-		o["evidence"] = c.Evidence.spell()
+		o["evidence"] = c.Evidence.encode()
 	}
 	return o.Spell()
 }
 
-// grammar is which parameters a command must and may have. All but one name a Todo.
-var grammar = map[Verb]struct{ must, may string }{
+// parameterRules is which parameters a command must and may have. All but one name a Todo.
+var parameterRules = map[Verb]struct{ must, may string }{
 	ClaimWork:      {"expected_todo_revision expected_preconditions lease_ttl_seconds", "write_scopes"},
 	RenewWork:      {"lease_id expected_lease_epoch lease_ttl_seconds", ""},
 	ReleaseWork:    {"", "lease_id expected_lease_epoch"},
@@ -147,7 +147,7 @@ var grammar = map[Verb]struct{ must, may string }{
 
 // Takes reports whether a command must or may have a member.
 func (v Verb) Takes(member string) bool {
-	rule := grammar[v]
+	rule := parameterRules[v]
 	return slices.Contains(strings.Fields(rule.must+" "+rule.may), member)
 }
 
@@ -159,7 +159,7 @@ func ParseEnvelope(text []byte) (Envelope, error) {
 		return Envelope{}, rejected(ReasonInvalid, "", "no JSON document")
 	}
 	var e Envelope
-	f := openFields("", spelled)
+	f := newFieldReader("", spelled)
 	f.oneOf("schema_version", CommandSchema)
 	e.OperationID = f.text("operation_id", operationPattern.MatchString)
 	e.GoalID = f.text("goal_id", anyText)
@@ -171,12 +171,12 @@ func ParseEnvelope(text []byte) (Envelope, error) {
 	return e, nil
 }
 
-func (c *Command) read(f *fields) {
-	c.Type = Verb(f.text("type", func(s string) bool { _, known := grammar[Verb(s)]; return known }))
+func (c *Command) read(f *fieldReader) {
+	c.Type = Verb(f.text("type", func(s string) bool { _, known := parameterRules[Verb(s)]; return known }))
 	if c.Type != SetHandoffMode {
 		c.TodoID = f.text("todo_id", todoPattern.MatchString)
 	}
-	rule := grammar[c.Type]
+	rule := parameterRules[c.Type]
 	must, may := strings.Fields(rule.must), strings.Fields(rule.may)
 	for _, p := range parameters {
 		if slices.Contains(must, p.key) || slices.Contains(may, p.key) && f.has(p.key) {
@@ -184,43 +184,43 @@ func (c *Command) read(f *fields) {
 		}
 	}
 	if (c.LeaseID == "") != (c.LeaseEpoch == 0) {
-		f.blame("lease_id", "a fence is a lease and its epoch together")
+		f.fail("lease_id", "a fence is a lease and its epoch together")
 	}
 }
 
-func (c *Command) readTokens(f *fields) {
+func (c *Command) readPreconditions(f *fieldReader) {
 	c.Preconditions = canonical.Map{}
 	for _, name := range tokenNames {
-		value := f.take(name)
+		value := f.rawValue(name)
 		if value == nil {
 			continue
 		}
 		_, isNumber := canonical.Integer(value)
 		if strings.HasSuffix(name, "_revision") && name != tokenCodeRevision != isNumber || !isNumber && canonical.Text(value) == "" {
-			f.blame(name, "not the kind of token it names")
+			f.fail(name, "not the kind of token it names")
 		}
 		c.Preconditions[name] = value
 	}
 }
 
-func (c *Command) readSet(f *fields) {
+func (c *Command) readSet(f *fieldReader) {
 	c.Set = canonical.Map{}
 	for key := range f.members {
-		c.Set[key] = f.take(key)
+		c.Set[key] = f.rawValue(key)
 	}
 }
 
-func (e Envelope) request() object {
-	return object{"actor": e.Actor.spell(), "goal_id": spellText(e.GoalID), "command": e.Command.spell()}
+func (e Envelope) requestObject() object {
+	return object{"actor": e.Actor.encode(), "goal_id": jsonString(e.GoalID), "command": e.Command.encode()}
 }
 
 // Canonical spells the envelope.
 func (e Envelope) Canonical() authority.Canonical {
-	o := e.request()
-	o["schema_version"], o["operation_id"] = spellText(CommandSchema), spellText(e.OperationID)
+	o := e.requestObject()
+	o["schema_version"], o["operation_id"] = jsonString(CommandSchema), jsonString(e.OperationID)
 	return o.Spell()
 }
 
 // Digest is the request digest: actor, Goal, type, target revision, preconditions and
 // parameters. Retries, and the head a retry sees, do not enter.
-func (e Envelope) Digest() string { return digestText(e.request().Spell()) }
+func (e Envelope) Digest() string { return digestText(e.requestObject().Spell()) }

@@ -24,12 +24,12 @@ func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 	}
 	_, invalid := ParseEnvelope(e.Canonical())
 	return a.run(ctx, operation{e.OperationID, e.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
-		v, err := a.look(ctx, head)
+		v, err := a.openView(ctx, head)
 		if err != nil {
 			return Step{}, err
 		}
 		if bound := v.binding(); bound != "" {
-			if err := a.mustBe(ctx, bound); err != nil {
+			if err := a.checkStoreIdentity(ctx, bound); err != nil {
 				return Step{}, err
 			}
 		}
@@ -40,19 +40,19 @@ func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 		if invalid != nil {
 			return Step{}, invalid
 		}
-		return decide(v, e, judge{Now: a.Clock(), Grace: a.Grace, Delegates: a.Delegates})
+		return decide(v, e, decisionContext{Now: a.Clock(), Grace: a.Grace, Delegates: a.Delegates})
 	}})
 }
 
-// judge is what a decision knows beside head and command.
-type judge struct {
+// decisionContext is what a decision knows beside head and command.
+type decisionContext struct {
 	Now       time.Time
 	Grace     time.Duration
 	Delegates []string
 }
 
 type decision struct {
-	judge
+	decisionContext
 	view view
 	env  Envelope
 	cmd  Command
@@ -67,15 +67,15 @@ var decisions = map[Verb]func(decision) (patch, *Refusal){
 }
 
 // decide is pure: head, command and time give the next step, or the *Refusal.
-func decide(v view, e Envelope, j judge) (Step, error) {
-	d := decision{judge: j, view: v, env: e, cmd: e.Command}
+func decide(v view, e Envelope, j decisionContext) (Step, error) {
+	d := decision{decisionContext: j, view: v, env: e, cmd: e.Command}
 	if d.cmd.Type != SetHandoffMode {
 		var known bool
 		d.todo, known = v.todo(d.cmd.TodoID)
 		if known == (d.cmd.Type == CreateTodo) {
-			return Step{}, presence(known)
+			return Step{}, existenceRefusal(known)
 		}
-		if refusal := d.stale(); refusal != nil {
+		if refusal := d.checkPreconditions(); refusal != nil {
 			return Step{}, refusal
 		}
 	}
@@ -86,18 +86,18 @@ func decide(v view, e Envelope, j judge) (Step, error) {
 	p.todo = d.cmd.TodoID
 	p.receipt.OperationID, p.receipt.RequestDigest, p.receipt.Command, p.receipt.Actor = e.OperationID, e.Digest(), d.cmd.Type, e.Actor
 	p.receipt.TodoID, p.receipt.AppliedAt = d.cmd.TodoID, InstantOf(j.Now)
-	return v.patch(p)
+	return v.applyPatch(p)
 }
 
-func presence(known bool) *Refusal {
+func existenceRefusal(known bool) *Refusal {
 	if known {
 		return rejected(ReasonTodoExists, "todo_id", "there is already a Todo with that id")
 	}
 	return rejected(ReasonUnknownTodo, "todo_id", "there is no Todo with that id, and this operation does not create one")
 }
 
-// stale compares what the caller saw with what stands.
-func (d decision) stale() *Refusal {
+// checkPreconditions compares what the caller saw with what stands.
+func (d decision) checkPreconditions() *Refusal {
 	if want := d.cmd.ExpectedRevision; want != nil && *want != d.todo.Revision {
 		return conflict(ReasonStale, "expected_todo_revision", "the Todo is at revision "+strconv.FormatInt(d.todo.Revision, 10))
 	}
@@ -117,23 +117,23 @@ func (d decision) stale() *Refusal {
 	return nil
 }
 
-// open refuses what is done, archived, deferred or blocked.
-func (d decision) open() *Refusal {
+// requireOpen refuses what is done, archived, deferred or blocked.
+func (d decision) requireOpen() *Refusal {
 	if d.todo.Status != statusOpen {
 		return rejected(ReasonNotOpen, "todo_id", "the Todo is "+d.todo.Status)
 	}
 	return nil
 }
 
-// eligible asks whether the actor may take the Todo now.
-func (d decision) eligible() *Refusal {
+// checkEligible asks whether the actor may take the Todo now.
+func (d decision) checkEligible() *Refusal {
 	agent := d.env.Actor.AgentID
 	switch {
 	case d.todo.Status != statusOpen:
-		return d.open()
+		return d.requireOpen()
 	case !d.todo.permits(agent):
 		return rejected(ReasonIneligible, "actor", "the agent may not take this Todo")
-	case !d.todo.dependencies:
+	case !d.todo.dependenciesMet:
 		return rejected(ReasonDependencies, "todo_id", "what the Todo waits for has not happened yet")
 	case d.todo.gated:
 		return rejected(ReasonGate, "todo_id", "an open gate holds the Todo back")
@@ -141,8 +141,8 @@ func (d decision) eligible() *Refusal {
 	return nil
 }
 
-// scopes are what the new lease may write, after a look at every other lease in force.
-func (d decision) scopes() ([]string, *Refusal) {
+// leaseScopes are what the new lease may write, after a look at every other lease in force.
+func (d decision) leaseScopes() ([]string, *Refusal) {
 	scopes := d.cmd.Scopes
 	if scopes == nil {
 		scopes = d.todo.Scopes
@@ -153,8 +153,8 @@ func (d decision) scopes() ([]string, *Refusal) {
 		}
 	}
 	refusal := rejected(ReasonScopeOverlap, "write_scopes", "another active lease may write to the same paths")
-	for _, other := range d.view.standing() {
-		if other.TodoID != d.todo.ID && other.active(d.Now) && (other.Repository == d.todo.Repository || other.Repository == "" || d.todo.Repository == "") && ScopesOverlap(scopes, other.Scopes) {
+	for _, other := range d.view.unreleasedLeases() {
+		if other.TodoID != d.todo.ID && other.isActive(d.Now) && (other.Repository == d.todo.Repository || other.Repository == "" || d.todo.Repository == "") && ScopesOverlap(scopes, other.Scopes) {
 			refusal.Offenders = append(refusal.Offenders, other.TodoID)
 		}
 	}
@@ -164,17 +164,17 @@ func (d decision) scopes() ([]string, *Refusal) {
 	return scopes, nil
 }
 
-// mint makes the next lease of the Todo. Its id follows from the operation, so that a
+// newLease makes the next lease of the Todo. Its id follows from the operation, so that a
 // decision made twice is the same decision.
-func (d decision) mint(scopes []string) *Lease {
+func (d decision) newLease(scopes []string) *Lease {
 	epoch := d.todo.Watermark + 1
-	sum := sha256.Sum256(canonical.List(spellText(d.env.GoalID), spellText(d.todo.ID), spellInteger(epoch), spellText(d.env.OperationID)))
+	sum := sha256.Sum256(canonical.List(jsonString(d.env.GoalID), jsonString(d.todo.ID), jsonInteger(epoch), jsonString(d.env.OperationID)))
 	return &Lease{TodoID: d.todo.ID, ID: "lease-" + hex.EncodeToString(sum[:12]), Owner: d.env.Actor.AgentID, Epoch: epoch,
-		ExpiresAt: d.end(), Scopes: scopes}
+		ExpiresAt: d.leaseExpiry(), Scopes: scopes}
 }
 
-// end is when a lease that is given now ends.
-func (d decision) end() Instant {
+// leaseExpiry is when a lease that is given now ends.
+func (d decision) leaseExpiry() Instant {
 	return InstantOf(d.Now.Add(time.Duration(d.cmd.TTLSeconds) * time.Second))
 }
 
@@ -182,9 +182,9 @@ func leaseReceipt(l Lease) Receipt {
 	return Receipt{LeaseID: l.ID, LeaseEpoch: l.Epoch, ExpiresAt: l.ExpiresAt}
 }
 
-// fence asks whether the command comes from who holds the lease in force. A fence that
+// checkLeaseFence asks whether the command comes from who holds the lease in force. A fence that
 // does not match is terminal: whoever was superseded never writes again.
-func (d decision) fence() *Refusal {
+func (d decision) checkLeaseFence() *Refusal {
 	lease := d.todo.Lease
 	switch {
 	case d.cmd.LeaseID == "":
@@ -193,14 +193,14 @@ func (d decision) fence() *Refusal {
 		return conflict(ReasonStaleFence, "lease_id", "the Todo has another lease, or none")
 	case lease.Owner != d.env.Actor.AgentID:
 		return rejected(ReasonNotHolder, "actor", "another agent holds the lease")
-	case !lease.active(d.Now):
+	case !lease.isActive(d.Now):
 		return rejected(ReasonNotActive, "lease_id", "the lease has expired")
 	}
 	return nil
 }
 
-// claimOnly asks the same where there is no lease to ask for.
-func (d decision) claimOnly() *Refusal {
+// checkClaimHolder asks the same where there is no lease to ask for.
+func (d decision) checkClaimHolder() *Refusal {
 	switch d.todo.ClaimedBy {
 	case "":
 		return rejected(ReasonNotClaimed, "todo_id", "nobody has the Todo")
@@ -210,21 +210,21 @@ func (d decision) claimOnly() *Refusal {
 	return rejected(ReasonNotHolder, "actor", "another agent has the Todo")
 }
 
-// leased reports whether a lease must be shown: one stands, one was named, or the mode
+// needsLease reports whether a lease must be shown: one stands, one was named, or the mode
 // knows no other way.
-func (d decision) leased() bool {
+func (d decision) needsLease() bool {
 	return d.view.mode() == HardLease || d.todo.Lease.ID != "" || d.cmd.LeaseID != ""
 }
 
-func (d decision) held() *Refusal {
-	if d.leased() {
-		return d.fence()
+func (d decision) checkHolder() *Refusal {
+	if d.needsLease() {
+		return d.checkLeaseFence()
 	}
-	return d.claimOnly()
+	return d.checkClaimHolder()
 }
 
 func (d decision) claim() (patch, *Refusal) {
-	if refusal := d.eligible(); refusal != nil {
+	if refusal := d.checkEligible(); refusal != nil {
 		return patch{}, refusal
 	}
 	agent := d.env.Actor.AgentID
@@ -234,30 +234,30 @@ func (d decision) claim() (patch, *Refusal) {
 	if d.view.mode() == SoftClaim {
 		return patch{claim: &agent}, nil
 	}
-	scopes, refusal := d.scopes()
+	scopes, refusal := d.leaseScopes()
 	if refusal != nil {
 		return patch{}, refusal
 	}
-	lease := d.mint(scopes)
+	lease := d.newLease(scopes)
 	return patch{claim: &agent, lease: lease, ttl: d.cmd.TTLSeconds, receipt: leaseReceipt(*lease)}, nil
 }
 
 func (d decision) renew() (patch, *Refusal) {
-	if refusal := d.noLeases(); refusal != nil {
+	if refusal := d.checkLeasesAllowed(); refusal != nil {
 		return patch{}, refusal
 	}
-	if refusal := d.fence(); refusal != nil {
+	if refusal := d.checkLeaseFence(); refusal != nil {
 		return patch{}, refusal
 	}
-	if refusal := d.open(); refusal != nil {
+	if refusal := d.requireOpen(); refusal != nil {
 		return patch{}, refusal
 	}
 	lease := d.todo.Lease
-	lease.ExpiresAt = d.end()
+	lease.ExpiresAt = d.leaseExpiry()
 	return patch{lease: &lease, receipt: leaseReceipt(lease)}, nil
 }
 
-func (d decision) noLeases() *Refusal {
+func (d decision) checkLeasesAllowed() *Refusal {
 	if d.view.mode() == SoftClaim {
 		return rejected(ReasonModeForbids, "type", "in this Goal agents hand over work by claims only")
 	}
@@ -265,19 +265,19 @@ func (d decision) noLeases() *Refusal {
 }
 
 func (d decision) release() (patch, *Refusal) {
-	if refusal := d.held(); refusal != nil {
+	if refusal := d.checkHolder(); refusal != nil {
 		return patch{}, refusal
 	}
 	free, receipt := "", leaseReceipt(d.todo.Lease)
 	receipt.ExpiresAt = ""
-	return patch{claim: &free, retire: d.todo.Lease.ID != "", receipt: receipt}, nil
+	return patch{claim: &free, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
 func (d decision) reclaim() (patch, *Refusal) {
-	if refusal := d.noLeases(); refusal != nil {
+	if refusal := d.checkLeasesAllowed(); refusal != nil {
 		return patch{}, refusal
 	}
-	if refusal := d.eligible(); refusal != nil {
+	if refusal := d.checkEligible(); refusal != nil {
 		return patch{}, refusal
 	}
 	if d.todo.holder() == "" {
@@ -288,11 +288,11 @@ func (d decision) reclaim() (patch, *Refusal) {
 	if lease.ID == "" || !ok || d.Now.Before(end.Add(max(0, d.Grace))) {
 		return patch{}, rejected(ReasonNotReclaimable, "todo_id", "the lease is active, or in its grace period")
 	}
-	scopes, refusal := d.scopes()
+	scopes, refusal := d.leaseScopes()
 	if refusal != nil {
 		return patch{}, refusal
 	}
-	next, agent := d.mint(scopes), d.env.Actor.AgentID
+	next, agent := d.newLease(scopes), d.env.Actor.AgentID
 	receipt := leaseReceipt(*next)
 	receipt.SupersededOwner, receipt.SupersededEpoch = lease.Owner, lease.Epoch
 	return patch{claim: &agent, lease: next, ttl: d.cmd.TTLSeconds, receipt: receipt}, nil
@@ -303,6 +303,6 @@ func (d decision) reclaim() (patch, *Refusal) {
 // lies below it.
 func ScopesOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(x string) bool {
-		return slices.ContainsFunc(b, func(y string) bool { return scopesMeet(x, y) })
+		return slices.ContainsFunc(b, func(y string) bool { return scopePairOverlaps(x, y) })
 	})
 }

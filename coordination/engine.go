@@ -25,7 +25,7 @@ type Authority struct {
 	// Delegates are the agents that may override a claim with a stated reason.
 	Delegates []string
 
-	index revisions
+	revisionCounter revisionCounter
 }
 
 // Result is what a command got.
@@ -56,7 +56,7 @@ type operation struct {
 // Upgrade commits UpgradeHead. The identity the operator named must be the store's.
 func (a *Authority) Upgrade(ctx context.Context, r UpgradeRequest) Result {
 	return a.run(ctx, operation{r.OperationID, r.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
-		if err := a.mustBe(ctx, r.Store); err != nil {
+		if err := a.checkStoreIdentity(ctx, r.Store); err != nil {
 			return Step{}, err
 		}
 		return UpgradeHead(head.Projection, r, a.Clock())
@@ -66,14 +66,14 @@ func (a *Authority) Upgrade(ctx context.Context, r UpgradeRequest) Result {
 // Rebind commits Rebind. The identity the request names must be the store's.
 func (a *Authority) Rebind(ctx context.Context, r RebindRequest) Result {
 	return a.run(ctx, operation{r.OperationID, r.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
-		if err := a.mustBe(ctx, r.Store); err != nil {
+		if err := a.checkStoreIdentity(ctx, r.Store); err != nil {
 			return Step{}, err
 		}
 		return Rebind(head.Projection, r, a.Clock())
 	}})
 }
 
-func (a *Authority) mustBe(ctx context.Context, named authority.Identity) error {
+func (a *Authority) checkStoreIdentity(ctx context.Context, named authority.Identity) error {
 	identity, err := a.Store.Identity(ctx)
 	if err == nil && identity != named {
 		return rejected(ReasonLineage, "store_binding", "the given store identity is not that of this store")
@@ -102,7 +102,7 @@ func (a *Authority) run(ctx context.Context, op operation) Result {
 func (a *Authority) attempt(ctx context.Context, op operation, result *Result) bool {
 	head, err := a.Store.Load(ctx)
 	if err != nil {
-		*result = result.refuse(observed(err), err)
+		*result = result.refuse(readFailure(err), err)
 		return true
 	}
 	result.ObservedRevision = observedRevision(head)
@@ -117,13 +117,13 @@ func (a *Authority) attempt(ctx context.Context, op operation, result *Result) b
 	_, err = a.Store.Commit(ctx, authority.CommitRequest{Expected: head.Revision, OperationID: op.id,
 		Events: step.Events, Projection: step.Projection, Receipts: step.Receipts})
 	if err == nil {
-		return a.readBack(ctx, op, step, result)
+		return a.verifyCommit(ctx, op, step, result)
 	}
-	return a.settle(ctx, op, head, err, result)
+	return a.resolveCommitError(ctx, op, head, err, result)
 }
 
-// readBack proves what was written: an acknowledged commit whose receipt is not there is no success.
-func (a *Authority) readBack(ctx context.Context, op operation, step Step, result *Result) bool {
+// verifyCommit proves what was written: an acknowledged commit whose receipt is not there is no success.
+func (a *Authority) verifyCommit(ctx context.Context, op operation, step Step, result *Result) bool {
 	stored, err := a.Store.Receipt(ctx, op.id)
 	switch {
 	case errors.Is(err, authority.ErrMissing) || err == nil && string(stored.Receipts) != string(step.Receipts):
@@ -137,9 +137,9 @@ func (a *Authority) readBack(ctx context.Context, op operation, step Step, resul
 	return true
 }
 
-// settle finds out what became of a commit that was not acknowledged: the receipt has the
+// resolveCommitError finds out what became of a commit that was not acknowledged: the receipt has the
 // first word, then the head.
-func (a *Authority) settle(ctx context.Context, op operation, before authority.Head, cause error, result *Result) bool {
+func (a *Authority) resolveCommitError(ctx context.Context, op operation, before authority.Head, cause error, result *Result) bool {
 	if !errors.Is(cause, authority.ErrConflict) && !errors.Is(cause, authority.ErrAmbiguous) {
 		reason := ReasonUnproved
 		if errors.Is(cause, authority.ErrFailed) {
@@ -170,17 +170,17 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 	var found bool
 	switch {
 	case err == nil:
-		if text, found = receiptOf(stored.Receipts); !found {
+		if text, found = findReceipt(stored.Receipts); !found {
 			*result = result.refuse(conflict(ReasonIdentity, "operation_id", "the id belongs to a transaction of another kind"), nil)
 			return true
 		}
 	case errors.Is(err, authority.ErrMissing):
 		// A head that came into its store as the first transaction brought its receipts along.
-		if text, found = indexed(head.Projection, op.id); !found {
+		if text, found = findIndexedReceipt(head.Projection, op.id); !found {
 			return false
 		}
 	default:
-		*result = result.refuse(observed(err), err)
+		*result = result.refuse(readFailure(err), err)
 		return true
 	}
 	if stored.Cursor > head.Cursor {
@@ -197,13 +197,13 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 		*result = result.refuse(conflict(ReasonIdentity, "operation_id", "the id belongs to another request"), nil)
 	default:
 		result.Outcome, result.Receipt, result.ReceiptText = outcome, receipt, slices.Clone(text)
-		result.Authorization = authorization(head, receipt, a.Clock())
+		result.Authorization = leaseAuthorization(head, receipt, a.Clock())
 	}
 	return true
 }
 
-// indexed finds a receipt in the index of a coordination head.
-func indexed(projection authority.Canonical, operation string) (authority.Canonical, bool) {
+// findIndexedReceipt finds a receipt in the index of a coordination head.
+func findIndexedReceipt(projection authority.Canonical, operation string) (authority.Canonical, bool) {
 	entry := canonical.MapOf(canonical.MapOf(projection)["receipt_index"])[operation]
 	text := canonical.MapOf(entry)["original_receipt"]
 	return text, text != nil
@@ -214,8 +214,8 @@ func (r Result) refuse(refusal *Refusal, cause error) Result {
 	return Result{Outcome: refusal.Outcome, Refusal: refusal, ObservedRevision: r.ObservedRevision, Attempts: r.Attempts, Err: cause}
 }
 
-// observed turns a store's answer to a read into a failure. Missing is not unavailable.
-func observed(err error) *Refusal {
+// readFailure turns a store's answer to a read into a failure. Missing is not unavailable.
+func readFailure(err error) *Refusal {
 	switch {
 	case errors.Is(err, authority.ErrMissing):
 		return failed(ReasonMissing, "the store has no transaction")
@@ -239,7 +239,7 @@ func asRefusal(err error) *Refusal {
 		}
 		return refusal
 	}
-	return observed(err)
+	return readFailure(err)
 }
 
 // storeCause keeps an error that is a store's and drops those that became a refusal.

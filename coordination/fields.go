@@ -20,8 +20,8 @@ var (
 	fixedMembers  = strings.Fields("text role status") // never cleared
 )
 
-// words are the values of members that have only a few.
-var words = map[string][]string{
+// allowedValues are the values of members that have only a few.
+var allowedValues = map[string][]string{
 	"role":   {"agent", "user"},
 	"status": {statusOpen, "blocked", "deferred"},
 	"task_class": {"advancement_task", "continuous_monitor", userGate, "user_action",
@@ -32,7 +32,7 @@ var words = map[string][]string{
 // and a name that a command owns are refused.
 func (p *projection) update(o object, change patch) *Refusal {
 	for key, value := range change.set {
-		if !slices.Contains(p.fields, key) || !fits(key, value) || key == "role" && !change.create {
+		if !slices.Contains(p.fields, key) || !isValidValue(key, value) || key == "role" && !change.create {
 			return rejected(ReasonInvalid, "set/"+key, "no member that may be set, or not the kind of value it holds")
 		}
 		o[key] = value
@@ -48,24 +48,24 @@ func (p *projection) update(o object, change patch) *Refusal {
 		delete(o, key)
 	}
 	if change.set["status"] != nil {
-		o["done"] = spellBool(o.Text("status") == "deferred") // LoopX counts a deferred Todo as done
+		o["done"] = jsonBool(o.Text("status") == "deferred") // LoopX counts a deferred Todo as done
 	}
 	if change.create && o["source_section"] == nil && slices.Contains(p.fields, "source_section") {
 		section := map[string]string{"agent": "Agent Todo", "user": "User Todo / Owner Review Reading Queue"}[o.Text("role")]
-		o["source_section"] = spellText(section)
+		o["source_section"] = jsonString(section)
 	}
 	return nil
 }
 
-// fits reports whether a value is of the kind that a member holds.
-func fits(key string, value []byte) bool {
+// isValidValue reports whether a value is of the kind that a member holds.
+func isValidValue(key string, value []byte) bool {
 	switch {
-	case words[key] != nil:
-		return slices.Contains(words[key], canonical.Text(value))
+	case allowedValues[key] != nil:
+		return slices.Contains(allowedValues[key], canonical.Text(value))
 	case slices.Contains(textMembers, key):
 		return canonical.Text(value) != ""
 	case slices.Contains(listMembers, key):
-		return fitsList(key, value)
+		return isValidList(key, value)
 	case slices.Contains(flagMembers, key):
 		return canonical.Kind(value) == canonical.Bool
 	case key == "required_decision_scopes":
@@ -74,7 +74,7 @@ func fits(key string, value []byte) bool {
 	return key == "decision_scope" && canonical.Kind(value) == canonical.Object
 }
 
-func fitsList(key string, value []byte) bool {
+func isValidList(key string, value []byte) bool {
 	return canonical.Kind(value) == canonical.Array && !slices.ContainsFunc(canonical.Texts(value),
 		func(s string) bool { return s == "" || key == "required_write_scopes" && !isScope(s) })
 }

@@ -53,10 +53,10 @@ func OpenWork(projection authority.Canonical, now time.Time) []head.Finding {
 
 func (h *CoordinationHead) openWork(now time.Time) []head.Finding {
 	var found []head.Finding
-	for _, lease := range h.standing() {
+	for _, lease := range h.unreleasedLeases() {
 		until, _ := lease.ExpiresAt.Time()
 		f := head.Finding{Code: "lease_active", Record: lease.TodoID, Detail: head.HeldBy(lease.Owner, until)}
-		if !lease.active(now) {
+		if !lease.isActive(now) {
 			f = head.Finding{Code: "lease_expired_still_active", Record: lease.TodoID, Acceptable: true,
 				Detail: "the lease has expired and is still marked active"}
 		}

@@ -66,7 +66,7 @@ type Eligibility struct {
 // ParseCoordinationHead reads a head of schema v0 or v1 and holds it against its rules.
 // The error is a *HeadError.
 func ParseCoordinationHead(text authority.Canonical) (*CoordinationHead, error) {
-	f := openFields("", text)
+	f := newFieldReader("", text)
 	h := &CoordinationHead{}
 	h.Schema = f.oneOf("schema_version", SchemaV1, SchemaV0)
 	h.GoalID = f.text("goal_id", anyText)
@@ -75,12 +75,12 @@ func ParseCoordinationHead(text authority.Canonical) (*CoordinationHead, error) 
 		h.Binding = authority.Identity(f.text("store_binding", isBinding))
 	}
 	h.AuthorityRevision = f.integer("authority_revision", 0)
-	f.nested("receipt_retention", func(f *fields) { f.oneOf("mode", retainAll) })
+	f.nested("receipt_retention", func(f *fieldReader) { f.oneOf("mode", retainAll) })
 	f.nested("coordination", h.readRecords)
 	f.nested("receipt_index", h.readReceipts)
 	fault := f.close()
 	if fault == nil {
-		fault = h.consistent()
+		fault = h.checkConsistency()
 	}
 	if fault != nil {
 		return nil, fault
@@ -94,24 +94,24 @@ func isBinding(s string) bool {
 	return found && codeWordPattern.MatchString(kind) && authority.Identity(s).Valid(authority.Kind(kind))
 }
 
-func (h *CoordinationHead) readRecords(f *fields) {
+func (h *CoordinationHead) readRecords(f *fieldReader) {
 	h.Todos, h.Leases = map[string]CoordinationTodo{}, map[string]Lease{}
-	f.nested("todos", func(f *fields) {
+	f.nested("todos", func(f *fieldReader) {
 		for id := range f.members {
 			if !todoPattern.MatchString(id) {
-				f.blame("", "a Todo id is malformed")
+				f.fail("", "a Todo id is malformed")
 			}
-			f.nested(id, func(f *fields) { h.Todos[id] = readTodo(f, h.Schema) })
+			f.nested(id, func(f *fieldReader) { h.Todos[id] = readTodo(f, h.Schema) })
 		}
 	})
-	f.nested("leases", func(f *fields) {
+	f.nested("leases", func(f *fieldReader) {
 		for id := range f.members {
-			f.nested(id, func(f *fields) { h.Leases[id] = readLease(id, f) })
+			f.nested(id, func(f *fieldReader) { h.Leases[id] = readLease(id, f) })
 		}
 	})
 }
 
-func readTodo(f *fields, schema string) CoordinationTodo {
+func readTodo(f *fieldReader, schema string) CoordinationTodo {
 	var t CoordinationTodo
 	t.Revision = f.integer("todo_revision", 0)
 	words := []string{"open", "done"}
@@ -119,7 +119,7 @@ func readTodo(f *fields, schema string) CoordinationTodo {
 		words = words[:1]
 	}
 	t.Done = f.oneOf("status", words...) == "done"
-	t.ClaimedBy = f.optional("claimed_by", agentPattern.MatchString)
+	t.ClaimedBy = f.optionalText("claimed_by", agentPattern.MatchString)
 	f.nested("eligibility", t.Eligibility.read)
 	t.Repository = f.text("repository", isRepository)
 	t.CodeRevision = f.text("code_revision", isCodeRevision)
@@ -130,7 +130,7 @@ func readTodo(f *fields, schema string) CoordinationTodo {
 	t.Continuation = f.oneOf("completion_continuation", noFollowup, successor, activeGoal)
 	t.Successors = f.texts("successor_todo_ids", todoPattern.MatchString)
 	if f.flag("no_followup") != (t.Continuation == noFollowup) || (len(t.Successors) > 0) != (t.Continuation == successor) {
-		f.blame("completion_continuation", "contradicts no_followup or successor_todo_ids")
+		f.fail("completion_continuation", "contradicts no_followup or successor_todo_ids")
 	}
 	if f.has("evidence") {
 		t.Evidence = new(Evidence)
@@ -139,7 +139,7 @@ func readTodo(f *fields, schema string) CoordinationTodo {
 	return t
 }
 
-func (e *Eligibility) read(f *fields) {
+func (e *Eligibility) read(f *fieldReader) {
 	e.AuthorizationRevision = f.integer("authorization_projection_revision", 0)
 	e.AuthorizationDigest = f.text("authorization_projection_digest", isDigest)
 	e.AllowedAgents = f.texts("allowed_agent_ids", agentPattern.MatchString)
@@ -149,55 +149,55 @@ func (e *Eligibility) read(f *fields) {
 	e.GateRevision = f.integer("gate_revision", 0)
 }
 
-func readLease(todo string, f *fields) Lease {
+func readLease(todo string, f *fieldReader) Lease {
 	return Lease{
 		TodoID: todo, ID: f.text("lease_id", leasePattern.MatchString), Owner: f.text("owner", agentPattern.MatchString),
 		Epoch: f.integer("lease_epoch", 1), ExpiresAt: f.instant("expires_at"), Scopes: f.texts("write_scopes", isScope),
 	}
 }
 
-func (h *CoordinationHead) readReceipts(f *fields) {
+func (h *CoordinationHead) readReceipts(f *fieldReader) {
 	h.Receipts, h.parsed = map[string]authority.Canonical{}, map[string]Receipt{}
 	for id := range f.members {
-		f.nested(id, func(f *fields) {
+		f.nested(id, func(f *fieldReader) {
 			digest := f.text("request_digest", isDigest)
-			text := f.take("original_receipt")
-			r, fault := readReceipt(f.at("original_receipt"), text)
-			f.adopt(fault)
+			text := f.rawValue("original_receipt")
+			r, fault := readReceipt(f.pathOf("original_receipt"), text)
+			f.recordError(fault)
 			if r.OperationID != id || r.RequestDigest != digest {
-				f.blame("original_receipt", "belongs to another operation")
+				f.fail("original_receipt", "belongs to another operation")
 			}
 			h.Receipts[id], h.parsed[id] = text, r
 		})
 	}
 }
 
-// consistent holds the parts of a head against each other.
-func (h *CoordinationHead) consistent() *HeadError {
+// checkConsistency holds the parts of a head against each other.
+func (h *CoordinationHead) checkConsistency() *HeadError {
 	for id, lease := range h.Leases {
 		todo, known := h.Todos[id]
 		path := "coordination/leases/" + id
 		switch {
 		case !known:
-			return corrupt(path, "a lease of no Todo")
+			return corruptionError(path, "a lease of no Todo")
 		case todo.Done || todo.ClaimedBy != lease.Owner:
-			return corrupt(path, "its owner does not hold the Todo")
+			return corruptionError(path, "its owner does not hold the Todo")
 		case todo.LastLeaseEpoch != lease.Epoch:
-			return corrupt(path+"/lease_epoch", "not the watermark of its Todo")
+			return corruptionError(path+"/lease_epoch", "not the watermark of its Todo")
 		}
 	}
 	for id, todo := range h.Todos {
 		if _, leased := h.Leases[id]; (todo.ClaimedBy != "") != leased {
-			return corrupt("coordination/todos/"+id+"/claimed_by", "a claim and its lease stand only together")
+			return corruptionError("coordination/todos/"+id+"/claimed_by", "a claim and its lease stand only together")
 		}
 	}
 	revisions := map[int64]bool{}
 	for id, r := range h.parsed {
 		if r.AuthorityRevision > h.AuthorityRevision || revisions[r.AuthorityRevision] {
-			return corrupt("receipt_index/"+id, "its authority revision is taken or was not reached")
+			return corruptionError("receipt_index/"+id, "its authority revision is taken or was not reached")
 		}
 		if _, known := h.Todos[r.TodoID]; r.TodoID != "" && !known {
-			return corrupt("receipt_index/"+id, "a receipt of no Todo")
+			return corruptionError("receipt_index/"+id, "a receipt of no Todo")
 		}
 		revisions[r.AuthorityRevision] = true
 	}
@@ -208,69 +208,69 @@ func (h *CoordinationHead) consistent() *HeadError {
 func (h *CoordinationHead) Canonical() authority.Canonical {
 	todos, leases, receipts := object{}, object{}, object{}
 	for id, todo := range h.Todos {
-		todos[id] = todo.spell()
+		todos[id] = todo.encode()
 	}
 	for id, lease := range h.Leases {
-		leases[id] = lease.spell()
+		leases[id] = lease.encode()
 	}
 	for id, text := range h.Receipts {
-		receipts[id] = object{"request_digest": spellText(h.parsed[id].RequestDigest), "original_receipt": text}.Spell()
+		receipts[id] = object{"request_digest": jsonString(h.parsed[id].RequestDigest), "original_receipt": text}.Spell()
 	}
 	o := object{
-		"schema_version": spellText(h.Schema), "goal_id": spellText(h.GoalID), "handoff_mode": spellText(string(HardLease)),
-		"authority_revision": spellInteger(h.AuthorityRevision), "receipt_index": receipts.Spell(),
+		"schema_version": jsonString(h.Schema), "goal_id": jsonString(h.GoalID), "handoff_mode": jsonString(string(HardLease)),
+		"authority_revision": jsonInteger(h.AuthorityRevision), "receipt_index": receipts.Spell(),
 		"coordination":      object{"todos": todos.Spell(), "leases": leases.Spell()}.Spell(),
-		"receipt_retention": object{"mode": spellText(retainAll)}.Spell(),
+		"receipt_retention": object{"mode": jsonString(retainAll)}.Spell(),
 	}
 	setText(o, "store_binding", string(h.Binding))
 	return o.Spell()
 }
 
-func (t CoordinationTodo) spell() []byte {
+func (t CoordinationTodo) encode() []byte {
 	e := t.Eligibility
 	o := object{
-		"todo_revision": spellInteger(t.Revision), "status": spellText("open"), "repository": spellText(t.Repository),
-		"code_revision": spellText(t.CodeRevision), "last_lease_epoch": spellInteger(t.LastLeaseEpoch),
+		"todo_revision": jsonInteger(t.Revision), "status": jsonString("open"), "repository": jsonString(t.Repository),
+		"code_revision": jsonString(t.CodeRevision), "last_lease_epoch": jsonInteger(t.LastLeaseEpoch),
 		"eligibility": object{
-			"authorization_projection_revision": spellInteger(e.AuthorizationRevision),
-			"authorization_projection_digest":   spellText(e.AuthorizationDigest), "allowed_agent_ids": canonical.ListOfTexts(e.AllowedAgents),
-			"dependencies_satisfied": spellBool(e.DependenciesSatisfied), "dependency_revision": spellInteger(e.DependencyRevision),
-			"gates_open": spellBool(e.GatesOpen), "gate_revision": spellInteger(e.GateRevision),
+			"authorization_projection_revision": jsonInteger(e.AuthorizationRevision),
+			"authorization_projection_digest":   jsonString(e.AuthorizationDigest), "allowed_agent_ids": canonical.ListOfTexts(e.AllowedAgents),
+			"dependencies_satisfied": jsonBool(e.DependenciesSatisfied), "dependency_revision": jsonInteger(e.DependencyRevision),
+			"gates_open": jsonBool(e.GatesOpen), "gate_revision": jsonInteger(e.GateRevision),
 		}.Spell(),
 	}
 	setText(o, "claimed_by", t.ClaimedBy)
 	if t.Done {
-		o["status"] = spellText("done")
-		o["completion_continuation"], o["successor_todo_ids"] = spellText(t.Continuation), canonical.ListOfTexts(t.Successors)
-		o["no_followup"] = spellBool(t.Continuation == noFollowup)
+		o["status"] = jsonString("done")
+		o["completion_continuation"], o["successor_todo_ids"] = jsonString(t.Continuation), canonical.ListOfTexts(t.Successors)
+		o["no_followup"] = jsonBool(t.Continuation == noFollowup)
 	}
 	if t.Evidence != nil {
-		o["evidence"] = t.Evidence.spell()
+		o["evidence"] = t.Evidence.encode()
 	}
 	return o.Spell()
 }
 
-func (l Lease) spell() []byte {
-	return object{"lease_id": spellText(l.ID), "owner": spellText(l.Owner), "lease_epoch": spellInteger(l.Epoch),
-		"expires_at": spellText(string(l.ExpiresAt)), "write_scopes": canonical.ListOfTexts(l.Scopes)}.Spell()
+func (l Lease) encode() []byte {
+	return object{"lease_id": jsonString(l.ID), "owner": jsonString(l.Owner), "lease_epoch": jsonInteger(l.Epoch),
+		"expires_at": jsonString(string(l.ExpiresAt)), "write_scopes": canonical.ListOfTexts(l.Scopes)}.Spell()
 }
 
-// accept writes a receipt into the index and advances the Goal's counter to it.
-func (h *CoordinationHead) accept(r Receipt) authority.Canonical {
+// addReceipt writes a receipt into the index and advances the Goal's counter to it.
+func (h *CoordinationHead) addReceipt(r Receipt) authority.Canonical {
 	text := r.Canonical()
 	h.AuthorityRevision = r.AuthorityRevision
 	h.Receipts[r.OperationID], h.parsed[r.OperationID] = text, r
 	return text
 }
 
-// inOrder returns the receipts by authority revision.
-func (h *CoordinationHead) inOrder() []Receipt {
+// sortedReceipts returns the receipts by authority revision.
+func (h *CoordinationHead) sortedReceipts() []Receipt {
 	return slices.SortedFunc(maps.Values(h.parsed), func(a, b Receipt) int { return int(a.AuthorityRevision - b.AuthorityRevision) })
 }
 
 // isRepository accepts LoopX's repository identities, and neither a path nor a credential.
 func isRepository(s string) bool {
-	return repositoryPattern.MatchString(s) && !drivePattern.MatchString(s) && !climbs(s)
+	return repositoryPattern.MatchString(s) && !drivePattern.MatchString(s) && !hasParentSegment(s)
 }
 
 func isCodeRevision(s string) bool { return codePattern.MatchString(s) && !drivePattern.MatchString(s) }
@@ -278,8 +278,8 @@ func isCodeRevision(s string) bool { return codePattern.MatchString(s) && !drive
 // isScope accepts a write scope by LoopX's rules: relative, at most 160 characters, no
 // climbing, no blanks.
 func isScope(s string) bool {
-	return s != "" && len(s) <= 160 && !strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "~") && !climbs(s) &&
+	return s != "" && len(s) <= 160 && !strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "~") && !hasParentSegment(s) &&
 		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '<' || r == '>' || r == 0x7f })
 }
 
-func climbs(s string) bool { return slices.Contains(strings.Split(s, "/"), "..") }
+func hasParentSegment(s string) bool { return slices.Contains(strings.Split(s, "/"), "..") }

@@ -18,15 +18,15 @@ func (h *CoordinationHead) todo(id string) (Todo, bool) {
 	}
 	e := r.Eligibility
 	t := Todo{ID: id, Revision: r.Revision, Status: statusOpen, ClaimedBy: r.ClaimedBy, Watermark: r.LastLeaseEpoch,
-		Lease: h.lease(id), Repository: r.Repository, dependencies: e.DependenciesSatisfied, gated: !e.GatesOpen}
+		Lease: h.lease(id), Repository: r.Repository, dependenciesMet: e.DependenciesSatisfied, gated: !e.GatesOpen}
 	if r.Done {
 		t.Status = statusDone
 	}
 	t.permits = func(agent string) bool { return slices.Contains(e.AllowedAgents, agent) }
 	t.Tokens = map[string]authority.Canonical{
-		tokenAuthorizationRevision: spellInteger(e.AuthorizationRevision), tokenAuthorizationDigest: spellText(e.AuthorizationDigest),
-		tokenDependencyRevision: spellInteger(e.DependencyRevision), tokenGateRevision: spellInteger(e.GateRevision),
-		tokenRepository: spellText(r.Repository), tokenCodeRevision: spellText(r.CodeRevision),
+		tokenAuthorizationRevision: jsonInteger(e.AuthorizationRevision), tokenAuthorizationDigest: jsonString(e.AuthorizationDigest),
+		tokenDependencyRevision: jsonInteger(e.DependencyRevision), tokenGateRevision: jsonInteger(e.GateRevision),
+		tokenRepository: jsonString(r.Repository), tokenCodeRevision: jsonString(r.CodeRevision),
 	}
 	return t, true
 }
@@ -39,7 +39,7 @@ func (h *CoordinationHead) lease(id string) Lease {
 	return l
 }
 
-func (h *CoordinationHead) standing() []Lease {
+func (h *CoordinationHead) unreleasedLeases() []Lease {
 	var all []Lease
 	for id := range h.Leases {
 		all = append(all, h.lease(id))
@@ -48,7 +48,7 @@ func (h *CoordinationHead) standing() []Lease {
 	return all
 }
 
-func (h *CoordinationHead) claimed() []string {
+func (h *CoordinationHead) claimedTodoIDs() []string {
 	var ids []string
 	for id, todo := range h.Todos {
 		if todo.ClaimedBy != "" {
@@ -59,8 +59,8 @@ func (h *CoordinationHead) claimed() []string {
 	return ids
 }
 
-// patch changes the head in place, which the caller read for this command alone.
-func (h *CoordinationHead) patch(p patch) (Step, error) {
+// applyPatch changes the head in place, which the caller read for this command alone.
+func (h *CoordinationHead) applyPatch(p patch) (Step, error) {
 	if p.mode != "" || p.archive || p.supersededBy != "" || p.released != nil {
 		return Step{}, rejected(ReasonShape, "type", "a coordination head has no place for that")
 	}
@@ -83,26 +83,26 @@ func (h *CoordinationHead) patch(p patch) (Step, error) {
 	case p.lease != nil:
 		todo.LastLeaseEpoch = p.lease.Epoch
 		h.Leases[p.todo] = *p.lease
-	case p.retire:
+	case p.endLease:
 		delete(h.Leases, p.todo)
 	}
 	touched := []string{"todo:" + p.todo}
 	if p.done != nil {
-		touched = append(touched, h.finish(&todo, *p.done)...)
+		touched = append(touched, h.completeTodo(&todo, *p.done)...)
 	}
 	h.Todos[p.todo] = todo
 	r := p.receipt
 	r.AuthorityRevision, r.TodoRevision = h.AuthorityRevision+1, todo.Revision
-	text := h.accept(r)
-	if fault := h.consistent(); fault != nil {
+	text := h.addReceipt(r)
+	if fault := h.checkConsistency(); fault != nil {
 		return Step{}, fault
 	}
 	return Step{Projection: h.Canonical(), Events: commandEvent(h.GoalID, r, touched), Receipts: canonical.List(text), Receipt: r}, nil
 }
 
-// finish marks a Todo done and creates its successors, which start open, free, at
+// completeTodo marks a Todo done and creates its successors, which start open, free, at
 // revision 0 and with the context of their parent.
-func (h *CoordinationHead) finish(todo *CoordinationTodo, c completion) (created []string) {
+func (h *CoordinationHead) completeTodo(todo *CoordinationTodo, c completion) (created []string) {
 	todo.Done, todo.ClaimedBy = true, ""
 	todo.Continuation, todo.Successors, todo.Evidence = c.continuation, c.successors, c.evidence
 	for _, id := range c.successors {
@@ -118,12 +118,12 @@ func (t *CoordinationTodo) update(p patch) *Refusal {
 	if len(p.clear) > 0 {
 		return rejected(ReasonInvalid, "clear", "a Todo of a coordination head has nothing that may be absent")
 	}
-	f := &fields{path: "set", members: p.set}
+	f := &fieldReader{path: "set", members: p.set}
 	if p.create || f.has("eligibility") {
 		before, after := t.Eligibility, Eligibility{}
 		f.nested("eligibility", after.read)
 		if !p.create && f.fault == nil {
-			if reused := before.reused(after); reused != "" {
+			if reused := before.findReusedToken(after); reused != "" {
 				return rejected(ReasonTokenReused, "set/eligibility/"+reused, "content and tokens change together, and tokens only forwards")
 			}
 		}
@@ -141,26 +141,26 @@ func (t *CoordinationTodo) update(p patch) *Refusal {
 	return nil
 }
 
-// reused names the token that stands for other content than before, or moves backwards.
-func (e Eligibility) reused(next Eligibility) string {
+// findReusedToken names the token that stands for other content than before, or moves backwards.
+func (e Eligibility) findReusedToken(next Eligibility) string {
 	sameAgents := slices.Equal(e.AllowedAgents, next.AllowedAgents)
 	sameDigest := e.AuthorizationDigest == next.AuthorizationDigest
 	switch {
 	case sameAgents != sameDigest:
 		return tokenAuthorizationDigest
-	case moved(e.AuthorizationRevision, next.AuthorizationRevision, sameAgents):
+	case isRevisionInconsistent(e.AuthorizationRevision, next.AuthorizationRevision, sameAgents):
 		return tokenAuthorizationRevision
-	case moved(e.DependencyRevision, next.DependencyRevision, e.DependenciesSatisfied == next.DependenciesSatisfied):
+	case isRevisionInconsistent(e.DependencyRevision, next.DependencyRevision, e.DependenciesSatisfied == next.DependenciesSatisfied):
 		return tokenDependencyRevision
-	case moved(e.GateRevision, next.GateRevision, e.GatesOpen == next.GatesOpen):
+	case isRevisionInconsistent(e.GateRevision, next.GateRevision, e.GatesOpen == next.GatesOpen):
 		return tokenGateRevision
 	}
 	return ""
 }
 
-// moved reports whether a revision did not follow its content: it must grow when the
+// isRevisionInconsistent reports whether a revision did not follow its content: it must grow when the
 // content changes, and must not when it does not.
-func moved(before, after int64, same bool) bool {
+func isRevisionInconsistent(before, after int64, same bool) bool {
 	if same {
 		return after != before
 	}

@@ -12,22 +12,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// revisions counts, for a projection head, how often each Todo was touched. The record
+// revisionCounter counts, for a projection head, how often each Todo was touched. The record
 // contract has no place for a revision, and every transaction names its targets; so the
 // history itself is the counter, and it survives every migration byte for byte. What was
 // counted is kept, so that only the first command of a process reads from the beginning.
-type revisions struct {
+type revisionCounter struct {
 	mu     sync.Mutex
 	cursor authority.Cursor
 	state  authority.Canonical // the projection at cursor
 	count  map[string]int64
 }
 
-// pageOfRevisions is how many transactions are read at once.
-const pageOfRevisions = 256
+// scanPageSize is how many transactions are read at once.
+const scanPageSize = 256
 
-// upTo counts through a head and returns the counts as they are then.
-func (x *revisions) upTo(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
+// countThrough counts through a head and returns the counts as they are then.
+func (x *revisionCounter) countThrough(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.count == nil {
@@ -36,7 +36,7 @@ func (x *revisions) upTo(ctx context.Context, store authority.Reader, head autho
 	// A head behind what was counted is one that others have moved since: its commit will
 	// be a conflict, and then it is decided again.
 	for x.cursor < head.Cursor {
-		page, err := store.Scan(ctx, x.cursor, int(min(pageOfRevisions, head.Cursor-x.cursor)))
+		page, err := store.Scan(ctx, x.cursor, int(min(scanPageSize, head.Cursor-x.cursor)))
 		if err != nil {
 			return nil, err
 		}
@@ -52,10 +52,10 @@ func (x *revisions) upTo(ctx context.Context, store authority.Reader, head autho
 }
 
 // add counts one transaction. The one that brings a Todo in leaves it at revision 0.
-func (x *revisions) add(row authority.Transaction) {
-	touched, told := targets(row.Events)
+func (x *revisionCounter) add(row authority.Transaction) {
+	touched, told := eventTargets(row.Events)
 	if !told || row.Cursor == 1 {
-		touched = differing(x.state, row.Projection)
+		touched = changedTodoIDs(x.state, row.Projection)
 	}
 	for id := range touched {
 		if n, known := x.count[id]; known {
@@ -67,9 +67,9 @@ func (x *revisions) add(row authority.Transaction) {
 	x.cursor, x.state = row.Cursor, row.Projection
 }
 
-// targets reads which Todos the events of a transaction name; told is false when one
+// eventTargets reads which Todos the events of a transaction name; told is false when one
 // event names none, as those of LoopX's imports and promotions.
-func targets(events authority.Canonical) (touched map[string]bool, told bool) {
+func eventTargets(events authority.Canonical) (touched map[string]bool, told bool) {
 	touched = map[string]bool{}
 	for event := range canonical.Elements(events) {
 		named := canonical.MapOf(event)["targets"]
@@ -86,8 +86,8 @@ func targets(events authority.Canonical) (touched map[string]bool, told bool) {
 	return touched, told
 }
 
-// differing names the Todos whose record or lease differs between two projections.
-func differing(before, after authority.Canonical) map[string]bool {
+// changedTodoIDs names the Todos whose record or lease differs between two projections.
+func changedTodoIDs(before, after authority.Canonical) map[string]bool {
 	touched := map[string]bool{}
 	for _, key := range []string{"todos", "leases"} {
 		was := head.RecordsOf(canonical.Member(before, key))

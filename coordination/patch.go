@@ -11,16 +11,16 @@ import (
 // patch is what a decision changes: one Todo, its lease, the counters. What a shape has no
 // place for, it refuses.
 type patch struct {
-	todo    string
-	create  bool
-	claim   *string // nil leaves the claim, empty frees it
-	lease   *Lease  // a lease that is minted or moved
-	ttl     int64   // of a lease that is minted, in seconds; 0 moves one
-	retire  bool    // the lease that stands ends
-	done    *completion
-	set     object
-	clear   []string
-	receipt Receipt // its revisions are the shape's to fill in
+	todo     string
+	create   bool
+	claim    *string // nil leaves the claim, empty frees it
+	lease    *Lease  // a lease that is minted or moved
+	ttl      int64   // of a lease that is minted, in seconds; 0 moves one
+	endLease bool    // the lease that stands ends
+	done     *completion
+	set      object
+	clear    []string
+	receipt  Receipt // its revisions are the shape's to fill in
 
 	released     *Lease // a key minted, checked and released at once
 	archive      bool
@@ -42,8 +42,8 @@ type mutation struct {
 	text   []byte
 }
 
-// patch gives the next projection, with the event that LoopX's mutation commits carry.
-func (p *projection) patch(change patch) (Step, error) {
+// applyPatch gives the next projection, with the event that LoopX's mutation commits carry.
+func (p *projection) applyPatch(change patch) (Step, error) {
 	if change.mode != "" {
 		return p.switchMode(change), nil
 	}
@@ -55,18 +55,18 @@ func (p *projection) patch(change patch) (Step, error) {
 	}
 	if change.done != nil {
 		for _, id := range change.done.successors {
-			mutations = append(mutations, p.putTodo(id, p.successorOf(change.todo, id, change.receipt)))
+			mutations = append(mutations, p.putTodo(id, p.newSuccessorRecord(change.todo, id, change.receipt)))
 		}
 	}
 	if text := p.patchLease(change); text != nil {
 		mutations = append(mutations, mutation{"lease_upsert", "lease", change.todo, text})
 		p.Leases.Put(change.todo, text)
 	}
-	return p.commit(change, mutations), nil
+	return p.buildStep(change, mutations), nil
 }
 
-// commit puts the head together again and says what changed.
-func (p *projection) commit(change patch, mutations []mutation) Step {
+// buildStep puts the head together again and says what changed.
+func (p *projection) buildStep(change patch, mutations []mutation) Step {
 	text := p.Spell()
 
 	r := change.receipt
@@ -78,16 +78,16 @@ func (p *projection) commit(change patch, mutations []mutation) Step {
 	var spelled [][]byte
 	for _, m := range mutations {
 		kinds, touched = append(kinds, m.kind), append(touched, m.key+":"+m.target)
-		spelled = append(spelled, object{"kind": spellText(m.kind), m.key: m.text}.Spell())
+		spelled = append(spelled, object{"kind": jsonString(m.kind), m.key: m.text}.Spell())
 	}
 	slices.SortFunc(kinds, canonical.CompareKeys)
 	slices.SortFunc(touched, canonical.CompareKeys)
 	event := object{
-		"schema_version": spellText("loopx_coordination_projection_mutation_event_v0"), "operation_id": spellText(r.OperationID),
-		"goal_id": spellText(p.goal()), "mutation_kinds": canonical.ListOfTexts(kinds), "targets": canonical.ListOfTexts(touched),
-		"mutation_sha256":            spellText(authority.DigestOf(canonical.List(spelled...)).String()),
-		"previous_projection_sha256": spellText(authority.DigestOf(p.text).String()),
-		"next_projection_sha256":     spellText(authority.DigestOf(text).String()),
+		"schema_version": jsonString("loopx_coordination_projection_mutation_event_v0"), "operation_id": jsonString(r.OperationID),
+		"goal_id": jsonString(p.goal()), "mutation_kinds": canonical.ListOfTexts(kinds), "targets": canonical.ListOfTexts(touched),
+		"mutation_sha256":            jsonString(authority.DigestOf(canonical.List(spelled...)).String()),
+		"previous_projection_sha256": jsonString(authority.DigestOf(p.text).String()),
+		"next_projection_sha256":     jsonString(authority.DigestOf(text).String()),
 	}
 	return Step{Projection: text, Events: canonical.List(event.Spell()), Receipts: canonical.List(r.Canonical()), Receipt: r}
 }
@@ -107,13 +107,13 @@ func (p *projection) putTodo(id string, o object) mutation {
 
 // patchTodo changes the record; nil when the change does not touch it.
 func (p *projection) patchTodo(change patch) (*mutation, error) {
-	o, now := p.Todos.Of(change.todo), spellText(string(change.receipt.AppliedAt))
+	o, now := p.Todos.Of(change.todo), jsonString(string(change.receipt.AppliedAt))
 	touched := change.create || change.claim != nil || change.done != nil || change.archive || change.supersededBy != "" || change.set != nil
 	if !touched {
 		return nil, nil
 	}
 	if change.create {
-		o = p.blank(change.todo, change.receipt.Actor.AgentID)
+		o = p.newTodoRecord(change.todo, change.receipt.Actor.AgentID)
 	}
 	if refusal := p.update(o, change); refusal != nil {
 		return nil, refusal
@@ -122,26 +122,26 @@ func (p *projection) patchTodo(change patch) (*mutation, error) {
 		setText(o, "claimed_by", *change.claim)
 	}
 	if change.done != nil {
-		finishRecord(o, *change.done, now)
+		markRecordDone(o, *change.done, now)
 	}
 	if change.archive {
-		o["archive_state"] = spellText("archive")
+		o["archive_state"] = jsonString("archive")
 		if o["source_section"] != nil {
-			o["source_section"] = spellText("Completed Work Archive")
+			o["source_section"] = jsonString("Completed Work Archive")
 		}
 	}
 	if change.supersededBy != "" {
-		o["status"], o["done"], o["completed_at"] = spellText(statusDone), spellBool(true), now
-		o["superseded_by"] = spellText(change.supersededBy)
+		o["status"], o["done"], o["completed_at"] = jsonString(statusDone), jsonBool(true), now
+		o["superseded_by"] = jsonString(change.supersededBy)
 	}
 	o["updated_at"] = now
-	m := p.putTodo(change.todo, p.allowed(o))
+	m := p.putTodo(change.todo, p.dropUndeclaredFields(o))
 	return &m, nil
 }
 
-// allowed drops what the contract that the head declares has no name for: an older
+// dropUndeclaredFields drops what the contract that the head declares has no name for: an older
 // LoopX's head stays readable to that LoopX.
-func (p *projection) allowed(o object) object {
+func (p *projection) dropUndeclaredFields(o object) object {
 	for key := range o {
 		if !slices.Contains(p.fields, key) {
 			delete(o, key)
@@ -150,38 +150,38 @@ func (p *projection) allowed(o object) object {
 	return o
 }
 
-func finishRecord(o object, c completion, now []byte) {
-	o["status"], o["done"], o["completed_at"] = spellText(statusDone), spellBool(true), now
-	o["completion_continuation"] = spellText(c.continuation)
+func markRecordDone(o object, c completion, now []byte) {
+	o["status"], o["done"], o["completed_at"] = jsonString(statusDone), jsonBool(true), now
+	o["completion_continuation"] = jsonString(c.continuation)
 	delete(o, "no_followup")
 	delete(o, "successor_todo_ids")
 	if c.continuation == noFollowup {
-		o["no_followup"] = spellBool(true)
+		o["no_followup"] = jsonBool(true)
 	}
 	if len(c.successors) > 0 {
 		o["successor_todo_ids"] = canonical.ListOfTexts(c.successors)
 	}
 	if c.evidence != nil {
-		o["evidence"] = spellText(c.evidence.Pointer)
+		o["evidence"] = jsonString(c.evidence.Pointer)
 	}
 }
 
-// successorOf is a new Todo with the context of its parent: open, free, unscheduled.
-func (p *projection) successorOf(parent, id string, r Receipt) object {
+// newSuccessorRecord is a new Todo with the context of its parent: open, free, unscheduled.
+func (p *projection) newSuccessorRecord(parent, id string, r Receipt) object {
 	o := p.Todos.Of(parent).Pick("schema_version", "role", "text", "title", "priority", "source_section", "task_class", "action_kind",
 		"task_domain", "capability_binding_ref", "task_repository", "continuation_policy", "required_write_scopes",
 		"required_capabilities", "target_capabilities", "excluded_agents", "bound_agent", "goal_bound")
-	o["todo_id"], o["status"], o["done"], o["archive_state"] = spellText(id), spellText(statusOpen), spellBool(false), spellText("active")
-	o["created_by"], o["updated_at"] = spellText(r.Actor.AgentID), spellText(string(r.AppliedAt))
-	return p.allowed(o)
+	o["todo_id"], o["status"], o["done"], o["archive_state"] = jsonString(id), jsonString(statusOpen), jsonBool(false), jsonString("active")
+	o["created_by"], o["updated_at"] = jsonString(r.Actor.AgentID), jsonString(string(r.AppliedAt))
+	return p.dropUndeclaredFields(o)
 }
 
-// blank is a new record of the kind that the head declares.
-func (p *projection) blank(id, creator string) object {
-	o := object{"schema_version": spellText(head.ItemNative), "todo_id": spellText(id), "status": spellText(statusOpen), "done": spellBool(false),
-		"archive_state": spellText("active"), "created_by": spellText(creator)}
+// newTodoRecord is a new record of the kind that the head declares.
+func (p *projection) newTodoRecord(id, creator string) object {
+	o := object{"schema_version": jsonString(head.ItemNative), "todo_id": jsonString(id), "status": jsonString(statusOpen), "done": jsonBool(false),
+		"archive_state": jsonString("active"), "created_by": jsonString(creator)}
 	if slices.Contains(p.fields, "source_section") {
-		o["schema_version"] = spellText(head.ItemLegacy)
+		o["schema_version"] = jsonString(head.ItemLegacy)
 	}
 	return o
 }
@@ -190,7 +190,7 @@ func (p *projection) blank(id, creator string) object {
 // plus one, a renewal a new version only, a release neither; what was released stays,
 // with the end it had. Nil when the change does not touch it.
 func (p *projection) patchLease(change patch) []byte {
-	o, now := p.Leases.Of(change.todo), spellText(string(change.receipt.AppliedAt))
+	o, now := p.Leases.Of(change.todo), jsonString(string(change.receipt.AppliedAt))
 	version, _ := canonical.Integer(o["version"])
 	minted := change.lease
 	if change.released != nil {
@@ -198,17 +198,17 @@ func (p *projection) patchLease(change patch) []byte {
 	}
 	switch {
 	case minted != nil && change.ttl > 0:
-		o = object{"schema_version": spellText(leaseSchema), "goal_id": p.Members["goal_id"], "todo_id": spellText(change.todo),
-			"owner": spellText(minted.Owner), "idempotency_key": spellText(minted.ID), "write_scopes": canonical.ListOfTexts(minted.Scopes),
-			"acquire_ttl_seconds": spellInteger(change.ttl), "version": spellInteger(version + 1), "lease_epoch": spellInteger(minted.Epoch),
-			"acquired_at": now, "updated_at": now, "expires_at": spellText(string(minted.ExpiresAt)), "status": spellText(leaseActive)}
+		o = object{"schema_version": jsonString(leaseSchema), "goal_id": p.Members["goal_id"], "todo_id": jsonString(change.todo),
+			"owner": jsonString(minted.Owner), "idempotency_key": jsonString(minted.ID), "write_scopes": canonical.ListOfTexts(minted.Scopes),
+			"acquire_ttl_seconds": jsonInteger(change.ttl), "version": jsonInteger(version + 1), "lease_epoch": jsonInteger(minted.Epoch),
+			"acquired_at": now, "updated_at": now, "expires_at": jsonString(string(minted.ExpiresAt)), "status": jsonString(leaseActive)}
 	case minted != nil:
-		o["version"], o["updated_at"], o["expires_at"] = spellInteger(version+1), now, spellText(string(minted.ExpiresAt))
-	case !change.retire:
+		o["version"], o["updated_at"], o["expires_at"] = jsonInteger(version+1), now, jsonString(string(minted.ExpiresAt))
+	case !change.endLease:
 		return nil
 	}
-	if change.retire || change.released != nil {
-		o["status"], o["updated_at"], o["released_at"] = spellText(leaseReleased), now, now
+	if change.endLease || change.released != nil {
+		o["status"], o["updated_at"], o["released_at"] = jsonString(leaseReleased), now, now
 	}
 	return o.Spell()
 }

@@ -30,21 +30,21 @@ func readProjection(from authority.Head) (*projection, error) {
 	mode, todos, leases := p.Members.Text("handoff_mode"), p.Members["todos"], p.Members["leases"]
 	switch {
 	case p.goal() == "":
-		return nil, corrupt("goal_id", "missing")
+		return nil, corruptionError("goal_id", "missing")
 	case mode != "" && !slices.Contains(modeWords, mode):
-		return nil, corrupt("handoff_mode", "this tool does not know this mode")
+		return nil, corruptionError("handoff_mode", "this tool does not know this mode")
 	case canonical.Kind(todos) != canonical.Array || canonical.Kind(leases) != canonical.Array:
-		return nil, corrupt("todos", "todos or leases is not a list")
+		return nil, corruptionError("todos", "todos or leases is not a list")
 	case !p.Todos.InOrder():
-		return nil, corrupt("todos", "ids are missing, twice or out of order")
+		return nil, corruptionError("todos", "ids are missing, twice or out of order")
 	case !p.Leases.InOrder():
-		return nil, corrupt("leases", "ids are missing, twice or out of order")
+		return nil, corruptionError("leases", "ids are missing, twice or out of order")
 	case !p.Described():
-		return nil, corrupt("todo_read_model", "does not match the records beside it")
+		return nil, corruptionError("todo_read_model", "does not match the records beside it")
 	}
 	for _, lease := range p.Leases {
 		if p.Todos.Text(lease.TodoID) == nil {
-			return nil, corrupt("leases/"+lease.TodoID, "a lease of no Todo")
+			return nil, corruptionError("leases/"+lease.TodoID, "a lease of no Todo")
 		}
 		if fault := checkLease(lease); fault != nil {
 			return nil, fault
@@ -58,15 +58,15 @@ func checkLease(r head.Record) *HeadError {
 	o := canonical.MapOf(r.Text)
 	path := "leases/" + r.TodoID + "/"
 	if s := o.Text("status"); s != leaseActive && s != leaseReleased {
-		return corrupt(path+"status", "neither active nor released")
+		return corruptionError(path+"status", "neither active nor released")
 	}
 	for _, key := range []string{"version", "lease_epoch"} {
 		if _, ok := canonical.Integer(o[key]); o[key] != nil && !ok {
-			return corrupt(path+key, "not an integer")
+			return corruptionError(path+key, "not an integer")
 		}
 	}
 	if _, ok := Instant(o.Text("expires_at")).Time(); !ok && o.Text("status") == leaseActive {
-		return corrupt(path+"expires_at", "not a time in UTC with its zone")
+		return corruptionError(path+"expires_at", "not a time in UTC with its zone")
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func epochOf(o object) int64 {
 	return 1
 }
 
-func (p *projection) standing() []Lease {
+func (p *projection) unreleasedLeases() []Lease {
 	var all []Lease
 	for _, r := range p.Leases {
 		if lease := projectionLease(canonical.MapOf(r.Text)); lease.ID != "" {
@@ -118,7 +118,7 @@ func (p *projection) standing() []Lease {
 	return all
 }
 
-func (p *projection) claimed() []string {
+func (p *projection) claimedTodoIDs() []string {
 	var ids []string
 	for _, r := range p.Todos {
 		o := canonical.MapOf(r.Text)
@@ -151,25 +151,25 @@ func (p *projection) todo(id string) (Todo, bool) {
 	t := Todo{ID: id, Revision: p.revisions(id), Status: statusOf(o), ClaimedBy: o.Text("claimed_by"),
 		Repository: o.Text("task_repository"), Scopes: canonical.Texts(o["required_write_scopes"]), UserGate: o.Text("task_class") == userGate}
 	t.Lease, t.Watermark = projectionLease(p.Leases.Of(id)), epochOf(p.Leases.Of(id))
-	ready, why := p.dependencies(o)
-	t.dependencies = ready
+	ready, why := p.checkDependencies(o)
+	t.dependenciesMet = ready
 	t.permits = func(agent string) bool {
 		bound := o.Text("bound_agent")
 		return o.Text("role") != "user" && (bound == "" || bound == agent) && !slices.Contains(canonical.Texts(o["excluded_agents"]), agent)
 	}
 	t.Tokens = map[string]authority.Canonical{
-		tokenAuthorizationDigest: spellText(digestText(o.Pick("bound_agent", "excluded_agents", "role").Spell())),
-		tokenDependencyDigest:    spellText(digestText(why)),
-		tokenGateDigest:          spellText(digestText(spellGates(p.gatesOf(id, o)))),
+		tokenAuthorizationDigest: jsonString(digestText(o.Pick("bound_agent", "excluded_agents", "role").Spell())),
+		tokenDependencyDigest:    jsonString(digestText(why)),
+		tokenGateDigest:          jsonString(digestText(encodeGates(p.gatesOf(id, o)))),
 	}
 	return t, true
 }
 
 const userGate = "user_gate"
 
-// dependencies says whether what the Todo waits for has come, and from which facts. As in
+// checkDependencies says whether what the Todo waits for has come, and from which facts. As in
 // LoopX only the wait for another Todo keeps agents from taking it.
-func (p *projection) dependencies(o object) (met bool, facts []byte) {
+func (p *projection) checkDependencies(o object) (met bool, facts []byte) {
 	condition := o.Text("resume_when")
 	if condition == "" {
 		return true, object{}.Spell()
@@ -177,7 +177,7 @@ func (p *projection) dependencies(o object) (met bool, facts []byte) {
 	told := o.Pick("resume_when", "resume_ready")
 	if awaited, is := strings.CutPrefix(condition, "todo_done:"); is {
 		met = p.Todos.Of(awaited).Text("status") == statusDone
-		told["met"] = spellBool(met)
+		told["met"] = jsonBool(met)
 		return met, told.Spell()
 	}
 	return true, told.Spell()
@@ -193,7 +193,7 @@ func (p *projection) gatesOf(id string, o object) []gate {
 	approved := map[string]bool{}
 	for _, r := range p.Todos {
 		other := canonical.MapOf(r.Text)
-		for _, scope := range approvedBy(other) {
+		for _, scope := range approvedScopes(other) {
 			approved[scope] = true
 		}
 		if r.TodoID == id || statusOf(other) != statusOpen || other.Text("task_class") != userGate {
@@ -214,8 +214,8 @@ func (p *projection) gatesOf(id string, o object) []gate {
 	return gates
 }
 
-// approvedBy lists the decision scopes that a Todo says were approved.
-func approvedBy(o object) []string {
+// approvedScopes lists the decision scopes that a Todo says were approved.
+func approvedScopes(o object) []string {
 	var scopes []string
 	if o.Text("decision_outcome") == "approve" && o["decision_scope"] != nil {
 		scopes = append(scopes, string(o["decision_scope"]))
@@ -228,7 +228,7 @@ func approvedBy(o object) []string {
 	return scopes
 }
 
-func spellGates(gates []gate) []byte {
+func encodeGates(gates []gate) []byte {
 	all := make([]string, len(gates))
 	for i, g := range gates {
 		all[i] = g.id + " " + g.agent

@@ -35,11 +35,11 @@ const (
 // Actor is who sends a command: an agent, on a device.
 type Actor struct{ AgentID, DeviceID string }
 
-func (a Actor) spell() []byte {
-	return object{"agent_id": spellText(a.AgentID), "device_id": spellText(a.DeviceID)}.Spell()
+func (a Actor) encode() []byte {
+	return object{"agent_id": jsonString(a.AgentID), "device_id": jsonString(a.DeviceID)}.Spell()
 }
 
-func (a *Actor) read(f *fields) {
+func (a *Actor) read(f *fieldReader) {
 	a.AgentID = f.text("agent_id", agentPattern.MatchString)
 	a.DeviceID = f.text("device_id", devicePattern.MatchString)
 }
@@ -78,75 +78,75 @@ type Receipt struct {
 	ManifestDigest           string // "sha256:" and hex
 }
 
-// part is a group of a receipt's members that belong together.
-type part struct {
-	name  string
-	key   string // its presence means that the part is there
-	read  func(*Receipt, *fields)
-	spell func(*Receipt, object)
+// receiptPart is a group of a receipt's members that belong together.
+type receiptPart struct {
+	name   string
+	key    string // its presence means that the part is there
+	read   func(*Receipt, *fieldReader)
+	encode func(*Receipt, object)
 }
 
-var parts = []part{
-	{"todo", "todo_id", func(r *Receipt, f *fields) {
+var receiptParts = []receiptPart{
+	{"todo", "todo_id", func(r *Receipt, f *fieldReader) {
 		r.TodoID = f.text("todo_id", todoPattern.MatchString)
 		r.TodoRevision = f.integer("accepted_todo_revision", 0)
 	}, func(r *Receipt, o object) {
-		o["todo_id"], o["accepted_todo_revision"] = spellText(r.TodoID), spellInteger(r.TodoRevision)
+		o["todo_id"], o["accepted_todo_revision"] = jsonString(r.TodoID), jsonInteger(r.TodoRevision)
 	}},
-	{"lease", "lease_id", func(r *Receipt, f *fields) {
+	{"lease", "lease_id", func(r *Receipt, f *fieldReader) {
 		r.LeaseID = f.text("lease_id", leasePattern.MatchString)
 		r.LeaseEpoch = f.integer("lease_epoch", 1)
 	}, func(r *Receipt, o object) {
-		o["lease_id"], o["lease_epoch"] = spellText(r.LeaseID), spellInteger(r.LeaseEpoch)
+		o["lease_id"], o["lease_epoch"] = jsonString(r.LeaseID), jsonInteger(r.LeaseEpoch)
 	}},
-	{"expiry", "expires_at", func(r *Receipt, f *fields) { r.ExpiresAt = f.instant("expires_at") },
-		func(r *Receipt, o object) { o["expires_at"] = spellText(string(r.ExpiresAt)) }},
-	{"superseded", "superseded_owner", func(r *Receipt, f *fields) {
+	{"expiry", "expires_at", func(r *Receipt, f *fieldReader) { r.ExpiresAt = f.instant("expires_at") },
+		func(r *Receipt, o object) { o["expires_at"] = jsonString(string(r.ExpiresAt)) }},
+	{"superseded", "superseded_owner", func(r *Receipt, f *fieldReader) {
 		r.SupersededOwner = f.text("superseded_owner", agentPattern.MatchString)
 		r.SupersededEpoch = f.integer("superseded_lease_epoch", 1)
 	}, func(r *Receipt, o object) {
-		o["superseded_owner"], o["superseded_lease_epoch"] = spellText(r.SupersededOwner), spellInteger(r.SupersededEpoch)
+		o["superseded_owner"], o["superseded_lease_epoch"] = jsonString(r.SupersededOwner), jsonInteger(r.SupersededEpoch)
 	}},
-	{"completion", "completion_continuation", func(r *Receipt, f *fields) {
+	{"completion", "completion_continuation", func(r *Receipt, f *fieldReader) {
 		r.Continuation = f.oneOf("completion_continuation", noFollowup, successor, activeGoal)
 		r.Successors = f.texts("successor_todo_ids", todoPattern.MatchString)
 	}, func(r *Receipt, o object) {
-		o["completion_continuation"], o["successor_todo_ids"] = spellText(r.Continuation), canonical.ListOfTexts(r.Successors)
+		o["completion_continuation"], o["successor_todo_ids"] = jsonString(r.Continuation), canonical.ListOfTexts(r.Successors)
 	}},
-	{"evidence", "evidence", func(r *Receipt, f *fields) { r.Evidence = new(Evidence); f.nested("evidence", r.Evidence.read) },
-		func(r *Receipt, o object) { o["evidence"] = r.Evidence.spell() }},
-	{"superseded_by", "superseded_by", func(r *Receipt, f *fields) { r.SupersededBy = f.text("superseded_by", todoPattern.MatchString) },
-		func(r *Receipt, o object) { o["superseded_by"] = spellText(r.SupersededBy) }},
-	{"override", "handoff_gate_overridden", func(r *Receipt, f *fields) {
+	{"evidence", "evidence", func(r *Receipt, f *fieldReader) { r.Evidence = new(Evidence); f.nested("evidence", r.Evidence.read) },
+		func(r *Receipt, o object) { o["evidence"] = r.Evidence.encode() }},
+	{"superseded_by", "superseded_by", func(r *Receipt, f *fieldReader) { r.SupersededBy = f.text("superseded_by", todoPattern.MatchString) },
+		func(r *Receipt, o object) { o["superseded_by"] = jsonString(r.SupersededBy) }},
+	{"override", "handoff_gate_overridden", func(r *Receipt, f *fieldReader) {
 		r.Overridden = f.flag("handoff_gate_overridden")
 		r.OverrideCode = f.text("override_reason_code", codeWordPattern.MatchString)
 	}, func(r *Receipt, o object) {
-		o["handoff_gate_overridden"], o["override_reason_code"] = spellBool(r.Overridden), spellText(r.OverrideCode)
+		o["handoff_gate_overridden"], o["override_reason_code"] = jsonBool(r.Overridden), jsonString(r.OverrideCode)
 	}},
-	{"mode", "handoff_mode", func(r *Receipt, f *fields) {
+	{"mode", "handoff_mode", func(r *Receipt, f *fieldReader) {
 		r.Mode = Mode(f.oneOf("handoff_mode", modeWords...))
 		r.PreviousMode = Mode(f.oneOf("previous_handoff_mode", modeWords...))
 	}, func(r *Receipt, o object) {
-		o["handoff_mode"], o["previous_handoff_mode"] = spellText(string(r.Mode)), spellText(string(r.PreviousMode))
+		o["handoff_mode"], o["previous_handoff_mode"] = jsonString(string(r.Mode)), jsonString(string(r.PreviousMode))
 	}},
-	{"binding", "store_binding", func(r *Receipt, f *fields) {
+	{"binding", "store_binding", func(r *Receipt, f *fieldReader) {
 		r.Binding = authority.Identity(f.text("store_binding", isBinding))
-	}, func(r *Receipt, o object) { o["store_binding"] = spellText(string(r.Binding)) }},
-	{"schema", "previous_schema_version", func(r *Receipt, f *fields) {
+	}, func(r *Receipt, o object) { o["store_binding"] = jsonString(string(r.Binding)) }},
+	{"schema", "previous_schema_version", func(r *Receipt, f *fieldReader) {
 		r.PreviousSchema = f.oneOf("previous_schema_version", SchemaV0)
-	}, func(r *Receipt, o object) { o["previous_schema_version"] = spellText(r.PreviousSchema) }},
-	{"migration", "migration_id", func(r *Receipt, f *fields) {
+	}, func(r *Receipt, o object) { o["previous_schema_version"] = jsonString(r.PreviousSchema) }},
+	{"migration", "migration_id", func(r *Receipt, f *fieldReader) {
 		r.MigrationID = f.text("migration_id", operationPattern.MatchString)
 		r.ManifestDigest = f.text("manifest_digest", isDigest)
 		r.PreviousBinding = authority.Identity(f.text("previous_store_binding", isBinding))
 	}, func(r *Receipt, o object) {
-		o["migration_id"], o["manifest_digest"] = spellText(r.MigrationID), spellText(r.ManifestDigest)
-		o["previous_store_binding"] = spellText(string(r.PreviousBinding))
+		o["migration_id"], o["manifest_digest"] = jsonString(r.MigrationID), jsonString(r.ManifestDigest)
+		o["previous_store_binding"] = jsonString(string(r.PreviousBinding))
 	}},
 }
 
-// makeup is which parts the receipt of a command must and may have.
-var makeup = map[Verb]struct{ must, may string }{
+// receiptRules is which parts the receipt of a command must and may have.
+var receiptRules = map[Verb]struct{ must, may string }{
 	ClaimWork:      {"todo", "lease expiry"}, // a claim in mode soft_claim has no lease
 	RenewWork:      {"todo lease expiry", ""},
 	ReleaseWork:    {"todo", "lease"},
@@ -173,24 +173,24 @@ func ParseReceipt(text authority.Canonical) (Receipt, error) {
 }
 
 func readReceipt(path string, text []byte) (Receipt, *HeadError) {
-	f := openFields(path, text)
+	f := newFieldReader(path, text)
 	var r Receipt
 	f.oneOf("schema_version", ReceiptSchema)
 	r.OperationID = f.text("operation_id", anyText)
 	r.RequestDigest = f.text("request_digest", isDigest)
-	r.Command = Verb(f.text("command", func(s string) bool { _, known := makeup[Verb(s)]; return known }))
+	r.Command = Verb(f.text("command", func(s string) bool { _, known := receiptRules[Verb(s)]; return known }))
 	f.nested("actor", r.Actor.read)
 	r.AuthorityRevision = f.integer("accepted_authority_revision", 1)
 	r.AppliedAt = f.instant("applied_at")
-	rule := makeup[r.Command]
+	rule := receiptRules[r.Command]
 	must, may := strings.Fields(rule.must), strings.Fields(rule.may)
-	for _, p := range parts {
+	for _, p := range receiptParts {
 		if slices.Contains(must, p.name) || slices.Contains(may, p.name) && f.has(p.key) {
 			p.read(&r, f)
 		}
 	}
 	if r.Command == ClaimWork && (r.LeaseID == "") != (r.ExpiresAt == "") {
-		f.blame("expires_at", "a lease and its end stand only together")
+		f.fail("expires_at", "a lease and its end stand only together")
 	}
 	return r, f.close()
 }
@@ -198,16 +198,16 @@ func readReceipt(path string, text []byte) (Receipt, *HeadError) {
 // Canonical spells the receipt.
 func (r Receipt) Canonical() authority.Canonical {
 	o := object{
-		"schema_version": spellText(ReceiptSchema), "operation_id": spellText(r.OperationID), "request_digest": spellText(r.RequestDigest),
-		"command": spellText(string(r.Command)), "actor": r.Actor.spell(), "accepted_authority_revision": spellInteger(r.AuthorityRevision),
-		"applied_at": spellText(string(r.AppliedAt)),
+		"schema_version": jsonString(ReceiptSchema), "operation_id": jsonString(r.OperationID), "request_digest": jsonString(r.RequestDigest),
+		"command": jsonString(string(r.Command)), "actor": r.Actor.encode(), "accepted_authority_revision": jsonInteger(r.AuthorityRevision),
+		"applied_at": jsonString(string(r.AppliedAt)),
 	}
-	rule := makeup[r.Command]
+	rule := receiptRules[r.Command]
 	must, may := strings.Fields(rule.must), strings.Fields(rule.may)
 	present := map[string]bool{"lease": r.LeaseID != "", "expiry": r.ExpiresAt != "", "evidence": r.Evidence != nil, "superseded": r.SupersededOwner != ""}
-	for _, p := range parts {
+	for _, p := range receiptParts {
 		if slices.Contains(must, p.name) || slices.Contains(may, p.name) && present[p.name] {
-			p.spell(&r, o)
+			p.encode(&r, o)
 		}
 	}
 	return o.Spell()
@@ -220,7 +220,7 @@ type Evidence struct {
 	PrivacyClass string // public or private, as in the pointer
 }
 
-func (e *Evidence) read(f *fields) {
+func (e *Evidence) read(f *fieldReader) {
 	e.PrivacyClass = f.oneOf("privacy_class", "public", "private")
 	e.Pointer = f.text("pointer", func(s string) bool {
 		m := artifactPattern().FindStringSubmatch(s)
@@ -229,12 +229,12 @@ func (e *Evidence) read(f *fields) {
 	e.Digest = f.text("digest", isDigest)
 }
 
-func (e *Evidence) spell() []byte {
-	return object{"pointer": spellText(e.Pointer), "digest": spellText(e.Digest), "privacy_class": spellText(e.PrivacyClass)}.Spell()
+func (e *Evidence) encode() []byte {
+	return object{"pointer": jsonString(e.Pointer), "digest": jsonString(e.Digest), "privacy_class": jsonString(e.PrivacyClass)}.Spell()
 }
 
-// receiptOf finds the one receipt of ours in what a store holds under an operation id.
-func receiptOf(receipts authority.Canonical) (text authority.Canonical, found bool) {
+// findReceipt finds the one receipt of ours in what a store holds under an operation id.
+func findReceipt(receipts authority.Canonical) (text authority.Canonical, found bool) {
 	for element := range canonical.Elements(receipts) {
 		if canonical.MapOf(element).Text("schema_version") != ReceiptSchema {
 			continue

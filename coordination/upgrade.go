@@ -23,8 +23,8 @@ const CommandEventSchema = "loopx_coordination_command_event_v0"
 // commandEvent says what happened, by names and counters only.
 func commandEvent(goal string, r Receipt, targets []string) authority.Canonical {
 	return canonical.List(object{
-		"schema_version": spellText(CommandEventSchema), "goal_id": spellText(goal), "operation_id": spellText(r.OperationID),
-		"command": spellText(string(r.Command)), "accepted_authority_revision": spellInteger(r.AuthorityRevision),
+		"schema_version": jsonString(CommandEventSchema), "goal_id": jsonString(goal), "operation_id": jsonString(r.OperationID),
+		"command": jsonString(string(r.Command)), "accepted_authority_revision": jsonInteger(r.AuthorityRevision),
 		"targets": canonical.ListOfTexts(targets),
 	}.Spell())
 }
@@ -40,8 +40,8 @@ type UpgradeRequest struct {
 
 // Digest is the request digest: what the operation asks, without time or retries.
 func (r UpgradeRequest) Digest() string {
-	return digestText(object{"actor": r.Actor.spell(), "goal_id": spellText(r.GoalID),
-		"command": object{"type": spellText(string(UpgradeVerb)), "store_binding": spellText(string(r.Store))}.Spell()}.Spell())
+	return digestText(object{"actor": r.Actor.encode(), "goal_id": jsonString(r.GoalID),
+		"command": object{"type": jsonString(string(UpgradeVerb)), "store_binding": jsonString(string(r.Store))}.Spell()}.Spell())
 }
 
 // UpgradeHead gives the head of schema v1 that follows from a v0 head, bound to the store
@@ -49,24 +49,24 @@ func (r UpgradeRequest) Digest() string {
 // live claims, else head_corruption. The input is not changed. Errors are *HeadError or
 // *Refusal.
 func UpgradeHead(head authority.Canonical, r UpgradeRequest, at time.Time) (Step, error) {
-	if refusal := checkDeclared(r.OperationID, r.Actor, r.Store); refusal != nil {
+	if refusal := checkHeadRequest(r.OperationID, r.Actor, r.Store); refusal != nil {
 		return Step{}, refusal
 	}
-	h, err := headFor(head, r.GoalID)
+	h, err := parseHeadOfGoal(head, r.GoalID)
 	if err != nil {
 		return Step{}, err
 	}
 	if h.Schema != SchemaV0 {
 		return Step{}, rejected(ReasonHeadCurrent, "schema_version", "the head already has schema v1")
 	}
-	if fault := h.rebuild(); fault != nil {
+	if fault := h.verifyV0History(); fault != nil {
 		return Step{}, fault
 	}
-	if taken := h.taken(r.OperationID); taken != nil {
+	if taken := h.checkOperationUnused(r.OperationID); taken != nil {
 		return Step{}, taken
 	}
 	h.Schema, h.Binding = SchemaV1, r.Store
-	return h.declared(Receipt{OperationID: r.OperationID, RequestDigest: r.Digest(), Command: UpgradeVerb, Actor: r.Actor,
+	return h.headChangeStep(Receipt{OperationID: r.OperationID, RequestDigest: r.Digest(), Command: UpgradeVerb, Actor: r.Actor,
 		PreviousSchema: SchemaV0, Binding: r.Store}, at), nil
 }
 
@@ -83,21 +83,21 @@ type RebindRequest struct {
 
 // Digest is the request digest: what the operation asks, without time or retries.
 func (r RebindRequest) Digest() string {
-	return digestText(object{"actor": r.Actor.spell(), "goal_id": spellText(r.GoalID),
-		"command": object{"type": spellText(string(RebindVerb)), "store_binding": spellText(string(r.Store)),
-			"migration_id": spellText(r.MigrationID), "manifest_digest": spellText(digestPrefix + r.ManifestDigest.String())}.Spell()}.Spell())
+	return digestText(object{"actor": r.Actor.encode(), "goal_id": jsonString(r.GoalID),
+		"command": object{"type": jsonString(string(RebindVerb)), "store_binding": jsonString(string(r.Store)),
+			"migration_id": jsonString(r.MigrationID), "manifest_digest": jsonString(digestPrefix + r.ManifestDigest.String())}.Spell()}.Spell())
 }
 
 // Rebind gives the head that may act in another store, with a receipt that names the
 // migration and its manifest. Errors are *HeadError or *Refusal.
 func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, error) {
-	if refusal := checkDeclared(r.OperationID, r.Actor, r.Store); refusal != nil {
+	if refusal := checkHeadRequest(r.OperationID, r.Actor, r.Store); refusal != nil {
 		return Step{}, refusal
 	}
 	if !operationPattern.MatchString(r.MigrationID) || r.ManifestDigest.IsZero() {
 		return Step{}, rejected(ReasonInvalid, "migration_id", "a rebind names its migration and the digest of its manifest")
 	}
-	h, err := headFor(head, r.GoalID)
+	h, err := parseHeadOfGoal(head, r.GoalID)
 	switch {
 	case err != nil:
 		return Step{}, err
@@ -106,16 +106,16 @@ func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, erro
 	case h.Binding == r.Store:
 		return Step{}, rejected(ReasonBoundAlready, "store_binding", "the head is bound to that store")
 	}
-	if taken := h.taken(r.OperationID); taken != nil {
+	if taken := h.checkOperationUnused(r.OperationID); taken != nil {
 		return Step{}, taken
 	}
 	before := h.Binding
 	h.Binding = r.Store
-	return h.declared(Receipt{OperationID: r.OperationID, RequestDigest: r.Digest(), Command: RebindVerb, Actor: r.Actor,
+	return h.headChangeStep(Receipt{OperationID: r.OperationID, RequestDigest: r.Digest(), Command: RebindVerb, Actor: r.Actor,
 		Binding: r.Store, PreviousBinding: before, MigrationID: r.MigrationID, ManifestDigest: digestPrefix + r.ManifestDigest.String()}, at), nil
 }
 
-func checkDeclared(operation string, actor Actor, store authority.Identity) *Refusal {
+func checkHeadRequest(operation string, actor Actor, store authority.Identity) *Refusal {
 	switch {
 	case !operationPattern.MatchString(operation):
 		return rejected(ReasonInvalid, "operation_id", "malformed")
@@ -127,8 +127,8 @@ func checkDeclared(operation string, actor Actor, store authority.Identity) *Ref
 	return nil
 }
 
-// headFor reads a coordination head of the Goal.
-func headFor(head authority.Canonical, goal string) (*CoordinationHead, error) {
+// parseHeadOfGoal reads a coordination head of the Goal.
+func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, error) {
 	switch canonical.MapOf(head).Text("schema_version") {
 	case SchemaV0, SchemaV1:
 	case ProjectionSchema:
@@ -146,55 +146,55 @@ func headFor(head authority.Canonical, goal string) (*CoordinationHead, error) {
 	return h, nil
 }
 
-// taken refuses an operation id that has a receipt already, whatever it was.
-func (h *CoordinationHead) taken(operation string) *Refusal {
+// checkOperationUnused refuses an operation id that has a receipt already, whatever it was.
+func (h *CoordinationHead) checkOperationUnused(operation string) *Refusal {
 	if _, found := h.Receipts[operation]; found {
 		return conflict(ReasonIdentity, "operation_id", "the id belongs to another operation")
 	}
 	return nil
 }
 
-// declared completes a declared transaction on the head itself.
-func (h *CoordinationHead) declared(r Receipt, at time.Time) Step {
+// headChangeStep completes a declared transaction on the head itself.
+func (h *CoordinationHead) headChangeStep(r Receipt, at time.Time) Step {
 	r.AuthorityRevision, r.AppliedAt = h.AuthorityRevision+1, InstantOf(at)
-	text := h.accept(r)
+	text := h.addReceipt(r)
 	return Step{Projection: h.Canonical(), Events: commandEvent(h.GoalID, r, []string{"head"}), Receipts: canonical.List(text), Receipt: r}
 }
 
-// rebuild replays the receipts of a v0 head, which are claims only, and holds what they
+// verifyV0History replays the receipts of a v0 head, which are claims only, and holds what they
 // lead to against what stands.
-func (h *CoordinationHead) rebuild() *HeadError {
+func (h *CoordinationHead) verifyV0History() *HeadError {
 	last := map[string]Receipt{}
-	for i, r := range h.inOrder() {
+	for i, r := range h.sortedReceipts() {
 		path := "receipt_index/" + r.OperationID
 		if r.Command != ClaimWork || r.LeaseID == "" || r.ExpiresAt == "" {
-			return corrupt(path+"/original_receipt/command", "a v0 head holds claims only")
+			return corruptionError(path+"/original_receipt/command", "a v0 head holds claims only")
 		}
 		if r.AuthorityRevision != int64(i)+1 {
-			return corrupt(path+"/original_receipt/accepted_authority_revision", "the sequence of authority revisions is not contiguous")
+			return corruptionError(path+"/original_receipt/accepted_authority_revision", "the sequence of authority revisions is not contiguous")
 		}
 		if before, again := last[r.TodoID]; again && (r.TodoRevision != before.TodoRevision+1 || r.LeaseEpoch != before.LeaseEpoch+1) {
-			return corrupt(path+"/original_receipt/accepted_todo_revision", "the claims of its Todo are not contiguous")
+			return corruptionError(path+"/original_receipt/accepted_todo_revision", "the claims of its Todo are not contiguous")
 		}
 		last[r.TodoID] = r
 	}
 	if int64(len(h.parsed)) != h.AuthorityRevision {
-		return corrupt("authority_revision", fmt.Sprintf("%d receipts lead to another revision", len(h.parsed)))
+		return corruptionError("authority_revision", fmt.Sprintf("%d receipts lead to another revision", len(h.parsed)))
 	}
 	for id, todo := range h.Todos {
-		if fault := h.agrees(id, todo, last[id]); fault != nil {
+		if fault := h.checkTodoAgainstReceipt(id, todo, last[id]); fault != nil {
 			return fault
 		}
 	}
 	return nil
 }
 
-// agrees holds one Todo against the last receipt that speaks of it.
-func (h *CoordinationHead) agrees(id string, todo CoordinationTodo, r Receipt) *HeadError {
+// checkTodoAgainstReceipt holds one Todo against the last receipt that speaks of it.
+func (h *CoordinationHead) checkTodoAgainstReceipt(id string, todo CoordinationTodo, r Receipt) *HeadError {
 	path, lease := "coordination/todos/"+id, h.Leases[id]
 	if r.OperationID == "" {
 		if todo.ClaimedBy != "" || todo.LastLeaseEpoch != 0 {
-			return corrupt(path+"/claimed_by", "claimed, and no receipt says so")
+			return corruptionError(path+"/claimed_by", "claimed, and no receipt says so")
 		}
 		return nil
 	}
@@ -210,12 +210,12 @@ func (h *CoordinationHead) agrees(id string, todo CoordinationTodo, r Receipt) *
 		{"expires_at", lease.ExpiresAt == r.ExpiresAt},
 	} {
 		if !fact.same {
-			return corrupt(path+"/"+fact.member, "its receipt says otherwise")
+			return corruptionError(path+"/"+fact.member, "its receipt says otherwise")
 		}
 	}
 	return nil
 }
 
-func corrupt(path, detail string) *HeadError {
+func corruptionError(path, detail string) *HeadError {
 	return &HeadError{Reason: ReasonHeadCorruption, Path: path, Detail: detail}
 }

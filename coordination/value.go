@@ -22,11 +22,11 @@ func setText(o object, key, value string) {
 	o.SetText(key, value)
 }
 
-func spellText(s string) []byte { return canonical.AppendString(nil, s) }
+func jsonString(s string) []byte { return canonical.AppendString(nil, s) }
 
-func spellInteger(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+func jsonInteger(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
-func spellBool(b bool) []byte { return strconv.AppendBool(nil, b) }
+func jsonBool(b bool) []byte { return strconv.AppendBool(nil, b) }
 
 // Instant is a time as a record spells it: RFC 3339 in UTC. The spelling is kept, since
 // records that a command does not touch keep their bytes.
@@ -64,7 +64,7 @@ func isDigest(s string) bool {
 // longer than the rest of a short command.
 type pattern func() *regexp.Regexp
 
-func lazy(text string) pattern {
+func lazyRegexp(text string) pattern {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
 }
 
@@ -74,14 +74,14 @@ func (p pattern) MatchString(s string) bool { return p().MatchString(s) }
 // What names may look like. Each is narrow enough that no path, credential or sentence
 // fits into a receipt: those outlive every redaction.
 var (
-	operationPattern  = lazy(`^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,159}$`)
-	agentPattern      = lazy(`^[a-z][a-z0-9_.:@-]{0,79}$`) // as LoopX's claimed_by
-	devicePattern     = lazy(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,79}$`)
-	todoPattern       = lazy(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,95}$`)
-	leasePattern      = lazy(`^[A-Za-z0-9_.:@-][A-Za-z0-9_.:@/-]{0,159}$`) // LoopX's lease keys, none a path
-	repositoryPattern = lazy(`^[A-Za-z][A-Za-z0-9_.-]*:?[A-Za-z0-9._:/-]{0,199}$`)
-	codePattern       = lazy(`^[A-Za-z0-9][A-Za-z0-9._:/-]{0,199}$`)
-	codeWordPattern   = lazy(`^[a-z][a-z0-9_.-]{0,79}$`)
-	artifactPattern   = lazy(`^artifact://(public|private)/[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
-	drivePattern      = lazy(`^[A-Za-z]:[/\\]`)
+	operationPattern  = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,159}$`)
+	agentPattern      = lazyRegexp(`^[a-z][a-z0-9_.:@-]{0,79}$`) // as LoopX's claimed_by
+	devicePattern     = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,79}$`)
+	todoPattern       = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,95}$`)
+	leasePattern      = lazyRegexp(`^[A-Za-z0-9_.:@-][A-Za-z0-9_.:@/-]{0,159}$`) // LoopX's lease keys, none a path
+	repositoryPattern = lazyRegexp(`^[A-Za-z][A-Za-z0-9_.-]*:?[A-Za-z0-9._:/-]{0,199}$`)
+	codePattern       = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9._:/-]{0,199}$`)
+	codeWordPattern   = lazyRegexp(`^[a-z][a-z0-9_.-]{0,79}$`)
+	artifactPattern   = lazyRegexp(`^artifact://(public|private)/[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
+	drivePattern      = lazyRegexp(`^[A-Za-z]:[/\\]`)
 )

@@ -17,9 +17,9 @@ type view interface {
 	binding() authority.Identity // empty where the shape knows none
 	mode() Mode
 	todo(id string) (Todo, bool)
-	standing() []Lease // every lease that was not released, expired ones too
-	claimed() []string // ids of open Todos that are claimed
-	patch(p patch) (Step, error)
+	unreleasedLeases() []Lease // every lease that was not released, expired ones too
+	claimedTodoIDs() []string  // ids of open Todos that are claimed
+	applyPatch(p patch) (Step, error)
 }
 
 // Todo is one Todo with its lease and everything that decides about it.
@@ -35,9 +35,9 @@ type Todo struct {
 	Scopes     []string // scopes a lease must have
 	UserGate   bool
 
-	permits      func(agent string) bool
-	gated        bool // never on a projection head
-	dependencies bool // satisfied
+	permits         func(agent string) bool
+	gated           bool // never on a projection head
+	dependenciesMet bool // satisfied
 }
 
 func (t Todo) holder() string { return cmp.Or(t.ClaimedBy, t.Lease.Owner) }
@@ -53,14 +53,14 @@ type Lease struct {
 	Repository string
 }
 
-// active reports whether the lease is in force: its end lies strictly ahead.
-func (l Lease) active(now time.Time) bool {
+// isActive reports whether the lease is in force: its end lies strictly ahead.
+func (l Lease) isActive(now time.Time) bool {
 	end, ok := l.ExpiresAt.Time()
 	return l.ID != "" && ok && end.After(now)
 }
 
-// look reads a head of either shape. A v0 head is refused, never read as current.
-func (a *Authority) look(ctx context.Context, head authority.Head) (view, error) {
+// openView reads a head of either shape. A v0 head is refused, never read as current.
+func (a *Authority) openView(ctx context.Context, head authority.Head) (view, error) {
 	switch canonical.MapOf(head.Projection).Text("schema_version") {
 	case SchemaV1:
 		h, err := ParseCoordinationHead(head.Projection)
@@ -75,7 +75,7 @@ func (a *Authority) look(ctx context.Context, head authority.Head) (view, error)
 		if err != nil {
 			return nil, err
 		}
-		h.revisions, err = a.index.upTo(ctx, a.Store, head)
+		h.revisions, err = a.revisionCounter.countThrough(ctx, a.Store, head)
 		return h, err
 	}
 	return nil, &HeadError{Reason: ReasonHeadSchema, Path: "schema_version", Detail: "this tool does not know this kind of head"}
@@ -88,13 +88,13 @@ func (a *Authority) Look(ctx context.Context, id string) (Todo, error) {
 	if err != nil {
 		return Todo{}, err
 	}
-	v, err := a.look(ctx, head)
+	v, err := a.openView(ctx, head)
 	if err != nil {
 		return Todo{}, err
 	}
 	todo, known := v.todo(id)
 	if !known {
-		return todo, presence(false)
+		return todo, existenceRefusal(false)
 	}
 	return todo, nil
 }
@@ -115,8 +115,8 @@ const (
 	AuthorizationSuperseded = "superseded"
 )
 
-// authorization says what the lease of a receipt is worth now.
-func authorization(head authority.Head, r Receipt, now time.Time) string {
+// leaseAuthorization says what the lease of a receipt is worth now.
+func leaseAuthorization(head authority.Head, r Receipt, now time.Time) string {
 	if r.LeaseID == "" {
 		return ""
 	}
@@ -124,7 +124,7 @@ func authorization(head authority.Head, r Receipt, now time.Time) string {
 	switch {
 	case lease.ID != r.LeaseID || lease.Epoch != r.LeaseEpoch:
 		return AuthorizationSuperseded
-	case lease.active(now):
+	case lease.isActive(now):
 		return AuthorizationActive
 	}
 	return AuthorizationExpired

@@ -7,46 +7,46 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// gateSeconds is how long the key of a user gate is good for: it is minted, checked and
+// userGateLeaseSeconds is how long the key of a user gate is good for: it is minted, checked and
 // released in one commit.
-const gateSeconds = 1
+const userGateLeaseSeconds = 1
 
 func (d decision) complete() (patch, *Refusal) {
-	if refusal := d.open(); refusal != nil {
+	if refusal := d.requireOpen(); refusal != nil {
 		return patch{}, refusal
 	}
-	done, refusal := d.completion()
+	done, refusal := d.buildCompletion()
 	if refusal != nil {
 		return patch{}, refusal
 	}
 	receipt := Receipt{Continuation: done.continuation, Successors: done.successors, Evidence: done.evidence}
 	if d.todo.UserGate && d.todo.Lease.ID == "" && d.cmd.LeaseID == "" {
-		key := d.gateKey()
+		key := d.userGateLease()
 		if key != nil {
 			receipt.LeaseID, receipt.LeaseEpoch = key.ID, key.Epoch
 		}
-		return patch{done: done, released: key, ttl: gateSeconds, receipt: receipt}, nil
+		return patch{done: done, released: key, ttl: userGateLeaseSeconds, receipt: receipt}, nil
 	}
-	if refusal := d.held(); refusal != nil {
+	if refusal := d.checkHolder(); refusal != nil {
 		return patch{}, refusal
 	}
 	receipt.LeaseID, receipt.LeaseEpoch = d.todo.Lease.ID, d.todo.Lease.Epoch
-	return patch{done: done, retire: d.todo.Lease.ID != "", receipt: receipt}, nil
+	return patch{done: done, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
-// gateKey is the key with which a user gate is completed where the mode asks for a lease;
+// userGateLease is the key with which a user gate is completed where the mode asks for a lease;
 // LoopX names it after the Todo.
-func (d decision) gateKey() *Lease {
+func (d decision) userGateLease() *Lease {
 	if d.view.mode() != HardLease {
 		return nil
 	}
-	d.cmd.TTLSeconds = gateSeconds
-	key := d.mint(d.todo.Scopes)
+	d.cmd.TTLSeconds = userGateLeaseSeconds
+	key := d.newLease(d.todo.Scopes)
 	key.ID = "auto-" + d.todo.ID
 	return key
 }
 
-func (d decision) completion() (*completion, *Refusal) {
+func (d decision) buildCompletion() (*completion, *Refusal) {
 	c := &completion{continuation: activeGoal, successors: append([]string{}, d.cmd.Successors...), evidence: d.cmd.Evidence}
 	switch {
 	case d.cmd.NoFollowup && len(c.successors) > 0:
@@ -76,7 +76,7 @@ func (d decision) update() (patch, *Refusal) {
 		return patch{}, rejected(ReasonInvalid, "set", "there is nothing to set or to clear")
 	}
 	if d.todo.Status == statusDone || d.todo.Status == statusArchived {
-		return patch{}, d.open()
+		return patch{}, d.requireOpen()
 	}
 	if p.set["status"] != nil && d.todo.holder() != "" {
 		return patch{}, rejected(ReasonClaimed, "set/status", "the Todo already has a holder")
@@ -85,23 +85,23 @@ func (d decision) update() (patch, *Refusal) {
 		return p, nil
 	}
 	p.receipt.LeaseID, p.receipt.LeaseEpoch = d.todo.Lease.ID, d.todo.Lease.Epoch
-	return p, d.fence()
+	return p, d.checkLeaseFence()
 }
 
 func (d decision) supersede() (patch, *Refusal) {
-	if refusal := d.open(); refusal != nil {
+	if refusal := d.requireOpen(); refusal != nil {
 		return patch{}, refusal
 	}
 	if _, there := d.view.todo(d.cmd.SupersededBy); !there || d.cmd.SupersededBy == d.todo.ID {
 		return patch{}, rejected(ReasonUnknownTodo, "superseded_by", "there is no other Todo with that id")
 	}
-	if d.leased() || d.todo.ClaimedBy != "" {
-		if refusal := d.held(); refusal != nil {
+	if d.needsLease() || d.todo.ClaimedBy != "" {
+		if refusal := d.checkHolder(); refusal != nil {
 			return patch{}, refusal
 		}
 	}
 	receipt := Receipt{SupersededBy: d.cmd.SupersededBy, LeaseID: d.todo.Lease.ID, LeaseEpoch: d.todo.Lease.Epoch}
-	return patch{supersededBy: d.cmd.SupersededBy, retire: d.todo.Lease.ID != "", receipt: receipt}, nil
+	return patch{supersededBy: d.cmd.SupersededBy, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
 func (d decision) archive() (patch, *Refusal) {
@@ -116,7 +116,7 @@ func (d decision) override() (patch, *Refusal) {
 	if !slices.Contains(d.Delegates, d.env.Actor.AgentID) {
 		return patch{}, rejected(ReasonNotDelegated, "actor", "the agent has no delegated authority")
 	}
-	if refusal := d.open(); refusal != nil {
+	if refusal := d.requireOpen(); refusal != nil {
 		return patch{}, refusal
 	}
 	if d.todo.holder() == "" {
@@ -130,7 +130,7 @@ func (d decision) override() (patch, *Refusal) {
 	if owner != "" && !d.todo.permits(owner) {
 		return patch{}, rejected(ReasonIneligible, "new_owner", "the agent may not take this Todo")
 	}
-	return patch{claim: &owner, retire: d.todo.Lease.ID != "", receipt: receipt}, nil
+	return patch{claim: &owner, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
 // switchMode is never forced: no open claim, and no lease that was not released, an
@@ -140,8 +140,8 @@ func (d decision) switchMode() (patch, *Refusal) {
 	if before == d.cmd.Mode {
 		return patch{}, rejected(ReasonModeSame, "handoff_mode", "the Goal already has that mode")
 	}
-	offenders := d.view.claimed()
-	for _, lease := range d.view.standing() {
+	offenders := d.view.claimedTodoIDs()
+	for _, lease := range d.view.unreleasedLeases() {
 		offenders = append(offenders, lease.TodoID)
 	}
 	if len(offenders) > 0 {
@@ -153,8 +153,8 @@ func (d decision) switchMode() (patch, *Refusal) {
 	return patch{mode: d.cmd.Mode, receipt: Receipt{Mode: d.cmd.Mode, PreviousMode: before}}, nil
 }
 
-// scopesMeet reports whether two scopes may name the same path.
-func scopesMeet(x, y string) bool {
+// scopePairOverlaps reports whether two scopes may name the same path.
+func scopePairOverlaps(x, y string) bool {
 	a, b := strings.Split(x, "/"), strings.Split(y, "/")
 	for i := 0; i < len(a) && i < len(b); i++ {
 		if a[i] == "**" || b[i] == "**" {

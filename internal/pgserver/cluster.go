@@ -30,8 +30,8 @@ import (
 // Admin is the superuser of every cluster.
 const Admin = "loopx_admin"
 
-// patience is how long a server may take to come up or to go down.
-const patience = 30 * time.Second
+// startStopTimeout is how long a server may take to come up or to go down.
+const startStopTimeout = 30 * time.Second
 
 // Cluster is one server. Who lays out the folder of another one can Start that as well.
 type Cluster struct {
@@ -51,7 +51,7 @@ func Programs() string {
 		return named
 	}
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
-	slices.SortFunc(found, func(a, b string) int { return version(b) - version(a) })
+	slices.SortFunc(found, func(a, b string) int { return majorVersion(b) - majorVersion(a) })
 	if len(found) > 0 {
 		return filepath.Dir(found[0])
 	}
@@ -61,15 +61,15 @@ func Programs() string {
 	return ""
 }
 
-// version reads 15 out of /usr/lib/postgresql/15/bin/postgres.
-func version(path string) int {
+// majorVersion reads 15 out of /usr/lib/postgresql/15/bin/postgres.
+func majorVersion(path string) int {
 	n, _ := strconv.Atoi(filepath.Base(filepath.Dir(filepath.Dir(path))))
 	return n
 }
 
-// parent is the temporary directory, unless the server's user cannot enter it or it is too
+// tempParentDir is the temporary directory, unless the server's user cannot enter it or it is too
 // long for the path of a Unix socket.
-func parent() string {
+func tempParentDir() string {
 	dir := os.TempDir()
 	if info, err := os.Stat(dir); err == nil && info.Mode().Perm() == 0o777 && len(dir) <= 60 {
 		return dir
@@ -79,12 +79,12 @@ func parent() string {
 
 // New makes a cluster with the programs in a folder and starts it.
 func New(bin string) (*Cluster, error) {
-	dir, err := os.MkdirTemp(parent(), "lmpg")
+	dir, err := os.MkdirTemp(tempParentDir(), "lmpg")
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{Bin: bin, Dir: dir, Password: rand.Text()}
-	if err := c.prepare(); err != nil {
+	if err := c.initDataDir(); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	if err := c.Start(); err != nil {
@@ -93,9 +93,9 @@ func New(bin string) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) prepare() error {
+func (c *Cluster) initDataDir() error {
 	if os.Geteuid() == 0 {
-		owner, err := unprivileged()
+		owner, err := unprivilegedAccount()
 		if err != nil {
 			return err
 		}
@@ -109,9 +109,9 @@ func (c *Cluster) prepare() error {
 		return err
 	}
 	// Not syncing what initdb writes is safe: a machine that stops takes the test with it.
-	initdb := exec.Command(filepath.Join(c.Bin, "initdb"), "--pgdata", c.data(), "--username", Admin, "--pwfile", secret,
+	initdb := exec.Command(filepath.Join(c.Bin, "initdb"), "--pgdata", c.dataDir(), "--username", Admin, "--pwfile", secret,
 		"--auth-local=trust", "--auth-host=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync", "--no-instructions")
-	c.own(initdb)
+	c.runAsOwner(initdb)
 	initdb.Dir = c.Dir
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb: %w\n%s", err, out)
@@ -119,8 +119,8 @@ func (c *Cluster) prepare() error {
 	return nil
 }
 
-// unprivileged is the user that the server runs as when the tests run as root.
-func unprivileged() (*system.Account, error) {
+// unprivilegedAccount is the user that the server runs as when the tests run as root.
+func unprivilegedAccount() (*system.Account, error) {
 	for _, name := range []string{"postgres", "nobody"} {
 		found, err := user.Lookup(name)
 		if err != nil {
@@ -139,19 +139,19 @@ func unprivileged() (*system.Account, error) {
 	return nil, errors.New("there is neither a user postgres nor a user nobody to run the server as")
 }
 
-// own has a command run as the cluster's owner.
-func (c *Cluster) own(command *exec.Cmd) {
+// runAsOwner has a command run as the cluster's owner.
+func (c *Cluster) runAsOwner(command *exec.Cmd) {
 	if c.Owner != nil {
 		system.As(command, *c.Owner)
 	}
 }
 
-func (c *Cluster) data() string { return filepath.Join(c.Dir, "data") }
+func (c *Cluster) dataDir() string { return filepath.Join(c.Dir, "data") }
 
 // Start starts the server, on the port it had before if it had one, and waits until it
 // answers.
 func (c *Cluster) Start() error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(startStopTimeout)
 	for {
 		if c.Port == 0 {
 			port, err := freePort()
@@ -188,11 +188,11 @@ func (c *Cluster) launch(deadline time.Time) error {
 		return err
 	}
 	defer log.Close()
-	server := exec.Command(filepath.Join(c.Bin, "postgres"), "-D", c.data(), "-k", c.Dir, "-p", strconv.Itoa(c.Port),
+	server := exec.Command(filepath.Join(c.Bin, "postgres"), "-D", c.dataDir(), "-k", c.Dir, "-p", strconv.Itoa(c.Port),
 		"-c", "listen_addresses=127.0.0.1", "-c", "fsync=on", "-c", "max_connections=200", "-c", "log_statement=none",
 		"-c", "unix_socket_permissions=0777")
 	server.Stdout, server.Stderr, server.Dir = log, log, c.Dir
-	c.own(server)
+	c.runAsOwner(server)
 	system.EndWithParent(server)
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
@@ -208,10 +208,10 @@ func (c *Cluster) launch(deadline time.Time) error {
 		return err
 	}
 	c.process, c.exited = server.Process, exited
-	return c.awaitAnswer(deadline)
+	return c.awaitReady(deadline)
 }
 
-func (c *Cluster) awaitAnswer(deadline time.Time) error {
+func (c *Cluster) awaitReady(deadline time.Time) error {
 	for {
 		ctx, cancel := context.WithDeadline(context.Background(), deadline)
 		conn, err := pgx.Connect(ctx, c.DSN("postgres", Admin))
@@ -243,7 +243,7 @@ func (c *Cluster) signal(signal os.Signal) {
 	_ = c.process.Signal(signal) // it may be gone already
 	select {
 	case <-c.exited:
-	case <-time.After(patience):
+	case <-time.After(startStopTimeout):
 		_ = c.process.Kill()
 		<-c.exited
 	}

@@ -46,13 +46,13 @@ func (c *Cluster) UseTLS(t testing.TB, required bool) (certificate string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.replace(t, name, string(text))
+		c.writeDataFile(t, name, string(text))
 	}
 	kind := "host"
 	if required {
 		kind = "hostssl"
 	}
-	c.replace(t, "pg_hba.conf", "local all all trust\nlocal replication all trust\n"+kind+" all all 127.0.0.1/32 scram-sha-256\n") //nolint:dupword // database and role
+	c.writeDataFile(t, "pg_hba.conf", "local all all trust\nlocal replication all trust\n"+kind+" all all 127.0.0.1/32 scram-sha-256\n") //nolint:dupword // database and role
 	c.Restart(t, "ssl = on")
 	return certificate
 }
@@ -69,10 +69,10 @@ func (c *Cluster) Restart(t testing.TB, settings ...string) {
 	}
 }
 
-func (c *Cluster) replace(t testing.TB, name, text string) {
+func (c *Cluster) writeDataFile(t testing.TB, name, text string) {
 	t.Helper()
-	path := filepath.Join(c.data(), name)
-	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), c.own(path)); err != nil {
+	path := filepath.Join(c.dataDir(), name)
+	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), c.chownToServer(path)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -17,29 +17,29 @@ type Address struct {
 }
 
 var (
-	scheme   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^["']?(jdbc:)?postgres(ql)?(\+\w+)?:`) })
-	keywords = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:^["']?|\s)([\w.]+)\s*=`) })
+	schemePattern  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^["']?(jdbc:)?postgres(ql)?(\+\w+)?:`) })
+	keywordPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:^["']?|\s)([\w.]+)\s*=`) })
 )
 
 var errForm = errors.New("a PostgreSQL server is named as postgres://HOST/DATABASE")
 
 // Is reports whether a text is meant as a connection string, valid or not.
 func Is(text string) bool {
-	text = trim(text)
-	if scheme().MatchString(text) {
+	text = trimPastedValue(text)
+	if schemePattern().MatchString(text) {
 		return true
 	}
-	names := keywords().FindAllStringSubmatch(text, -1)
+	names := keywordPattern().FindAllStringSubmatch(text, -1)
 	for _, name := range names {
-		if known(name[1]) {
+		if isKnownParameter(name[1]) {
 			return strings.HasPrefix(text, names[0][0])
 		}
 	}
 	return false
 }
 
-// trim removes what environment files and editors leave around a value: white space, a byte order mark and quotes.
-func trim(text string) string {
+// trimPastedValue removes what environment files and editors leave around a value: white space, a byte order mark and quotes.
+func trimPastedValue(text string) string {
 	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	if n := len(text); n > 1 && text[0] == text[n-1] && strings.ContainsAny(text[:1], `"'`) {
 		return strings.TrimSpace(text[1 : n-1])
@@ -52,12 +52,12 @@ func Parse(text string) (a Address, err error) {
 	if !Is(text) {
 		return a, errForm
 	}
-	text = trim(text)
+	text = trimPastedValue(text)
 	switch {
 	case strings.ContainsAny(text[:1], `"'`):
 		return a, errors.New("the connection string begins with a quotation mark that is not closed")
-	case !scheme().MatchString(text):
-		if text, err = fromKeywords(text); err != nil {
+	case !schemePattern().MatchString(text):
+		if text, err = keywordsToURL(text); err != nil {
 			return a, err
 		}
 	}

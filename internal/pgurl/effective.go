@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// variables are those of libpq that decide where and how safely the driver connects, by their parameters.
+// environmentVariables are those of libpq that decide where and how safely the driver connects, by their parameters.
 // Secrets and the password file are not among them: each process brings its own.
-var variables = map[string]string{
+var environmentVariables = map[string]string{
 	"host": "PGHOST", "port": "PGPORT", "dbname": "PGDATABASE", "user": "PGUSER", "options": "PGOPTIONS",
 	"service": "PGSERVICE", "servicefile": "PGSERVICEFILE", "connect_timeout": "PGCONNECT_TIMEOUT", "target_session_attrs": "PGTARGETSESSIONATTRS",
 	"sslmode": "PGSSLMODE", "sslrootcert": "PGSSLROOTCERT", "sslcert": "PGSSLCERT", "sslkey": "PGSSLKEY", "sslcertmode": "PGSSLCERTMODE",
@@ -49,11 +49,11 @@ func Effective(text string) string {
 			added[name] = absolute
 		}
 	}
-	return a.with(added)
+	return a.withParameters(added)
 }
 
-// with returns the URL without secrets and with other values for some parameters.
-func (a Address) with(parameters map[string]string) string {
+// withParameters returns the URL without secrets and with other values for some parameters.
+func (a Address) withParameters(parameters map[string]string) string {
 	if len(parameters) == 0 {
 		return a.public
 	}
@@ -75,7 +75,7 @@ func (a Address) with(parameters map[string]string) string {
 // service come first.
 func (a Address) fromEnvironment() map[string]string {
 	added := map[string]string{}
-	for name, variable := range variables {
+	for name, variable := range environmentVariables {
 		if value := os.Getenv(variable); value != "" && a.settings[name] == "" {
 			added[name] = value
 		}
@@ -120,8 +120,8 @@ func (a Address) fromService(added map[string]string) map[string]string {
 	return service.Settings
 }
 
-// resolved returns the parameters that hold for the string in a process that has these from its environment.
-func (a Address) resolved(added map[string]string) map[string]string {
+// resolveParameters returns the parameters that hold for the string in a process that has these from its environment.
+func (a Address) resolveParameters(added map[string]string) map[string]string {
 	all := map[string]string{}
 	for _, source := range []map[string]string{added, a.fromService(added), a.settings} {
 		maps.Copy(all, source)
@@ -155,9 +155,9 @@ func Strengthen(recorded, given string) (lacks []string, stronger string) {
 		return nil, recorded
 	}
 	defaults := old.fromEnvironment()
-	maps.DeleteFunc(defaults, func(name, _ string) bool { return os.Getenv(variables[name]) != "" })
-	has, wants := old.resolved(defaults), now.resolved(now.fromEnvironment())
-	if host := old.resolved(old.fromEnvironment())["host"]; strings.HasPrefix(host, "/") || given != "" && host != wants["host"] {
+	maps.DeleteFunc(defaults, func(name, _ string) bool { return os.Getenv(environmentVariables[name]) != "" })
+	has, wants := old.resolveParameters(defaults), now.resolveParameters(now.fromEnvironment())
+	if host := old.resolveParameters(old.fromEnvironment())["host"]; strings.HasPrefix(host, "/") || given != "" && host != wants["host"] {
 		return nil, recorded // a socket has no TLS, and another server is not a weaker one
 	}
 	added := map[string]string{}
@@ -178,5 +178,5 @@ func Strengthen(recorded, given string) (lacks []string, stronger string) {
 	if len(added) == 0 {
 		return nil, recorded
 	}
-	return slices.Sorted(maps.Keys(added)), Effective(old.with(added))
+	return slices.Sorted(maps.Keys(added)), Effective(old.withParameters(added))
 }

@@ -14,8 +14,8 @@ var (
 	backslash = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?s)\\(.)`) })
 )
 
-// fromKeywords turns "host=db dbname=loopx" into a URL.
-func fromKeywords(text string) (string, error) {
+// keywordsToURL turns "host=db dbname=loopx" into a URL.
+func keywordsToURL(text string) (string, error) {
 	var pairs, last []string
 	var database string
 	for text != "" {

@@ -44,7 +44,7 @@ var (
 	hostName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:[\pL\pN_.:%-]*|/.*|[A-Za-z]:[\\/].*)$`) })
 )
 
-func known(name string) bool {
+func isKnownParameter(name string) bool {
 	_, is := supported[name]
 	return is || slices.Contains(ignored, name) || slices.Contains(unsupported, name)
 }
@@ -101,8 +101,8 @@ func KeepSettings(parameters map[string]string) error {
 	return err
 }
 
-// driverFaults are the driver's words for what a service file or a PG variable may have wrong.
-var driverFaults = [][2]string{
+// driverErrorMessages are the driver's words for what a service file or a PG variable may have wrong.
+var driverErrorMessages = [][2]string{
 	{"unable to find service", "the service file has no such service"},
 	{"failed to read service", "the service file cannot be read; check PGSERVICEFILE or ~/.pg_service.conf"},
 	{"unable to add CA to cert pool", "the file that sslrootcert names holds no certificate"},
@@ -120,7 +120,7 @@ func Explain(err error) string {
 	if file, is := errors.AsType[*fs.PathError](err); is {
 		return "a file that the URL or the environment names for TLS (sslrootcert, sslcert, sslkey) cannot be read: " + file.Err.Error()
 	}
-	for _, fault := range driverFaults {
+	for _, fault := range driverErrorMessages {
 		if strings.Contains(err.Error(), fault[0]) {
 			return fault[1]
 		}

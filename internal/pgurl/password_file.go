@@ -13,7 +13,7 @@ func PasswordLine(text string) (prefix, secret string) {
 	if err != nil {
 		return "", ""
 	}
-	all := a.resolved(a.fromEnvironment())
+	all := a.resolveParameters(a.fromEnvironment())
 	host, _, _ := strings.Cut(all["host"], ",") // the driver looks up the first one only
 	port, _, _ := strings.Cut(all["port"], ",")
 	if host == "" || strings.HasPrefix(host, "/") {

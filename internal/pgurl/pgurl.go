@@ -24,18 +24,18 @@ const (
 // secrets maps a slot to its value.
 var secrets sync.Map
 
-// slot names one secret of one role on one server. The database is no part of it, as roles belong to the cluster.
-type slot struct{ parameter, role, host, port, service string }
+// secretKey names one secret of one role on one server. The database is no part of it, as roles belong to the cluster.
+type secretKey struct{ parameter, role, host, port, service string }
 
-func (a Address) slot(parameter string) slot {
-	all := a.resolved(a.fromEnvironment()) // so that an address and its Effective form share a slot
-	return slot{parameter, all["user"], all["host"], all["port"], all["service"]}
+func (a Address) secretKey(parameter string) secretKey {
+	all := a.resolveParameters(a.fromEnvironment()) // so that an address and its Effective form share a slot
+	return secretKey{parameter, all["user"], all["host"], all["port"], all["service"]}
 }
 
 // Conceal returns the URL without its password and sslpassword, and remembers both for Reveal.
 func (a Address) Conceal() string {
 	for parameter, secret := range a.secrets {
-		secrets.Store(a.slot(parameter), secret)
+		secrets.Store(a.secretKey(parameter), secret)
 	}
 	return a.public
 }
@@ -45,7 +45,7 @@ func (a Address) Reveal() string {
 	text := a.public
 	for _, parameter := range []string{password, keyPassword} {
 		secret := a.secrets[parameter]
-		if stored, known := secrets.Load(a.slot(parameter)); known && secret == "" {
+		if stored, known := secrets.Load(a.secretKey(parameter)); known && secret == "" {
 			secret, _ = stored.(string)
 		}
 		if secret == "" {

@@ -68,7 +68,7 @@ func (a *Address) readRole(rest string) (string, error) {
 // queryStart is the index of a question mark that a known parameter follows, or -1.
 func queryStart(text string) int {
 	for i := range len(text) {
-		if name, _, has := strings.Cut(text[i+1:], "="); text[i] == '?' && has && known(name) {
+		if name, _, has := strings.Cut(text[i+1:], "="); text[i] == '?' && has && isKnownParameter(name) {
 			return i
 		}
 	}
@@ -80,7 +80,7 @@ func mayEndPassword(query string) bool {
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
 		_, after, has := strings.Cut(value, "@")
-		if strings.Contains(name, "@") || has && (!known(name) || !strings.HasPrefix(value, "/") && strings.ContainsAny(after, "/:")) {
+		if strings.Contains(name, "@") || has && (!isKnownParameter(name) || !strings.HasPrefix(value, "/") && strings.ContainsAny(after, "/:")) {
 			return true
 		}
 	}
@@ -120,7 +120,7 @@ func (a *Address) readQuery(query string) error {
 			return err
 		case !has || name == "" || !secret && strings.Contains(value, "="):
 			return errPair
-		case afterSecret && !known(name) && !settingName().MatchString(name):
+		case afterSecret && !isKnownParameter(name) && !settingName().MatchString(name):
 			return errors.New("an unknown parameter follows a password and may be a part of it; percent-encode the password in a URL, or quote it in a keyword/value string")
 		case name == "database": // the driver's other name for it
 			name = "dbname"
