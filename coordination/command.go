@@ -8,14 +8,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// CommandSchema is the schema of the envelope in which a command comes.
+// CommandSchema is the schema_version of a command's Envelope.
 const CommandSchema = "loopx_command_v0"
 
-// MaxLeaseSeconds is the longest a lease may be asked for.
+// MaxLeaseSeconds is the longest lease that a command may request.
 const MaxLeaseSeconds = 86400
 
-// Names of preconditions. A coordination head knows the first six, a projection head the
-// three digests, which it derives from what its records say.
+// Names of the preconditions ("tokens") that a command can state. A coordination head supports the first
+// six. A projection head supports the three digests, which it computes from its records.
 const (
 	tokenAuthorizationRevision = "authorization_projection_revision"
 	tokenAuthorizationDigest   = "authorization_projection_digest"
@@ -30,8 +30,8 @@ const (
 var tokenNames = []string{tokenAuthorizationRevision, tokenAuthorizationDigest, tokenDependencyRevision, tokenGateRevision,
 	tokenRepository, tokenCodeRevision, tokenDependencyDigest, tokenGateDigest}
 
-// Envelope is one attempt of one actor. Another attempt, with equal parameters even, has
-// another operation id.
+// Envelope is one request from one actor. Each new request has a new operation id, even if its parameters
+// are the same.
 type Envelope struct {
 	OperationID string
 	Actor       Actor
@@ -39,17 +39,17 @@ type Envelope struct {
 	Command     Command
 }
 
-// Command is what is asked. Fields that do not belong to its type are zero.
+// Command is the requested change. Fields that do not apply to its type are zero.
 type Command struct {
 	Type             Verb
 	TodoID           string
 	ExpectedRevision *int64
-	Preconditions    canonical.Map // by the names above; nil when none were given
+	Preconditions    canonical.Map // by token name; nil if none were given
 
-	LeaseID    string // the fence: lease and epoch
+	LeaseID    string // with LeaseEpoch, the lease that the actor claims to hold
 	LeaseEpoch int64
 	TTLSeconds int64
-	Scopes     []string // write_scopes; nil asks for those that the Todo requires
+	Scopes     []string // write_scopes; nil requests those that the Todo requires
 
 	NoFollowup bool
 	Successors []string
@@ -58,12 +58,12 @@ type Command struct {
 	Set          canonical.Map
 	Clear        []string
 	SupersededBy string
-	NewOwner     string // override: empty frees the Todo
-	ReasonCode   string // override: one word
+	NewOwner     string // override_claim: empty frees the Todo
+	ReasonCode   string // override_claim: one word
 	Mode         Mode
 }
 
-// parameters are the members of a command beside type and Todo, in the order in which they are read.
+// parameters are a command's JSON members other than type and todo_id, in the order in which they are read.
 var parameters = []struct {
 	key  string
 	read func(*Command, *fieldReader)
@@ -96,7 +96,7 @@ var parameters = []struct {
 	{"handoff_mode", func(c *Command, f *fieldReader) { c.Mode = Mode(f.oneOf("handoff_mode", modeWords...)) }},
 }
 
-// encode is the command with the members that were given.
+// encode returns the command as canonical JSON, with only the members that were given.
 func (c Command) encode() []byte {
 	o := object{"type": jsonString(string(c.Type))}
 	for key, text := range map[string]string{"todo_id": c.TodoID, "lease_id": c.LeaseID, "superseded_by": c.SupersededBy,
@@ -130,7 +130,8 @@ func (c Command) encode() []byte {
 	return o.Spell()
 }
 
-// parameterRules is which parameters a command must and may have. All but one name a Todo.
+// parameterRules lists each command's required and optional parameters. Every command but SetHandoffMode
+// also names a Todo.
 var parameterRules = map[Verb]struct{ must, may string }{
 	ClaimWork:      {"expected_todo_revision expected_preconditions lease_ttl_seconds", "write_scopes"},
 	RenewWork:      {"lease_id expected_lease_epoch lease_ttl_seconds", ""},
@@ -145,14 +146,14 @@ var parameterRules = map[Verb]struct{ must, may string }{
 	SetHandoffMode: {"handoff_mode", ""},
 }
 
-// Takes reports whether a command must or may have a member.
+// Takes reports whether member is a required or optional parameter of the command.
 func (v Verb) Takes(member string) bool {
 	rule := parameterRules[v]
 	return slices.Contains(strings.Fields(rule.must+" "+rule.may), member)
 }
 
-// ParseEnvelope reads an envelope: a closed set of members, those of its command. The
-// error is a *Refusal with reason command_invalid.
+// ParseEnvelope parses an envelope, and refuses any member that its command does not take. The error is a
+// *Refusal with reason command_invalid.
 func ParseEnvelope(text []byte) (Envelope, error) {
 	spelled, err := canonical.Append(nil, text)
 	if err != nil {
@@ -214,13 +215,13 @@ func (e Envelope) requestObject() object {
 	return object{"actor": e.Actor.encode(), "goal_id": jsonString(e.GoalID), "command": e.Command.encode()}
 }
 
-// Canonical spells the envelope.
+// Canonical returns the envelope as canonical JSON.
 func (e Envelope) Canonical() authority.Canonical {
 	o := e.requestObject()
 	o["schema_version"], o["operation_id"] = jsonString(CommandSchema), jsonString(e.OperationID)
 	return o.Spell()
 }
 
-// Digest is the request digest: actor, Goal, type, target revision, preconditions and
-// parameters. Retries, and the head a retry sees, do not enter.
+// Digest returns the request digest. It covers the actor, Goal, type, target revision, preconditions and
+// parameters, so it is the same for every retry, whatever head that retry sees.
 func (e Envelope) Digest() string { return digestText(e.requestObject().Spell()) }

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Apply takes a command through the order that holds for all: load; find the operation
-// id; check the binding; validate; decide; one commit with state and receipt; and, when
-// the commit was not acknowledged, the receipt before anything else.
+// Apply executes a command. Every command takes the same steps: load the head, look up the operation id,
+// check the head's store binding, validate, decide, and commit state and receipt together. If the commit
+// is not acknowledged, Apply first looks for its receipt.
 func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 	switch {
 	case !operationPattern.MatchString(e.OperationID):
@@ -36,7 +36,8 @@ func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 		if v.goal() != e.GoalID {
 			return Step{}, rejected(ReasonGoal, "goal_id", "the head belongs to another Goal")
 		}
-		// Only now: an operation that was applied is replayed, whatever is asked under its id.
+		// Refuse an invalid command only now, so that an operation id that was already applied is
+		// answered from its receipt.
 		if invalid != nil {
 			return Step{}, invalid
 		}
@@ -44,7 +45,7 @@ func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 	}})
 }
 
-// decisionContext is what a decision knows beside head and command.
+// decisionContext is the input of a decision other than the head and the command.
 type decisionContext struct {
 	Now       time.Time
 	Grace     time.Duration
@@ -59,14 +60,14 @@ type decision struct {
 	todo Todo
 }
 
-// decisions has the rule of each command, which gives the patch or a refusal.
+// decisions maps each command to its rule, which returns a patch or a refusal.
 var decisions = map[Verb]func(decision) (patch, *Refusal){
 	ClaimWork: decision.claim, RenewWork: decision.renew, ReleaseWork: decision.release, ReclaimWork: decision.reclaim,
 	CompleteWork: decision.complete, CreateTodo: decision.create, UpdateTodo: decision.update, SupersedeTodo: decision.supersede,
 	ArchiveTodo: decision.archive, OverrideClaim: decision.override, SetHandoffMode: decision.switchMode,
 }
 
-// decide is pure: head, command and time give the next step, or the *Refusal.
+// decide computes the next Step, or a *Refusal, from the head, the command and the time. It does no I/O.
 func decide(v view, e Envelope, j decisionContext) (Step, error) {
 	d := decision{decisionContext: j, view: v, env: e, cmd: e.Command}
 	if d.cmd.Type != SetHandoffMode {
@@ -96,7 +97,7 @@ func existenceRefusal(known bool) *Refusal {
 	return rejected(ReasonUnknownTodo, "todo_id", "there is no Todo with that id, and this operation does not create one")
 }
 
-// checkPreconditions compares what the caller saw with what stands.
+// checkPreconditions compares the revision and tokens that the caller expects with the Todo's current ones.
 func (d decision) checkPreconditions() *Refusal {
 	if want := d.cmd.ExpectedRevision; want != nil && *want != d.todo.Revision {
 		return conflict(ReasonStale, "expected_todo_revision", "the Todo is at revision "+strconv.FormatInt(d.todo.Revision, 10))
@@ -117,7 +118,7 @@ func (d decision) checkPreconditions() *Refusal {
 	return nil
 }
 
-// requireOpen refuses what is done, archived, deferred or blocked.
+// requireOpen refuses a Todo that is done, archived, deferred or blocked.
 func (d decision) requireOpen() *Refusal {
 	if d.todo.Status != statusOpen {
 		return rejected(ReasonNotOpen, "todo_id", "the Todo is "+d.todo.Status)
@@ -125,7 +126,7 @@ func (d decision) requireOpen() *Refusal {
 	return nil
 }
 
-// checkEligible asks whether the actor may take the Todo now.
+// checkEligible checks that the actor may take the Todo now.
 func (d decision) checkEligible() *Refusal {
 	agent := d.env.Actor.AgentID
 	switch {
@@ -141,7 +142,8 @@ func (d decision) checkEligible() *Refusal {
 	return nil
 }
 
-// leaseScopes are what the new lease may write, after a look at every other lease in force.
+// leaseScopes returns the write scopes of a new lease. It refuses scopes that lack a required one, or
+// that overlap those of another active lease.
 func (d decision) leaseScopes() ([]string, *Refusal) {
 	scopes := d.cmd.Scopes
 	if scopes == nil {
@@ -164,8 +166,8 @@ func (d decision) leaseScopes() ([]string, *Refusal) {
 	return scopes, nil
 }
 
-// newLease makes the next lease of the Todo. Its id follows from the operation, so that a
-// decision made twice is the same decision.
+// newLease creates the Todo's next lease. Its id is derived from the operation, so that deciding again
+// gives the same result.
 func (d decision) newLease(scopes []string) *Lease {
 	epoch := d.todo.Watermark + 1
 	sum := sha256.Sum256(canonical.List(jsonString(d.env.GoalID), jsonString(d.todo.ID), jsonInteger(epoch), jsonString(d.env.OperationID)))
@@ -173,7 +175,7 @@ func (d decision) newLease(scopes []string) *Lease {
 		ExpiresAt: d.leaseExpiry(), Scopes: scopes}
 }
 
-// leaseExpiry is when a lease that is given now ends.
+// leaseExpiry returns when a lease that is granted now expires.
 func (d decision) leaseExpiry() Instant {
 	return InstantOf(d.Now.Add(time.Duration(d.cmd.TTLSeconds) * time.Second))
 }
@@ -182,8 +184,8 @@ func leaseReceipt(l Lease) Receipt {
 	return Receipt{LeaseID: l.ID, LeaseEpoch: l.Epoch, ExpiresAt: l.ExpiresAt}
 }
 
-// checkLeaseFence asks whether the command comes from who holds the lease in force. A fence that
-// does not match is terminal: whoever was superseded never writes again.
+// checkLeaseFence checks that the command comes from the holder of the current, unexpired lease. A wrong
+// lease id or epoch is final: a superseded holder can never write again.
 func (d decision) checkLeaseFence() *Refusal {
 	lease := d.todo.Lease
 	switch {
@@ -199,7 +201,7 @@ func (d decision) checkLeaseFence() *Refusal {
 	return nil
 }
 
-// checkClaimHolder asks the same where there is no lease to ask for.
+// checkClaimHolder checks that the actor has claimed the Todo. It applies when there is no lease to check.
 func (d decision) checkClaimHolder() *Refusal {
 	switch d.todo.ClaimedBy {
 	case "":
@@ -210,8 +212,8 @@ func (d decision) checkClaimHolder() *Refusal {
 	return rejected(ReasonNotHolder, "actor", "another agent has the Todo")
 }
 
-// needsLease reports whether a lease must be shown: one stands, one was named, or the mode
-// knows no other way.
+// needsLease reports whether the command must present a lease: the Todo has one, the command names one,
+// or the mode requires one.
 func (d decision) needsLease() bool {
 	return d.view.mode() == HardLease || d.todo.Lease.ID != "" || d.cmd.LeaseID != ""
 }
@@ -298,9 +300,8 @@ func (d decision) reclaim() (patch, *Refusal) {
 	return patch{claim: &agent, lease: next, ttl: d.cmd.TTLSeconds, receipt: receipt}, nil
 }
 
-// ScopesOverlap reports whether two lists of write scopes may name the same path. It
-// errs towards yes: a segment with a wildcard matches any other, and a scope covers what
-// lies below it.
+// ScopesOverlap reports whether two lists of write scopes may cover the same path. It is conservative: a
+// segment with a wildcard matches any other, and a scope covers everything below it.
 func ScopesOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(x string) bool {
 		return slices.ContainsFunc(b, func(y string) bool { return scopePairOverlaps(x, y) })

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// CoordinationLease is a lease that stands. It is gone once released or retired.
+// CoordinationLease is a lease that has not been released or ended.
 //
 // Deprecated: Use Lease.
 type CoordinationLease struct {
@@ -20,8 +20,8 @@ type CoordinationLease struct {
 // Deprecated: Use time.Duration.
 type Grace = time.Duration
 
-// GraceSeconds makes a grace window. A number that is not finite, negative, or beyond
-// what a duration holds is refused as command_invalid.
+// GraceSeconds converts seconds to a grace period. A number that is negative, not finite, or too large
+// for a duration is refused as command_invalid.
 //
 // Deprecated: Set Authority.Grace to a duration.
 func GraceSeconds(seconds float64) (Grace, error) {
@@ -31,8 +31,7 @@ func GraceSeconds(seconds float64) (Grace, error) {
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// ParseGrace reads a grace window in seconds from JSON: a number, and neither a boolean
-// nor a string that looks like one.
+// ParseGrace reads a grace period in seconds from JSON. It must be a number, not a boolean or a numeric string.
 //
 // Deprecated: Set Authority.Grace to a duration.
 func ParseGrace(text []byte) (Grace, error) {

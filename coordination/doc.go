@@ -1,19 +1,19 @@
-// Package coordination is the meaning of LoopX's coordination commands: claim, renew,
-// release, reclaim and complete, and what a workload needs beside them.
+// Package coordination implements the commands with which agents share a Goal: LoopX's claim, renew,
+// release, reclaim and complete, and the further commands that a test workload needs.
 //
-// It decides and never keeps: a [Authority] reads one head from any authority.Store,
-// decides from the head and a clock that it was given, and commits state and receipt in
-// one step. Three layers stay apart: the decision (pure: a head, a command and a time
-// give the next head or a refusal), the execution (load, replay, commit, read back) and
-// the observation of the store, whose answers never stand in for a decision.
+// The package stores nothing itself. An [Authority] reads the head from any authority.Store, decides from
+// that head and the clock it was given, and commits state and receipt in one step. Three layers are kept
+// apart. The decision is a pure function from a head, a command and a time to the next head or a refusal.
+// The execution loads, replays, commits and reads back. The store's answers are only observations, and
+// never replace a decision.
 //
-// Two shapes of head exist (docs/coordination.md). The coordination head
-// loopx_coordination_head_v1 holds counters and receipts itself and names the store that
-// may act on it. The projection head of real stores holds Todo records and leases; its
-// authority revision is the cursor, a Todo's revision is the number of transactions that
-// touched it since it was created, and receipts live in the transactions.
+// A head has one of two shapes (docs/coordination.md). A coordination head, loopx_coordination_head_v1,
+// holds its own counters and receipts, and names the store that may act on it. A projection head, which
+// real stores have, holds Todo records and leases. Its authority revision is the cursor, a Todo's
+// revision is the number of transactions that changed it since it was created, and its receipts are in
+// the transactions.
 //
-// Three numbers, three domains: the provider revision belongs to a store, the authority
-// revision counts a Goal's commits, the lease epoch counts the leases of one Todo. That
-// two of them are equal means nothing.
+// Three counters are unrelated, even when their values are equal. The provider revision belongs to a
+// store, the authority revision counts a Goal's commits, and the lease epoch counts the leases of one
+// Todo.
 package coordination

@@ -10,17 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// DefaultBudget is how often a command is decided anew when others commit in between.
+// DefaultBudget is how many attempts a command gets when other writers keep committing first.
 const DefaultBudget = 64
 
-// Authority applies commands to one Goal in one store. Its clock is the only judge of
-// time. It may be used by several goroutines, and several may share a store.
+// Authority applies commands to one Goal in one store. Clock is its only source of time. It is safe for
+// concurrent use, and several Authority values may share a store.
 type Authority struct {
 	Store authority.Store
 	Clock func() time.Time
-	// Grace is how long after its end a lease still cannot be reclaimed.
+	// Grace is how long after its expiry a lease still cannot be reclaimed.
 	Grace time.Duration
-	// Budget is how many heads a command may be decided on; zero is DefaultBudget.
+	// Budget is the maximum number of attempts for a command; zero means DefaultBudget.
 	Budget int
 	// Delegates are the agents that may override a claim with a stated reason.
 	Delegates []string
@@ -28,32 +28,32 @@ type Authority struct {
 	revisionCounter revisionCounter
 }
 
-// Result is what a command got.
+// Result is the outcome of a command.
 type Result struct {
 	Outcome Outcome
 	// Refusal is set unless the command was applied, now or before.
 	Refusal *Refusal
-	// Receipt and its text as the store holds it, of a command that was applied.
+	// Receipt and ReceiptText are the parsed and the stored receipt of an applied command.
 	Receipt     Receipt
 	ReceiptText authority.Canonical
-	// ObservedRevision is the authority revision of the head that was looked at last.
+	// ObservedRevision is the authority revision of the last head that was read.
 	ObservedRevision int64
-	// Authorization says of a replayed receipt what its lease is worth now: active,
-	// expired or superseded; empty when the receipt gave no lease.
+	// Authorization is the current status of a replayed receipt's lease: active, expired or superseded.
+	// It is empty if the receipt has no lease.
 	Authorization string
-	// Attempts is how many heads the command was decided on.
+	// Attempts is how many times the command was tried, each time on a newly loaded head.
 	Attempts int
-	// Err is the cause of a failure that the store gave.
+	// Err is the store's error, if one caused the failure.
 	Err error
 }
 
-// operation is a command on its way through the one order that holds for all.
+// operation is a command as run executes it: its id, its request digest and its decision function.
 type operation struct {
 	id, digest string
 	decide     func(ctx context.Context, head authority.Head) (Step, error)
 }
 
-// Upgrade commits UpgradeHead. The identity the operator named must be the store's.
+// Upgrade commits the result of UpgradeHead. The identity in the request must be the store's.
 func (a *Authority) Upgrade(ctx context.Context, r UpgradeRequest) Result {
 	return a.run(ctx, operation{r.OperationID, r.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
 		if err := a.checkStoreIdentity(ctx, r.Store); err != nil {
@@ -63,7 +63,7 @@ func (a *Authority) Upgrade(ctx context.Context, r UpgradeRequest) Result {
 	}})
 }
 
-// Rebind commits Rebind. The identity the request names must be the store's.
+// Rebind commits the result of the function Rebind. The identity in the request must be the store's.
 func (a *Authority) Rebind(ctx context.Context, r RebindRequest) Result {
 	return a.run(ctx, operation{r.OperationID, r.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
 		if err := a.checkStoreIdentity(ctx, r.Store); err != nil {
@@ -81,8 +81,8 @@ func (a *Authority) checkStoreIdentity(ctx context.Context, named authority.Iden
 	return err
 }
 
-// run takes a command through load, replay, decision and one commit, again while others
-// move the head and the target still stands as the command needs it.
+// run loads the head, replays or decides the command, and commits. It tries again if another writer
+// committed first, until the command is applied or refused or the budget is spent.
 func (a *Authority) run(ctx context.Context, op operation) Result {
 	budget := a.Budget
 	if budget <= 0 {
@@ -98,7 +98,7 @@ func (a *Authority) run(ctx context.Context, op operation) Result {
 	return result.refuse(failed(ReasonBudget, "other agents committed first on every try; nothing was written"), nil)
 }
 
-// attempt decides on one head. It reports whether the result stands.
+// attempt tries the command on the current head. It reports whether the result is final.
 func (a *Authority) attempt(ctx context.Context, op operation, result *Result) bool {
 	head, err := a.Store.Load(ctx)
 	if err != nil {
@@ -122,7 +122,7 @@ func (a *Authority) attempt(ctx context.Context, op operation, result *Result) b
 	return a.resolveCommitError(ctx, op, head, err, result)
 }
 
-// verifyCommit proves what was written: an acknowledged commit whose receipt is not there is no success.
+// verifyCommit reads the receipt back. An acknowledged commit whose receipt is missing is a failure.
 func (a *Authority) verifyCommit(ctx context.Context, op operation, step Step, result *Result) bool {
 	stored, err := a.Store.Receipt(ctx, op.id)
 	switch {
@@ -137,8 +137,8 @@ func (a *Authority) verifyCommit(ctx context.Context, op operation, step Step, r
 	return true
 }
 
-// resolveCommitError finds out what became of a commit that was not acknowledged: the receipt has the
-// first word, then the head.
+// resolveCommitError finds out what happened to a commit that was not acknowledged, first from the
+// receipt and then from the head. It reports whether the result is final.
 func (a *Authority) resolveCommitError(ctx context.Context, op operation, before authority.Head, cause error, result *Result) bool {
 	if !errors.Is(cause, authority.ErrConflict) && !errors.Is(cause, authority.ErrAmbiguous) {
 		reason := ReasonUnproved
@@ -163,7 +163,7 @@ func (a *Authority) resolveCommitError(ctx context.Context, op operation, before
 	return false
 }
 
-// replay answers from the receipt that stands under the operation id, if one does.
+// replay sets the result from the receipt stored under the operation id. It returns false if the id is unused.
 func (a *Authority) replay(ctx context.Context, op operation, head authority.Head, outcome Outcome, result *Result) bool {
 	stored, err := a.Store.Receipt(ctx, op.id)
 	var text authority.Canonical
@@ -175,7 +175,7 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 			return true
 		}
 	case errors.Is(err, authority.ErrMissing):
-		// A head that came into its store as the first transaction brought its receipts along.
+		// A head that was imported as a store's first transaction has its earlier receipts in its own index.
 		if text, found = findIndexedReceipt(head.Projection, op.id); !found {
 			return false
 		}
@@ -184,7 +184,7 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 		return true
 	}
 	if stored.Cursor > head.Cursor {
-		// Committed since the head was read: what its lease is worth now is for a newer head to say.
+		// The operation was committed after the head was read, so its lease's status needs a newer head.
 		if newer, err := a.Store.Load(ctx); err == nil {
 			head, result.ObservedRevision = newer, observedRevision(newer)
 		}
@@ -202,19 +202,19 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 	return true
 }
 
-// findIndexedReceipt finds a receipt in the index of a coordination head.
+// findIndexedReceipt looks up a receipt in the index of a coordination head.
 func findIndexedReceipt(projection authority.Canonical, operation string) (authority.Canonical, bool) {
 	entry := canonical.MapOf(canonical.MapOf(projection)["receipt_index"])[operation]
 	text := canonical.MapOf(entry)["original_receipt"]
 	return text, text != nil
 }
 
-// refuse keeps what was learnt and says why it ends here.
+// refuse returns a refused Result that keeps r's observed revision and number of attempts.
 func (r Result) refuse(refusal *Refusal, cause error) Result {
 	return Result{Outcome: refusal.Outcome, Refusal: refusal, ObservedRevision: r.ObservedRevision, Attempts: r.Attempts, Err: cause}
 }
 
-// readFailure turns a store's answer to a read into a failure. Missing is not unavailable.
+// readFailure turns a store's read error into a failure. It distinguishes a missing store from an unavailable one.
 func readFailure(err error) *Refusal {
 	switch {
 	case errors.Is(err, authority.ErrMissing):
@@ -225,7 +225,7 @@ func readFailure(err error) *Refusal {
 	return failed(ReasonStoreRefused, "the store refused to be read")
 }
 
-// asRefusal sorts what a decision ended with.
+// asRefusal converts a decision's error to a Refusal.
 func asRefusal(err error) *Refusal {
 	var refusal *Refusal
 	var head *HeadError
@@ -242,7 +242,7 @@ func asRefusal(err error) *Refusal {
 	return readFailure(err)
 }
 
-// storeCause keeps an error that is a store's and drops those that became a refusal.
+// storeCause returns err if it came from the store, and nil if it is a *Refusal or a *HeadError.
 func storeCause(err error) error {
 	var refusal *Refusal
 	var head *HeadError

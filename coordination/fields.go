@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Members of a Todo record that a typed update may set, by kind. The rest belongs to the
-// commands: who sets a status, a claim or a completion by hand goes around its lease.
+// The members of a Todo record that an update may set, by type. Only the dedicated commands change the
+// others, because setting a claim or a completion directly would bypass the lease.
 var (
 	textMembers = strings.Fields(`text title priority role status task_class action_kind task_domain capability_binding_ref
 		task_repository continuation_policy bound_agent blocks_agent unblocks_todo_id resume_when target_key cadence
@@ -17,10 +17,10 @@ var (
 	listMembers   = strings.Fields("required_write_scopes required_capabilities target_capabilities explore_result_node_refs excluded_agents")
 	flagMembers   = strings.Fields("goal_bound global_gate")
 	objectMembers = strings.Fields("decision_scope required_decision_scopes")
-	fixedMembers  = strings.Fields("text role status") // never cleared
+	fixedMembers  = strings.Fields("text role status") // may not be cleared
 )
 
-// allowedValues are the values of members that have only a few.
+// allowedValues lists the values of the members that are enumerations.
 var allowedValues = map[string][]string{
 	"role":   {"agent", "user"},
 	"status": {statusOpen, "blocked", "deferred"},
@@ -28,8 +28,8 @@ var allowedValues = map[string][]string{
 		"blocker"},
 }
 
-// update sets and clears members of a record. A value of the wrong kind, an unknown name
-// and a name that a command owns are refused.
+// update sets and clears members of a record. It refuses a value of the wrong type, an unknown member,
+// and a member that only a dedicated command may change.
 func (p *projection) update(o object, change patch) *Refusal {
 	for key, value := range change.set {
 		if !slices.Contains(p.fields, key) || !isValidValue(key, value) || key == "role" && !change.create {
@@ -57,7 +57,7 @@ func (p *projection) update(o object, change patch) *Refusal {
 	return nil
 }
 
-// isValidValue reports whether a value is of the kind that a member holds.
+// isValidValue reports whether a value has the type that the member requires.
 func isValidValue(key string, value []byte) bool {
 	switch {
 	case allowedValues[key] != nil:

@@ -9,9 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Findings are what stands against moving a head of either shape: what breaks its rules. A
-// coordination head names the store that may act on it, so it is held against the one that it
-// is in. Todos are named by id only.
+// Findings returns the rule violations that block the migration of a head of either shape. A coordination
+// head names the store that may act on it, which must be the given store. Todos are named only by id.
 func Findings(projection authority.Canonical, goal string, store authority.Identity) []head.Finding {
 	if !isCoordinationHead(projection) {
 		return head.Findings(projection, goal)
@@ -38,7 +37,7 @@ func Findings(projection authority.Canonical, goal string, store authority.Ident
 	return found
 }
 
-// OpenWork are the findings of leases that stand, in a head of either shape.
+// OpenWork returns a finding for each unreleased lease in a head of either shape.
 func OpenWork(projection authority.Canonical, now time.Time) []head.Finding {
 	if !isCoordinationHead(projection) {
 		return head.OpenWork(projection, now)
@@ -65,22 +64,22 @@ func (h *CoordinationHead) openWork(now time.Time) []head.Finding {
 	return found
 }
 
-// isCoordinationHead reports whether a head is one of the reference implementation.
+// isCoordinationHead reports whether a head has a schema of LoopX's reference implementation.
 func isCoordinationHead(projection authority.Canonical) bool {
 	schema := canonical.Text(canonical.Member(projection, "schema_version"))
 	return schema == SchemaV0 || schema == SchemaV1
 }
 
-// Mode is how a Goal hands work over.
+// Mode is a Goal's handoff mode: whether agents claim Todos, lease them, or may do either.
 type Mode string
 
-// The handoff modes, spelled as LoopX spells them.
+// The handoff modes, with LoopX's names.
 const (
-	// LegacyMode allows both ways of taking work. It is the default.
+	// LegacyMode allows both claims and leases. It is the default.
 	LegacyMode Mode = "legacy"
-	// SoftClaim knows claims only: no lease is acquired, renewed or transferred.
+	// SoftClaim allows only claims: no lease is acquired, renewed or transferred.
 	SoftClaim Mode = "soft_claim"
-	// HardLease lets nobody change a claim or retire a Todo without its active lease.
+	// HardLease requires a Todo's active lease in order to change its claim or to finish it.
 	HardLease Mode = "hard_lease"
 )
 

@@ -17,21 +17,21 @@ const (
 
 const retainAll = "retain_all_v0"
 
-// What a completion says about what follows.
+// The values of completion_continuation, which says what follows a completed Todo.
 const (
 	noFollowup = "no_followup"
 	successor  = "successor"
 	activeGoal = "active_goal"
 )
 
-// CoordinationHead is a head of schema v1, or v0 where Binding is empty.
+// CoordinationHead is a parsed head of schema v1 or v0. A v0 head has no Binding.
 type CoordinationHead struct {
 	Schema            string
 	GoalID            string
 	Binding           authority.Identity // the store that may act on it
 	AuthorityRevision int64
 	Todos             map[string]CoordinationTodo
-	Leases            map[string]Lease // by Todo id; one that was released or retired is gone
+	Leases            map[string]Lease // by Todo id; a lease is removed when it ends
 	Receipts          map[string]authority.Canonical
 	parsed            map[string]Receipt
 }
@@ -40,31 +40,30 @@ type CoordinationHead struct {
 type CoordinationTodo struct {
 	Revision       int64
 	Done           bool
-	ClaimedBy      string // empty when free
+	ClaimedBy      string // empty if unclaimed
 	Eligibility    Eligibility
 	Repository     string
 	CodeRevision   string
-	LastLeaseEpoch int64 // the watermark: no lease has a higher epoch
+	LastLeaseEpoch int64 // the highest epoch that any of its leases has had
 
-	Continuation string   // when done
-	Successors   []string // when done
+	Continuation string   // set once it is done
+	Successors   []string // set once it is done
 	Evidence     *Evidence
 }
 
-// Eligibility says who may take a Todo, and whether anything is in the way. Its revisions
-// and digest are tokens: content never changes under an old one.
+// Eligibility says who may take a Todo, and whether anything blocks it. Its revisions and digest are
+// precondition tokens: they change whenever the content that they stand for changes.
 type Eligibility struct {
 	AuthorizationRevision int64
 	AuthorizationDigest   string // "sha256:" and hex
 	AllowedAgents         []string
 	DependenciesSatisfied bool
 	DependencyRevision    int64
-	GatesOpen             bool // open: nothing holds the Todo back
+	GatesOpen             bool // true if no gate blocks the Todo
 	GateRevision          int64
 }
 
-// ParseCoordinationHead reads a head of schema v0 or v1 and holds it against its rules.
-// The error is a *HeadError.
+// ParseCoordinationHead parses and validates a head of schema v0 or v1. The error is a *HeadError.
 func ParseCoordinationHead(text authority.Canonical) (*CoordinationHead, error) {
 	f := newFieldReader("", text)
 	h := &CoordinationHead{}
@@ -172,7 +171,7 @@ func (h *CoordinationHead) readReceipts(f *fieldReader) {
 	}
 }
 
-// checkConsistency holds the parts of a head against each other.
+// checkConsistency checks that the head's Todos, leases and receipts agree with each other.
 func (h *CoordinationHead) checkConsistency() *HeadError {
 	for id, lease := range h.Leases {
 		todo, known := h.Todos[id]
@@ -204,7 +203,7 @@ func (h *CoordinationHead) checkConsistency() *HeadError {
 	return nil
 }
 
-// Canonical spells the head. A head that was read and not changed gets its bytes back.
+// Canonical returns the head as canonical JSON. For an unchanged head, these are the bytes that were parsed.
 func (h *CoordinationHead) Canonical() authority.Canonical {
 	todos, leases, receipts := object{}, object{}, object{}
 	for id, todo := range h.Todos {
@@ -255,7 +254,7 @@ func (l Lease) encode() []byte {
 		"expires_at": jsonString(string(l.ExpiresAt)), "write_scopes": canonical.ListOfTexts(l.Scopes)}.Spell()
 }
 
-// addReceipt writes a receipt into the index and advances the Goal's counter to it.
+// addReceipt adds a receipt to the index, and advances the authority revision to the receipt's.
 func (h *CoordinationHead) addReceipt(r Receipt) authority.Canonical {
 	text := r.Canonical()
 	h.AuthorityRevision = r.AuthorityRevision
@@ -263,7 +262,7 @@ func (h *CoordinationHead) addReceipt(r Receipt) authority.Canonical {
 	return text
 }
 
-// sortedReceipts returns the receipts by authority revision.
+// sortedReceipts returns the receipts in order of authority revision.
 func (h *CoordinationHead) sortedReceipts() []Receipt {
 	return slices.SortedFunc(maps.Values(h.parsed), func(a, b Receipt) int { return int(a.AuthorityRevision - b.AuthorityRevision) })
 }
@@ -275,8 +274,8 @@ func isRepository(s string) bool {
 
 func isCodeRevision(s string) bool { return codePattern.MatchString(s) && !drivePattern.MatchString(s) }
 
-// isScope accepts a write scope by LoopX's rules: relative, at most 160 characters, no
-// climbing, no blanks.
+// isScope reports whether s is a write scope by LoopX's rules: relative, at most 160 bytes, and without
+// ".." segments or blanks.
 func isScope(s string) bool {
 	return s != "" && len(s) <= 160 && !strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "~") && !hasParentSegment(s) &&
 		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '<' || r == '>' || r == 0x7f })

@@ -59,7 +59,7 @@ func (h *CoordinationHead) claimedTodoIDs() []string {
 	return ids
 }
 
-// applyPatch changes the head in place, which the caller read for this command alone.
+// applyPatch changes the head in place. That is safe because the caller parsed it for this command alone.
 func (h *CoordinationHead) applyPatch(p patch) (Step, error) {
 	if p.mode != "" || p.archive || p.supersededBy != "" || p.released != nil {
 		return Step{}, rejected(ReasonShape, "type", "a coordination head has no place for that")
@@ -100,8 +100,8 @@ func (h *CoordinationHead) applyPatch(p patch) (Step, error) {
 	return Step{Projection: h.Canonical(), Events: commandEvent(h.GoalID, r, touched), Receipts: canonical.List(text), Receipt: r}, nil
 }
 
-// completeTodo marks a Todo done and creates its successors, which start open, free, at
-// revision 0 and with the context of their parent.
+// completeTodo marks a Todo done and creates its successors. They start open and unclaimed at revision 0,
+// with their parent's eligibility, repository and code revision.
 func (h *CoordinationHead) completeTodo(todo *CoordinationTodo, c completion) (created []string) {
 	todo.Done, todo.ClaimedBy = true, ""
 	todo.Continuation, todo.Successors, todo.Evidence = c.continuation, c.successors, c.evidence
@@ -112,8 +112,8 @@ func (h *CoordinationHead) completeTodo(todo *CoordinationTodo, c completion) (c
 	return created
 }
 
-// update sets the members that a coordination head has. New content under an old token
-// is refused: whoever named the token would be told that nothing changed.
+// update sets the members of a coordination head's Todo. It refuses new content under an old token,
+// because a caller who states that token would wrongly conclude that nothing changed.
 func (t *CoordinationTodo) update(p patch) *Refusal {
 	if len(p.clear) > 0 {
 		return rejected(ReasonInvalid, "clear", "a Todo of a coordination head has nothing that may be absent")
@@ -141,7 +141,8 @@ func (t *CoordinationTodo) update(p patch) *Refusal {
 	return nil
 }
 
-// findReusedToken names the token that stands for other content than before, or moves backwards.
+// findReusedToken returns the name of a token that did not change together with its content, or that went
+// backwards. It returns "" if there is none.
 func (e Eligibility) findReusedToken(next Eligibility) string {
 	sameAgents := slices.Equal(e.AllowedAgents, next.AllowedAgents)
 	sameDigest := e.AuthorizationDigest == next.AuthorizationDigest
@@ -158,8 +159,8 @@ func (e Eligibility) findReusedToken(next Eligibility) string {
 	return ""
 }
 
-// isRevisionInconsistent reports whether a revision did not follow its content: it must grow when the
-// content changes, and must not when it does not.
+// isRevisionInconsistent reports whether a revision breaks the rule that it grows if the content changes,
+// and stays the same otherwise.
 func isRevisionInconsistent(before, after int64, same bool) bool {
 	if same {
 		return after != before

@@ -12,10 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// revisionCounter counts, for a projection head, how often each Todo was touched. The record
-// contract has no place for a revision, and every transaction names its targets; so the
-// history itself is the counter, and it survives every migration byte for byte. What was
-// counted is kept, so that only the first command of a process reads from the beginning.
+// revisionCounter computes the Todo revisions of a projection head, by counting the transactions that
+// changed each Todo. A record has no field for a revision, but every transaction names its targets, and
+// the history survives every migration byte for byte. The counts are cached, so that only a process's
+// first command reads the whole history.
 type revisionCounter struct {
 	mu     sync.Mutex
 	cursor authority.Cursor
@@ -26,15 +26,15 @@ type revisionCounter struct {
 // scanPageSize is how many transactions are read at once.
 const scanPageSize = 256
 
-// countThrough counts through a head and returns the counts as they are then.
+// countThrough counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
 func (x *revisionCounter) countThrough(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.count == nil {
 		x.count = map[string]int64{}
 	}
-	// A head behind what was counted is one that others have moved since: its commit will
-	// be a conflict, and then it is decided again.
+	// The head may be older than the counts, if others have committed since. The command's commit then
+	// conflicts, and it is decided again.
 	for x.cursor < head.Cursor {
 		page, err := store.Scan(ctx, x.cursor, int(min(scanPageSize, head.Cursor-x.cursor)))
 		if err != nil {
@@ -51,7 +51,7 @@ func (x *revisionCounter) countThrough(ctx context.Context, store authority.Read
 	return func(id string) int64 { return counted[id] }, nil
 }
 
-// add counts one transaction. The one that brings a Todo in leaves it at revision 0.
+// add counts one transaction. The transaction that creates a Todo leaves it at revision 0.
 func (x *revisionCounter) add(row authority.Transaction) {
 	touched, told := eventTargets(row.Events)
 	if !told || row.Cursor == 1 {
@@ -67,8 +67,8 @@ func (x *revisionCounter) add(row authority.Transaction) {
 	x.cursor, x.state = row.Cursor, row.Projection
 }
 
-// eventTargets reads which Todos the events of a transaction name; told is false when one
-// event names none, as those of LoopX's imports and promotions.
+// eventTargets returns the Todos that a transaction's events name. told is false if there is no event, or
+// if one has no list of targets, as in LoopX's imports and promotions.
 func eventTargets(events authority.Canonical) (touched map[string]bool, told bool) {
 	touched = map[string]bool{}
 	for event := range canonical.Elements(events) {
@@ -86,7 +86,7 @@ func eventTargets(events authority.Canonical) (touched map[string]bool, told boo
 	return touched, told
 }
 
-// changedTodoIDs names the Todos whose record or lease differs between two projections.
+// changedTodoIDs returns the Todos whose record or lease differs between two projections.
 func changedTodoIDs(before, after authority.Canonical) map[string]bool {
 	touched := map[string]bool{}
 	for _, key := range []string{"todos", "leases"} {

@@ -8,21 +8,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// patch is what a decision changes: one Todo, its lease, the counters. What a shape has no
-// place for, it refuses.
+// patch is the change that a decision makes to one Todo, its lease and the counters. A head refuses a
+// patch that its shape cannot store.
 type patch struct {
 	todo     string
 	create   bool
-	claim    *string // nil leaves the claim, empty frees it
-	lease    *Lease  // a lease that is minted or moved
-	ttl      int64   // of a lease that is minted, in seconds; 0 moves one
-	endLease bool    // the lease that stands ends
+	claim    *string // nil keeps the claim; "" removes it
+	lease    *Lease  // a new or renewed lease
+	ttl      int64   // duration of a new lease, in seconds; 0 for a renewal
+	endLease bool    // end the current lease
 	done     *completion
 	set      object
 	clear    []string
-	receipt  Receipt // its revisions are the shape's to fill in
+	receipt  Receipt // applyPatch fills in its revisions
 
-	released     *Lease // a key minted, checked and released at once
+	released     *Lease // a lease that is acquired and released in the same commit
 	archive      bool
 	supersededBy string
 	mode         Mode
@@ -42,7 +42,7 @@ type mutation struct {
 	text   []byte
 }
 
-// applyPatch gives the next projection, with the event that LoopX's mutation commits carry.
+// applyPatch returns the next projection, with the same event as LoopX's own mutation commits.
 func (p *projection) applyPatch(change patch) (Step, error) {
 	if change.mode != "" {
 		return p.switchMode(change), nil
@@ -65,7 +65,7 @@ func (p *projection) applyPatch(change patch) (Step, error) {
 	return p.buildStep(change, mutations), nil
 }
 
-// buildStep puts the head together again and says what changed.
+// buildStep encodes the changed head, with the event that lists the mutations and the receipt.
 func (p *projection) buildStep(change patch, mutations []mutation) Step {
 	text := p.Spell()
 
@@ -105,7 +105,7 @@ func (p *projection) putTodo(id string, o object) mutation {
 	return mutation{"todo_upsert", "todo", id, text}
 }
 
-// patchTodo changes the record; nil when the change does not touch it.
+// patchTodo changes the Todo's record. It returns nil if the patch does not affect it.
 func (p *projection) patchTodo(change patch) (*mutation, error) {
 	o, now := p.Todos.Of(change.todo), jsonString(string(change.receipt.AppliedAt))
 	touched := change.create || change.claim != nil || change.done != nil || change.archive || change.supersededBy != "" || change.set != nil
@@ -139,8 +139,8 @@ func (p *projection) patchTodo(change patch) (*mutation, error) {
 	return &m, nil
 }
 
-// dropUndeclaredFields drops what the contract that the head declares has no name for: an older
-// LoopX's head stays readable to that LoopX.
+// dropUndeclaredFields removes the fields that the head's record contract does not list, so that an older
+// LoopX can still read its own head.
 func (p *projection) dropUndeclaredFields(o object) object {
 	for key := range o {
 		if !slices.Contains(p.fields, key) {
@@ -166,7 +166,7 @@ func markRecordDone(o object, c completion, now []byte) {
 	}
 }
 
-// newSuccessorRecord is a new Todo with the context of its parent: open, free, unscheduled.
+// newSuccessorRecord returns a new Todo that inherits its parent's context, and is open, unclaimed and unscheduled.
 func (p *projection) newSuccessorRecord(parent, id string, r Receipt) object {
 	o := p.Todos.Of(parent).Pick("schema_version", "role", "text", "title", "priority", "source_section", "task_class", "action_kind",
 		"task_domain", "capability_binding_ref", "task_repository", "continuation_policy", "required_write_scopes",
@@ -176,7 +176,7 @@ func (p *projection) newSuccessorRecord(parent, id string, r Receipt) object {
 	return p.dropUndeclaredFields(o)
 }
 
-// newTodoRecord is a new record of the kind that the head declares.
+// newTodoRecord returns an empty Todo in the record schema that the head declares.
 func (p *projection) newTodoRecord(id, creator string) object {
 	o := object{"schema_version": jsonString(head.ItemNative), "todo_id": jsonString(id), "status": jsonString(statusOpen), "done": jsonBool(false),
 		"archive_state": jsonString("active"), "created_by": jsonString(creator)}
@@ -186,9 +186,9 @@ func (p *projection) newTodoRecord(id, creator string) object {
 	return o
 }
 
-// patchLease writes the lease record as LoopX counts: a new lease has version and epoch
-// plus one, a renewal a new version only, a release neither; what was released stays,
-// with the end it had. Nil when the change does not touch it.
+// patchLease returns the changed lease record, or nil if the patch does not affect it. It counts as LoopX
+// does: a new lease increments version and epoch, a renewal only the version, and a release neither. A
+// released lease stays in the head, with its expiry time.
 func (p *projection) patchLease(change patch) []byte {
 	o, now := p.Leases.Of(change.todo), jsonString(string(change.receipt.AppliedAt))
 	version, _ := canonical.Integer(o["version"])

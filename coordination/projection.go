@@ -18,12 +18,12 @@ type projection struct {
 	head.Head
 	text      authority.Canonical
 	cursor    authority.Cursor
-	fields    []string // names a record may have: the contract the head declares
+	fields    []string // the record fields that the head's contract allows
 	revisions func(id string) int64
 }
 
-// readProjection takes a projection head apart and holds it against its own words: ids
-// unique and in order, each lease with its Todo, the read model right.
+// readProjection parses a projection head and checks its consistency: ids are unique and sorted, each
+// lease has a Todo, and the read model matches the records.
 func readProjection(from authority.Head) (*projection, error) {
 	p := &projection{Head: head.Of(from.Projection), text: from.Projection, cursor: from.Cursor}
 	p.fields = canonical.Texts(canonical.Member(p.Members["todo_read_model"], "contract_fields"))
@@ -53,7 +53,7 @@ func readProjection(from authority.Head) (*projection, error) {
 	return p, nil
 }
 
-// checkLease holds a lease record against what is counted on here.
+// checkLease validates the fields of a lease record that this package relies on.
 func checkLease(r head.Record) *HeadError {
 	o := canonical.MapOf(r.Text)
 	path := "leases/" + r.TodoID + "/"
@@ -87,7 +87,7 @@ const (
 	leaseReleased = "released"
 )
 
-// projectionLease reads a lease record; one that was released is none.
+// projectionLease parses a lease record. It returns the zero Lease for a released one.
 func projectionLease(o object) Lease {
 	if o.Text("status") != leaseActive {
 		return Lease{}
@@ -96,7 +96,7 @@ func projectionLease(o object) Lease {
 		ExpiresAt: Instant(o.Text("expires_at")), Scopes: canonical.Texts(o["write_scopes"])}
 }
 
-// epochOf is the generation of a lease record: 1 when an old one does not say, 0 without a record.
+// epochOf returns a lease record's epoch: 1 if an old record has none, and 0 if there is no record.
 func epochOf(o object) int64 {
 	if len(o) == 0 {
 		return 0
@@ -167,8 +167,8 @@ func (p *projection) todo(id string) (Todo, bool) {
 
 const userGate = "user_gate"
 
-// checkDependencies says whether what the Todo waits for has come, and from which facts. As in
-// LoopX only the wait for another Todo keeps agents from taking it.
+// checkDependencies reports whether the Todo's resume condition is met, and the facts that decide it. As
+// in LoopX, only waiting for another Todo keeps agents from taking it.
 func (p *projection) checkDependencies(o object) (met bool, facts []byte) {
 	condition := o.Text("resume_when")
 	if condition == "" {
@@ -183,11 +183,11 @@ func (p *projection) checkDependencies(o object) (met bool, facts []byte) {
 	return true, told.Spell()
 }
 
-// gate is what holds a Todo back: another Todo, for one agent or for all.
+// gate is a user gate or a missing decision that concerns a Todo. If agent is set, it applies only to that agent.
 type gate struct{ id, agent string }
 
-// gatesOf finds the open gates before a Todo, in front of which LoopX gives leases all the same: user gates that block everything, this
-// Todo or one agent, and decisions that it requires and nobody has approved.
+// gatesOf returns the open gates of a Todo: user gates that block everything, this Todo or one agent, and
+// required decisions that nobody has approved. LoopX grants leases despite them.
 func (p *projection) gatesOf(id string, o object) []gate {
 	var gates []gate
 	approved := map[string]bool{}
@@ -214,7 +214,7 @@ func (p *projection) gatesOf(id string, o object) []gate {
 	return gates
 }
 
-// approvedScopes lists the decision scopes that a Todo says were approved.
+// approvedScopes returns the decision scopes that a Todo records as approved.
 func approvedScopes(o object) []string {
 	var scopes []string
 	if o.Text("decision_outcome") == "approve" && o["decision_scope"] != nil {

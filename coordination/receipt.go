@@ -14,8 +14,7 @@ const ReceiptSchema = "loopx_authority_receipt_v0"
 // Verb is the type of a command.
 type Verb string
 
-// The commands. The first five are LoopX's own; the rest are what workloads and
-// migrations need beside them.
+// The commands. The first five are LoopX's own; the others are for workloads and migrations.
 const (
 	ClaimWork      Verb = "claim_work"
 	RenewWork      Verb = "renew_work"
@@ -44,8 +43,7 @@ func (a *Actor) read(f *fieldReader) {
 	a.DeviceID = f.text("device_id", devicePattern.MatchString)
 }
 
-// Receipt is the proof that a command was applied. Fields that do not belong to its
-// command are zero.
+// Receipt records that a command was applied. Fields that do not apply to its command are zero.
 type Receipt struct {
 	OperationID       string
 	RequestDigest     string // "sha256:" and hex
@@ -60,7 +58,7 @@ type Receipt struct {
 	LeaseEpoch int64
 	ExpiresAt  Instant
 
-	SupersededOwner string // reclaim: whose lease had expired
+	SupersededOwner string // reclaim: the holder of the expired lease
 	SupersededEpoch int64
 
 	Continuation string   // complete: no_followup, successor, active_goal
@@ -78,10 +76,10 @@ type Receipt struct {
 	ManifestDigest           string // "sha256:" and hex
 }
 
-// receiptPart is a group of a receipt's members that belong together.
+// receiptPart is a group of receipt members that appear together.
 type receiptPart struct {
 	name   string
-	key    string // its presence means that the part is there
+	key    string // the member whose presence shows that the part is present
 	read   func(*Receipt, *fieldReader)
 	encode func(*Receipt, object)
 }
@@ -145,7 +143,7 @@ var receiptParts = []receiptPart{
 	}},
 }
 
-// receiptRules is which parts the receipt of a command must and may have.
+// receiptRules lists the required and optional parts of each command's receipt.
 var receiptRules = map[Verb]struct{ must, may string }{
 	ClaimWork:      {"todo", "lease expiry"}, // a claim in mode soft_claim has no lease
 	RenewWork:      {"todo lease expiry", ""},
@@ -162,8 +160,7 @@ var receiptRules = map[Verb]struct{ must, may string }{
 	RebindVerb:     {"binding migration", ""},
 }
 
-// ParseReceipt reads a receipt: a closed set of members, those of its command. The error
-// is a *HeadError.
+// ParseReceipt parses a receipt, and refuses any member that its command does not have. The error is a *HeadError.
 func ParseReceipt(text authority.Canonical) (Receipt, error) {
 	r, fault := readReceipt("", text)
 	if fault != nil {
@@ -195,7 +192,7 @@ func readReceipt(path string, text []byte) (Receipt, *HeadError) {
 	return r, f.close()
 }
 
-// Canonical spells the receipt.
+// Canonical returns the receipt as canonical JSON.
 func (r Receipt) Canonical() authority.Canonical {
 	o := object{
 		"schema_version": jsonString(ReceiptSchema), "operation_id": jsonString(r.OperationID), "request_digest": jsonString(r.RequestDigest),
@@ -213,7 +210,7 @@ func (r Receipt) Canonical() authority.Canonical {
 	return o.Spell()
 }
 
-// Evidence points to what a completion rests on. The body stays where it is.
+// Evidence refers to the artifact that supports a completion. The artifact itself is not stored here.
 type Evidence struct {
 	Pointer      string // artifact://public/ID or artifact://private/ID
 	Digest       string // "sha256:" and hex
@@ -233,7 +230,8 @@ func (e *Evidence) encode() []byte {
 	return object{"pointer": jsonString(e.Pointer), "digest": jsonString(e.Digest), "privacy_class": jsonString(e.PrivacyClass)}.Spell()
 }
 
-// findReceipt finds the one receipt of ours in what a store holds under an operation id.
+// findReceipt returns the element of a commit's receipts that has ReceiptSchema. found is false unless
+// there is exactly one.
 func findReceipt(receipts authority.Canonical) (text authority.Canonical, found bool) {
 	for element := range canonical.Elements(receipts) {
 		if canonical.MapOf(element).Text("schema_version") != ReceiptSchema {

@@ -8,18 +8,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// HeadError refuses a head that breaks the rules of its shape. Nothing of it is guessed.
+// HeadError means that a head breaks the rules of its shape. No part of such a head is used.
 type HeadError struct {
 	Reason Reason // head_corruption, head_schema_unknown, head_schema_migration_required
 	Path   string // the member at fault, keys joined by "/"
-	Detail string // one clause, without a value of the head
+	Detail string // a short explanation, with no value from the head
 }
 
-// Error names reason, place and cause.
+// Error gives the reason, the path and the detail.
 func (e *HeadError) Error() string { return fmt.Sprintf("%s at %s: %s", e.Reason, e.Path, e.Detail) }
 
-// fieldReader reads a closed set of members. The first fault is kept, later reads give zero
-// values, and close names a key that nobody asked for.
+// fieldReader reads a JSON object strictly. It keeps the first error, and close reports any member that was not read.
 type fieldReader struct {
 	path    string
 	members object
@@ -27,7 +26,7 @@ type fieldReader struct {
 	fault   *HeadError
 }
 
-// newFieldReader begins to read an object; anything else is a fault.
+// newFieldReader starts reading an object. Any other JSON value is an error.
 func newFieldReader(path string, value []byte) *fieldReader {
 	f := &fieldReader{path: path, members: canonical.MapOf(value)}
 	if canonical.Kind(value) != canonical.Object {
@@ -46,7 +45,7 @@ func (f *fieldReader) fail(key, detail string) {
 	}
 }
 
-// rawValue returns a member and notes that it is known.
+// rawValue returns a member's JSON, and marks the member as read.
 func (f *fieldReader) rawValue(key string) []byte {
 	f.known = append(f.known, key)
 	return f.members[key]
@@ -72,12 +71,12 @@ func (f *fieldReader) optionalText(key string, ok func(string) bool) string {
 	return f.text(key, ok)
 }
 
-// oneOf reads a required string out of a few.
+// oneOf reads a required string that must be one of words.
 func (f *fieldReader) oneOf(key string, words ...string) string {
 	return f.text(key, func(s string) bool { return slices.Contains(words, s) })
 }
 
-// integer reads a required integer of at least least.
+// integer reads a required integer that is not less than least.
 func (f *fieldReader) integer(key string, least int64) int64 {
 	n, ok := canonical.Integer(f.rawValue(key))
 	if !ok || n < least {
@@ -122,7 +121,7 @@ func (f *fieldReader) texts(key string, ok func(string) bool) []string {
 	return all
 }
 
-// nested reads a required object by its own rules.
+// nested reads a required object with the function read.
 func (f *fieldReader) nested(key string, read func(*fieldReader)) {
 	inner := newFieldReader(f.pathOf(key), f.rawValue(key))
 	read(inner)
@@ -135,7 +134,7 @@ func (f *fieldReader) recordError(fault *HeadError) {
 	}
 }
 
-// close ends the reading: an unknown key is a fault too.
+// close returns the first error. A member that was never read is an error too.
 func (f *fieldReader) close() *HeadError {
 	for key := range f.members {
 		if !slices.Contains(f.known, key) {

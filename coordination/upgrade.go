@@ -8,19 +8,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// Step is what one accepted command changes: the state, and the receipt that proves it.
-// They are committed together or not at all.
+// Step is the result of one accepted command: the new state, its events and its receipt. They are
+// committed together or not at all.
 type Step struct {
 	Projection authority.Canonical
 	Events     authority.Canonical // a list
-	Receipts   authority.Canonical // a list of one: Receipt
+	Receipts   authority.Canonical // a list that holds only Receipt
 	Receipt    Receipt
 }
 
-// CommandEventSchema is the schema of an event that is no mutation of LoopX's own kind.
+// CommandEventSchema is the schema of the events that are not LoopX's own mutation events.
 const CommandEventSchema = "loopx_coordination_command_event_v0"
 
-// commandEvent says what happened, by names and counters only.
+// commandEvent returns the event list of a command. It contains only ids and counters.
 func commandEvent(goal string, r Receipt, targets []string) authority.Canonical {
 	return canonical.List(object{
 		"schema_version": jsonString(CommandEventSchema), "goal_id": jsonString(goal), "operation_id": jsonString(r.OperationID),
@@ -29,8 +29,8 @@ func commandEvent(goal string, r Receipt, targets []string) authority.Canonical 
 	}.Spell())
 }
 
-// UpgradeRequest asks to take a head from schema v0 to v1. Store is the identity that
-// the operator verified; it is never taken from whichever store the head came through.
+// UpgradeRequest asks to upgrade a head from schema v0 to v1. Store is the identity that the operator
+// verified; it is never taken from the store that the head was read from.
 type UpgradeRequest struct {
 	OperationID string
 	Actor       Actor
@@ -38,16 +38,15 @@ type UpgradeRequest struct {
 	Store       authority.Identity
 }
 
-// Digest is the request digest: what the operation asks, without time or retries.
+// Digest returns the request digest, which is the same for every retry.
 func (r UpgradeRequest) Digest() string {
 	return digestText(object{"actor": r.Actor.encode(), "goal_id": jsonString(r.GoalID),
 		"command": object{"type": jsonString(string(UpgradeVerb)), "store_binding": jsonString(string(r.Store))}.Spell()}.Spell())
 }
 
-// UpgradeHead gives the head of schema v1 that follows from a v0 head, bound to the store
-// the operator named. The history is rebuilt from the receipts and must agree with the
-// live claims, else head_corruption. The input is not changed. Errors are *HeadError or
-// *Refusal.
+// UpgradeHead converts a v0 head to schema v1, bound to the store that the operator named. The history is
+// rebuilt from the receipts and must agree with the current claims; otherwise the error is
+// head_corruption. The input is not changed. Errors are *HeadError or *Refusal.
 func UpgradeHead(head authority.Canonical, r UpgradeRequest, at time.Time) (Step, error) {
 	if refusal := checkHeadRequest(r.OperationID, r.Actor, r.Store); refusal != nil {
 		return Step{}, refusal
@@ -81,15 +80,15 @@ type RebindRequest struct {
 	ManifestDigest authority.Digest
 }
 
-// Digest is the request digest: what the operation asks, without time or retries.
+// Digest returns the request digest, which is the same for every retry.
 func (r RebindRequest) Digest() string {
 	return digestText(object{"actor": r.Actor.encode(), "goal_id": jsonString(r.GoalID),
 		"command": object{"type": jsonString(string(RebindVerb)), "store_binding": jsonString(string(r.Store)),
 			"migration_id": jsonString(r.MigrationID), "manifest_digest": jsonString(digestPrefix + r.ManifestDigest.String())}.Spell()}.Spell())
 }
 
-// Rebind gives the head that may act in another store, with a receipt that names the
-// migration and its manifest. Errors are *HeadError or *Refusal.
+// Rebind returns the head bound to another store, with a receipt that names the migration and its
+// manifest. Errors are *HeadError or *Refusal.
 func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, error) {
 	if refusal := checkHeadRequest(r.OperationID, r.Actor, r.Store); refusal != nil {
 		return Step{}, refusal
@@ -127,7 +126,7 @@ func checkHeadRequest(operation string, actor Actor, store authority.Identity) *
 	return nil
 }
 
-// parseHeadOfGoal reads a coordination head of the Goal.
+// parseHeadOfGoal parses a coordination head, and checks that it belongs to the Goal.
 func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, error) {
 	switch canonical.MapOf(head).Text("schema_version") {
 	case SchemaV0, SchemaV1:
@@ -146,7 +145,7 @@ func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, 
 	return h, nil
 }
 
-// checkOperationUnused refuses an operation id that has a receipt already, whatever it was.
+// checkOperationUnused refuses an operation id that already has a receipt.
 func (h *CoordinationHead) checkOperationUnused(operation string) *Refusal {
 	if _, found := h.Receipts[operation]; found {
 		return conflict(ReasonIdentity, "operation_id", "the id belongs to another operation")
@@ -154,15 +153,15 @@ func (h *CoordinationHead) checkOperationUnused(operation string) *Refusal {
 	return nil
 }
 
-// headChangeStep completes a declared transaction on the head itself.
+// headChangeStep adds the receipt of an upgrade or a rebind to the head, and returns the Step.
 func (h *CoordinationHead) headChangeStep(r Receipt, at time.Time) Step {
 	r.AuthorityRevision, r.AppliedAt = h.AuthorityRevision+1, InstantOf(at)
 	text := h.addReceipt(r)
 	return Step{Projection: h.Canonical(), Events: commandEvent(h.GoalID, r, []string{"head"}), Receipts: canonical.List(text), Receipt: r}
 }
 
-// verifyV0History replays the receipts of a v0 head, which are claims only, and holds what they
-// lead to against what stands.
+// verifyV0History replays the receipts of a v0 head, which are all claims, and checks that they lead to
+// its current Todos and leases.
 func (h *CoordinationHead) verifyV0History() *HeadError {
 	last := map[string]Receipt{}
 	for i, r := range h.sortedReceipts() {
@@ -189,7 +188,7 @@ func (h *CoordinationHead) verifyV0History() *HeadError {
 	return nil
 }
 
-// checkTodoAgainstReceipt holds one Todo against the last receipt that speaks of it.
+// checkTodoAgainstReceipt compares one Todo with its last receipt.
 func (h *CoordinationHead) checkTodoAgainstReceipt(id string, todo CoordinationTodo, r Receipt) *HeadError {
 	path, lease := "coordination/todos/"+id, h.Leases[id]
 	if r.OperationID == "" {

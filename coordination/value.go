@@ -28,17 +28,17 @@ func jsonInteger(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 func jsonBool(b bool) []byte { return strconv.AppendBool(nil, b) }
 
-// Instant is a time as a record spells it: RFC 3339 in UTC. The spelling is kept, since
-// records that a command does not touch keep their bytes.
+// Instant is a time as written in a record: RFC 3339 in UTC. It stays a string, so that records that a
+// command does not change keep their bytes.
 type Instant string
 
 // timeLayout is how times are written: whole seconds, as LoopX writes them.
 const timeLayout = "2006-01-02T15:04:05Z"
 
-// InstantOf spells a time, cut to whole seconds.
+// InstantOf formats a time, truncated to whole seconds.
 func InstantOf(at time.Time) Instant { return Instant(at.UTC().Format(timeLayout)) }
 
-// Time reads the instant; ok is false when it has no zone, another zone than UTC, or is no time.
+// Time parses the instant. ok is false if it is malformed, has no zone, or is not in UTC.
 func (i Instant) Time() (at time.Time, ok bool) {
 	at, err := time.Parse(time.RFC3339Nano, string(i))
 	_, offset := at.Zone()
@@ -60,25 +60,25 @@ func isDigest(s string) bool {
 	return err == nil
 }
 
-// pattern is a regular expression that its first use compiles: all of these together would take
-// longer than the rest of a short command.
+// pattern is a regular expression that is compiled on first use. Compiling all of them at startup would
+// take longer than the rest of a short command.
 type pattern func() *regexp.Regexp
 
 func lazyRegexp(text string) pattern {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
 }
 
-// MatchString reports whether s looks like it.
+// MatchString reports whether s matches the pattern.
 func (p pattern) MatchString(s string) bool { return p().MatchString(s) }
 
-// What names may look like. Each is narrow enough that no path, credential or sentence
-// fits into a receipt: those outlive every redaction.
+// The syntax of ids and names. Each is strict enough to keep paths, credentials and sentences out of
+// receipts, which are never redacted.
 var (
 	operationPattern  = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,159}$`)
 	agentPattern      = lazyRegexp(`^[a-z][a-z0-9_.:@-]{0,79}$`) // as LoopX's claimed_by
 	devicePattern     = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,79}$`)
 	todoPattern       = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,95}$`)
-	leasePattern      = lazyRegexp(`^[A-Za-z0-9_.:@-][A-Za-z0-9_.:@/-]{0,159}$`) // LoopX's lease keys, none a path
+	leasePattern      = lazyRegexp(`^[A-Za-z0-9_.:@-][A-Za-z0-9_.:@/-]{0,159}$`) // LoopX's lease keys, but no absolute path
 	repositoryPattern = lazyRegexp(`^[A-Za-z][A-Za-z0-9_.-]*:?[A-Za-z0-9._:/-]{0,199}$`)
 	codePattern       = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9._:/-]{0,199}$`)
 	codeWordPattern   = lazyRegexp(`^[a-z][a-z0-9_.-]{0,79}$`)

@@ -10,34 +10,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// view is a head as commands see it, whichever of the two shapes it has: it reads a Todo,
-// its lease and the counters, and it patches them, its own shape kept.
+// view is the interface through which commands read and patch a head of either shape. A patched head keeps its shape.
 type view interface {
 	goal() string
-	binding() authority.Identity // empty where the shape knows none
+	binding() authority.Identity // empty for a projection head
 	mode() Mode
 	todo(id string) (Todo, bool)
-	unreleasedLeases() []Lease // every lease that was not released, expired ones too
+	unreleasedLeases() []Lease // including expired ones
 	claimedTodoIDs() []string  // ids of open Todos that are claimed
 	applyPatch(p patch) (Step, error)
 }
 
-// Todo is one Todo with its lease and everything that decides about it.
+// Todo is one Todo with its lease and everything else that a decision needs.
 type Todo struct {
 	ID         string
 	Revision   int64
 	Status     string // open or done; on a projection head also blocked, deferred, archived
 	ClaimedBy  string
 	Watermark  int64 // the epoch of its last lease
-	Lease      Lease // its ID is empty when none stands
+	Lease      Lease // its ID is empty if the Todo has no lease
 	Tokens     map[string]authority.Canonical
 	Repository string
 	Scopes     []string // scopes a lease must have
 	UserGate   bool
 
 	permits         func(agent string) bool
-	gated           bool // never on a projection head
-	dependenciesMet bool // satisfied
+	gated           bool // always false for a projection head
+	dependenciesMet bool
 }
 
 func (t Todo) holder() string { return cmp.Or(t.ClaimedBy, t.Lease.Owner) }
@@ -53,13 +52,13 @@ type Lease struct {
 	Repository string
 }
 
-// isActive reports whether the lease is in force: its end lies strictly ahead.
+// isActive reports whether the lease exists and expires after now.
 func (l Lease) isActive(now time.Time) bool {
 	end, ok := l.ExpiresAt.Time()
 	return l.ID != "" && ok && end.After(now)
 }
 
-// openView reads a head of either shape. A v0 head is refused, never read as current.
+// openView parses a head of either shape. It refuses a v0 head, which must be upgraded first.
 func (a *Authority) openView(ctx context.Context, head authority.Head) (view, error) {
 	switch canonical.MapOf(head.Projection).Text("schema_version") {
 	case SchemaV1:
@@ -99,7 +98,7 @@ func (a *Authority) Look(ctx context.Context, id string) (Todo, error) {
 	return todo, nil
 }
 
-// observedRevision is the authority revision of a head, 0 when it cannot be told.
+// observedRevision returns the authority revision of a head, or 0 if it is malformed.
 func observedRevision(head authority.Head) int64 {
 	if m := canonical.MapOf(head.Projection); m["authority_revision"] != nil {
 		n, _ := canonical.Integer(m["authority_revision"])
@@ -108,14 +107,14 @@ func observedRevision(head authority.Head) int64 {
 	return int64(head.Cursor)
 }
 
-// Words of Result.Authorization.
+// The values of Result.Authorization.
 const (
 	AuthorizationActive     = "active"
 	AuthorizationExpired    = "expired"
 	AuthorizationSuperseded = "superseded"
 )
 
-// leaseAuthorization says what the lease of a receipt is worth now.
+// leaseAuthorization returns the current status of a receipt's lease, or "" if it has none.
 func leaseAuthorization(head authority.Head, r Receipt, now time.Time) string {
 	if r.LeaseID == "" {
 		return ""
@@ -130,7 +129,7 @@ func leaseAuthorization(head authority.Head, r Receipt, now time.Time) string {
 	return AuthorizationExpired
 }
 
-// leaseIn finds the lease of a Todo that stands in a head of either shape.
+// leaseIn returns a Todo's unreleased lease in a head of either shape.
 func leaseIn(projection authority.Canonical, todo string) Lease {
 	m := canonical.MapOf(projection)
 	if m.Text("schema_version") == ProjectionSchema {

@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// userGateLeaseSeconds is how long the key of a user gate is good for: it is minted, checked and
-// released in one commit.
+// userGateLeaseSeconds is the duration of the lease with which a user gate is completed. That lease is
+// acquired and released in one commit.
 const userGateLeaseSeconds = 1
 
 func (d decision) complete() (patch, *Refusal) {
@@ -34,7 +34,7 @@ func (d decision) complete() (patch, *Refusal) {
 	return patch{done: done, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
-// userGateLease is the key with which a user gate is completed where the mode asks for a lease;
+// userGateLease returns the lease with which a user gate is completed, or nil if the mode requires none.
 // LoopX names it after the Todo.
 func (d decision) userGateLease() *Lease {
 	if d.view.mode() != HardLease {
@@ -68,8 +68,8 @@ func (d decision) create() (patch, *Refusal) {
 	return patch{create: true, set: d.cmd.Set, clear: d.cmd.Clear}, nil
 }
 
-// update needs the fence while a lease stands, so that a superseded holder does not write
-// as a side effect. A Todo that has a holder cannot be put aside.
+// update requires the lease if the Todo has one, so that a superseded holder cannot write. It refuses to
+// change the status of a Todo that has a holder.
 func (d decision) update() (patch, *Refusal) {
 	p := patch{set: d.cmd.Set, clear: d.cmd.Clear}
 	if len(p.set)+len(p.clear) == 0 {
@@ -111,7 +111,7 @@ func (d decision) archive() (patch, *Refusal) {
 	return patch{archive: true}, nil
 }
 
-// override changes a claim without its lease. The receipt says so for good.
+// override changes a claim without its lease. The receipt records that permanently.
 func (d decision) override() (patch, *Refusal) {
 	if !slices.Contains(d.Delegates, d.env.Actor.AgentID) {
 		return patch{}, rejected(ReasonNotDelegated, "actor", "the agent has no delegated authority")
@@ -133,8 +133,8 @@ func (d decision) override() (patch, *Refusal) {
 	return patch{claim: &owner, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
 
-// switchMode is never forced: no open claim, and no lease that was not released, an
-// expired one included, since its holder may still be at work.
+// switchMode changes the handoff mode, but only if no open Todo is claimed and every lease is released.
+// An expired lease blocks it too, since its holder may still be working.
 func (d decision) switchMode() (patch, *Refusal) {
 	before := d.view.mode()
 	if before == d.cmd.Mode {
@@ -153,7 +153,7 @@ func (d decision) switchMode() (patch, *Refusal) {
 	return patch{mode: d.cmd.Mode, receipt: Receipt{Mode: d.cmd.Mode, PreviousMode: before}}, nil
 }
 
-// scopePairOverlaps reports whether two scopes may name the same path.
+// scopePairOverlaps reports whether two scopes may cover the same path.
 func scopePairOverlaps(x, y string) bool {
 	a, b := strings.Split(x, "/"), strings.Split(y, "/")
 	for i := 0; i < len(a) && i < len(b); i++ {

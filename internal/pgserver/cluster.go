@@ -1,7 +1,6 @@
-// Package pgserver starts a private PostgreSQL server: a cluster of its own in a
-// temporary folder, on a Unix socket and a random port of the loopback, fsync on, as a
-// user that is not root. It is stopped by Remove, and by the kernel when this process
-// dies. The tests stand on it (internal/pgtest), and so does the demo.
+// Package pgserver starts a private PostgreSQL server for the tests (internal/pgtest) and the demo. The
+// server has its own cluster in a temporary folder, listens on a Unix socket and a random loopback port,
+// has fsync on, and does not run as root. Remove stops it, and so does the kernel when this process dies.
 package pgserver
 
 import (
@@ -30,22 +29,22 @@ import (
 // Admin is the superuser of every cluster.
 const Admin = "loopx_admin"
 
-// startStopTimeout is how long a server may take to come up or to go down.
+// startStopTimeout is how long a server may take to start or to stop.
 const startStopTimeout = 30 * time.Second
 
-// Cluster is one server. Who lays out the folder of another one can Start that as well.
+// Cluster is one server. A caller that prepares a data folder itself can fill in the fields and call Start.
 type Cluster struct {
 	Bin      string          // the folder of the server's programs
-	Dir      string          // holds data, log, and the Unix socket, which trusts everybody
+	Dir      string          // holds the data, the log and the Unix socket, which needs no password
 	Port     int             // on 127.0.0.1; chosen by Start when it is 0
 	Password string          // of the superuser
-	Owner    *system.Account // who the server runs as, nil for this user
+	Owner    *system.Account // the user that the server runs as; nil for the current user
 
 	process *os.Process
 	exited  chan struct{}
 }
 
-// Programs finds the folder with initdb and postgres, empty when there is none.
+// Programs returns the folder that has initdb and postgres, or "" if there is none.
 func Programs() string {
 	if named := os.Getenv("LOOPX_MIGRATE_PG_BIN"); named != "" {
 		return named
@@ -61,14 +60,14 @@ func Programs() string {
 	return ""
 }
 
-// majorVersion reads 15 out of /usr/lib/postgresql/15/bin/postgres.
+// majorVersion extracts 15 from /usr/lib/postgresql/15/bin/postgres.
 func majorVersion(path string) int {
 	n, _ := strconv.Atoi(filepath.Base(filepath.Dir(filepath.Dir(path))))
 	return n
 }
 
-// tempParentDir is the temporary directory, unless the server's user cannot enter it or it is too
-// long for the path of a Unix socket.
+// tempParentDir returns the temporary directory, or /tmp if the server's user cannot enter it or its path
+// is too long for a Unix socket.
 func tempParentDir() string {
 	dir := os.TempDir()
 	if info, err := os.Stat(dir); err == nil && info.Mode().Perm() == 0o777 && len(dir) <= 60 {
@@ -77,7 +76,7 @@ func tempParentDir() string {
 	return "/tmp"
 }
 
-// New makes a cluster with the programs in a folder and starts it.
+// New creates a cluster with the programs in the folder bin, and starts it.
 func New(bin string) (*Cluster, error) {
 	dir, err := os.MkdirTemp(tempParentDir(), "lmpg")
 	if err != nil {
@@ -108,7 +107,7 @@ func (c *Cluster) initDataDir() error {
 	if err := os.WriteFile(secret, []byte(c.Password+"\n"), 0o644); err != nil {
 		return err
 	}
-	// Not syncing what initdb writes is safe: a machine that stops takes the test with it.
+	// initdb need not sync: a crash of the machine ends the test anyway.
 	initdb := exec.Command(filepath.Join(c.Bin, "initdb"), "--pgdata", c.dataDir(), "--username", Admin, "--pwfile", secret,
 		"--auth-local=trust", "--auth-host=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync", "--no-instructions")
 	c.runAsOwner(initdb)
@@ -139,7 +138,7 @@ func unprivilegedAccount() (*system.Account, error) {
 	return nil, errors.New("there is neither a user postgres nor a user nobody to run the server as")
 }
 
-// runAsOwner has a command run as the cluster's owner.
+// runAsOwner sets a command to run as the cluster's owner.
 func (c *Cluster) runAsOwner(command *exec.Cmd) {
 	if c.Owner != nil {
 		system.As(command, *c.Owner)
@@ -164,8 +163,8 @@ func (c *Cluster) Start() error {
 		if err == nil {
 			return nil
 		}
-		// Killed servers leave shared memory behind until their last backend is gone,
-		// and somebody else may have taken the port meanwhile.
+		// Retry: a killed server's shared memory remains until its last backend exits, and another
+		// process may have taken the port meanwhile.
 		if time.Now().After(deadline) {
 			return errors.Join(err, errors.New(c.Log()))
 		}
@@ -200,7 +199,7 @@ func (c *Cluster) launch(deadline time.Time) error {
 		err := server.Start()
 		started <- err
 		if err == nil {
-			_ = server.Wait() // how it ended is in its log
+			_ = server.Wait() // the log says how it ended
 		}
 		close(exited)
 	}()
@@ -230,7 +229,7 @@ func (c *Cluster) awaitReady(deadline time.Time) error {
 	}
 }
 
-// Kill ends the server as a crash would: no process of it has a moment to tidy up.
+// Kill ends the server with SIGKILL, as a crash would, so that it cannot clean up.
 func (c *Cluster) Kill() { c.signal(syscall.SIGKILL) }
 
 // Stop ends the server at once, without a checkpoint.
@@ -256,7 +255,7 @@ func (c *Cluster) Remove() error {
 	return os.RemoveAll(c.Dir)
 }
 
-// Log is the end of what the server wrote.
+// Log returns the last lines of the server's log.
 func (c *Cluster) Log() string {
 	text, err := os.ReadFile(filepath.Join(c.Dir, "log"))
 	if err != nil {
@@ -266,12 +265,12 @@ func (c *Cluster) Log() string {
 	return string(bytes.Join(lines[max(0, len(lines)-30):], []byte{'\n'}))
 }
 
-// DSN addresses a database over the Unix socket, as libpq spells it.
+// DSN returns a keyword/value connection string for a database, over the Unix socket.
 func (c *Cluster) DSN(database, role string) string {
 	return strings.Join([]string{"host=" + c.Dir, "port=" + strconv.Itoa(c.Port), "dbname=" + database, "user=" + role}, " ")
 }
 
-// URL addresses a database over the Unix socket, as an operator names it.
+// URL returns a postgres:// URL for a database, over the Unix socket.
 func (c *Cluster) URL(database, role string) string {
 	return fmt.Sprintf("postgres://%s@/%s?host=%s&port=%d", role, database, c.Dir, c.Port)
 }

@@ -36,8 +36,8 @@ func Certificate(t testing.TB, name string) (certificate, key string) {
 	return certificate, key
 }
 
-// UseTLS restarts a server with a new certificate, and returns that as the file that clients can trust. With
-// required, the server admits nobody over TCP without TLS.
+// UseTLS restarts a server with a new certificate, and returns the certificate's path for clients to
+// trust. If required is set, the server refuses TCP connections without TLS.
 func (c *Cluster) UseTLS(t testing.TB, required bool) (certificate string) {
 	t.Helper()
 	certificate, key := Certificate(t, "server")

@@ -7,12 +7,12 @@ import (
 	"sync"
 )
 
-// Address is a connection string that was read.
+// Address is a parsed connection string.
 type Address struct {
-	// public is a URL without secrets. The rest keeps its spelling, because URLs enter plan digests.
+	// public is the URL without secrets. The rest is kept as written, because URLs are part of plan digests.
 	public   string
 	role     string            // the part of public that names the role, with its @
-	settings map[string]string // decoded; the last of a name counts
+	settings map[string]string // decoded; for a repeated name, the last value
 	secrets  map[string]string
 }
 
@@ -23,7 +23,7 @@ var (
 
 var errForm = errors.New("a PostgreSQL server is named as postgres://HOST/DATABASE")
 
-// Is reports whether a text is meant as a connection string, valid or not.
+// Is reports whether text looks like a connection string, valid or not.
 func Is(text string) bool {
 	text = trimPastedValue(text)
 	if schemePattern().MatchString(text) {
@@ -38,7 +38,8 @@ func Is(text string) bool {
 	return false
 }
 
-// trimPastedValue removes what environment files and editors leave around a value: white space, a byte order mark and quotes.
+// trimPastedValue removes what environment files and editors leave around a value: white space, a byte
+// order mark and quotes.
 func trimPastedValue(text string) string {
 	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	if n := len(text); n > 1 && text[0] == text[n-1] && strings.ContainsAny(text[:1], `"'`) {
@@ -64,10 +65,10 @@ func Parse(text string) (a Address, err error) {
 	return parseURL(text)
 }
 
-// Host, Port and Database are empty where the environment or a service file decides.
+// Host returns the host or hosts. Like Port and Database, it is empty if the environment or a service file decides.
 func (a Address) Host() string { return a.settings["host"] }
 
-// Port is a list if Host is one.
+// Port returns the port, or a comma-separated list if Host is one.
 func (a Address) Port() string { return a.settings["port"] }
 
 // Database is the name of the database.

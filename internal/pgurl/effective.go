@@ -13,8 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// environmentVariables are those of libpq that decide where and how safely the driver connects, by their parameters.
-// Secrets and the password file are not among them: each process brings its own.
+// environmentVariables maps the parameters that decide where and how safely the driver connects to
+// libpq's variables for them. Secrets and the password file are left out, because each process supplies
+// its own.
 var environmentVariables = map[string]string{
 	"host": "PGHOST", "port": "PGPORT", "dbname": "PGDATABASE", "user": "PGUSER", "options": "PGOPTIONS",
 	"service": "PGSERVICE", "servicefile": "PGSERVICEFILE", "connect_timeout": "PGCONNECT_TIMEOUT", "target_session_attrs": "PGTARGETSESSIONATTRS",
@@ -23,7 +24,8 @@ var environmentVariables = map[string]string{
 	"min_protocol_version": "PGMINPROTOCOLVERSION", "max_protocol_version": "PGMAXPROTOCOLVERSION",
 }
 
-// IgnoredVariables names the variables that are set, would make libpq stricter, and mean nothing to the driver.
+// IgnoredVariables lists the environment variables that are set and would make libpq stricter, but that
+// the driver ignores.
 func IgnoredVariables() []string {
 	names := strings.Fields("PGHOSTADDR PGREQUIREPEER PGREQUIRESSL PGSSLCRL PGSSLCRLDIR PGSSLMINPROTOCOLVERSION PGSSLMAXPROTOCOLVERSION")
 	if os.Getenv("PGGSSENCMODE") == "require" {
@@ -32,8 +34,9 @@ func IgnoredVariables() []string {
 	return slices.DeleteFunc(names, func(name string) bool { return os.Getenv(name) == "" })
 }
 
-// Effective returns a URL without secrets that connects as text does in this process, whatever the environment and
-// the working directory of its reader. It is what gets recorded for other processes. What Parse refuses is returned unchanged.
+// Effective returns a URL without secrets that connects as text does in this process, regardless of the
+// environment and working directory of the process that uses it. This is the form that is recorded for
+// other processes. A string that Parse refuses is returned unchanged.
 func Effective(text string) string {
 	a, err := Parse(text)
 	if err != nil {
@@ -52,7 +55,7 @@ func Effective(text string) string {
 	return a.withParameters(added)
 }
 
-// withParameters returns the URL without secrets and with other values for some parameters.
+// withParameters returns the URL without secrets, with the given parameters added or replaced.
 func (a Address) withParameters(parameters map[string]string) string {
 	if len(parameters) == 0 {
 		return a.public
@@ -71,8 +74,8 @@ func (a Address) withParameters(parameters map[string]string) string {
 	return base + "?" + strings.Join(pairs, "&")
 }
 
-// fromEnvironment returns what variables and the home folder add to the string. As in libpq, both the string and its
-// service come first.
+// fromEnvironment returns the parameters that environment variables and the home folder add to the
+// string. As in libpq, the string and its service take precedence.
 func (a Address) fromEnvironment() map[string]string {
 	added := map[string]string{}
 	for name, variable := range environmentVariables {
@@ -103,7 +106,8 @@ func (a Address) fromEnvironment() map[string]string {
 	return added
 }
 
-// fromService returns the parameters of the service, if there is one. The driver reports one that cannot be read.
+// fromService returns the parameters of the service, if there is one. It leaves an unreadable service
+// file for the driver to report.
 func (a Address) fromService(added map[string]string) map[string]string {
 	name := cmp.Or(a.settings["service"], added["service"])
 	if name == "" {
@@ -120,7 +124,8 @@ func (a Address) fromService(added map[string]string) map[string]string {
 	return service.Settings
 }
 
-// resolveParameters returns the parameters that hold for the string in a process that has these from its environment.
+// resolveParameters merges the environment's parameters (added), the service's and the string's, in
+// rising order of precedence.
 func (a Address) resolveParameters(added map[string]string) map[string]string {
 	all := map[string]string{}
 	for _, source := range []map[string]string{added, a.fromService(added), a.settings} {
@@ -146,8 +151,10 @@ func tlsStrength(parameters map[string]string) int {
 
 var sslModes = strings.Split(supported["sslmode"], ", ")
 
-// Strengthen compares a recorded URL, as a process without libpq's variables reads it, with the way in which this process
-// connects: by given, or else by the variables alone. It returns the names of the protections that recorded lacks, and recorded with them.
+// Strengthen compares the security of a recorded URL, as used by a process without libpq's variables,
+// with that of this process's own connection. That connection uses given or, if given is empty, only the
+// variables. Strengthen returns the names of the protections that recorded lacks, and recorded with them
+// added.
 func Strengthen(recorded, given string) (lacks []string, stronger string) {
 	old, errOld := Parse(recorded)
 	now, errNow := Parse(cmp.Or(given, "postgres://"))
@@ -158,7 +165,7 @@ func Strengthen(recorded, given string) (lacks []string, stronger string) {
 	maps.DeleteFunc(defaults, func(name, _ string) bool { return os.Getenv(environmentVariables[name]) != "" })
 	has, wants := old.resolveParameters(defaults), now.resolveParameters(now.fromEnvironment())
 	if host := old.resolveParameters(old.fromEnvironment())["host"]; strings.HasPrefix(host, "/") || given != "" && host != wants["host"] {
-		return nil, recorded // a socket has no TLS, and another server is not a weaker one
+		return nil, recorded // a socket has no TLS, and a different server is not comparable
 	}
 	added := map[string]string{}
 	if strength := tlsStrength(wants); strength > max(tlsStrength(has), slices.Index(sslModes, "prefer")) {

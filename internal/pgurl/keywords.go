@@ -28,7 +28,9 @@ func keywordsToURL(text string) (string, error) {
 		switch {
 		case name == "dbname":
 			database = value
-		case quoted && (name == password || name == keyPassword): // what follows it is certainly no part of it
+		// The quotes show where the secret ends. Put it last, so that no later parameter is suspected of
+		// being part of it.
+		case quoted && (name == password || name == keyPassword):
 			last = append(last, name+"="+value)
 		default:
 			pairs = append(pairs, name+"="+value)

@@ -14,7 +14,7 @@ import (
 
 // The connection parameters of libpq 18 and of the driver. Any other name goes to the server as a setting.
 var (
-	// supported has the values of those that have only a few.
+	// supported maps each parameter to its allowed values, or to "" if any value is allowed.
 	supported = map[string]string{
 		"host": "", "port": "", "dbname": "", "database": "", "user": "", password: "", "passfile": "", "service": "", "servicefile": "",
 		"connect_timeout": "", "client_encoding": "", "options": "", "application_name": "", "require_auth": "", "krbsrvname": "", "krbspn": "",
@@ -27,10 +27,11 @@ var (
 		"min_protocol_version": "3.0, 3.2, latest",
 		"max_protocol_version": "3.0, 3.2, latest",
 	}
-	// ignored tune other clients (libpq, Prisma, node-postgres). Providers put them into their URLs.
+	// ignored parameters tune other clients (libpq, Prisma, node-postgres). Hosting providers put them
+	// into their URLs.
 	ignored = strings.Fields(`keepalives keepalives_idle keepalives_interval keepalives_count tcp_user_timeout gssencmode sslcompression
 		fallback_application_name pgbouncer connection_limit pool_timeout schema supa uselibpqcompat`)
-	// unsupported change where or how safely libpq connects, so they cannot be ignored.
+	// unsupported parameters change where or how safely libpq connects, so they are refused and not ignored.
 	unsupported = strings.Fields(`hostaddr load_balance_hosts requirepeer requiressl sslcrl sslcrldir sslkeylogfile ssl_min_protocol_version
 		ssl_max_protocol_version gsslib gssdelegation scram_client_key scram_server_key oauth_issuer oauth_client_id oauth_client_secret oauth_scope`)
 )
@@ -94,14 +95,16 @@ func checkSupported(settings map[string]string) error {
 	return nil
 }
 
-// KeepSettings leaves the server's own settings of those that the driver would send it. A service file may add parameters.
+// KeepSettings deletes the ignored parameters from those that the driver would send to the server, and
+// fails on unsupported ones. This is needed after Parse because a service file may add parameters.
 func KeepSettings(parameters map[string]string) error {
 	err := checkSupported(parameters)
 	maps.DeleteFunc(parameters, func(name, _ string) bool { return slices.Contains(ignored, name) })
 	return err
 }
 
-// driverErrorMessages are the driver's words for what a service file or a PG variable may have wrong.
+// driverErrorMessages maps the driver's errors about a service file or a PG variable to messages that are
+// safe to show.
 var driverErrorMessages = [][2]string{
 	{"unable to find service", "the service file has no such service"},
 	{"failed to read service", "the service file cannot be read; check PGSERVICEFILE or ~/.pg_service.conf"},

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// PasswordLine returns the line of a password file for a connection string, up to the password itself. It also returns
-// that field, if this process has a password from elsewhere than such a file, and one line can hold it.
+// PasswordLine returns a password file's line for a connection string: prefix is everything before the
+// password. secret is the escaped password, if this process has one from a source other than a password
+// file and a line can hold it.
 func PasswordLine(text string) (prefix, secret string) {
 	a, err := Parse(text)
 	if err != nil {
@@ -23,7 +24,7 @@ func PasswordLine(text string) (prefix, secret string) {
 	for _, field := range []string{host, cmp.Or(port, "5432"), cmp.Or(all["dbname"], "*"), cmp.Or(all["user"], "*")} {
 		prefix += quote(field) + ":"
 	}
-	revealed, _ := Parse(a.Reveal()) // it was valid without its secrets
+	revealed, _ := Parse(a.Reveal()) // cannot fail: it was valid without its secrets
 	secret = quote(cmp.Or(revealed.secrets[password], all[password], os.Getenv("PGPASSWORD")))
 	if strings.ContainsAny(prefix+secret, "\r\n") || strings.TrimSpace(secret) != secret { // the driver trims each line
 		secret = ""

@@ -1,11 +1,11 @@
-// Package pgurl is the one reader of PostgreSQL connection strings, and keeps their secrets out of
-// everything that is printed or stored.
+// Package pgurl parses PostgreSQL connection strings for the whole program, and keeps their secrets out
+// of everything that is printed or stored.
 //
-// It reads URLs and keyword/value strings by the rules of libpq, which differ from those of net/url.
-// What could be read in two ways is refused, and no error repeats any part of the string.
+// It reads URLs and keyword/value strings by the rules of libpq, which differ from those of net/url. An
+// ambiguous string is refused, and no error repeats any part of the string.
 //
-// A string loses its secrets where it enters the program and gets them back only where a connection is made.
-// In between they are held in memory by role and server, as a password file would hold them.
+// Secrets are removed from a string when it enters the program, and put back only when a connection is
+// made. In between they are held in memory by role and server, as in a password file.
 package pgurl
 
 import (
@@ -21,14 +21,15 @@ const (
 	keyPassword = "sslpassword"
 )
 
-// secrets maps a slot to its value.
+// secrets maps each secretKey to its concealed value.
 var secrets sync.Map
 
-// secretKey names one secret of one role on one server. The database is no part of it, as roles belong to the cluster.
+// secretKey identifies one secret of one role on one server. It omits the database, because roles belong
+// to the cluster.
 type secretKey struct{ parameter, role, host, port, service string }
 
 func (a Address) secretKey(parameter string) secretKey {
-	all := a.resolveParameters(a.fromEnvironment()) // so that an address and its Effective form share a slot
+	all := a.resolveParameters(a.fromEnvironment()) // so that an address and its Effective form have the same key
 	return secretKey{parameter, all["user"], all["host"], all["port"], all["service"]}
 }
 
@@ -40,7 +41,8 @@ func (a Address) Conceal() string {
 	return a.public
 }
 
-// Reveal returns the URL for the driver, with the secrets that were concealed for its role and server. Its own secrets win.
+// Reveal returns the URL for the driver, with the secrets that were concealed for its role and server.
+// Secrets in the address itself take precedence.
 func (a Address) Reveal() string {
 	text := a.public
 	for _, parameter := range []string{password, keyPassword} {
@@ -63,7 +65,8 @@ func (a Address) Reveal() string {
 // HasPassword reports whether the string itself holds the password of its role.
 func (a Address) HasPassword() bool { return a.secrets[password] != "" }
 
-// Conceal is Address.Conceal of a connection string. What Parse refuses is returned unchanged, to be refused where it is checked.
+// Conceal parses a connection string and calls Address.Conceal. A string that Parse refuses is returned
+// unchanged, so that a later check refuses it.
 func Conceal(text string) string {
 	a, err := Parse(text)
 	if err != nil {
@@ -72,7 +75,8 @@ func Conceal(text string) string {
 	return a.Conceal()
 }
 
-// ConcealArguments removes sslpassword from the connection strings of a command line. A password stays, to be refused.
+// ConcealArguments removes sslpassword from the connection strings in command-line arguments. A string
+// with a password is left unchanged, so that the command refuses it.
 func ConcealArguments(args []string) []string {
 	concealed := slices.Clone(args)
 	for i, arg := range args {
@@ -92,7 +96,8 @@ func ConcealArguments(args []string) []string {
 
 var passwordKeyword = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)password\s*=`) })
 
-// MayHoldPassword reports whether a word must not be repeated. It errs towards yes where a URL cannot be read.
+// MayHoldPassword reports whether a word may contain a password, and so must not be printed. It is
+// conservative with a URL that cannot be parsed.
 func MayHoldPassword(word string) bool {
 	if passwordKeyword().MatchString(word) {
 		return true

@@ -31,8 +31,8 @@ func parseURL(text string) (Address, error) {
 	}
 	location, query, _ := strings.Cut(server, "?")
 	hosts, database, _ := strings.Cut(location, "/")
-	// An @ further on may be the true end of a password with a slash in it. libpq would then
-	// take parts of that password for the host and the database.
+	// A later @ may be the real end of a password that contains a slash. libpq would then mistake parts
+	// of that password for the host and the database.
 	if strings.Contains(strings.TrimSuffix(rest, query), ":") && (strings.Contains(location, "@") || mayEndPassword(query)) {
 		return Address{}, errEncoding
 	}
@@ -43,13 +43,14 @@ func parseURL(text string) (Address, error) {
 	return a, nil
 }
 
-// readRole takes user and password, and returns what follows them. libpq ends them at the first @,
-// and would look up the rest of a password with another one as a host. No host has an @, so the last one counts.
+// readRole reads the user and password, and returns the text after them. libpq ends them at the first @,
+// so it would look up the rest of a password that contains an @ as a host name. No host has an @, so
+// readRole uses the last one.
 func (a *Address) readRole(rest string) (string, error) {
 	head, _, _ := strings.Cut(rest, "/")
 	if i := queryStart(head); i >= 0 {
 		if !strings.Contains(head[:i], "@") && strings.Contains(head, "@") {
-			return "", errEncoding // libpq would take host and parameters for the role
+			return "", errEncoding // libpq would mistake the host and parameters for the role
 		}
 		head = head[:i]
 	}
@@ -65,7 +66,7 @@ func (a *Address) readRole(rest string) (string, error) {
 	return rest[at+1:], nil
 }
 
-// queryStart is the index of a question mark that a known parameter follows, or -1.
+// queryStart returns the index of the first question mark that is followed by a known parameter, or -1.
 func queryStart(text string) int {
 	for i := range len(text) {
 		if name, _, has := strings.Cut(text[i+1:], "="); text[i] == '?' && has && isKnownParameter(name) {
@@ -122,7 +123,7 @@ func (a *Address) readQuery(query string) error {
 			return errPair
 		case afterSecret && !isKnownParameter(name) && !settingName().MatchString(name):
 			return errors.New("an unknown parameter follows a password and may be a part of it; percent-encode the password in a URL, or quote it in a keyword/value string")
-		case name == "database": // the driver's other name for it
+		case name == "database": // the driver's alias of dbname
 			name = "dbname"
 		}
 		if err := a.set(name, value); err != nil {
@@ -135,7 +136,7 @@ func (a *Address) readQuery(query string) error {
 	return nil
 }
 
-// set decodes a value. An empty one leaves the default.
+// set decodes and stores a parameter. An empty value keeps the default.
 func (a *Address) set(name, encoded string) error {
 	value, err := unescape(encoded)
 	switch {
@@ -148,7 +149,7 @@ func (a *Address) set(name, encoded string) error {
 	return err
 }
 
-// escape and unescape follow libpq, to which a plus sign is not a space.
+// escape and unescape follow libpq, in which a plus sign does not mean a space.
 func escape(value string) string { return strings.ReplaceAll(url.QueryEscape(value), "+", "%20") }
 
 func unescape(value string) (string, error) {

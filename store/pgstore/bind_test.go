@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// bind binds roles of the bench, as install does.
+// bind binds roles of the test database, as install does.
 func (b *testDB) bind(t testing.TB, owner string, bind, unbind []Binding) {
 	t.Helper()
 	_, err := Install(context.Background(), Server{DSN: b.DSN(owner)}, InstallOptions{Identity: testIdentity, Bind: bind, Unbind: unbind,

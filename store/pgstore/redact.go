@@ -103,7 +103,8 @@ func redactError(err error) error {
 		if known, is := errors.AsType[*diagnosedError](err); is {
 			told.cause = known.cause
 		}
-		if strings.HasPrefix(server.Message, functionErrorPrefix) || strings.HasPrefix(server.Message, "permission denied for ") { // this one only names an object
+		// "permission denied" is safe to show, because it only names an object.
+		if strings.HasPrefix(server.Message, functionErrorPrefix) || strings.HasPrefix(server.Message, "permission denied for ") {
 			told.message = server.Message
 		}
 		if name := rejectedParameter().FindStringSubmatch(server.Message); name != nil {

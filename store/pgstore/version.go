@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// reasonNewer: a later release of this tool installed the objects in the database.
+// reasonObjectsNewer: a later release of this tool installed the objects in the database.
 const reasonObjectsNewer authority.Reason = "postgres_objects_newer"
 
 // The version of this tool's objects is the comment on its table of fences, which every role can read.

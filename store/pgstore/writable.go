@@ -128,7 +128,8 @@ func (s *Store) readWriters(ctx context.Context) (roles []writerRole, held block
 		in.queueEach(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
 		return nil
 	})
-	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) { // LoopX's own schema has no bindings
+	// Ignore an unreadable table of bindings; LoopX's own schema has none.
+	if code := sqlStateOf(err); err != nil && (!read || code != codeUndefinedTable && code != codeNoPrivilege) {
 		return nil, held, nil, err
 	}
 	agents := slices.DeleteFunc(slices.Clone(roles), func(r writerRole) bool { return !r.runtime || slices.Contains(foreign, r.name) })
