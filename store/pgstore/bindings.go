@@ -73,7 +73,7 @@ func (d *doctor) checkBindings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("row_security_bound", len(open) == 0, "run pg install", "tables that do not hold bound roles to their tenants: %s", strings.Join(open, ", "))
+	d.addCheck("row_security_bound", len(open) == 0, "run pg install", "tables that do not restrict bound roles to their tenants: %s", strings.Join(open, ", "))
 	readable, err := d.queryStrings(ctx, `SELECT 'yes' WHERE has_table_privilege(to_regclass('loopx_control_plane.loopx_migrate_bindings'), 'SELECT')
 		AND to_regproc('loopx_control_plane.loopx_migrate_bound') IS NOT NULL`)
 	if err != nil {
@@ -114,6 +114,6 @@ func (d *doctor) checkTenantsOfRole(ctx context.Context, name, role string) erro
 		AND pg_has_role(o.oid, r.oid, 'MEMBER') AND (r.rolsuper OR r.rolbypassrls
 			OR r.oid = (SELECT relowner FROM pg_catalog.pg_class WHERE oid = to_regclass('loopx_control_plane.loopx_migrate_bindings'))) ORDER BY 1`, role)
 	d.addCheck(name, len(free) == 0, "bind a role that is not a superuser, has no BYPASSRLS, does not own the tables and is in no such role",
-		"%s is bound to %s; row-level security does not hold %d roles that it is or may become", role, strings.Join(tenants, ", "), len(free))
+		"%s is bound to %s; %d roles that it is or may become can bypass row-level security", role, strings.Join(tenants, ", "), len(free))
 	return err
 }

@@ -130,7 +130,7 @@ func (d *doctor) checkFunctionsAndTriggers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.addCheck("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d as they were made, others: %v", right, len(want), wrong)
+	d.addCheck("functions", right == len(want) && len(wrong) == 0, "run pg install", "%d of %d are unchanged, others: %v", right, len(want), wrong)
 	var triggers int64
 	if err := d.conn.QueryRow(ctx, triggersQuery).Scan(&triggers); err != nil {
 		return err

@@ -36,7 +36,7 @@ func (s *Store) Glance(ctx context.Context) (authority.Glance, error) {
 	if s.options.Quarantine != "" {
 		return authority.Glance{}, s.wrapError("glance",
 			refuse(authority.ClassFailed, authority.ReasonReadUnavailable,
-				"what was set aside is nobody's authority and cannot be glanced at").
+				"a quarantined copy is not an authority, so it has no status to read").
 				Field("quarantine_id"), defaultReadError)
 	}
 	g, err := s.glance(ctx)

@@ -42,7 +42,7 @@ func translateOwnerError(err error) error {
 		return refuse(authority.ClassConflict, ReasonNotLed, "no host owns the Goal in the server yet").Field(field)
 	case "outdated":
 		return refuse(authority.ClassConflict, ReasonOutdated,
-			"the record is from before the last change in the server").Field("loopx_migrate_fences.epoch")
+			"the manifest is older than the last change in the server").Field("loopx_migrate_fences.epoch")
 	case "copy":
 		return refuse(authority.ClassConflict, ReasonCopy, "the database is a copy that was restored from a dump").
 			Field("loopx_migrate_home.place")
