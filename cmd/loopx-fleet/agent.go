@@ -63,31 +63,31 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	case (s.Postgres == "") != (s.Tenant == ""):
 		return s, hold.Refuse(hold.KindUsage, "flag_without_effect", "--postgres and --tenant go together")
 	case cmdline.HoldsPassword(s.Postgres):
-		return s, seenByAll("--postgres")
+		return s, passwordInFlagError("--postgres")
 	case cmdline.HoldsPassword(s.RehearsalServer):
-		return s, seenByAll("--rehearsal-server")
+		return s, passwordInFlagError("--rehearsal-server")
 	case c.String("state-dir") == "":
 		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "the agent needs a directory for its state: give --state-dir")
 	}
 	if s.Folder, err = filepath.Abs(c.String("state-dir")); err != nil {
 		return s, err
 	}
-	if s.Registries, err = registries(c.StringSlice("registry")); err != nil {
+	if s.Registries, err = parseRegistries(c.StringSlice("registry")); err != nil {
 		return s, err
 	}
-	s.Program, err = migrateProgram(c.String("program"))
+	s.Program, err = findMigrateProgram(c.String("program"))
 	return s, err
 }
 
-// seenByAll refuses a password in a flag.
-func seenByAll(flag string) error {
+// passwordInFlagError refuses a password in a flag.
+func passwordInFlagError(flag string) error {
 	return hold.Refuse(hold.KindUsage, "password_on_command_line",
 		"%s holds a password, and every process of the host would see it: use PGPASSFILE, a service file or PGPASSWORD", flag)
 }
 
-// registries reads NAME=FILE. The files are made absolute, since lines are run again by later agents. One that is away, as
+// parseRegistries reads NAME=FILE. The files are made absolute, since lines are run again by later agents. One that is away, as
 // on a disk that comes late after a reboot, does not keep the Goals of the others frozen.
-func registries(given []string) (map[string]string, error) {
+func parseRegistries(given []string) (map[string]string, error) {
 	files, found, away := map[string]string{}, map[string]fs.FileInfo{}, []error{}
 	for _, text := range given {
 		name, file, _ := strings.Cut(text, "=")
@@ -118,8 +118,8 @@ func registries(given []string) (map[string]string, error) {
 	return files, nil
 }
 
-// migrateProgram finds loopx-migrate: the one that was named, else that beside this program, else on PATH.
-func migrateProgram(named string) (string, error) {
+// findMigrateProgram finds loopx-migrate: the one that was named, else that beside this program, else on PATH.
+func findMigrateProgram(named string) (string, error) {
 	const name = "loopx-migrate"
 	candidates := []string{named}
 	if named == "" {
@@ -145,7 +145,7 @@ func migrateProgram(named string) (string, error) {
 func (e *env) versionCommand() *cli.Command {
 	return &cli.Command{Name: "version", Usage: "which release this is", Action: func(*cli.Context) error {
 		e.answer.command = "version"
-		e.answer.fact("version", version())
+		e.answer.addFact("version", version())
 		e.answer.sentence = "loopx-fleet " + version()
 		return nil
 	}}

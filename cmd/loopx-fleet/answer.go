@@ -15,46 +15,46 @@ import (
 
 // answer is what a command has to say, for people and for programs.
 type answer struct {
-	command  string
-	text     string         // printed as it is, instead of all else
-	facts    map[string]any // for programs
-	first    []string       // lines before the tables
-	tables   []screen.Table // for people
-	sentence string
-	next     [][]string // commands that lead on, without the program's name
+	command   string
+	text      string         // printed as it is, instead of all else
+	facts     map[string]any // for programs
+	headlines []string       // lines before the tables
+	tables    []screen.Table // for people
+	sentence  string
+	next      [][]string // commands that lead on, without the program's name
 }
 
-// lead adds a command that leads on.
-func (a *answer) lead(words ...string) {
+// addNextCommand adds a command that leads on.
+func (a *answer) addNextCommand(words ...string) {
 	if len(words) > 0 {
 		a.next = append(a.next, words)
 	}
 }
 
-// fact adds one for programs.
-func (a *answer) fact(name string, value any) {
+// addFact adds one for programs.
+func (a *answer) addFact(name string, value any) {
 	if a.facts == nil {
 		a.facts = map[string]any{}
 	}
 	a.facts[name] = value
 }
 
-// print writes the answer once and returns the exit status.
-func (e *env) print(err error, asJSON bool) int {
+// printAnswer writes the answer once and returns the exit status.
+func (e *env) printAnswer(err error, asJSON bool) int {
 	a, status, exit := e.answer, "done", 0
 	var refusal *hold.Refusal
 	if err != nil {
 		refusal = hold.AsRefusal(err)
-		status, exit = statuses[refusal.Kind], int(refusal.Kind)
+		status, exit = statusByExitKind[refusal.Kind], int(refusal.Kind)
 	}
 	var out, complaint bytes.Buffer
 	switch {
 	case a.text != "" && refusal == nil:
 		out.WriteString(a.text)
 	case asJSON:
-		err = e.encode(&out, status, exit, refusal)
+		err = e.writeJSON(&out, status, exit, refusal)
 	default:
-		err = e.write(&out, &complaint, refusal)
+		err = e.writeText(&out, &complaint, refusal)
 	}
 	_, failed := e.stdout.Write(out.Bytes())
 	_, deaf := e.stderr.Write(complaint.Bytes())
@@ -64,31 +64,31 @@ func (e *env) print(err error, asJSON bool) int {
 	return exit
 }
 
-var statuses = map[hold.Kind]string{
+var statusByExitKind = map[hold.Kind]string{
 	hold.KindOther: "failed", hold.KindUsage: "usage", hold.KindRefused: "refused", hold.KindDiffers: "differs",
 	hold.KindConflict: "conflict", hold.KindUnproved: "unproved", hold.KindUnreachable: "unreachable", hold.KindInterrupted: "interrupted",
 }
 
-// encode writes the object of --output json.
-func (e *env) encode(out *bytes.Buffer, status string, exit int, refusal *hold.Refusal) error {
+// writeJSON writes the object of --output json.
+func (e *env) writeJSON(out *bytes.Buffer, status string, exit int, refusal *hold.Refusal) error {
 	reason, sentence := "done", e.answer.sentence
 	if refusal != nil {
 		reason, sentence = refusal.Reason, refusal.Sentence
 	}
 	text, err := json.Marshal(map[string]any{
 		"schema_version": "loopx_fleet_result_v1", "command": e.answer.command, "status": status, "reason_code": reason,
-		"sentence": sentence, "exit": exit, "facts": e.answer.facts, "next": e.lines(),
+		"sentence": sentence, "exit": exit, "facts": e.answer.facts, "next": e.formatNextCommands(),
 	})
 	out.Write(append(screen.CleanJSON(text), '\n'))
 	return err
 }
 
-// write writes tables, sentence and the lines that lead on; what went wrong goes to stderr.
-func (e *env) write(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
-	for _, line := range e.answer.first {
+// writeText writes tables, sentence and the lines that lead on; what went wrong goes to stderr.
+func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
+	for _, line := range e.answer.headlines {
 		fmt.Fprintln(out, screen.Clean(line))
 	}
-	if e.answer.first != nil && e.answer.tables != nil {
+	if e.answer.headlines != nil && e.answer.tables != nil {
 		out.WriteByte('\n')
 	}
 	if err := screen.Tables(out, e.answer.tables, screen.Terminal(e.stdout), false); err != nil {
@@ -96,7 +96,7 @@ func (e *env) write(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
 	}
 	if refusal != nil {
 		p := screen.Problem{Action: strings.TrimSpace("loopx-fleet " + e.answer.command), Cause: strings.TrimSuffix(refusal.Sentence, "."), Code: refusal.Reason,
-			Next: e.lines(), Wrap: screen.Terminal(e.stderr)}
+			Next: e.formatNextCommands(), Wrap: screen.Terminal(e.stderr)}
 		if refusal.Err != nil {
 			p.Details = []string{refusal.Err.Error()}
 		}
@@ -106,17 +106,17 @@ func (e *env) write(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
 	if e.answer.sentence != "" {
 		fmt.Fprintf(out, "%s\n", screen.CleanLines(e.answer.sentence, ""))
 	}
-	if lines := e.lines(); len(lines) > 0 {
+	if lines := e.formatNextCommands(); len(lines) > 0 {
 		fmt.Fprintf(out, "\nnext:\n  %s\n", strings.Join(lines, "\n  "))
 	}
 	return nil
 }
 
-// lines are the commands that lead on, as they can be pasted here.
-func (e *env) lines() []string {
+// formatNextCommands are the commands that lead on, as they can be pasted here.
+func (e *env) formatNextCommands() []string {
 	lines := make([]string, len(e.answer.next))
 	for i, words := range e.answer.next {
-		lines[i] = screen.Shell(slices.Concat([]string{e.program}, e.globals, words))
+		lines[i] = screen.Shell(slices.Concat([]string{e.program}, e.typedGlobals, words))
 	}
 	return lines
 }

@@ -53,8 +53,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// oneHost is a fleet whose host north has some Goals in journals. Nothing runs yet.
-func oneHost(t *testing.T, goals int) *operator {
+// newOneHostFleet is a fleet whose host north has some Goals in journals. Nothing runs yet.
+func newOneHostFleet(t *testing.T, goals int) *operator {
 	t.Helper()
 	pgtest.Server(t) // skips when there are no programs
 	site, err := demo.New(t.Context(), filepath.Join(binaries(t), "loopx-fleet"), "north")
@@ -66,8 +66,8 @@ func oneHost(t *testing.T, goals int) *operator {
 	return &operator{t: t, site: site, began: time.Now()}
 }
 
-// does runs a command that has to succeed.
-func (o *operator) does(words ...string) facts {
+// mustRun runs a command that has to succeed.
+func (o *operator) mustRun(words ...string) facts {
 	o.t.Helper()
 	f := o.run(words...)
 	if f.Exit != 0 {
@@ -76,18 +76,18 @@ func (o *operator) does(words ...string) facts {
 	return f
 }
 
-// reaches waits until the newest plan has a number of Goals in a state.
-func (o *operator) reaches(state fleet.State, goals int) {
+// waitForState waits until the newest plan has a number of Goals in a state.
+func (o *operator) waitForState(state fleet.State, goals int) {
 	o.t.Helper()
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].States()[state] == goals })
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].States()[state] == goals })
 }
 
-// record writes and verifies the report of a plan, and reads it.
-func (o *operator) record(plan string) (r fleet.Record) {
+// writeAndReadReport writes and verifies the report of a plan, and reads it.
+func (o *operator) writeAndReadReport(plan string) (r fleet.Record) {
 	o.t.Helper()
 	folder := o.t.TempDir()
-	o.does("report", plan, "--to", folder)
-	o.does("verify", folder)
+	o.mustRun("report", plan, "--to", folder)
+	o.mustRun("verify", folder)
 	text, err := os.ReadFile(filepath.Join(folder, "plan.json"))
 	must(o.t, errors.Join(err, json.Unmarshal(text, &r)))
 	return r
@@ -159,7 +159,7 @@ func (o *operator) snapshot() (fleet.Snapshot, error) {
 	return o.ledger.Snapshot(o.t.Context(), "")
 }
 
-func (o *operator) until(patience time.Duration, done func(fleet.Snapshot) bool) {
+func (o *operator) waitUntil(patience time.Duration, done func(fleet.Snapshot) bool) {
 	o.t.Helper()
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Second / 2) {
 		f, err := o.snapshot()
@@ -190,7 +190,7 @@ func (o *operator) until(patience time.Duration, done func(fleet.Snapshot) bool)
 	o.t.Fatalf("it did not come so far within %s", patience)
 }
 
-func put(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)

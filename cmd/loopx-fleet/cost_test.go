@@ -42,17 +42,17 @@ func TestFleetCost(t *testing.T) {
 	must(t, err)
 
 	o := &operator{t: t, site: site, began: time.Now()}
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == goals })
-	o.does("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m", "--writers-stopped", "--handoff-mode", "soft_claim", "--waves", waves)
-	o.reaches(fleet.Ready, goals)
-	start := o.does("start", "spring").Facts.Start
-	o.does("start", "spring", "--digest", start.Digest, "--execute")
-	o.until(50*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase != fleet.Moving })
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == goals })
+	o.mustRun("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m", "--writers-stopped", "--handoff-mode", "soft_claim", "--waves", waves)
+	o.waitForState(fleet.Ready, goals)
+	start := o.mustRun("start", "spring").Facts.Start
+	o.mustRun("start", "spring", "--digest", start.Digest, "--execute")
+	o.waitUntil(50*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase != fleet.Moving })
 	if s, err := o.snapshot(); err != nil || s.Plans[0].Phase != fleet.Done {
 		t.Fatalf("%+v, %v", s.Plans, err)
 	}
 	verdicts := 0
-	for _, r := range o.record("spring").Requests {
+	for _, r := range o.writeAndReadReport("spring").Requests {
 		verdicts += r.Health.Round
 		if r.Health.LoopX == "" {
 			t.Errorf("LoopX never listed %s", r.Key)
@@ -84,7 +84,7 @@ func startTraced(t *testing.T, site *demo.Site) string {
 	must(t, err)
 	traces, program := t.TempDir(), site.Program
 	site.Program = filepath.Join(t.TempDir(), "traced")
-	put(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
+	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
 	must(t, os.Chmod(site.Program, 0o700))
 	for _, h := range site.Hosts {
 		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}

@@ -19,11 +19,11 @@ import (
 type env struct {
 	program        string // as it was called
 	stdout, stderr io.Writer
-	globals        []string // as they were typed, for lines that lead on
+	typedGlobals   []string // as they were typed, for lines that lead on
 	answer         *answer
 }
 
-func (e *env) app() *cli.App {
+func (e *env) newApp() *cli.App {
 	return &cli.App{
 		Name:  "loopx-fleet",
 		Usage: "Move many LoopX Goals on many hosts, in waves.",
@@ -46,7 +46,7 @@ func (e *env) app() *cli.App {
 
 // commands in the order in which people meet them.
 func (e *env) commands() []*cli.Command {
-	return withoutHelp([]*cli.Command{
+	return hideBuiltinHelp([]*cli.Command{
 		e.demoCommand(), e.installCommand(), e.hostCommand(),
 		e.agentCommand(),
 		e.planCommand(), e.acceptCommand(), e.approveCommand(), e.startCommand(),
@@ -55,11 +55,11 @@ func (e *env) commands() []*cli.Command {
 	})
 }
 
-// withoutHelp keeps the library from taking a plan or host named h or help for its own command.
-func withoutHelp(commands []*cli.Command) []*cli.Command {
+// hideBuiltinHelp keeps the library from taking a plan or host named h or help for its own command.
+func hideBuiltinHelp(commands []*cli.Command) []*cli.Command {
 	for _, c := range commands {
 		c.HideHelp = true
-		withoutHelp(c.Subcommands)
+		hideBuiltinHelp(c.Subcommands)
 	}
 	return commands
 }
@@ -77,10 +77,10 @@ var tasks = []cmdline.Task{
 
 // run reads the line, runs its command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
-	app := e.app()
+	app := e.newApp()
 	program := words.Describe(app, nil)
 	line, err := cmdline.Read(program, args, nil)
-	e.globals = line.Globals
+	e.typedGlobals = line.Globals
 	e.answer = &answer{}
 	switch {
 	case err != nil:
@@ -89,17 +89,17 @@ func (e *env) run(ctx context.Context, args []string) int {
 	case line.Help:
 		e.answer.text = cmdline.Help(program, line.Path)
 	case slices.ContainsFunc(line.Globals, cmdline.HoldsPassword):
-		e.globals = nil // no line that leads on repeats it
-		err = seenByAll("--database")
+		e.typedGlobals = nil // no line that leads on repeats it
+		err = passwordInFlagError("--database")
 	default:
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Globals, line.Words))
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		err = hold.Refuse(hold.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)
-		e.globals = nil // what was meant has them
-		e.answer.lead(mistaken.Meant...)
+		e.typedGlobals = nil // what was meant has them
+		e.answer.addNextCommand(mistaken.Meant...)
 	}
-	return e.print(err, words.WantsJSON(args, nil))
+	return e.printAnswer(err, words.WantsJSON(args, nil))
 }
 
 // withLedger runs a command on the fleet's database.

@@ -14,23 +14,23 @@ import (
 // The first Goal loses its store while it is watched, and later its receipts, when its wave is long complete.
 func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	t.Parallel()
-	o := oneHost(t, 2)
+	o := newOneHostFleet(t, 2)
 	_, err := o.site.Serve()
 	must(t, errors.Join(err, o.site.Hosts[0].Start()))
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 2 })
-	o.does("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
-	o.reaches(fleet.Ready, 2)
-	start := o.does("start", "spring").Facts.Start
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 2 })
+	o.mustRun("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
+	o.waitForState(fleet.Ready, 2)
+	start := o.mustRun("start", "spring").Facts.Start
 	name := start.Waves[0].First[0]
 	canary, other := at(t, o.site, name), at(t, o.site, start.Waves[1].First[0])
 	stops := func(code string) {
 		t.Helper()
-		o.reaches(fleet.Unhealthy, 1)
+		o.waitForState(fleet.Unhealthy, 1)
 		if s := o.run("status"); s.Exit != 6 || !strings.Contains(s.Sentence, name) || !strings.Contains(s.Sentence, code) || s.Facts.Fleet.Plans[0].Phase != fleet.Stopped {
 			t.Fatalf("exit %d: %s", s.Exit, s.Sentence)
 		}
 	}
-	o.does("start", "spring", "--plan-digest", start.Digest, "--execute")
+	o.mustRun("start", "spring", "--plan-digest", start.Digest, "--execute")
 	o.soaks()
 	must(t, os.Rename(canary.SQLiteDir(), canary.SQLiteDir()+".away"))
 	stops("selected_store_missing")
@@ -39,10 +39,10 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	}
 	must(t, os.Rename(canary.SQLiteDir()+".away", canary.SQLiteDir()))
 	commit(t, canary, "ends-the-soak")
-	o.does("retry", "spring", name)
-	o.does("continue", "spring")
-	o.reaches(fleet.Settled, 1)
-	o.reaches(fleet.Moved, 1)
+	o.mustRun("retry", "spring", name)
+	o.mustRun("continue", "spring")
+	o.waitForState(fleet.Settled, 1)
+	o.waitForState(fleet.Moved, 1)
 
 	db, err := sql.Open("sqlite", canary.Database()+"?_pragma=busy_timeout(60000)")
 	must(t, err)
@@ -50,7 +50,7 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 	must(t, errors.Join(err, db.Close()))
 	commit(t, other, "ends-the-soak")
 	stops("manifest_not_proved")
-	for _, g := range o.record("spring").Goals {
+	for _, g := range o.writeAndReadReport("spring").Goals {
 		if (g.Move.State == fleet.Unhealthy) != (g.String() == name) {
 			t.Errorf("the report has %s as %s", g.Key, g.Move.State)
 		}
@@ -60,7 +60,7 @@ func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
 // soaks waits until a Goal has passed its first checks and is watched.
 func (o *operator) soaks() {
 	o.t.Helper()
-	o.until(3*time.Minute, func(fleet.Snapshot) bool {
+	o.waitUntil(3*time.Minute, func(fleet.Snapshot) bool {
 		list, _, err := o.ledger.Goals(o.t.Context(), fleet.Filter{State: "moved"}, "goal", 0, 1)
 		return err == nil && len(list) == 1 && list[0].Move.Code == "not_used_yet"
 	})

@@ -18,8 +18,8 @@ import (
 func (e *env) goalsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "goals", Usage: "list the Goals of all hosts, with store and progress",
-		Description: "The agents report them. The state is what the agent sees of a Goal (" + joined(fleet.Standings) +
-			") or how far the newest request for it is (" + joined(fleet.States) + ").",
+		Description: "The agents report them. The state is what the agent sees of a Goal (" + joinWithCommas(fleet.Standings) +
+			") or how far the newest request for it is (" + joinWithCommas(fleet.States) + ").",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "host", Usage: "only those of this `HOST`"},
 			&cli.StringFlag{Name: "registry", Usage: "only those of the registry with this `NAME`"},
@@ -30,11 +30,11 @@ func (e *env) goalsCommand() *cli.Command {
 			&cli.StringFlag{Name: "sort", Value: fleet.Orders[0], Usage: "by what they are sorted `" + strings.Join(fleet.Orders, "|") + "`"},
 			&cli.IntFlag{Name: "limit", Value: 200, Usage: "how many are shown, `NUMBER`"},
 		},
-		Action: e.withLedger(e.goals),
+		Action: e.withLedger(e.listGoals),
 	}
 }
 
-func joined[T ~string](words []T) string {
+func joinWithCommas[T ~string](words []T) string {
 	text := make([]string, len(words))
 	for i, w := range words {
 		text[i] = string(w)
@@ -42,7 +42,7 @@ func joined[T ~string](words []T) string {
 	return strings.Join(text, ", ")
 }
 
-func (e *env) goals(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
+func (e *env) listGoals(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	limit := c.Int("limit")
 	if limit < 1 {
 		return hold.Refuse(hold.KindUsage, "flag_value", "--limit must be at least 1")
@@ -76,8 +76,8 @@ func (e *env) goals(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 		}
 		table.Mark(g.Standing == fleet.GoalFrozen, g.Key.String(), g.Authority, state, plan, stall, why)
 	}
-	e.answer.fact("goals", list)
-	e.answer.fact("total", total)
+	e.answer.addFact("goals", list)
+	e.answer.addFact("total", total)
 	if len(list) > 0 {
 		e.answer.tables = []screen.Table{table}
 	}

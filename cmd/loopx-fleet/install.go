@@ -34,7 +34,7 @@ func (e *env) installCommand() *cli.Command {
 
 func (e *env) hostCommand() *cli.Command {
 	return &cli.Command{Name: "host", Usage: "the hosts of the fleet", ArgsUsage: "list|add|moved", Subcommands: []*cli.Command{{
-		Name: "list", Usage: "each host, and whether its agent works", Action: e.withLedger(e.hosts),
+		Name: "list", Usage: "each host, and whether its agent works", Action: e.withLedger(e.listHosts),
 	}, {
 		Name: "add", Usage: "register a host and its agent's database role", ArgsUsage: "HOST ROLE",
 		Description: "Run it as the role that ran install. The agent of the host connects as this role. It can work for no other host.",
@@ -56,7 +56,7 @@ func (e *env) moveHost(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	case !c.Bool("execute"):
 		e.answer.sentence = fmt.Sprintf("The next machine whose agent connects would speak for %s. The one that does now has the same Goals: "+
 			"make sure that it is off, and that no LoopX works there. This was a preview. Nothing was changed.", host)
-		e.answer.lead("host", "moved", host, "--execute")
+		e.answer.addNextCommand("host", "moved", host, "--execute")
 		return nil
 	}
 	e.answer.sentence = fmt.Sprintf("The next machine whose agent connects speaks for %s.", host)

@@ -15,7 +15,7 @@ import (
 
 // A plan consults the host's LoopX before the move, and again at its gate.
 func TestInteropFleetAsksLoopX(t *testing.T) {
-	o, interop := oneHost(t, 1), filepath.Join(fixture.Root(t), ".interop")
+	o, interop := newOneHostFleet(t, 1), filepath.Join(fixture.Root(t), ".interop")
 	link := filepath.Join(t.TempDir(), "loopx")
 	install := func(release string) {
 		must(t, errors.Join(os.Symlink(filepath.Join(interop, release, "bin", "loopx"), link+".new"), os.Rename(link+".new", link)))
@@ -28,27 +28,27 @@ func TestInteropFleetAsksLoopX(t *testing.T) {
 	install("loopx-0.5.2")
 	_, err := o.site.Serve()
 	must(t, errors.Join(err, o.site.Hosts[0].Start()))
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
-	o.does("plan", "spring", "--to", "sqlite", "--max-stall", "1m", "--writers-stopped")
-	o.reaches(fleet.Held, 1)
-	if holds := o.does("plan", "spring").Facts.Found.Holds; len(holds) != 1 || holds[0].Code != "loopx_too_old" {
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
+	o.mustRun("plan", "spring", "--to", "sqlite", "--max-stall", "1m", "--writers-stopped")
+	o.waitForState(fleet.Held, 1)
+	if holds := o.mustRun("plan", "spring").Facts.Found.Holds; len(holds) != 1 || holds[0].Code != "loopx_too_old" {
 		t.Fatalf("%+v", holds)
 	}
 	install("loopx")
-	o.does("plan", "spring", "--again")
-	o.reaches(fleet.Ready, 1)
-	start := o.does("start", "spring").Facts.Start
+	o.mustRun("plan", "spring", "--again")
+	o.waitForState(fleet.Ready, 1)
+	start := o.mustRun("start", "spring").Facts.Start
 	name := start.Waves[0].First[0]
-	o.does("start", "spring", "--digest", start.Digest, "--execute")
+	o.mustRun("start", "spring", "--digest", start.Digest, "--execute")
 	o.soaks()
 	install("loopx-0.5.2")
 	commit(t, at(t, o.site, name), "ends-the-soak")
-	o.reaches(fleet.Unhealthy, 1)
+	o.waitForState(fleet.Unhealthy, 1)
 	install("loopx")
-	o.does("retry", "spring", name)
-	o.does("continue", "spring")
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done })
-	if requests := o.record("spring").Requests; requests[len(requests)-1].Health.LoopX != "2.1.1" {
+	o.mustRun("retry", "spring", name)
+	o.mustRun("continue", "spring")
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done })
+	if requests := o.writeAndReadReport("spring").Requests; requests[len(requests)-1].Health.LoopX != "2.1.1" {
 		t.Errorf("%+v", requests)
 	}
 }

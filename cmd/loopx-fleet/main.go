@@ -11,11 +11,11 @@ import (
 )
 
 // main is the only place that exits, so that every deferred release runs.
-func main() { os.Exit(program()) }
+func main() { os.Exit(runProgram()) }
 
-// program runs the command line of this process. The first Ctrl-C lets what runs come to a safe
+// runProgram runs the command line of this process. The first Ctrl-C lets what runs come to a safe
 // point, a second one kills.
-func program() int {
+func runProgram() int {
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()

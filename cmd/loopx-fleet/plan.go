@@ -50,8 +50,8 @@ func (e *env) planCommand() *cli.Command {
 
 // chosen are the flags that choose Goals, limited those that say how they move.
 var (
-	chosen  = []string{"host", "registry", "authority", "state", "goal"}
-	limited = []string{"max-stall", "soak", "hours", "waves", "rehearse", "second-person", "writers-stopped", "handoff-mode"}
+	selectionFlags = []string{"host", "registry", "authority", "state", "goal"}
+	limitFlags     = []string{"max-stall", "soak", "hours", "waves", "rehearse", "second-person", "writers-stopped", "handoff-mode"}
 )
 
 func (e *env) plan(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
@@ -60,23 +60,23 @@ func (e *env) plan(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 	case c.IsSet("to") && c.Bool("again"):
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--again is for a plan that exists, and --to makes a new one")
 	case c.IsSet("to"):
-		return e.draft(ctx, c, l, name)
-	case slices.ContainsFunc(chosen, c.IsSet):
+		return e.draftPlan(ctx, c, l, name)
+	case slices.ContainsFunc(selectionFlags, c.IsSet):
 		return hold.Refuse(hold.KindUsage, "flag_without_effect", "the Goals of a plan are chosen when it is made, with --to; skip takes some out")
-	case slices.ContainsFunc(limited, c.IsSet):
-		e.answer.lead("plan", name)
+	case slices.ContainsFunc(limitFlags, c.IsSet):
+		e.answer.addNextCommand("plan", name)
 		e.answer.sentence = "The plan is changed. The agents look at every Goal again."
-		return control.Limit(ctx, l, name, func(old fleet.Limits) (fleet.Limits, error) { return limits(c, old) })
+		return control.Limit(ctx, l, name, func(old fleet.Limits) (fleet.Limits, error) { return applyLimitFlags(c, old) })
 	case c.Bool("again"):
-		e.answer.lead("plan", name)
+		e.answer.addNextCommand("plan", name)
 		e.answer.sentence = "The agents look at every Goal of the plan again."
 		return control.Again(ctx, l, name)
 	}
-	return e.look(ctx, l, name)
+	return e.showPlan(ctx, l, name)
 }
 
-// limits are those of before, with what the flags say.
-func limits(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
+// applyLimitFlags are those of before, with what the flags say.
+func applyLimitFlags(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
 	if c.IsSet("max-stall") {
 		l.Stall = c.Duration("max-stall")
 	}
@@ -114,15 +114,15 @@ func limits(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
 	return l, err
 }
 
-func (e *env) draft(ctx context.Context, c *cli.Context, l *ledger.Ledger, name string) error {
-	limits, err := limits(c, fleet.Limits{Stall: c.Duration("max-stall"), Soak: c.Duration("soak")})
+func (e *env) draftPlan(ctx context.Context, c *cli.Context, l *ledger.Ledger, name string) error {
+	limits, err := applyLimitFlags(c, fleet.Limits{Stall: c.Duration("max-stall"), Soak: c.Duration("soak")})
 	if err != nil {
 		return err
 	}
 	filter := fleet.Filter{Host: c.String("host"), Registry: c.String("registry"), Authority: c.String("authority"), State: c.String("state")}
 	var named []fleet.Key
 	for _, text := range c.StringSlice("goal") {
-		key, err := keyOf(text)
+		key, err := parseGoalKey(text)
 		if err != nil {
 			return err
 		}
@@ -135,14 +135,14 @@ func (e *env) draft(ctx context.Context, c *cli.Context, l *ledger.Ledger, name 
 	if err != nil {
 		return err
 	}
-	e.answer.fact("plan", name)
-	e.answer.fact("drafted", d)
+	e.answer.addFact("plan", name)
+	e.answer.addFact("drafted", d)
 	e.answer.sentence = fmt.Sprintf("The plan has %s%s. Their agents preview each one; nothing moves.", fleet.Goals(d.Goals), d.Without())
-	e.answer.lead("plan", name)
+	e.answer.addNextCommand("plan", name)
 	return nil
 }
 
-func keyOf(text string) (fleet.Key, error) {
+func parseGoalKey(text string) (fleet.Key, error) {
 	key, err := fleet.ParseKey(text)
 	if err != nil {
 		return key, hold.Refuse(hold.KindUsage, "argument_value", "%v", err)
@@ -150,14 +150,14 @@ func keyOf(text string) (fleet.Key, error) {
 	return key, nil
 }
 
-// look prints what the agents found.
-func (e *env) look(ctx context.Context, l *ledger.Ledger, name string) error {
+// showPlan prints what the agents found.
+func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error {
 	p, found, err := control.Look(ctx, l, name)
 	if err != nil {
 		return err
 	}
-	e.answer.fact("plan", p)
-	e.answer.fact("found", found)
+	e.answer.addFact("plan", p)
+	e.answer.addFact("found", found)
 	count := func(n int) string {
 		if n == 0 {
 			return ""
@@ -203,46 +203,46 @@ func (e *env) look(ctx context.Context, l *ledger.Ledger, name string) error {
 		}
 		e.answer.tables = append(e.answer.tables, holds)
 	}
-	e.leadOn(p, found)
+	e.suggestNextSteps(p, found)
 	return nil
 }
 
-// leadOn says what can be done with a plan, and prints the lines for it.
-func (e *env) leadOn(p fleet.Plan, found fleet.Forecast) {
+// suggestNextSteps says what can be done with a plan, and prints the lines for it.
+func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 	waiting := found.States[fleet.Waiting]
 	switch {
 	case p.Phase != fleet.Draft && found.States[fleet.Held] > 0:
 		e.answer.sentence = "What is held waits for a person, and the next wave with it."
-		e.solve(p, found.Holds)
+		e.suggestHoldRemedies(p, found.Holds)
 	case p.Phase != fleet.Draft:
-		e.answer.lead("status", p.Name)
+		e.answer.addNextCommand("status", p.Name)
 	case waiting > 0:
 		e.answer.sentence = fmt.Sprintf("%s must still be previewed. Look again in a moment.", fleet.Goals(waiting))
-		e.answer.lead("plan", p.Name)
+		e.answer.addNextCommand("plan", p.Name)
 	case found.States[fleet.Later] > 0:
 		e.answer.sentence = fmt.Sprintf("The preview of %s failed for the reason above. The agents retry it; after a repair, --again does so at once.", fleet.Goals(found.States[fleet.Later]))
-		e.answer.lead("plan", p.Name, "--again")
-		e.answer.lead("plan", p.Name)
+		e.answer.addNextCommand("plan", p.Name, "--again")
+		e.answer.addNextCommand("plan", p.Name)
 	case len(found.Clashes) > 0:
 		e.answer.sentence = fmt.Sprintf("%s and %s have the same id, and one PostgreSQL tenant cannot hold both.", found.Clashes[0], found.Clashes[1])
-		e.answer.lead("skip", p.Name, found.Clashes[1].String(), "--reason", "THE REASON")
+		e.answer.addNextCommand("skip", p.Name, found.Clashes[1].String(), "--reason", "THE REASON")
 	case found.States[fleet.Ready] < found.Goals:
 		e.answer.sentence = "It can start when every Goal is ready. Resolve what holds the others, on their hosts or with these commands, or skip them."
-		e.solve(p, found.Holds)
+		e.suggestHoldRemedies(p, found.Holds)
 	case found.Slow > 0:
 		e.answer.sentence = fmt.Sprintf("%s would exceed the limit of the write stall, and so undo the move.", fleet.Goals(found.Slow))
-		e.answer.lead("plan", p.Name, "--max-stall", screen.Flag((time.Duration(*found.Stall)*2*time.Millisecond).Round(time.Second)+time.Second))
+		e.answer.addNextCommand("plan", p.Name, "--max-stall", screen.Flag((time.Duration(*found.Stall)*2*time.Millisecond).Round(time.Second)+time.Second))
 	case p.Limits.Second && p.Approved == "":
 		e.answer.sentence = "Every Goal is ready. An operator who neither made nor changed the plan has to approve it."
-		e.answer.lead("approve", p.Name, "--digest", p.Digest)
+		e.answer.addNextCommand("approve", p.Name, "--digest", p.Digest)
 	default:
 		e.answer.sentence = "Every Goal is ready."
-		e.answer.lead("start", p.Name, "--waves", cmp.Or(p.Limits.Waves, wave.Default))
+		e.answer.addNextCommand("start", p.Name, "--waves", cmp.Or(p.Limits.Waves, wave.Default))
 	}
 }
 
-// solve prints the lines after which fewer Goals are held.
-func (e *env) solve(p fleet.Plan, holds []fleet.HoldCount) {
+// suggestHoldRemedies prints the lines after which fewer Goals are held.
+func (e *env) suggestHoldRemedies(p fleet.Plan, holds []fleet.HoldCount) {
 	change, accept := []string{"plan", p.Name}, []string{"accept", p.Name}
 	draft := p.Phase == fleet.Draft
 	for _, h := range holds {
@@ -254,16 +254,16 @@ func (e *env) solve(p fleet.Plan, holds []fleet.HoldCount) {
 		}
 	}
 	if len(change) > 2 {
-		e.answer.lead(change...)
+		e.answer.addNextCommand(change...)
 	}
 	if len(accept) > 2 {
-		e.answer.lead(append(accept, "--owner", "YOUR NAME", "--reason", "THE REASON")...)
+		e.answer.addNextCommand(append(accept, "--owner", "YOUR NAME", "--reason", "THE REASON")...)
 	}
-	e.answer.lead("skip", p.Name, "held", "--reason", "THE REASON")
+	e.answer.addNextCommand("skip", p.Name, "held", "--reason", "THE REASON")
 	if draft {
-		e.answer.lead("plan", p.Name, "--again")
+		e.answer.addNextCommand("plan", p.Name, "--again")
 	} else {
-		e.answer.lead("retry", p.Name, "held")
+		e.answer.addNextCommand("retry", p.Name, "held")
 	}
 }
 
@@ -282,12 +282,12 @@ func (e *env) acceptCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			e.answer.fact("accepted", a)
+			e.answer.addFact("accepted", a)
 			e.answer.sentence = fmt.Sprintf("Accepted: %d of the holds, in %s. The agents preview again.", a.Holds, fleet.Goals(a.Goals))
 			if a.Holds == 0 {
 				e.answer.sentence = "Warning: no Goal of the plan has such a hold, so nothing was accepted."
 			}
-			e.answer.lead("plan", name)
+			e.answer.addNextCommand("plan", name)
 			return nil
 		}),
 	}
@@ -300,19 +300,19 @@ func (e *env) approveCommand() *cli.Command {
 		Flags:       []cli.Flag{digestFlag(), planDigestFlag()},
 		Action: e.withLedger(func(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 			name := c.Args().First()
-			digest, err := digestOf(c)
+			digest, err := readDigestFlag(c)
 			if err != nil {
 				return err
 			}
 			if digest == "" {
-				e.answer.lead("plan", name)
+				e.answer.addNextCommand("plan", name)
 				return hold.Refuse(hold.KindUsage, "flag_required", "what have you seen? Give --digest, as plan prints it")
 			}
 			if err := control.Approve(ctx, l, name, digest); err != nil {
 				return err
 			}
 			e.answer.sentence = "The plan is approved as it is now."
-			e.answer.lead("start", name)
+			e.answer.addNextCommand("start", name)
 			return nil
 		}),
 	}

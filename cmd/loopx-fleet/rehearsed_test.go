@@ -17,7 +17,7 @@ import migration "github.com/loopx-project/loopx-migrate/demo"
 
 // A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.
 func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
-	o := oneHost(t, 0)
+	o := newOneHostFleet(t, 0)
 	target, err := migration.Server(t.Context())
 	must(t, err)
 	defer func() { must(t, target.Remove()) }()
@@ -29,21 +29,21 @@ func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	author, approver := person{t, o.site.Server.URL("postgres", demo.Operator), o.site.Program}, person{t, o.site.Server.URL("postgres", "loopx_admin"), o.site.Program}
 	shown := func(out string) string { t.Log("\n" + out); return out }
 	run := func(plan string, codes ...string) {
-		o.reaches(fleet.Held, 1)
+		o.waitForState(fleet.Held, 1)
 		shown(author.types(0, "plan", plan))
-		o.does(append([]string{"accept", plan, "--owner", "the test", "--reason", "the Goal is disposable"}, codes...)...)
-		o.reaches(fleet.Ready, 1)
+		o.mustRun(append([]string{"accept", plan, "--owner", "the test", "--reason", "the Goal is disposable"}, codes...)...)
+		o.waitForState(fleet.Ready, 1)
 		author.types(3, "start", plan)
 		author.pastes(author.pastes(approver.pastes(shown(approver.types(0, "plan", plan)))))
-		o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done })
+		o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done })
 	}
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
-	o.does("plan", "spring", "--to", "postgres", "--max-stall", "1m", "--soak", "0s", "--second-person", "--writers-stopped", "--rehearse")
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 1 })
+	o.mustRun("plan", "spring", "--to", "postgres", "--max-stall", "1m", "--soak", "0s", "--second-person", "--writers-stopped", "--rehearse")
 	run("spring", "needs_service_runtime", "loopx_0_5_1_seen")
 	author.pastes(shown(author.types(0, "rollback", "spring", "1")))
 	run("spring-rollback-1", "legacy_read_only_in_loopx_2_1")
 	shown(author.types(0, "status", "spring"))
-	if g := o.record("spring").Goals[0]; g.Authority != "legacy" || g.Standing != fleet.GoalLive || g.Move.State != fleet.TakenBack {
+	if g := o.writeAndReadReport("spring").Goals[0]; g.Authority != "legacy" || g.Standing != fleet.GoalLive || g.Move.State != fleet.TakenBack {
 		t.Errorf("%+v, %+v", g, g.Move)
 	}
 }

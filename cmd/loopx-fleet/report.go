@@ -33,9 +33,9 @@ func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 	if err != nil {
 		return err
 	}
-	e.answer.fact("report", w)
+	e.answer.addFact("report", w)
 	e.answer.sentence = fmt.Sprintf("The report has %s. Open %s, and keep its checksum elsewhere: %s", fleet.Goals(w.Goals), filepath.Join(dir, "report.html"), w.Index.Seal)
-	e.answer.lead("verify", dir, "--seal", w.Index.Seal)
+	e.answer.addNextCommand("verify", dir, "--seal", w.Index.Seal)
 	if len(w.Missing) > 0 {
 		table := screen.Table{Head: []string{"without evidence", "command", "why"}}
 		for _, m := range w.Missing {
@@ -63,7 +63,7 @@ func (e *env) verify(c *cli.Context) error {
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != checked.Index.Seal && len(altered) == 0 {
 		return hold.Refuse(hold.KindDiffers, "report_other", "this is another report: its checksum is %s", checked.Index.Seal)
 	}
-	e.answer.fact("checked", checked)
+	e.answer.addFact("checked", checked)
 	if len(altered) > 0 {
 		table, names := screen.Table{Head: []string{"altered"}}, []string{}
 		for _, a := range altered {
@@ -71,7 +71,7 @@ func (e *env) verify(c *cli.Context) error {
 			names = append(names, a.Error())
 		}
 		e.answer.tables = []screen.Table{table}
-		e.answer.fact("altered", names)
+		e.answer.addFact("altered", names)
 		return hold.Refuse(hold.KindDiffers, "report_altered", "the report is not as it was written: %s", altered[0])
 	}
 	e.answer.sentence = fmt.Sprintf("The report is as it was written on %s. Files: %d. Moves with evidence: %d. Its checksum is %s",

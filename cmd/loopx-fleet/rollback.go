@@ -32,7 +32,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	if err != nil {
 		return err
 	}
-	digest, err := previewed(c)
+	digest, err := digestToExecute(c)
 	if err != nil {
 		return err
 	}
@@ -49,14 +49,14 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	}
 	if err != nil {
 		for _, other := range back.Waiting {
-			e.answer.lead("skip", other.Plan, other.Key.String(), "--reason", "THE REASON")
+			e.answer.addNextCommand("skip", other.Plan, other.Key.String(), "--reason", "THE REASON")
 		}
 		if len(back.Goals) > 0 {
-			e.answer.lead("rollback", name, part.String())
+			e.answer.addNextCommand("rollback", name, part.String())
 		}
 		return err
 	}
-	e.answer.fact("rollback", back)
+	e.answer.addFact("rollback", back)
 	goals := screen.Table{Head: []string{"Goals to roll back"}}
 	for _, key := range back.Goals {
 		goals.Add(key.String())
@@ -77,20 +77,20 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	}
 	if c.IsSet("as") {
 		e.answer.sentence += "The agents preview the new plan; nothing moves until it starts."
-		e.answer.lead("plan", back.Plan)
+		e.answer.addNextCommand("plan", back.Plan)
 		return nil
 	}
 	if digest != "" {
 		e.answer.sentence += "Their agents roll them back now."
-		e.answer.lead("status", name)
+		e.answer.addNextCommand("status", name)
 		return nil
 	}
 	e.answer.sentence += "This was a preview. Nothing was changed."
 	if len(back.Holds) > 0 {
 		e.answer.sentence += " The holds have to be accepted first, in a plan for this rollback."
-		e.answer.lead("rollback", name, part.String(), "--as", back.Plan)
+		e.answer.addNextCommand("rollback", name, part.String(), "--as", back.Plan)
 		return nil
 	}
-	e.answer.lead("rollback", name, part.String(), "--digest", back.Digest, "--execute")
+	e.answer.addNextCommand("rollback", name, part.String(), "--digest", back.Digest, "--execute")
 	return nil
 }

@@ -87,7 +87,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 		t.Fatal(err)
 	}
 	operator := &operator{t: t, site: site, began: time.Now()}
-	operator.until(time.Minute*5, func(f fleet.Snapshot) bool { return counted(f) == goals })
+	operator.waitUntil(time.Minute*5, func(f fleet.Snapshot) bool { return counted(f) == goals })
 	working, stop := context.WithCancel(ctx)
 	var company sync.WaitGroup
 	var stopped atomic.Int32
@@ -108,7 +108,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	operator.plans()
 	company.Go(func() { trouble(working, operator, cut, orphaned) })
 	damage := &damage{ports: ports}
-	operator.until(time.Minute*40, func(f fleet.Snapshot) bool {
+	operator.waitUntil(time.Minute*40, func(f fleet.Snapshot) bool {
 		damage.inflict(operator, f)
 		operator.lead(f, damage)
 		return !slices.ContainsFunc(f.Plans, func(p fleet.PlanState) bool { return p.Phase != fleet.Done })
@@ -118,10 +118,10 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	if stopped.Load() == 0 || damage.lost == nil {
 		t.Fatalf("%d commands were stopped; a Goal stays damaged: %v", stopped.Load(), damage.lost != nil)
 	}
-	operator.until(5*time.Minute, func(f fleet.Snapshot) bool {
+	operator.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool {
 		return f.Count(func(c fleet.GoalCount) bool { return c.Standing == fleet.GoalLive }) == goals-1
 	})
-	agree(t, ports, append(operator.record("files").Goals, operator.record("databases").Goals...))
+	agree(t, ports, append(operator.writeAndReadReport("files").Goals, operator.writeAndReadReport("databases").Goals...))
 	must(t, os.Rename(damage.lost.place.Database()+".away", damage.lost.place.Database()))
 	check(t, ports, filepath.Join(bin, "loopx-migrate"))
 	t.Logf("%d commands were stopped", stopped.Load())
@@ -142,10 +142,10 @@ func (o *operator) plans() {
 		}
 		return true
 	}
-	o.until(5*time.Minute, seen)
+	o.waitUntil(5*time.Minute, seen)
 	for _, hold := range []string{"needs_service_runtime", "rehearsal_missing"} {
 		o.run("accept", "databases", hold, "--owner", "the test", "--reason", "the Goals are disposable")
-		o.until(5*time.Minute, seen)
+		o.waitUntil(5*time.Minute, seen)
 	}
 	for _, plan := range []string{"files", "databases"} {
 		digest := o.run("start", plan, "--waves", "1,10,25%,rest").Facts.Start.Digest
@@ -315,7 +315,7 @@ func layOut(t *testing.T, site *demo.Site, program string, goals int, kinds ...s
 		if err != nil {
 			t.Fatal(err)
 		}
-		put(t, filepath.Join(h.Dir(), "registry.json"), string(text))
+		writeFile(t, filepath.Join(h.Dir(), "registry.json"), string(text))
 	}
 	for _, p := range ports {
 		if p.from == "sqlite" {
@@ -332,13 +332,13 @@ func (p *voyage) lay(t *testing.T, id string) {
 		name = "empty" // Todos that its store lacks would be a hold
 	}
 	state := string(fixture.Read(t, "legacy", name, "project", ".codex", "goals", "demo-"+name, "ACTIVE_GOAL_STATE.md"))
-	put(t, filepath.Join(p.host.Dir(), "project", ".codex", "goals", id, "ACTIVE_GOAL_STATE.md"), strings.ReplaceAll(state, "demo-"+name, id))
+	writeFile(t, filepath.Join(p.host.Dir(), "project", ".codex", "goals", id, "ACTIVE_GOAL_STATE.md"), strings.ReplaceAll(state, "demo-"+name, id))
 	if p.from == "legacy" {
 		return
 	}
 	fence := filepath.Join("goal-file-v1", "runtime", "authority-transition", "file-v0", "legacy-writer-fence-090edaf83a75669a.json")
-	put(t, p.place.WriterFence(), strings.ReplaceAll(string(fixture.Read(t, fence)), fixture.HistoryGoal, id))
-	put(t, p.place.StoreIdentity(), fixture.Identity)
+	writeFile(t, p.place.WriterFence(), strings.ReplaceAll(string(fixture.Read(t, fence)), fixture.HistoryGoal, id))
+	writeFile(t, p.place.StoreIdentity(), fixture.Identity)
 	journal, err := filestore.Open(filestore.Options{Dir: p.place.FileDir(), GoalID: id, NewFormat: authority.FormatFileV1})
 	if err != nil {
 		t.Fatal(err)

@@ -38,12 +38,12 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	} else if !me.Operator {
 		return hold.Refuse(hold.KindRefused, "permission_denied", "%s is no operator, and only those can let a wave begin; grant it loopx_fleet_operator, or serve as another role", me.Name)
 	}
-	settings, err := certificate(c.String("tls-cert"), c.String("tls-key"))
+	settings, err := loadTLSConfig(c.String("tls-cert"), c.String("tls-key"))
 	if err != nil {
 		return err
 	}
 	address := c.String("listen")
-	if settings == nil && !local(address) {
+	if settings == nil && !isLoopbackAddress(address) {
 		return hold.Refuse(hold.KindUsage, "tls_required", "other hosts can reach %s, and passwords would travel there in clear text; give --tls-cert and --tls-key, or an address such as 127.0.0.1:8520", address)
 	}
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
@@ -84,8 +84,8 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	return err
 }
 
-// certificate reads what TLS needs, nil without files.
-func certificate(cert, key string) (*tls.Config, error) {
+// loadTLSConfig reads what TLS needs, nil without files.
+func loadTLSConfig(cert, key string) (*tls.Config, error) {
 	if cert == "" && key == "" {
 		return nil, nil
 	}
@@ -96,8 +96,8 @@ func certificate(cert, key string) (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}}, nil
 }
 
-// local reports whether only this host can reach an address.
-func local(address string) bool {
+// isLoopbackAddress reports whether only this host can reach an address.
+func isLoopbackAddress(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())

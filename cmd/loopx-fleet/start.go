@@ -28,17 +28,17 @@ func planDigestFlag() cli.Flag {
 	return &cli.StringFlag{Name: "plan-digest", Usage: "the same as --digest, a `DIGEST`"}
 }
 
-// digestOf is the digest under either of its names.
-func digestOf(c *cli.Context) (string, error) {
+// readDigestFlag is the digest under either of its names.
+func readDigestFlag(c *cli.Context) (string, error) {
 	if c.IsSet("digest") && c.IsSet("plan-digest") {
 		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --plan-digest are the same flag: give one of them")
 	}
 	return cmp.Or(c.String("digest"), c.String("plan-digest")), nil
 }
 
-// previewed is the digest of what is to be executed, "" for a preview.
-func previewed(c *cli.Context) (string, error) {
-	digest, err := digestOf(c)
+// digestToExecute is the digest of what is to be executed, "" for a preview.
+func digestToExecute(c *cli.Context) (string, error) {
+	digest, err := readDigestFlag(c)
 	if err != nil {
 		return "", err
 	}
@@ -62,46 +62,46 @@ func (e *env) startCommand() *cli.Command {
 
 func (e *env) start(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	name, waves := c.Args().First(), c.String("waves")
-	digest, err := previewed(c)
+	digest, err := digestToExecute(c)
 	if err != nil {
 		return err
 	}
 	if digest == "" {
 		s, err := control.Preview(ctx, l, name, waves)
 		if err != nil {
-			return e.unready(ctx, l, name, err)
+			return e.adviseAfterRefusedStart(ctx, l, name, err)
 		}
-		e.waves(s)
+		e.showWaves(s)
 		e.answer.sentence = "This was a preview. Nothing was changed."
-		e.answer.lead("start", name, "--waves", s.Layout, "--digest", s.Digest, "--execute")
+		e.answer.addNextCommand("start", name, "--waves", s.Layout, "--digest", s.Digest, "--execute")
 		return nil
 	}
 	s, err := control.Execute(ctx, l, name, waves, digest)
 	if err != nil {
-		return e.unready(ctx, l, name, err)
+		return e.adviseAfterRefusedStart(ctx, l, name, err)
 	}
-	e.waves(s)
+	e.showWaves(s)
 	e.answer.sentence = "The plan is started: its first wave begins now."
 	if !s.Served {
 		e.answer.sentence = "The plan is started. No server runs, and its first wave begins when one does: loopx-fleet serve"
 	}
-	e.answer.lead("status", name)
+	e.answer.addNextCommand("status", name)
 	return nil
 }
 
-// unready prints the lines after which a plan can start that was refused.
-func (e *env) unready(ctx context.Context, l *ledger.Ledger, name string, refused error) error {
+// adviseAfterRefusedStart prints the lines after which a plan can start that was refused.
+func (e *env) adviseAfterRefusedStart(ctx context.Context, l *ledger.Ledger, name string, refused error) error {
 	if hold.AsRefusal(refused).Kind == hold.KindUsage {
 		return refused
 	}
 	if p, found, err := control.Look(ctx, l, name); err == nil {
-		e.leadOn(p, found)
+		e.suggestNextSteps(p, found)
 	}
 	return refused
 }
 
-func (e *env) waves(s control.Start) {
-	e.answer.fact("start", s)
+func (e *env) showWaves(s control.Start) {
+	e.answer.addFact("start", s)
 	e.answer.tables = append(e.answer.tables, waveTable(s.Waves))
 }
 
@@ -121,31 +121,31 @@ func waveTable(lots []fleet.Lot) screen.Table {
 	return table
 }
 
-// turnCommand is a command that gives a whole plan another phase.
-func (e *env) turnCommand(name, usage, text, sentence string, turn func(context.Context, *ledger.Ledger, string) error) *cli.Command {
+// newPhaseChangeCommand is a command that gives a whole plan another phase.
+func (e *env) newPhaseChangeCommand(name, usage, text, sentence string, turn func(context.Context, *ledger.Ledger, string) error) *cli.Command {
 	return &cli.Command{Name: name, Usage: usage, ArgsUsage: "PLAN", Description: text,
 		Action: e.withLedger(func(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 			e.answer.sentence = sentence
-			e.answer.lead("status", c.Args().First())
+			e.answer.addNextCommand("status", c.Args().First())
 			return turn(ctx, l, c.Args().First())
 		})}
 }
 
 func (e *env) pauseCommand() *cli.Command {
-	return e.turnCommand("pause", "start no further Goal of a plan", "Migrations in progress finish.", "Nothing more begins. Migrations in progress finish.", control.Pause)
+	return e.newPhaseChangeCommand("pause", "start no further Goal of a plan", "Migrations in progress finish.", "Nothing more begins. Migrations in progress finish.", control.Pause)
 }
 
 func (e *env) stopCommand() *cli.Command {
-	return e.turnCommand("stop", "stop a plan, as a failure does", "Migrations in progress finish. Nothing is rolled back.", "The plan is stopped. Migrations in progress finish.", control.Stop)
+	return e.newPhaseChangeCommand("stop", "stop a plan, as a failure does", "Migrations in progress finish. Nothing is rolled back.", "The plan is stopped. Migrations in progress finish.", control.Stop)
 }
 
 func (e *env) continueCommand() *cli.Command {
-	return e.turnCommand("continue", "resume a paused or stopped plan", "Each Goal that failed has to be retried or skipped first.", "The plan continues.",
+	return e.newPhaseChangeCommand("continue", "resume a paused or stopped plan", "Each Goal that failed has to be retried or skipped first.", "The plan continues.",
 		func(ctx context.Context, l *ledger.Ledger, name string) error {
 			first, err := control.Continue(ctx, l, name)
 			if first != nil {
-				e.answer.lead("retry", name, first.Key.String())
-				e.answer.lead("skip", name, first.Key.String(), "--reason", "THE REASON")
+				e.answer.addNextCommand("retry", name, first.Key.String())
+				e.answer.addNextCommand("skip", name, first.Key.String(), "--reason", "THE REASON")
 			}
 			return err
 		})
@@ -161,13 +161,13 @@ func (e *env) retryCommand() *cli.Command {
 
 func (e *env) retry(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	name, what := c.Args().First(), c.Args().Get(1)
-	e.answer.lead("status", name)
+	e.answer.addNextCommand("status", name)
 	if what == "held" {
 		goals, err := control.RetryHeld(ctx, l, name)
 		e.answer.sentence = "Tried again: " + fleet.Goals(goals) + "."
 		return err
 	}
-	goal, err := keyOf(what)
+	goal, err := parseGoalKey(what)
 	if err != nil {
 		return err
 	}
@@ -189,13 +189,13 @@ func (e *env) skipCommand() *cli.Command {
 
 func (e *env) skip(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	name, what, reason := c.Args().First(), c.Args().Get(1), c.String("reason")
-	e.answer.lead("plan", name)
+	e.answer.addNextCommand("plan", name)
 	if skip := map[string]func(context.Context, *ledger.Ledger, string, string) (int, error){"rest": control.SkipRest, "held": control.SkipHeld}[what]; skip != nil {
 		goals, err := skip(ctx, l, name, reason)
 		e.answer.sentence = fmt.Sprintf("Out of the plan, and left as they are: %s.", fleet.Goals(goals))
 		return err
 	}
-	goal, err := keyOf(what)
+	goal, err := parseGoalKey(what)
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (e *env) skip(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 	err = control.Skip(ctx, l, name, goal, reason)
 	if err != nil && slices.Contains([]string{"goal_moved", "agent_silent"}, hold.AsRefusal(err).Reason) {
 		e.answer.next = nil
-		e.answer.lead("skip", name, what, "--reason", reason, "--execute")
+		e.answer.addNextCommand("skip", name, what, "--reason", reason, "--execute")
 	}
 	return err
 }

@@ -37,16 +37,16 @@ func (e *env) status(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 	case c.String("output") == "json":
 		return hold.Refuse(hold.KindUsage, "watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
 	}
-	return e.watch(ctx, l, plan)
+	return e.watchStatus(ctx, l, plan)
 }
 
-// watch keeps the screen up to date, and ends as its last look did.
-func (e *env) watch(ctx context.Context, l *ledger.Ledger, plan string) error {
+// watchStatus keeps the screen up to date, and ends as its last look did.
+func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) error {
 	follower := screen.Follow(e.stdout)
 	err := e.statusOnce(ctx, l, plan)
-	for ticks := time.Tick(2 * time.Second); len(e.answer.first) > 0; {
+	for ticks := time.Tick(2 * time.Second); len(e.answer.headlines) > 0; {
 		var text bytes.Buffer
-		if failed := e.write(&text, &text, nil); failed != nil {
+		if failed := e.writeText(&text, &text, nil); failed != nil {
 			return failed
 		}
 		if failed := follower.Show(strings.Split(strings.TrimRight(text.String(), "\n"), "\n")); failed != nil {
@@ -63,7 +63,7 @@ func (e *env) watch(ctx context.Context, l *ledger.Ledger, plan string) error {
 		}
 		last := *e.answer
 		*e.answer = answer{command: "status"}
-		if next := e.statusOnce(ctx, l, plan); len(e.answer.first) > 0 {
+		if next := e.statusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
 			err = next
 		} else if *e.answer = last; ctx.Err() == nil { // the database may come back
 			e.answer.sentence = "The last look failed: " + hold.AsRefusal(next).Sentence + "."
@@ -79,11 +79,11 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 		return err
 	}
 	a := e.answer
-	a.fact("fleet", s)
+	a.addFact("fleet", s)
 	for _, n := range board.Notices(s) {
-		a.first = append(a.first, strings.TrimSpace(n.Title+". "+n.Text))
+		a.headlines = append(a.headlines, strings.TrimSpace(n.Title+". "+n.Text))
 		if n.See != nil {
-			a.lead(seen(*n.See)...)
+			a.addNextCommand(goalsCommandFor(*n.See)...)
 		}
 		a.next = append(a.next, n.Next...)
 	}
@@ -108,8 +108,8 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 	return board.Alarm(s)
 }
 
-// seen is the command that lists some Goals.
-func seen(f fleet.Filter) []string {
+// goalsCommandFor is the command that lists some Goals.
+func goalsCommandFor(f fleet.Filter) []string {
 	words := []string{"goals"}
 	if f.Plan != "" {
 		words = append(words, "--plan", f.Plan)
@@ -144,7 +144,7 @@ func planTable(s fleet.Snapshot, waves bool) screen.Table {
 	return table
 }
 
-func (e *env) hosts(ctx context.Context, _ *cli.Context, l *ledger.Ledger) error {
+func (e *env) listHosts(ctx context.Context, _ *cli.Context, l *ledger.Ledger) error {
 	s, err := l.Snapshot(ctx, "")
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (e *env) hosts(ctx context.Context, _ *cli.Context, l *ledger.Ledger) error
 		goals := s.Count(func(c fleet.GoalCount) bool { return c.Host == h.Host })
 		table.Mark(problem != "", h.Host, strconv.Itoa(goals), said)
 	}
-	e.answer.fact("hosts", s.Hosts)
+	e.answer.addFact("hosts", s.Hosts)
 	if e.answer.sentence = fmt.Sprintf("Hosts: %d.", len(s.Hosts)); len(s.Hosts) > 0 {
 		e.answer.tables = []screen.Table{table}
 	}

@@ -30,7 +30,7 @@ func TestADifferenceStopsTheRest_Slow(t *testing.T) {
 	pgtest.Server(t) // skips when there are no programs
 	bin := binaries(t)
 	program := filepath.Join(bin, "liar")
-	put(t, program, liar)
+	writeFile(t, program, liar)
 	if err := os.Chmod(program, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -58,12 +58,12 @@ func TestADifferenceStopsTheRest_Slow(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := &operator{t: t, site: site, began: time.Now()}
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 4 })
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 4 })
 	o.run("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m")
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Waves[0].States[fleet.Ready] == 4 })
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Waves[0].States[fleet.Ready] == 4 })
 	waves := o.run("start", "spring", "--waves", "1,1,rest").Facts.Start
 	first, victim := at(t, site, waves.Waves[0].First[0]), at(t, site, waves.Waves[1].First[0])
-	put(t, program+".victim", filepath.Join(filepath.Dir(victim.Root()), "project"))
+	writeFile(t, program+".victim", filepath.Join(filepath.Dir(victim.Root()), "project"))
 	var later []func()
 	for _, name := range waves.Waves[2].First {
 		root := at(t, site, name).Root()
@@ -71,7 +71,7 @@ func TestADifferenceStopsTheRest_Slow(t *testing.T) {
 		later = append(later, func() { fixture.Unchanged(t, root, before) })
 	}
 	o.run("start", "spring", "--waves", "1,1,rest", "--digest", waves.Digest, "--execute")
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Stopped })
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Stopped })
 	for _, unchanged := range later {
 		unchanged()
 	}
@@ -83,7 +83,7 @@ func TestADifferenceStopsTheRest_Slow(t *testing.T) {
 	}
 	wave.holdsAll(t, authority.KindSQLite)
 	o.run("rollback", "spring", "1", "--digest", o.run("rollback", "spring", "1").Facts.Rollback.Digest, "--execute")
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool {
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool {
 		for _, w := range f.Plans[0].Waves {
 			if w.Verb == fleet.Rollback {
 				return w.States[fleet.Settled] == 1

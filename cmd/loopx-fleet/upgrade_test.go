@@ -15,7 +15,7 @@ import (
 
 // The released programs install a fleet, move the first wave of one plan and approve another. This release finishes both.
 func TestAPlanOfTheLastReleaseFinishes(t *testing.T) {
-	o := oneHost(t, 3)
+	o := newOneHostFleet(t, 3)
 	site, north := o.site, o.site.Hosts[0]
 	owner := person{t, site.Server.URL("postgres", "loopx_admin"), released.Program(t, "1e0fbee", "loopx-fleet")}
 	db := pgtest.Database{Cluster: &pgtest.Cluster{Cluster: site.Server}, Name: "postgres"}
@@ -27,38 +27,38 @@ func TestAPlanOfTheLastReleaseFinishes(t *testing.T) {
 	t.Setenv("LOOPX_MIGRATE_LOOPX", "") // that release does not know "none"
 	server := owner.command(owner.program, "serve", "--listen=127.0.0.1:0")
 	must(t, errors.Join(server.Start(), north.Start()))
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 3 })
-	o.does("plan", "autumn", "--to", "sqlite", "--max-stall", "1m", "--soak", "0s", "--second-person", "--registry", "pier-3")
-	o.reaches(fleet.Ready, 1)
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == 3 })
+	o.mustRun("plan", "autumn", "--to", "sqlite", "--max-stall", "1m", "--soak", "0s", "--second-person", "--registry", "pier-3")
+	o.waitForState(fleet.Ready, 1)
 	owner.pastes(owner.types(0, "plan", "autumn"))
-	o.does("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
-	o.reaches(fleet.Ready, 2)
-	start := o.does("start", "spring").Facts.Start
-	o.does("start", "spring", "--digest", start.Digest, "--execute")
-	o.until(3*time.Minute, func(fleet.Snapshot) bool { return db.Text(t, "SELECT count(*)::text FROM loopx_fleet.evidence") == "1" })
+	o.mustRun("plan", "spring", "--to", "sqlite", "--max-stall", "1m")
+	o.waitForState(fleet.Ready, 2)
+	start := o.mustRun("start", "spring").Facts.Start
+	o.mustRun("start", "spring", "--digest", start.Digest, "--execute")
+	o.waitUntil(3*time.Minute, func(fleet.Snapshot) bool { return db.Text(t, "SELECT count(*)::text FROM loopx_fleet.evidence") == "1" })
 	report := t.TempDir()
-	o.does("report", "spring", "--to", report)
+	o.mustRun("report", "spring", "--to", report)
 
 	owner.program = today
 	owner.types(0, "install")
-	o.does("status") // the old program, on the new tables
+	o.mustRun("status") // the old program, on the new tables
 	must(t, errors.Join(server.Process.Signal(os.Interrupt), server.Wait()))
 	site.Program = today
 	_, err := site.Serve()
 	must(t, err)
 	commit(t, at(t, site, start.Waves[0].First[0]), "ends-the-soak")
 	// The old agent completes its Goal and cannot answer the gate.
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Gate.Pending == 1 })
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Gate.Pending == 1 })
 	north.Kill()
 	north.Flags = nil
 	t.Setenv("LOOPX_MIGRATE_LOOPX", "none")
 	must(t, north.Start())
-	o.does("start", "autumn", "--waves", "rest", "--digest", o.does("start", "autumn", "--waves", "rest").Facts.Start.Digest, "--execute")
-	o.reaches(fleet.Moved, 1)
+	o.mustRun("start", "autumn", "--waves", "rest", "--digest", o.mustRun("start", "autumn", "--waves", "rest").Facts.Start.Digest, "--execute")
+	o.waitForState(fleet.Moved, 1)
 	commit(t, at(t, site, start.Waves[1].First[0]), "ends-the-soak")
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done && f.Plans[1].Phase == fleet.Done })
-	o.does("verify", report)
-	if r := o.record("spring"); r.Plan.States()[fleet.Settled] != 2 || r.Stalls.Total() != 2 {
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase == fleet.Done && f.Plans[1].Phase == fleet.Done })
+	o.mustRun("verify", report)
+	if r := o.writeAndReadReport("spring"); r.Plan.States()[fleet.Settled] != 2 || r.Stalls.Total() != 2 {
 		t.Errorf("%+v, %+v", r.Plan, r.Stalls)
 	}
 }

@@ -58,7 +58,7 @@ var conditions = []condition{
 		text, err := os.ReadFile(v.stateFile)
 		must(v.T, err)
 		const todo = "- [ ] [P1] Typed after the move\n  <!-- loopx:todo todo_id=todo_aaaaaaaaaaaa role=agent status=open -->\n"
-		put(v.T, v.stateFile, strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n"+todo, 1))
+		writeFile(v.T, v.stateFile, strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n"+todo, 1))
 	}, fleet.GoalLive, "work_outside_authority"},
 	{"server-read-only", "file", "postgresql", func(v victim) {
 		v.server.Exec(v.T, "ALTER DATABASE postgres SET default_transaction_read_only = on")
@@ -97,7 +97,7 @@ func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 		c.apply(victims[i])
 		must(t, site.Hosts[i].Start())
 	}
-	o.until(5*time.Minute, func(f fleet.Snapshot) bool { return len(f.Trouble) == len(rows)-1 })
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return len(f.Trouble) == len(rows)-1 })
 
 	get := o.browser(page)
 	metrics := get("/metrics")
@@ -110,7 +110,7 @@ func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 			state, exit = fleet.Unhealthy, 6
 		}
 		status, shown := o.run("status", c.name), get("/?plan="+c.name)
-		listed, recorded := o.goalOf(c.name), o.record(c.name).Goals[0]
+		listed, recorded := o.goalOf(c.name), o.writeAndReadReport(c.name).Goals[0]
 		agrees := func(g fleet.Entry) bool {
 			return g.Standing == c.standing && g.Move.State == state && (c.code == "" || g.Move.Code == c.code)
 		}
@@ -157,24 +157,24 @@ func (o *operator) lay(h *demo.Host, c condition) victim {
 // moveAll runs a plan for each condition until all are done.
 func (o *operator) moveAll(rows []condition) {
 	all := func(are func(fleet.PlanState) bool) {
-		o.until(3*time.Minute, func(f fleet.Snapshot) bool {
+		o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool {
 			return !slices.ContainsFunc(f.Plans, func(p fleet.PlanState) bool { return !are(p) })
 		})
 	}
-	o.until(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == len(rows) })
+	o.waitUntil(3*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == len(rows) })
 	for _, c := range rows {
-		o.does("plan", c.name, "--host", c.name, "--to", c.to, "--max-stall", "1m", "--soak", "0s", "--writers-stopped")
+		o.mustRun("plan", c.name, "--host", c.name, "--to", c.to, "--max-stall", "1m", "--soak", "0s", "--writers-stopped")
 	}
 	all(func(p fleet.PlanState) bool { return p.States()[fleet.Ready]+p.States()[fleet.Held] == 1 })
 	for _, c := range rows {
 		holds := map[string][]string{"legacy": {"loopx_0_5_1_seen"}, "postgresql": {"needs_service_runtime", "rehearsal_missing"}}
 		if codes := slices.Concat(holds[c.from], holds[c.to]); codes != nil {
-			o.does(append([]string{"accept", c.name, "--owner", "the test", "--reason", "the Goal is disposable"}, codes...)...)
+			o.mustRun(append([]string{"accept", c.name, "--owner", "the test", "--reason", "the Goal is disposable"}, codes...)...)
 		}
 	}
 	all(func(p fleet.PlanState) bool { return p.States()[fleet.Ready] == 1 })
 	for _, c := range rows {
-		o.does("start", c.name, "--digest", o.does("start", c.name).Facts.Start.Digest, "--execute")
+		o.mustRun("start", c.name, "--digest", o.mustRun("start", c.name).Facts.Start.Digest, "--execute")
 	}
 	all(func(p fleet.PlanState) bool { return p.Phase == fleet.Done })
 }

@@ -24,14 +24,14 @@ func (e *env) adoptCommand() *cli.Command {
 			&cli.BoolFlag{Name: "detach", Usage: "this runtime root is a copy that is to live alone"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
 			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
-		}, ownedFlags()...), executeFlags()...),
-		Action: e.changing(e.adopt),
+		}, holdFlags()...), executeFlags()...),
+		Action: e.newChangingAction(e.adopt),
 	}
 }
 
 func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if to := c.String("to"); to != "" {
-		goal, err := e.open(g)
+		goal, err := e.openGoal(g)
 		if err != nil {
 			return nil, err
 		}
@@ -51,7 +51,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 		return e.adoptAll(ctx, g, r)
 	}
-	goal, err := e.open(g)
+	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// takesAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
-var takesAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export, migrate.Restore}
+// commandsWithAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
+var commandsWithAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export, migrate.Restore}
 
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
@@ -40,25 +40,25 @@ type goalRow struct {
 	store   authority.Kind // the authority before the command
 }
 
-func (r *goalRow) record(status string, a *answer.Answer) {
+func (r *goalRow) recordResult(status string, a *answer.Answer) {
 	r.Status, r.answer, r.Facts, r.Reason, r.Sentence = status, a, a.Facts, "", a.Sentence
 	if a.Refusal != nil {
 		r.Reason, r.Sentence = a.Refusal.Reason, a.Refusal.Sentence
 	}
 }
 
-// alone is a command for this Goal only, which works in any directory.
-func (r *goalRow) alone(words ...string) []string {
+// commandForGoal is a command for this Goal only, which works in any directory.
+func (r *goalRow) commandForGoal(words ...string) []string {
 	s := r.command
-	if s.choice.Registry != "" && len(withoutFlags(s.given, "registry")) == len(s.given) {
+	if s.choice.Registry != "" && len(withoutFlags(s.typedGlobals, "registry")) == len(s.typedGlobals) {
 		words = append([]string{"--registry=" + s.choice.Registry}, words...)
 	}
 	return append([]string{"--goal-id=" + r.Goal}, words...)
 }
 
-// all runs a command with --all.
-func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	typed := slices.Concat(e.given, e.words)
+// runForAllGoals runs a command with --all.
+func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	typed := slices.Concat(e.typedGlobals, e.words)
 	for _, name := range []string{"goal-id", "state-file", "operation-id", "rehearsal", "watch", "every", "details"} {
 		if len(withoutFlags(typed, name)) < len(typed) {
 			return nil, usage("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
@@ -77,39 +77,39 @@ func (e *env) all(ctx context.Context, c *cli.Context, g globals) (*answer.Answe
 	if c.Command.Name == migrate.Export {
 		return e.exportAll(ctx, c, g)
 	}
-	set, err := goals.OpenAll(g.Choice, e.surroundings)
+	set, err := goals.OpenAll(g.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
 	}
 	if wording.Moves(c.Command.Name) {
-		return e.moveAll(ctx, c, g, e.rowsOf(set))
+		return e.moveAll(ctx, c, g, e.newGoalRows(set))
 	}
 	if c.Command.Name == "prune" {
-		return e.pruneAll(ctx, c, g, e.rowsOf(set))
+		return e.pruneAll(ctx, c, g, e.newGoalRows(set))
 	}
-	return e.surveyAll(ctx, e.rowsOf(set))
+	return e.examineAllGoals(ctx, e.newGoalRows(set))
 }
 
-// rowsOf gives each Goal of a set the typed command, without the flags that are decided for each.
-func (e *env) rowsOf(set *goals.Set) []*goalRow {
+// newGoalRows gives each Goal of a set the typed command, without the flags that are decided for each.
+func (e *env) newGoalRows(set *goals.Set) []*goalRow {
 	rows := make([]*goalRow, len(set.IDs))
 	for i, id := range set.IDs {
-		s := e.subcommand(set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
+		s := e.newSubcommand(set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
 		s.choice.GoalID, s.set = id, set
 		rows[i] = &goalRow{Goal: id, command: s}
 	}
 	return rows
 }
 
-// surveyAll runs status or inspect for each Goal, and ends with the highest exit status.
-func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
+// examineAllGoals runs status or inspect for each Goal, and ends with the highest exit status.
+func (e *env) examineAllGoals(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 	var failing, stopped []*goalRow
 	for _, row := range rows {
 		a := row.command.run(ctx)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		row.record(a.Status, a)
+		row.recordResult(a.Status, a)
 		found, _ := a.Facts["authority"].(map[string]any)
 		row.store, _ = found["kind"].(authority.Kind)
 		if a.Refusal != nil {
@@ -132,10 +132,10 @@ func (e *env) surveyAll(ctx context.Context, rows []*goalRow) (*answer.Answer, e
 	switch {
 	case len(stopped) > 0 && stopped[0].answer.Refusal == nil:
 		a.Sentence += " " + view.Sentence(healthOf(stopped[0].answer).Summary)
-		a.Next = e.remedy(stopped, rows)
+		a.Next = e.commandForBlockedGoals(stopped, rows)
 	case len(failing) > 0:
 		first := slices.Concat(stopped, failing)[0]
-		a.Next = first.alone(first.command.words...)
+		a.Next = first.commandForGoal(first.command.words...)
 	}
 	if len(failing) == 0 {
 		return a, nil
@@ -153,7 +153,7 @@ func showStatuses(a *answer.Answer, rows []*goalRow) {
 		}
 		found[i] = goals.State{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &health}
 	}
-	a.Headline = workingGoals(found)
+	a.Headline = summarizeGoalHealth(found)
 	showGoals(a, found)
 }
 
@@ -175,21 +175,21 @@ func showInspections(a *answer.Answer, rows []*goalRow) {
 	a.Show(table, problems.table("Needs attention"))
 }
 
-// remedy is the command for the first of the Goals that agents cannot work on. It is one
+// commandForBlockedGoals is the command for the first of the Goals that agents cannot work on. It is one
 // cutover for all of them if that would move no other Goal.
-func (e *env) remedy(stopped, all []*goalRow) []string {
+func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	first := stopped[0]
 	migrates := func(r *goalRow) bool {
 		return slices.Contains(stopped, r) && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
 	}
 	if len(stopped) == 1 || !migrates(first) || slices.ContainsFunc(all, func(r *goalRow) bool { return !migrates(r) && r.store != authority.KindSQLite }) {
-		if goal, err := migrate.Open(e.locating(e.globals)); err == nil && goal.Found == first.command.choice {
+		if goal, err := migrate.Open(e.optionsWithLocation(e.globals)); err == nil && goal.Found == first.command.choice {
 			return first.answer.Next // it means that Goal as it is
 		}
-		return first.alone(first.answer.Next...)
+		return first.commandForGoal(first.answer.Next...)
 	}
 	next := []string{cutover.CommandCutover, "--all", "--to", "sqlite"}
-	if set, err := goals.OpenAll(e.globals.Choice, e.surroundings); err != nil || set.Choice.Registry != first.command.choice.Registry {
+	if set, err := goals.OpenAll(e.globals.Choice, e.readSurroundings); err != nil || set.Choice.Registry != first.command.choice.Registry {
 		return append([]string{"--registry=" + first.command.choice.Registry}, next...)
 	}
 	return next

@@ -50,8 +50,8 @@ func (l laptop) environment(more ...string) []string {
 	return append(more, "HOME="+l.home, "LOOPX_MIGRATE_LOOPX=none")
 }
 
-// says runs a command, and demands its exit status and that its output matches each pattern.
-func (l laptop) says(exit int, command string, patterns ...string) {
+// expectOutput runs a command, and demands its exit status and that its output matches each pattern.
+func (l laptop) expectOutput(exit int, command string, patterns ...string) {
 	l.t.Helper()
 	got := runWith(l.t, l.environment(), strings.Fields(command)...)
 	text := got.stdout + got.stderr
@@ -82,8 +82,8 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	l.write(3, "legacy", unknownKey)
 	l.write(4, "hard_lease", "Keep the mode")
 	before := fixture.TreeHash(t, l.home)
-	l.says(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: LoopX ignores this key.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
-	l.says(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
+	l.expectOutput(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: LoopX ignores this key.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
+	l.expectOutput(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
 	fixture.Unchanged(t, l.home, before)
 
 	// Two smaller machines tell how many effects the first move has, and how many each later one.
@@ -91,21 +91,21 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	two := "--registry=" + filepath.Join(newLaptop(t, 2).home, ".loopx", "registry.global.json")
 	for _, command := range []string{migrateAll, revertAll} {
 		args := strings.Fields(command + " --yes")
-		first := effects(t, with(args, one, "--loopx=none")...)
-		later := effectLines(t, with(args, two, "--loopx=none")...)[first:]
+		first := effects(t, withArgs(args, one, "--loopx=none")...)
+		later := effectLines(t, withArgs(args, two, "--loopx=none")...)[first:]
 		freeze := slices.IndexFunc(later, regexp.MustCompile(`rename .*provider-`).MatchString)
-		if got := fault(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...); got.exit != -1 {
+		if got := runWithFaults(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...); got.exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
-		l.says(6, "status --all", `g07: .* \(step_unfinished\)`)
+		l.expectOutput(6, "status --all", `g07: .* \(step_unfinished\)`)
 		if command == migrateAll {
-			l.says(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
-			l.says(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
-			l.says(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
+			l.expectOutput(3, command+" --yes", `g07 .* finish the interrupted move`, `8 done, 1 unconfirmed, 6 skipped`)
+			l.expectOutput(0, "status --all", `(?s)(SQLite +yes.*){14}`, `g03 +Markdown files +yes`)
+			l.expectOutput(0, "rollback --all --since 2999-01-01 --yes", `g00 +SQLite +\d{4}-\d\d-\d\d \d\d:\d\d +skip: migrated earlier`, `15 skipped`)
 		}
 	}
-	l.says(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
-	l.says(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
+	l.expectOutput(0, revertAll+" --since 1d --yes", `8 done, 7 skipped`)
+	l.expectOutput(3, "inspect --all", `(?s)(Markdown files +no holds.*){14}`, `g03: .* \(metadata_key_unknown\)`)
 	if text, err := os.ReadFile(l.stateFile(4)); err != nil || !bytes.Contains(text, []byte("hard_lease")) || !bytes.Contains(text, []byte("Keep the mode")) {
 		t.Errorf("%v\n%s", err, text)
 	}
@@ -114,9 +114,9 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
-	l.says(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
-	l.says(0, migrateAll+" --yes --output json", `"done": 3`)
-	l.says(0, "cutover --all --to file --yes", `3 done`)
+	l.expectOutput(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
+	l.expectOutput(0, migrateAll+" --yes --output json", `"done": 3`)
+	l.expectOutput(0, "cutover --all --to file --yes", `3 done`)
 }
 
 func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
@@ -137,15 +137,15 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		"explain help":                                        "argument_invalid",
 		"status --yes":                                        "unknown_flag",
 	} {
-		l.says(2, command, code)
+		l.expectOutput(2, command, code)
 	}
-	l.says(3, "cutover --to sqlite --yes", "handoff_mode_unsaid", "writers_not_stopped")
+	l.expectOutput(3, "cutover --to sqlite --yes", "handoff_mode_unsaid", "writers_not_stopped")
 	runWith(t, l.environment("LOOPX_MIGRATE_YES=true"), strings.Fields(migrateAll)...)
 	fixture.Unchanged(t, l.home, before)
 }
 
 func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
-	program := described(newEnv("loopx-migrate", nil, nil).app())
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
 	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
 		for _, command := range []string{"soak start --store ", "canary --store "} {
 			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !slices.Contains(line.Words, "--store="+want) {

@@ -21,8 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// app is the whole command line. Arguments come to it in the order that package cmdline gives them.
-func (e *env) app() *cli.App {
+// newApp is the whole command line. Arguments come to it in the order that package cmdline gives them.
+func (e *env) newApp() *cli.App {
 	return &cli.App{
 		Name:  "loopx-migrate",
 		Usage: "Move a LoopX Goal from one store to another, and back.",
@@ -33,7 +33,7 @@ func (e *env) app() *cli.App {
 		HideVersion: true, HideHelp: true,
 		Writer:    e.stdout,
 		ErrWriter: io.Discard, // errors are printed once, by deliver
-		Action:    e.action(e.overview),
+		Action:    e.newAction(e.overview),
 		// The library would call os.Exit here, before deferred unlocks have run.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) },
@@ -62,22 +62,22 @@ func (e *env) commands() []*cli.Command {
 	return all
 }
 
-// action runs a command under its time limit and keeps its answer. A command may
+// newAction runs a command under its time limit and keeps its answer. A command may
 // answer and fail: then both are printed.
-func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error)) cli.ActionFunc {
+func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		g, err := readGlobals(c)
 		if err != nil {
 			return err
 		}
-		if s := e.within; s != nil && s.set != nil {
+		if s := e.asSubcommand; s != nil && s.set != nil {
 			g.Choice, g.set = s.choice, s.set
 		} else if s != nil {
 			g.GoalID = s.choice.GoalID
 		}
-		g.open = func() (*migrate.Goal, error) { return e.open(g) }
-		e.installed.loopx = cmp.Or(e.installed.loopx, g.installation)
-		g.installation = e.installed.loopx
+		g.open = func() (*migrate.Goal, error) { return e.openGoal(g) }
+		e.cache.loopx = cmp.Or(e.cache.loopx, g.installation)
+		g.installation = e.cache.loopx
 		e.globals, e.details = g, c.Bool("details")
 		e.progress.Mode(g.progress)
 		ctx, cancel := c.Context, context.CancelFunc(func() {})
@@ -86,19 +86,19 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 			defer time.AfterFunc(g.timeout+e.grace, func() { close(e.overdue) }).Stop()
 		}
 		defer cancel()
-		if e.within == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
+		if e.asSubcommand == nil && !c.Bool("execute") && !c.Bool("yes") && !c.Bool("confirm") {
 			ctx = checksum.Without(ctx)
 		}
 		if ctx, err = e.withStdio(ctx, c); err != nil {
 			return err
 		}
-		if g.who, err = e.who(ctx, g); err != nil {
+		if g.principalName, err = e.resolvePrincipal(ctx, g); err != nil {
 			return err
 		}
 		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
 		e.stores = store.Logged(e.stores, log)
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
-		a, err := e.route(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
+		a, err := e.dispatch(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)
 		if a != nil {
 			a.Command, a.Color = commandPath(c), g.color
@@ -108,22 +108,22 @@ func (e *env) action(run func(ctx context.Context, c *cli.Context, g globals) (*
 	}
 }
 
-// route runs a command for all Goals, as a dialog, or plainly.
-func (e *env) route(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
+// dispatch runs a command for all Goals, as a dialog, or plainly.
+func (e *env) dispatch(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
 	switch {
-	case c.Bool("all") && slices.Contains(takesAll, commandPath(c)):
-		return e.all(ctx, c, g)
+	case c.Bool("all") && slices.Contains(commandsWithAll, commandPath(c)):
+		return e.runForAllGoals(ctx, c, g)
 	case c.IsSet("since") && commandPath(c) == cutover.CommandRollback:
 		return nil, usage("flag_without_effect", "--since goes with --all only")
 	// Scripts rely on prune --yes alone, which only lists.
 	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
 		return e.pruneOne(ctx, c, g)
 	case c.Bool("confirm") || c.Bool("yes"):
-		return e.confirmed(ctx, c, g)
+		return e.runWithConfirmation(ctx, c, g)
 	}
 	a, err := plain(g)
 	if several, is := errors.AsType[*goals.Several](err); is {
-		return e.which(ctx, g, several)
+		return e.refuseAmbiguousGoal(ctx, g, several)
 	}
 	if a != nil {
 		a.Goal = e.globals.GoalID
@@ -131,10 +131,10 @@ func (e *env) route(ctx context.Context, c *cli.Context, g globals, plain func(g
 	return a, err
 }
 
-// onGoal is action for a command that only looks at the Goal of the flags.
-func (e *env) onGoal(run func(context.Context, *cutover.Flow) (*answer.Answer, error)) cli.ActionFunc {
-	return e.action(func(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
-		flow, err := e.flow(g)
+// newReadOnlyAction is action for a command that only looks at the Goal of the flags.
+func (e *env) newReadOnlyAction(run func(context.Context, *cutover.Flow) (*answer.Answer, error)) cli.ActionFunc {
+	return e.newAction(func(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+		flow, err := e.openFlow(g)
 		if err != nil {
 			return nil, err
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/backup"
 )
 
-// backupsIn returns the backup of each Goal in a file, or in a folder that export --all has written.
+// findBackups returns the backup of each Goal in a file, or in a folder that export --all has written.
 // warnings name what in a folder is passed over.
-func backupsIn(ctx context.Context, path string) (choices []backup.Choice, warnings []string, err error) {
+func findBackups(ctx context.Context, path string) (choices []backup.Choice, warnings []string, err error) {
 	if !backup.IsCollection(path) {
 		file, err := backup.Open(ctx, path)
 		if err != nil {
@@ -32,16 +32,16 @@ func backupsIn(ctx context.Context, path string) (choices []backup.Choice, warni
 	return choices, warnings, err
 }
 
-// handedOverLater says why the newest backup in a folder is not restored unasked, or is "".
-func handedOverLater(c backup.Choice) string {
+// describeLaterHandOver says why the newest backup in a folder is not restored unasked, or is "".
+func describeLaterHandOver(c backup.Choice) string {
 	if c.HandOver == "" {
 		return ""
 	}
 	return "its newest file is a hand-over, so it may be live on another machine; only if it is not, restore " + c.HandOver
 }
 
-// newestBackupOf chooses the file for one Goal in a folder. id may be empty if the folder has only one.
-func newestBackupOf(ctx context.Context, folder, id string) (string, error) {
+// findNewestBackup chooses the file for one Goal in a folder. id may be empty if the folder has only one.
+func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 	choices, _, err := backup.Newest(ctx, folder)
 	if err != nil {
 		return "", err
@@ -59,7 +59,7 @@ func newestBackupOf(ctx context.Context, folder, id string) (string, error) {
 	case i < 0:
 		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", "))
 	}
-	if why := handedOverLater(choices[i]); why != "" {
+	if why := describeLaterHandOver(choices[i]); why != "" {
 		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why)
 	}
 	return choices[i].Path, choices[i].Err

@@ -94,8 +94,8 @@ func (w *workstation) writes(operation string) bool {
 	return err == nil
 }
 
-// works demands a live, registered Goal with every acknowledged commit and its files.
-func (w *workstation) works() {
+// requireGoalIntact demands a live, registered Goal with every acknowledged commit and its files.
+func (w *workstation) requireGoalIntact() {
 	w.t.Helper()
 	if r := w.tool("status"); r.Exit != 0 || !w.writes("in-the-end") {
 		w.t.Fatalf("the Goal is %s: %s", r.Facts.State, r.Sentence)
@@ -130,7 +130,7 @@ func (w *workstation) onDrive() (names []string) {
 func (w *workstation) settled() {
 	w.t.Helper()
 	if len(w.onDrive()) == 0 {
-		w.works()
+		w.requireGoalIntact()
 		return
 	}
 	if r := w.tool("status"); r.Facts.State != "handed_over" || w.writes("too-late") || !slices.Equal(w.onDrive(), []string{"shop.tar.gz"}) {
@@ -144,7 +144,7 @@ func (w *workstation) settled() {
 	w.check(err)
 	_, err = goal.Execute(w.t.Context(), plan)
 	w.check(err)
-	other.works()
+	other.requireGoalIntact()
 }
 
 // transfers each prepare a workstation, and return the command that is to be broken there.
@@ -209,11 +209,11 @@ func TestEveryEffectOfABackupBroken(t *testing.T) {
 // backupFaults breaks every effect but those on locks. The short run takes every third of those that turn something.
 func backupFaults(effects []string) (faults []string) {
 	for i, effect := range effects {
-		if testing.Short() && !turns(effect) || strings.Contains(effect, ".lock") {
+		if testing.Short() && !changesStoredState(effect) || strings.Contains(effect, ".lock") {
 			continue
 		}
 		faults = append(faults, fmt.Sprintf("kill:%d", i+1), fmt.Sprintf("error:%d:%s", i+1, []string{"EIO", "ENOSPC"}[i%2]))
-		if turns(effect) && !testing.Short() {
+		if changesStoredState(effect) && !testing.Short() {
 			faults = append(faults, fmt.Sprintf("lost:%d:EIO", i+1))
 		}
 	}
@@ -247,7 +247,7 @@ func (w *workstation) breakAndRecover(words, line []string, fault string, n int)
 	}
 	if words[0] == "export" {
 		w.settled()
-	} else if w.works(); len(w.onDrive()) > 0 {
+	} else if w.requireGoalIntact(); len(w.onDrive()) > 0 {
 		w.t.Errorf("the drive still has %q", w.onDrive())
 	}
 	if words[0] == "restore" && filepath.Base(words[1]) == "shop.tar.gz" { // it was handed back

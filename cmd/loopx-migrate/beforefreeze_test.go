@@ -16,7 +16,7 @@ import (
 
 // No writer fence can carry such an id.
 func TestThePreviewRefusesAGoalIDWithOuterWhiteSpace(t *testing.T) {
-	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	s := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	for _, id := range []string{" shop", "shop\t", "shop\u00a0", "\ufeffshop"} {
 		r := s.exec(nil, append([]string{s.program, "--output=json", "--goal-id=" + id, "--runtime-root=" + s.world.root,
 			"--state-file=" + s.world.state()}, filesCutover...))
@@ -28,18 +28,18 @@ func TestThePreviewRefusesAGoalIDWithOuterWhiteSpace(t *testing.T) {
 
 // The test write behind the fence reads no registry that the move itself does without.
 func TestACutoverIgnoresADamagedRegistryThatItDoesNotUse(t *testing.T) {
-	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	s := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	project := filepath.Dir(s.world.state())
 	registry := filepath.Join(project, ".loopx", "registry.json")
 	writeFile(t, registry, []byte(`{"goals": [{"id": "harbour-crane", "repo": "`+project+`", "state_file": "ACTIVE_GOAL_STATE.md"}]}`))
 	writeFile(t, filepath.Join(s.world.root, "registry.global.json"), []byte("{"))
 	if s.do(append([]string{"--registry", registry, "--loopx", "none"}, filesCutover...)...); s.world.check(s.acknowledged) != "sqlite" {
-		t.Errorf("%q takes writes", s.world.accepts())
+		t.Errorf("%q takes writes", s.world.acceptingStore())
 	}
 }
 
 func TestNothingIsPromotedWithoutTheWriterFence(t *testing.T) {
-	s := situation(t, crossingNamed("files-promote"))
+	s := prepareScenario(t, scenarioNamed("files-promote"))
 	if err := os.Remove(filepath.Join(s.world.root, "authority-transition", "file-v0", "legacy-writer-fence-"+goalHash16+".json")); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestNothingIsPromotedWithoutTheWriterFence(t *testing.T) {
 
 // The Markdown files never moved, so their abort does not need the copy that the freeze made of them.
 func TestAnAbortNeedsNoCopyOfTheMarkdownFiles(t *testing.T) {
-	s := situation(t, crossingNamed("files-abort"))
+	s := prepareScenario(t, scenarioNamed("files-abort"))
 	if err := os.RemoveAll(filepath.Join(s.world.root, "authority-transition", "loopx-migrate", goalHash16, "frozen")); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestAnAbortNeedsNoCopyOfTheMarkdownFiles(t *testing.T) {
 }
 
 func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
-	s := smallSituation(t, crossingNamed("cutover"))
+	s := prepareSmallScenario(t, scenarioNamed("cutover"))
 	before := fixture.TreeHash(t, s.world.root)
 	for _, c := range []struct {
 		flush       string
@@ -86,9 +86,9 @@ func TestTheDefaultStallLimitFollowsTheDisk(t *testing.T) {
 
 // The files are copied before the freeze. What is written until the locks are taken must be imported all the same.
 func TestAWriteAfterTheEarlyCopyIsImported(t *testing.T) {
-	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	s := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	o, written := operator{t: t, world: s.world}, false
-	line := o.paste(append(o.line("cutover"), filesCutover[1:]...)).Next.Argv
+	line := o.runCommand(append(o.line("cutover"), filesCutover[1:]...)).Next.Argv
 	faultio.Interpose(func(e faultio.Effect) error {
 		if !written && strings.HasSuffix(e.Label, "maintenance.ts-effect.lock") {
 			written = true
@@ -97,7 +97,7 @@ func TestAWriteAfterTheEarlyCopyIsImported(t *testing.T) {
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	if answer := o.paste(line); answer.Exit != 0 || !written || s.world.check(append(s.acknowledged, "todo_zz_late")) != "sqlite" {
+	if answer := o.runCommand(line); answer.Exit != 0 || !written || s.world.check(append(s.acknowledged, "todo_zz_late")) != "sqlite" {
 		t.Errorf("%s: %s", answer.ReasonCode, answer.Sentence)
 	}
 }

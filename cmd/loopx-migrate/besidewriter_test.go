@@ -40,7 +40,7 @@ func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {
-		l.says(0, command)
+		l.expectOutput(0, command)
 	}
 	l.keepCommitting("g00")
 	out := t.TempDir()
@@ -49,27 +49,27 @@ func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 		"export --from sqlite --to archive:OUT/a.jsonl --yes", "export --to backup:OUT/b.tar.gz --yes", "import --from sqlite --to file:OUT/copy --yes",
 		"report --to OUT/report", "import --to file --yes", "compare --yes", "abort --yes", "rollback --yes",
 	} {
-		l.says(0, strings.ReplaceAll(command, "OUT", out))
+		l.expectOutput(0, strings.ReplaceAll(command, "OUT", out))
 	}
 }
 
 func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, moveToSQLite)
+	l.expectOutput(0, moveToSQLite)
 	out := t.TempDir()
 	preview := runWith(t, l.environment(), "export", "--to", out)
 	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.stdout)
 	l.keepCommitting("g00")
-	l.says(0, execute, `cursor +1\n`)
-	l.says(0, execute, "was already executed")
+	l.expectOutput(0, execute, `cursor +1\n`)
+	l.expectOutput(0, execute, "was already executed")
 }
 
 // The first move gives the journals their identity, which changes the plans of the others.
 func TestAllMovesToJournalsBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
-	l.says(0, migrateAll+" --yes")
+	l.expectOutput(0, migrateAll+" --yes")
 	l.keepCommitting("g02")
-	l.says(0, "cutover --all --to file --yes", "3 done")
+	l.expectOutput(0, "cutover --all --to file --yes", "3 done")
 }

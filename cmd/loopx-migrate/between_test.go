@@ -14,7 +14,7 @@ var toSQLite = []string{"cutover", "--to", "sqlite:", "--max-stall", "1m"}
 
 // between are crossings between the stores that the journal is not the source of. The Goal
 // gets there by a cutover, and commits of its own before each way back.
-var between = []crossing{
+var between = []crashScenario{
 	{name: "promote-sqlite-server", server: true, sampled: true, setup: [][]string{toSQLite, toServer("freeze"), {"import"}, {"compare"}},
 		run: unrehearsedPromote, ends: "postgresql", undo: "sqlite"},
 	{name: "rollback-sqlite-server", server: true, sampled: true, setup: [][]string{toSQLite, toServer("cutover", "--max-stall", "1m")}, grow: "postgresql",
@@ -33,9 +33,9 @@ var between = []crossing{
 		run: []string{"rollback"}, ends: "postgresql", undo: "file"},
 }
 
-// turns reports whether an effect changes what a store, the selector or the record says:
+// changesStoredState reports whether an effect changes what a store, the selector or the record says:
 // a COMMIT, or a file that gets its name or loses it. Locks, trials, outcomes and what was seen are not among them.
-func turns(effect string) bool {
+func changesStoredState(effect string) bool {
 	if strings.Contains(effect, ".tmp-tried") {
 		return false
 	}
@@ -48,7 +48,7 @@ func turns(effect string) bool {
 // growBy commits onto the store that accepts writes.
 func (s *site) growBy(kind string, n int) {
 	s.t.Helper()
-	store := s.world.opened(kind)
+	store := s.world.openStore(kind)
 	defer store.Close()
 	for i := range n {
 		now, err := store.Load(s.t.Context())

@@ -28,7 +28,7 @@ func (e *env) canaryCommand() *cli.Command {
 			&cli.IntFlag{Name: "todos", Value: 3, Usage: "how many Todos they share"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folders and say where they are"},
 		},
-		Action: e.action(e.canary),
+		Action: e.newAction(e.canary),
 	}
 }
 
@@ -36,11 +36,11 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if c.Int("todos") < 2 || c.Int("todos") > 64 {
 		return nil, usage("flag_value", "--todos must be from 2 to 64")
 	}
-	prepare := e.canaryArms(c.String("store"), g)
+	prepare := e.canarySetups(c.String("store"), g)
 	a := &answer.Answer{Status: answer.Done}
 	reports := map[string]any{}
 	for _, begin := range prepare {
-		arm, report, err := e.flyCanary(ctx, begin, c.Int("todos"), c.Bool("keep"))
+		arm, report, err := e.runCanaryOnStore(ctx, begin, c.Int("todos"), c.Bool("keep"))
 		if err != nil {
 			return a, err
 		}
@@ -58,15 +58,15 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// canaryBegin makes an arm ready.
-type canaryBegin = func(context.Context) (arms.Arm, error)
+// canarySetup makes an arm ready.
+type canarySetup = func(context.Context) (arms.Arm, error)
 
-// canaryArms are the Goals to work on: the one that was named, if it is marked, else
+// canarySetups are the Goals to work on: the one that was named, if it is marked, else
 // disposable copies of a real one.
-func (e *env) canaryArms(stores string, g globals) []canaryBegin {
+func (e *env) canarySetups(stores string, g globals) []canarySetup {
 	if g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != "" {
-		return []canaryBegin{func(ctx context.Context) (arms.Arm, error) {
-			flow, err := e.flow(g)
+		return []canarySetup{func(ctx context.Context) (arms.Arm, error) {
+			flow, err := e.openFlow(g)
 			if err != nil {
 				return arms.Arm{}, err
 			}
@@ -77,17 +77,17 @@ func (e *env) canaryArms(stores string, g globals) []canaryBegin {
 	if kind, one := storename.Parse(stores); one {
 		kinds = []authority.Kind{kind}
 	}
-	var begins []canaryBegin
+	var begins []canarySetup
 	for _, kind := range kinds {
 		begins = append(begins, func(ctx context.Context) (arms.Arm, error) {
-			return arms.Disposable(ctx, kind, func(dir string) (*demo.Story, error) { return e.story(copyOf(dir, "canary", g)) })
+			return arms.Disposable(ctx, kind, func(dir string) (*demo.Story, error) { return e.newDemoStory(disposableGoalGlobals(dir, "canary", g)) })
 		})
 	}
 	return begins
 }
 
-// flyCanary prepares an arm, sets two agents on it and judges them.
-func (e *env) flyCanary(ctx context.Context, begin canaryBegin, todos int, keep bool) (arm arms.Arm, report canary.Report, err error) {
+// runCanaryOnStore prepares an arm, sets two agents on it and judges them.
+func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int, keep bool) (arm arms.Arm, report canary.Report, err error) {
 	if arm, err = begin(ctx); err != nil {
 		return arm, report, err
 	}
@@ -97,13 +97,13 @@ func (e *env) flyCanary(ctx context.Context, begin canaryBegin, todos int, keep 
 		}
 		err = errors.Join(err, arm.Close())
 	}()
-	operation, err := e.mintOperation()
+	operation, err := e.newOperationID()
 	if err != nil {
 		return arm, report, err
 	}
 	arm.Clock = e.now
 	arm.Open = func(ctx context.Context) (authority.Store, error) { return e.stores.Open(ctx, arm.Ref) }
-	agents := arms.Program{Command: []string{e.self, "--output=json", "canary-agent"}, Environment: childEnvironment()}
+	agents := arms.Program{Command: []string{e.executablePath, "--output=json", "canary-agent"}, Environment: childEnvironment()}
 	arm.Agent = func(ctx context.Context, errand canary.Errand) error {
 		return agents.Run(ctx, arms.Errand{Ref: arm.Ref, Errand: errand})
 	}
@@ -116,7 +116,7 @@ func (e *env) flyCanary(ctx context.Context, begin canaryBegin, todos int, keep 
 
 func (e *env) canaryAgentCommand() *cli.Command {
 	return &cli.Command{Name: "canary-agent", Hidden: true, Usage: "FOR THE CANARY ONLY: one agent, whose work comes on standard input",
-		Action: e.action(e.canaryAgent)}
+		Action: e.newAction(e.canaryAgent)}
 }
 
 func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -48,7 +48,7 @@ func TestCanaryWantsItsMark_Slow(t *testing.T) {
 			}
 		}
 		before := fixture.TreeHash(t, dir)
-		if got := ask(t, 3, line...); got.ReasonCode != "goal_not_disposable" {
+		if got := runJSON(t, 3, line...); got.ReasonCode != "goal_not_disposable" {
 			t.Fatalf("mark %q: %s", mark, got.ReasonCode)
 		}
 		fixture.Unchanged(t, dir, before)

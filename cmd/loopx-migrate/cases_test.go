@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// object is what --output json printed, as far as tests look at it.
-type object struct {
+// jsonResult is what --output json printed, as far as tests look at it.
+type jsonResult struct {
 	Status     string `json:"status"`
 	ReasonCode string `json:"reason_code"`
 	Sentence   string `json:"sentence"`
@@ -45,21 +45,21 @@ type object struct {
 		Result   map[string]any    `json:"result"`
 		Observed map[string]string `json:"observed_now"`
 	} `json:"facts"`
-	Next *printed  `json:"next"`
-	Ways []printed `json:"ways"`
+	Next *nextCommand  `json:"next"`
+	Ways []nextCommand `json:"ways"`
 }
 
-// printed is a line that an answer says to run next.
-type printed struct {
+// nextCommand is a line that an answer says to run next.
+type nextCommand struct {
 	Argv []string `json:"argv"`
 	Need string   `json:"need"`
 }
 
-// ask runs a command with --output json and demands its exit status.
-func ask(t *testing.T, exit int, args ...string) object {
+// runJSON runs a command with --output json and demands its exit status.
+func runJSON(t *testing.T, exit int, args ...string) jsonResult {
 	t.Helper()
 	got := run(t, append([]string{"--output=json"}, args...)...)
-	var o object
+	var o jsonResult
 	if err := json.Unmarshal([]byte(got.stdout), &o); err != nil {
 		t.Fatalf("%v: stdout is not one object: %v\n%s%s", args, err, got.stdout, got.stderr)
 	}
@@ -72,18 +72,18 @@ func ask(t *testing.T, exit int, args ...string) object {
 	return o
 }
 
-// flags name the Goal of a case.
-func flags(dir, goal string) []string {
+// goalFlags name the Goal of a case.
+func goalFlags(dir, goal string) []string {
 	return []string{"--registry=" + filepath.Join(dir, "project", ".loopx", "registry.json"), "--goal-id=" + goal}
 }
 
-func with(flags []string, args ...string) []string {
+func withArgs(flags []string, args ...string) []string {
 	return append(append([]string{}, flags...), args...)
 }
 
-// engage makes a case's Goal a file Goal: an engaged writer fence as LoopX writes it
+// makeJournalGoal makes a case's Goal a file Goal: an engaged writer fence as LoopX writes it
 // and a journal of a few transactions.
-func engage(t *testing.T, dir, goal string, transactions int) {
+func makeJournalGoal(t *testing.T, dir, goal string, transactions int) {
 	t.Helper()
 	// The journal lacks the Todos of the case, which would be work outside the authority.
 	writeFile(t, filepath.Join(dir, "project", ".codex", "goals", goal, "ACTIVE_GOAL_STATE.md"), []byte("## Agent Todo\n"))
@@ -126,39 +126,39 @@ func writeFile(t *testing.T, path string, text []byte) {
 	}
 }
 
-// execute previews a command and runs the line that the preview printed.
-func execute(t *testing.T, exit int, args ...string) object {
+// previewAndExecute previews a command and runs the line that the preview printed.
+func previewAndExecute(t *testing.T, exit int, args ...string) jsonResult {
 	t.Helper()
-	preview := ask(t, 0, args...)
+	preview := runJSON(t, 0, args...)
 	if preview.Next == nil {
 		t.Fatalf("%v: the preview printed no line to run next", args)
 	}
-	return ask(t, exit, preview.Next.Argv[2:]...) // after the program and --output=json
+	return runJSON(t, exit, preview.Next.Argv[2:]...) // after the program and --output=json
 }
 
 func TestCase30FenceWithoutCanonicalHead(t *testing.T) {
 	dir := fixture.Case(t, "30-fence-without-canonical-head")
 	before := fixture.TreeHash(t, dir)
-	g := flags(dir, "half-goal")
-	seen := ask(t, 6, with(g, "inspect")...)
+	g := goalFlags(dir, "half-goal")
+	seen := runJSON(t, 6, withArgs(g, "inspect")...)
 	if seen.ReasonCode != "authority_missing" || seen.Facts.WriterFence.FenceID != "fence-1" {
 		t.Errorf("inspect says %s and shows fence %q", seen.ReasonCode, seen.Facts.WriterFence.FenceID)
 	}
 	for _, command := range []string{"promote", "rollback", "abort"} {
-		ask(t, 3, with(g, command)...)
+		runJSON(t, 3, withArgs(g, command)...)
 	}
-	ask(t, 6, with(g, "freeze", "--to", "sqlite:")...)
+	runJSON(t, 6, withArgs(g, "freeze", "--to", "sqlite:")...)
 	fixture.Unchanged(t, dir, before)
 }
 
 func TestCase32RuntimeRootByAnotherName(t *testing.T) {
 	dir := fixture.Case(t, "32-runtime-root-by-another-name")
-	engage(t, dir, "root-goal", 5)
-	g := flags(dir, "root-goal")
-	execute(t, 0, with(g, "freeze", "--to=sqlite:", "--runtime-root="+filepath.Join(dir, "rt2"))...)
+	makeJournalGoal(t, dir, "root-goal", 5)
+	g := goalFlags(dir, "root-goal")
+	previewAndExecute(t, 0, withArgs(g, "freeze", "--to=sqlite:", "--runtime-root="+filepath.Join(dir, "rt2"))...)
 	var first string
 	for _, root := range []string{"", "rt2", "./x/../runtime", "runtime"} {
-		args := with(g, "status", "--details")
+		args := withArgs(g, "status", "--details")
 		if root != "" {
 			args = append(args, "--runtime-root="+root)
 		}
@@ -177,17 +177,17 @@ func TestCase32RuntimeRootByAnotherName(t *testing.T) {
 		}
 	}
 	other := t.TempDir()
-	if got := ask(t, 3, with(g, "inspect", "--runtime-root="+other)...); got.ReasonCode != "two_runtime_roots" {
+	if got := runJSON(t, 3, withArgs(g, "inspect", "--runtime-root="+other)...); got.ReasonCode != "two_runtime_roots" {
 		t.Errorf("a root beside the registry's: %s", got.ReasonCode)
 	}
 }
 
 func TestCase35ShadowCaptureStillOpen(t *testing.T) {
 	dir := fixture.Case(t, "35-shadow-capture-still-open")
-	engage(t, dir, "out-goal", 5)
+	makeJournalGoal(t, dir, "out-goal", 5)
 	before := fixture.TreeHash(t, dir)
-	g := flags(dir, "out-goal")
-	held := ask(t, 3, with(g, "freeze", "--to", "sqlite:")...)
+	g := goalFlags(dir, "out-goal")
+	held := runJSON(t, 3, withArgs(g, "freeze", "--to", "sqlite:")...)
 	var records []string
 	for _, h := range held.Facts.Holds {
 		records = append(records, h.Record)
@@ -201,19 +201,19 @@ func TestCase35ShadowCaptureStillOpen(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "runtime", "authority-shadow")); err != nil {
 		t.Fatal(err)
 	}
-	execute(t, 0, with(g, "freeze", "--to", "sqlite:")...)
+	previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...)
 }
 
 func TestCase36JournalGoodBaseline(t *testing.T) {
 	dir := fixture.Case(t, "36-journal-good-baseline")
-	g := flags(dir, "j-good")
-	seen := ask(t, 3, with(g, "inspect")...) // no freeze could begin: LoopX does not take this journal for the authority
+	g := goalFlags(dir, "j-good")
+	seen := runJSON(t, 3, withArgs(g, "inspect")...) // no freeze could begin: LoopX does not take this journal for the authority
 	if s := seen.Facts.Stores[0]; seen.ReasonCode != "journal_not_authority" || s.Transactions != 3 || s.Receipts != 3 || s.Cursor != "3" || !s.Verified {
 		t.Errorf("inspect: %+v", s)
 	}
 	target := "sqlite:" + filepath.Join(dir, "t.db")
-	execute(t, 0, with(g, "import", "--from", "file:", "--to", target)...)
-	ask(t, 0, with(g, "compare", "--left", "file:", "--right", target)...)
+	previewAndExecute(t, 0, withArgs(g, "import", "--from", "file:", "--to", target)...)
+	runJSON(t, 0, withArgs(g, "compare", "--left", "file:", "--right", target)...)
 	sameRows(t, dir, filepath.Join(dir, "t.db"))
 }
 
@@ -276,7 +276,7 @@ func TestCase38JournalLineageBrokenNineWays(t *testing.T) {
 	details := map[string]string{}
 	for i := 1; i <= 9; i++ {
 		goal := fmt.Sprintf("j-l%d", i)
-		seen := ask(t, 3, with(flags(dir, goal), "inspect")...)
+		seen := runJSON(t, 3, withArgs(goalFlags(dir, goal), "inspect")...)
 		if s := seen.Facts.Stores[0]; s.Verified || s.Defect["class"] != "failed" {
 			t.Errorf("%s: %+v", goal, s)
 		}
@@ -285,17 +285,17 @@ func TestCase38JournalLineageBrokenNineWays(t *testing.T) {
 			t.Errorf("%s and %s have one reason: %s", goal, other, reason)
 		}
 		details[reason] = goal
-		if got := ask(t, 3, with(flags(dir, goal), "verify", "file:")...); got.ReasonCode == "store_missing" {
+		if got := runJSON(t, 3, withArgs(goalFlags(dir, goal), "verify", "file:")...); got.ReasonCode == "store_missing" {
 			t.Errorf("%s: verify says missing", goal)
 		}
-		ask(t, 3, with(flags(dir, goal), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
+		runJSON(t, 3, withArgs(goalFlags(dir, goal), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
 	}
 	fixture.Unchanged(t, dir, before)
 }
 
 func TestCase40JournalOfTheNextFormat(t *testing.T) {
 	dir := fixture.Case(t, "40-journal-of-the-next-format")
-	seen := ask(t, 3, with(flags(dir, "j-v1"), "inspect")...)
+	seen := runJSON(t, 3, withArgs(goalFlags(dir, "j-v1"), "inspect")...)
 	if s := seen.Facts.Stores[0]; s.Format != "file-v1" || s.Transactions != 2 || !s.Verified {
 		t.Errorf("%+v", s)
 	}
@@ -310,7 +310,7 @@ func TestCasesOfOddSpellings(t *testing.T) {
 	} {
 		t.Run("Case"+c.name, func(t *testing.T) {
 			dir := fixture.Case(t, c.name)
-			seen := ask(t, 3, with(flags(dir, c.goal), "inspect")...)
+			seen := runJSON(t, 3, withArgs(goalFlags(dir, c.goal), "inspect")...)
 			s := seen.Facts.Stores[0]
 			if !s.Verified {
 				t.Fatalf("%+v", s)
@@ -322,23 +322,23 @@ func TestCasesOfOddSpellings(t *testing.T) {
 			if !found {
 				t.Errorf("%s is not reported: %+v", c.finding, s.Findings)
 			}
-			execute(t, 0, with(flags(dir, c.goal), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
-			ask(t, 0, with(flags(dir, c.goal), "compare", "--left", "file:", "--right", "sqlite:"+filepath.Join(dir, "t.db"))...)
+			previewAndExecute(t, 0, withArgs(goalFlags(dir, c.goal), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
+			runJSON(t, 0, withArgs(goalFlags(dir, c.goal), "compare", "--left", "file:", "--right", "sqlite:"+filepath.Join(dir, "t.db"))...)
 		})
 	}
 }
 
 func TestCase49HeadOfAnOlderContract(t *testing.T) {
 	dir := fixture.Case(t, "49-head-of-an-older-contract")
-	old := ask(t, 3, with(flags(dir, "j-old"), "inspect")...)
+	old := runJSON(t, 3, withArgs(goalFlags(dir, "j-old"), "inspect")...)
 	if len(old.Facts.Holds) != 1 || old.ReasonCode != "journal_not_authority" || !strings.Contains(old.Next.Need, "journal_not_authority") {
 		t.Errorf("a freeze that journal_not_authority refuses: %+v, next %+v", old.Facts.Holds, old.Next)
 	}
-	ask(t, 3, with(flags(dir, "j-old"), "freeze", "--to", "sqlite:")...)
+	runJSON(t, 3, withArgs(goalFlags(dir, "j-old"), "freeze", "--to", "sqlite:")...)
 	target := "sqlite:" + filepath.Join(dir, "t.db")
-	execute(t, 0, with(flags(dir, "j-old"), "import", "--from", "file:", "--to", target)...)
-	ask(t, 0, with(flags(dir, "j-old"), "compare", "--left", "file:", "--right", target)...)
-	odd := ask(t, 3, with(flags(dir, "j-odd"), "inspect")...)
+	previewAndExecute(t, 0, withArgs(goalFlags(dir, "j-old"), "import", "--from", "file:", "--to", target)...)
+	runJSON(t, 0, withArgs(goalFlags(dir, "j-old"), "compare", "--left", "file:", "--right", target)...)
+	odd := runJSON(t, 3, withArgs(goalFlags(dir, "j-odd"), "inspect")...)
 	if odd.ReasonCode != "contract_unknown" || odd.Facts.Holds[0].Record != "note" {
 		t.Errorf("j-odd: %s %+v", odd.ReasonCode, odd.Facts.Holds)
 	}

@@ -25,7 +25,7 @@ type serverCase struct {
 	port           int
 }
 
-func onServer(t *testing.T, name, goal string) (c *serverCase, dir string) {
+func newServerCase(t *testing.T, name, goal string) (c *serverCase, dir string) {
 	t.Helper()
 	dir = fixture.Case(t, name)
 	writeFence(t, dir, goal) // its journal holds two transactions
@@ -40,8 +40,8 @@ func onServer(t *testing.T, name, goal string) (c *serverCase, dir string) {
 	return c, dir
 }
 
-// as is the URL for a role; the password comes from the environment.
-func (c *serverCase) as(role string) string {
+// urlForRole is the URL for a role; the password comes from the environment.
+func (c *serverCase) urlForRole(role string) string {
 	port := c.port
 	if port == 0 {
 		port = c.Port()
@@ -51,11 +51,11 @@ func (c *serverCase) as(role string) string {
 }
 
 func (c *serverCase) flags(dir, tenant string) []string {
-	return append(flags(dir, c.goal), "--tenant="+tenant, "--postgres="+c.as(c.operator), "--lock-timeout=5s")
+	return append(goalFlags(dir, c.goal), "--tenant="+tenant, "--postgres="+c.urlForRole(c.operator), "--lock-timeout=5s")
 }
 
-func (c *serverCase) to(command string, tenant string, more ...string) []string {
-	return append([]string{command, "--to", c.as(c.operator), "--accept", "needs_service_runtime:" + tenant, "--owner", "ops", "--reason", "it is there"}, more...)
+func (c *serverCase) moveArgs(command string, tenant string, more ...string) []string {
+	return append([]string{command, "--to", c.urlForRole(c.operator), "--accept", "needs_service_runtime:" + tenant, "--owner", "ops", "--reason", "it is there"}, more...)
 }
 
 func (c *serverCase) count(t *testing.T) string {
@@ -68,7 +68,7 @@ func (c *serverCase) count(t *testing.T) string {
 func TestCase60CommitAnswerLost(t *testing.T) {
 	for lost := 1; lost <= 2; lost++ {
 		t.Run(fmt.Sprintf("commit %d", lost), func(t *testing.T) {
-			c, dir := onServer(t, "60-commit-answer-lost", "pg-amb")
+			c, dir := newServerCase(t, "60-commit-answer-lost", "pg-amb")
 			proxy := pgtest.NewProxy(t, c.Cluster, func(n int) pgtest.Fate {
 				if n == lost {
 					return pgtest.LoseAnswer
@@ -77,7 +77,7 @@ func TestCase60CommitAnswerLost(t *testing.T) {
 			})
 			c.port = proxy.Port()
 			g := c.flags(dir, "t1")
-			line := ask(t, 0, with(g, c.to("import", "t1")...)...).Next.Argv[2:]
+			line := runJSON(t, 0, withArgs(g, c.moveArgs("import", "t1")...)...).Next.Argv[2:]
 			first := run(t, append([]string{"--output=json"}, line...)...)
 			if first.exit != 0 && first.exit != 6 {
 				t.Fatalf("the first call ends with %d: %s", first.exit, first.stdout)
@@ -85,26 +85,26 @@ func TestCase60CommitAnswerLost(t *testing.T) {
 			if proxy.Commits() < lost {
 				t.Fatalf("%d COMMITs passed; the answer to none was lost", proxy.Commits())
 			}
-			if again := ask(t, 0, line...); first.exit == 0 && again.Status != "replayed" {
+			if again := runJSON(t, 0, line...); first.exit == 0 && again.Status != "replayed" {
 				t.Errorf("the second call is %s", again.Status)
 			}
 			if got := c.count(t); got != "2 rows, last 2" {
 				t.Errorf("the server holds %s", got)
 			}
-			ask(t, 0, line...)
-			ask(t, 0, with(g, "compare")...)
+			runJSON(t, 0, line...)
+			runJSON(t, 0, withArgs(g, "compare")...)
 		})
 	}
 }
 
-// promoted takes the case's Goal to the server.
-func (c *serverCase) promoted(t *testing.T, g []string, tenant string) {
+// migrateToServer takes the case's Goal to the server.
+func (c *serverCase) migrateToServer(t *testing.T, g []string, tenant string) {
 	t.Helper()
-	execute(t, 0, with(g, c.to("freeze", tenant)...)...)
+	previewAndExecute(t, 0, withArgs(g, c.moveArgs("freeze", tenant)...)...)
 	for _, command := range []string{"import", "compare"} {
-		execute(t, 0, with(g, command)...)
+		previewAndExecute(t, 0, withArgs(g, command)...)
 	}
-	execute(t, 0, with(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
+	previewAndExecute(t, 0, withArgs(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
 }
 
 // A server that was restored from yesterday's dump. Set back behind the promotion, it is
@@ -112,22 +112,22 @@ func (c *serverCase) promoted(t *testing.T, g []string, tenant string) {
 // saw, it is behind the anchor. LoopX's tables alone set back are behind their seals. In
 // no case anything is exported.
 func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
-	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	empty := c.dump(t)
 	g := c.flags(dir, "t1")
-	c.promoted(t, g, "t1")
+	c.migrateToServer(t, g, "t1")
 	promoted := c.dump(t)
 	c.commitTo(t, "op-3")
 	c.commitTo(t, "op-4")
-	seen := run(t, with(g, "--output=json", "verify", c.as(c.operator))...)
+	seen := run(t, withArgs(g, "--output=json", "verify", c.urlForRole(c.operator))...)
 	anchor := inside(t, seen.stdout, `"anchor": "`, `"`)
 
-	refused := ask(t, 3, with(empty.flags(dir, "t1"), "rollback")...)
+	refused := runJSON(t, 3, withArgs(empty.flags(dir, "t1"), "rollback")...)
 	if h := refused.Facts.Holds[0]; refused.ReasonCode != "target_rewound" || h.Record != "0" || !strings.Contains(h.Detail, "at cursor 2") {
 		t.Errorf("a dump from before the promotion: %s: %+v", refused.ReasonCode, h)
 	}
-	ask(t, 0, with(promoted.flags(dir, "t1"), "verify", promoted.as(c.operator))...)
-	behind := ask(t, 3, with(promoted.flags(dir, "t1"), "verify", promoted.as(c.operator), "--anchor", anchor)...)
+	runJSON(t, 0, withArgs(promoted.flags(dir, "t1"), "verify", promoted.urlForRole(c.operator))...)
+	behind := runJSON(t, 3, withArgs(promoted.flags(dir, "t1"), "verify", promoted.urlForRole(c.operator), "--anchor", anchor)...)
 	if !strings.Contains(behind.Sentence+fmt.Sprint(behind.Facts.Where), "4") {
 		t.Errorf("a dump from before what was seen: %s: %s %v", behind.ReasonCode, behind.Sentence, behind.Facts.Where)
 	}
@@ -135,7 +135,7 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 		UPDATE loopx_control_plane.authority_heads AS h SET cursor = 2, provider_revision = 2, updated_at = s.head_updated_at, head = c.projection
 		FROM loopx_control_plane.authority_commits AS c JOIN loopx_control_plane.loopx_migrate_seals AS s USING (goal_id, cursor)
 		WHERE h.goal_id = '%s' AND c.goal_id = h.goal_id AND c.cursor = 2`, c.goal, c.goal))
-	refused = ask(t, 3, with(g, "rollback")...)
+	refused = runJSON(t, 3, withArgs(g, "rollback")...)
 	if where := fmt.Sprint(refused.Facts.Where); !strings.Contains(where+refused.Sentence, "restored or rewound") || refused.Facts.Where["cursor"] != "3" {
 		t.Errorf("LoopX's tables set back: %s %s %v", refused.ReasonCode, refused.Sentence, refused.Facts.Where)
 	}
@@ -143,11 +143,11 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 		t.Error("something was exported")
 	}
 	// A standby that never had the Goal took over for good. The journal takes it again, as it was retired.
-	empty.leadsOut(t, empty.flags(dir, "t1"), "the selected store's rows are gone or short", nil)
-	if got := ask(t, 6, with(g, "status")...); got.ReasonCode != "record_outdated" {
+	empty.followAdvice(t, empty.flags(dir, "t1"), "the selected store's rows are gone or short", nil)
+	if got := runJSON(t, 6, withArgs(g, "status")...); got.ReasonCode != "record_outdated" {
 		t.Errorf("the old server still accepts writes, and status says %s", got.ReasonCode)
 	}
-	if got := ask(t, 0, with(empty.flags(dir, "t1"), "status")...); got.Facts.Position != "live and settled on A" {
+	if got := runJSON(t, 0, withArgs(empty.flags(dir, "t1"), "status")...); got.Facts.Position != "live and settled on A" {
 		t.Errorf("without the Goal in the server it ends at %q", got.Facts.Position)
 	}
 }
@@ -185,7 +185,7 @@ func (c *serverCase) commitTo(t *testing.T, operation string) {
 // store opens the Goal in the server as an agent does.
 func (c *serverCase) store(t *testing.T) side.History {
 	t.Helper()
-	store, err := newEnv("loopx-migrate", nil, nil).stores.Open(t.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: c.goal, Server: c.as(c.operator), Tenant: "t1", Access: side.AccessWrite})
+	store, err := newEnv("loopx-migrate", nil, nil).stores.Open(t.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: c.goal, Server: c.urlForRole(c.operator), Tenant: "t1", Access: side.AccessWrite})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,23 +255,23 @@ func (c *serverCase) offer(t *testing.T, operation string) error {
 // A tenant that sees nothing is missing, and never equal to a Goal with two transactions;
 // no tenant is refused as an argument; a role that row-level security does not bind is named.
 func TestCase63RowLevelSecurityShowsNothing(t *testing.T) {
-	c, dir := onServer(t, "63-row-level-security-shows-nothing", "pg-rls")
+	c, dir := newServerCase(t, "63-row-level-security-shows-nothing", "pg-rls")
 	for _, none := range [][]string{nil, {"--tenant="}} {
-		refused := ask(t, 2, with(append(flags(dir, c.goal), none...), "import", "--to", c.as(c.operator))...)
+		refused := runJSON(t, 2, withArgs(append(goalFlags(dir, c.goal), none...), "import", "--to", c.urlForRole(c.operator))...)
 		if refused.ReasonCode != "tenant_required" {
 			t.Errorf("without a tenant: %s", refused.ReasonCode)
 		}
 	}
-	execute(t, 0, with(c.flags(dir, "t1"), c.to("import", "t1")...)...)
+	previewAndExecute(t, 0, withArgs(c.flags(dir, "t1"), c.moveArgs("import", "t1")...)...)
 	compare := func(tenant string) []string {
-		return with(append(flags(dir, c.goal), "--tenant="+tenant), "compare", "--left", "file:", "--right", c.as(c.operator))
+		return withArgs(append(goalFlags(dir, c.goal), "--tenant="+tenant), "compare", "--left", "file:", "--right", c.urlForRole(c.operator))
 	}
-	ask(t, 0, compare("t1")...)
-	ask(t, 4, compare("t2")...)
+	runJSON(t, 0, compare("t1")...)
+	runJSON(t, 4, compare("t2")...)
 	if got := c.count(t); got != "2 rows, last 2" {
 		t.Errorf("the server holds %s", got)
 	}
-	seen := run(t, with(append(flags(dir, c.goal), "--tenant=t1"), "verify", c.as(pgtest.Admin))...)
+	seen := run(t, withArgs(append(goalFlags(dir, c.goal), "--tenant=t1"), "verify", c.urlForRole(pgtest.Admin))...)
 	if seen.exit != 0 || !strings.Contains(seen.stdout, "row_security_bypassed") {
 		t.Errorf("as a superuser: exit %d\n%s%s", seen.exit, seen.stdout, seen.stderr)
 	}

@@ -21,23 +21,23 @@ func TestCase28TwoFamiliesOfLocks(t *testing.T) {
 	for family, hold := range map[string]func(*testing.T, string) (release func()){"kernel": holdKernel, "marker": holdMarker} {
 		t.Run(family, func(t *testing.T) {
 			dir := fixture.Case(t, "28-two-families-of-locks")
-			engage(t, dir, "lock-goal", 5)
+			makeJournalGoal(t, dir, "lock-goal", 5)
 			state := filepath.Join(dir, "project", ".codex", "goals", "lock-goal", "ACTIVE_GOAL_STATE.md")
-			g := append(flags(dir, "lock-goal"), "--lock-timeout=300ms")
-			preview := ask(t, 0, with(g, "freeze", "--to", "sqlite:")...)
+			g := append(goalFlags(dir, "lock-goal"), "--lock-timeout=300ms")
+			preview := runJSON(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...)
 			release := hold(t, state)
-			busy := ask(t, 7, preview.Next.Argv[2:]...)
+			busy := runJSON(t, 7, preview.Next.Argv[2:]...)
 			if busy.ReasonCode != "lock_timeout" || busy.Facts.Where["holder_pid"] != float64(os.Getpid()) {
 				t.Errorf("%s, %v", busy.ReasonCode, busy.Facts.Where)
 			}
-			if got := ask(t, 0, with(g, "status")...); got.Status != "none" {
+			if got := runJSON(t, 0, withArgs(g, "status")...); got.Status != "none" {
 				t.Errorf("after a freeze that gave up, status is %s", got.Status)
 			}
 			if _, err := os.Stat(state + map[string]string{"kernel": ".lock", "marker": ".ts-effect.lock"}[family]); err != nil {
 				t.Errorf("another process's lock file is gone: %v", err)
 			}
 			release()
-			ask(t, 0, preview.Next.Argv[2:]...)
+			runJSON(t, 0, preview.Next.Argv[2:]...)
 			if _, err := os.Stat(state + ".lock"); err != nil {
 				t.Errorf("the .lock artifact did not stay: %v", err)
 			}
@@ -70,12 +70,12 @@ func holdMarker(t *testing.T, state string) func() {
 
 func TestCase52DatabaseOfSomebodyElse(t *testing.T) {
 	dir := fixture.Case(t, "52-database-of-somebody-else")
-	g := flags(dir, "sq-own")
+	g := goalFlags(dir, "sq-own")
 	details := map[string]string{}
 	for _, name := range []string{"d1.db", "d3.db", "d4.db", "d5.db"} {
 		before := fixture.TreeHash(t, dir)
-		preview := ask(t, 0, with(g, "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, name))...)
-		refused := ask(t, 3, preview.Next.Argv[2:]...)
+		preview := runJSON(t, 0, withArgs(g, "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, name))...)
+		refused := runJSON(t, 3, preview.Next.Argv[2:]...)
 		detail := fmt.Sprint(refused.Facts.Where["detail"])
 		if other, taken := details[detail]; taken {
 			t.Errorf("%s and %s have one reason: %s", name, other, detail)
@@ -83,7 +83,7 @@ func TestCase52DatabaseOfSomebodyElse(t *testing.T) {
 		details[detail] = name
 		fixture.Unchanged(t, dir, before)
 	}
-	execute(t, 0, with(g, "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "d2.db"))...)
+	previewAndExecute(t, 0, withArgs(g, "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "d2.db"))...)
 }
 
 // TestForeignDatabaseInTheWay: whatever stands at LoopX's own place holds a migration there.
@@ -96,12 +96,12 @@ func TestForeignDatabaseInTheWay(t *testing.T) {
 	}
 	writeFile(t, place.Database(), []byte("hello\n"))
 	// A database and no selector: LoopX refuses everything then, and so do we.
-	if got := ask(t, 6, with(g, "freeze", "--to", "sqlite:")...); got.ReasonCode != "selector_missing" {
+	if got := runJSON(t, 6, withArgs(g, "freeze", "--to", "sqlite:")...); got.ReasonCode != "selector_missing" {
 		t.Errorf("no selector: %s", got.ReasonCode)
 	}
 	expected := fixture.ExpectedGoal(t, "goal-file-v0")
 	writeFile(t, place.Selector(), fmt.Appendf(nil, `{"schema_version":"loopx_local_authority_provider_v0","provider":"file","goal_id":"harbour-crane","store_identity":%q}`, expected.StoreIdentity))
-	held := ask(t, 3, with(g, "freeze", "--to", "sqlite:")...)
+	held := runJSON(t, 3, withArgs(g, "freeze", "--to", "sqlite:")...)
 	if held.ReasonCode != "target_in_the_way" {
 		t.Errorf("a selector that names file: %s", held.ReasonCode)
 	}
@@ -109,9 +109,9 @@ func TestForeignDatabaseInTheWay(t *testing.T) {
 
 func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 	dir := fixture.Case(t, "56-database-copied-without-its-wal")
-	g := flags(dir, "wal-goal")
+	g := goalFlags(dir, "wal-goal")
 	database, other := filepath.Join(dir, "t.db"), filepath.Join(dir, "b.db")
-	execute(t, 0, with(g, "import", "--from", "file:", "--to", "sqlite:"+database)...)
+	previewAndExecute(t, 0, withArgs(g, "import", "--from", "file:", "--to", "sqlite:"+database)...)
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
 		if _, err := os.Stat(database + suffix); err == nil {
 			t.Errorf("t.db%s is left behind", suffix)
@@ -122,13 +122,13 @@ func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, other, text)
-	ask(t, 0, with(g, "compare", "--left", "file:", "--right", "sqlite:"+other)...)
+	runJSON(t, 0, withArgs(g, "compare", "--left", "file:", "--right", "sqlite:"+other)...)
 	e := newEnv("loopx-migrate", os.Stdout, os.Stderr)
 	applied, err := writer.Mark(t.Context(), e.stores, side.Ref{Kind: authority.KindSQLite, Goal: "wal-goal", Path: database, Access: side.AccessWrite}, "later", "test_event_v1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	behind := run(t, with(g, "compare", "--left", "sqlite:"+database, "--right", "sqlite:"+other)...)
+	behind := run(t, withArgs(g, "compare", "--left", "sqlite:"+database, "--right", "sqlite:"+other)...)
 	if behind.exit != 4 || !strings.Contains(behind.stdout, "cursor "+applied.Cursor.String()) {
 		t.Errorf("exit %d; the missing cursor %s is not named:\n%s", behind.exit, applied.Cursor, behind.stdout)
 	}
@@ -160,15 +160,15 @@ func TestCase59LibraryWithTheWALResetBug(t *testing.T) {
 func TestCase75FlagsAfterTheArgument(t *testing.T) {
 	dir := fixture.Case(t, "75-flags-after-the-argument")
 	before := fixture.TreeHash(t, dir)
-	g := flags(dir, "flag-goal")
+	g := goalFlags(dir, "flag-goal")
 	for _, args := range [][]string{
 		{"promote", "flag-goal", g[0], "--dry-run"},
 		{"promote", "flag-goal", g[0], "--execute"},
-		with(g, "freeze", "extra", "--bundle", "x"),
-		with(g, "freeze", "extra"),
+		withArgs(g, "freeze", "extra", "--bundle", "x"),
+		withArgs(g, "freeze", "extra"),
 		{"freeze", "--", "--goal"},
 	} {
-		if got := ask(t, 2, args...); got.Status != "usage" {
+		if got := runJSON(t, 2, args...); got.Status != "usage" {
 			t.Errorf("%v: %s", args, got.Status)
 		}
 	}
@@ -177,11 +177,11 @@ func TestCase75FlagsAfterTheArgument(t *testing.T) {
 
 func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 	dir := fixture.Case(t, "77-table-for-people-json-for-machines")
-	g := flags(dir, "tab-goal")
-	if got := run(t, with(g, "inspect")...); got.exit != 3 || !strings.Contains(got.stdout, "Markdown files") {
+	g := goalFlags(dir, "tab-goal")
+	if got := run(t, withArgs(g, "inspect")...); got.exit != 3 || !strings.Contains(got.stdout, "Markdown files") {
 		t.Errorf("exit %d\n%s%s", got.exit, got.stdout, got.stderr)
 	}
-	if got := ask(t, 3, with(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "create the runtime root") {
+	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "create the runtime root") {
 		t.Errorf("no runtime root: %s, next %+v", got.ReasonCode, got.Next)
 	}
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
@@ -190,7 +190,7 @@ func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 	}
 	defer full.Close()
 	var complaint bytes.Buffer
-	if exit := newEnv("loopx-migrate", full, &complaint).run(t.Context(), with(g, "status")); exit != 1 || complaint.Len() == 0 {
+	if exit := newEnv("loopx-migrate", full, &complaint).run(t.Context(), withArgs(g, "status")); exit != 1 || complaint.Len() == 0 {
 		t.Errorf("exit %d, %q", exit, complaint.String())
 	}
 }
@@ -202,7 +202,7 @@ func TestCase79StateInTheNewFolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := ask(t, 3, with(flags(dir, "two-homes"), "inspect")...)
+	seen := runJSON(t, 3, withArgs(goalFlags(dir, "two-homes"), "inspect")...)
 	if len(seen.Facts.Holds) != 1 {
 		t.Fatalf("%+v", seen.Facts.Holds)
 	}

@@ -11,8 +11,8 @@ func (e *env) promoteCommand() *cli.Command {
 	return &cli.Command{
 		Name:   "promote",
 		Usage:  "make the verified copy the authority",
-		Flags:  slices.Concat(rehearsalFlags(), []cli.Flag{writersStoppedFlag()}, executeFlags(), ownedFlags()),
-		Action: e.changing(e.step),
+		Flags:  slices.Concat(rehearsalFlags(), []cli.Flag{writersStoppedFlag()}, executeFlags(), holdFlags()),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 
@@ -20,9 +20,9 @@ func (e *env) abortCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "abort",
 		Usage: "cancel an unfinished move and unfreeze the Goal",
-		Flags: append(append(executeFlags(), ownedFlags()...),
+		Flags: append(append(executeFlags(), holdFlags()...),
 			&cli.BoolFlag{Name: "without-record", Usage: "the manifest is lost: use the frozen selector"}),
-		Action: e.changing(e.step),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 
@@ -31,7 +31,7 @@ func (e *env) resumeCommand() *cli.Command {
 		Name:   "resume",
 		Usage:  "finish an interrupted command",
 		Flags:  append(executeFlags(), detailsFlag()),
-		Action: e.changing(e.step),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 
@@ -44,8 +44,8 @@ func (e *env) freezeCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},
 			writersStoppedFlag(),
 			handoffModeFlag(),
-		}, executeFlags()...), acceptFlags()...),
-		Action: e.changing(e.step),
+		}, executeFlags()...), throughAndHoldFlags()...),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 
@@ -74,8 +74,8 @@ func (e *env) rollbackCommand() *cli.Command {
 			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; needs LoopX 1.2.1 or later"},
 			waitFlag(), writersStoppedFlag(), allFlag(),
 			&cli.StringFlag{Name: "since", Usage: "with --all: only migrations since this `DATE` or age (2026-03-01, 2h, 3d)"},
-		}, append(acceptFlags(), executeFlags()...)...),
-		Action: e.changing(e.step),
+		}, append(throughAndHoldFlags(), executeFlags()...)...),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 
@@ -91,8 +91,8 @@ func (e *env) cutoverCommand() *cli.Command {
 			handoffModeFlag(),
 			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`"},
 			waitFlag(), allFlag(),
-		}, append(append(rehearsalFlags(), acceptFlags()...), executeFlags()...)...),
-		Action: e.changing(e.step),
+		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
+		Action: e.newChangingAction(e.runMigrationCommand),
 	}
 }
 

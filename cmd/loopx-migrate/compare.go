@@ -25,7 +25,7 @@ func (e *env) compareCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
 			detailsFlag(),
 		}, executeFlags()...),
-		Action: e.changing(e.compare),
+		Action: e.newChangingAction(e.compare),
 	}
 }
 
@@ -35,7 +35,7 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	case c.Bool("witness") && (left == "" || r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0 || c.IsSet("page")):
 		return nil, usage("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
 	case left == "" && right == "":
-		return e.step(ctx, c, g, r)
+		return e.runMigrationCommand(ctx, c, g, r)
 	case r.Parity.Gated():
 		return nil, usage("flag_without_effect", "a coverage counts what was committed since a copy follows, and two stores by URL have no such time")
 	case left == "" || right == "":
@@ -48,22 +48,22 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 
 // compareStores compares two stores by URL, with the stores' own readers or the witness.
 func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, options cutover.ParityOptions) (*answer.Answer, error) {
-	left, err := e.named(g, c.String("left"))
+	left, err := e.resolveStoreURL(g, c.String("left"))
 	if err != nil {
 		return nil, err
 	}
-	right, err := e.named(g, c.String("right"))
+	right, err := e.resolveStoreURL(g, c.String("right"))
 	if err != nil {
 		return nil, err
 	}
 	if c.Bool("witness") {
 		return e.compareByWitness(ctx, left, right)
 	}
-	return e.compareAlone(ctx, options, left, right)
+	return e.compareStandalone(ctx, options, left, right)
 }
 
-func (e *env) compareAlone(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
-	flow := e.alone()
+func (e *env) compareStandalone(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
+	flow := e.standaloneFlow()
 	report, err := flow.CompareAlone(ctx, options, left, right)
 	if err != nil {
 		return nil, err

@@ -11,15 +11,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// completeWord is how the scripts of completion call the program.
-const completeWord = "__complete"
+// completionArgument is how the scripts of completion call the program.
+const completionArgument = "__complete"
 
 func (e *env) completionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "completion", Usage: "print a completion script for a shell", ArgsUsage: cmdline.Shells,
 		Description: "Add this to the startup file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
 			"  source <(loopx-migrate completion zsh)      # ~/.zshrc\n  loopx-migrate completion fish | source      # ~/.config/fish/config.fish",
-		Action: e.action(func(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+		Action: e.newAction(func(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 			script, err := cmdline.Script(c.Args().First())
 			a := &answer.Answer{Status: answer.Done, Raw: []byte(script)}
 			a.Fact("script", script)
@@ -28,9 +28,9 @@ func (e *env) completionCommand() *cli.Command {
 	}
 }
 
-// complete prints how the last of the words can go on. It opens no store.
-func (e *env) complete(program cmdline.Command, words []string) error {
-	for _, c := range cmdline.Complete(program, words, e.known(program, words)) {
+// printCompletions prints how the last of the words can go on. It opens no store.
+func (e *env) printCompletions(program cmdline.Command, words []string) error {
+	for _, c := range cmdline.Complete(program, words, e.goalIDSuggestions(program, words)) {
 		if _, err := fmt.Fprintln(e.stdout, strings.TrimRight(c.Word+"\t"+c.Meaning, "\t")); err != nil {
 			return err
 		}

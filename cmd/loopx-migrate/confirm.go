@@ -26,11 +26,11 @@ type dialog struct {
 	out    io.Writer
 	color  string
 	prompt *prompt // nil where nothing is asked
-	// ownership is --owner and --reason for the holds that are accepted.
-	ownership []string
-	wait      time.Duration   // --wait
-	effect    string          // what offered commands have changed
-	shown     map[string]bool // rows that a repeated preview leaves out
+	// ownerAndReasonFlags is --owner and --reason for the holds that are accepted.
+	ownerAndReasonFlags []string
+	wait                time.Duration   // --wait
+	effect              string          // what offered commands have changed
+	shownRows           map[string]bool // rows that a repeated preview leaves out
 
 	server      string // the URL of the PostgreSQL server that a move goes to
 	tenant      string // the answer to that question
@@ -48,13 +48,13 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	case accepting && c.String("reason") == "":
 		return nil, usage(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
 	case c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill:
-		return nil, unfilledPlaceholders()
+		return nil, unfilledPlaceholdersError()
 	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
 		return nil, usage("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
 	case c.Bool("confirm") && e.terminal == nil:
 		return nil, usage("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
 	}
-	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shown: map[string]bool{}, ownership: []string{
+	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shownRows: map[string]bool{}, ownerAndReasonFlags: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
 	if url, _ := storename.URL(c.String("to"), g.postgres); wording.Moves(c.Command.Name) && pgurl.Is(url) {
 		d.server = pgurl.Conceal(url)
@@ -67,26 +67,26 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	return d, nil
 }
 
-// confirmed runs a changing command with --confirm or --yes.
-func (e *env) confirmed(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+// runWithConfirmation runs a changing command with --confirm or --yes.
+func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	d, err := e.newDialog(c, g)
 	if err != nil {
 		return nil, err
 	}
-	s := e.subcommand(g.Choice, "confirm", "yes", "owner", "reason")
+	s := e.newSubcommand(g.Choice, "confirm", "yes", "owner", "reason")
 	if c.IsSet("accept") {
-		s.add(d.ownership...)
+		s.addFlags(d.ownerAndReasonFlags...)
 	}
 	d.postponeWait(s)
 	preview, err := d.prepareServer(ctx, s, s.run(ctx))
 	if err == nil {
-		preview, err = d.complete(ctx, s, preview)
+		preview, err = d.confirmAndExecute(ctx, s, preview)
 	}
 	if e.globals.Choice = s.choice; err != nil {
 		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effectIfRefused()}, err
 	}
 	if g.Choice = s.choice; d.prompt != nil && preview.Refusal == nil {
-		d.offerAgentAccessAfter(ctx, c, g, s, preview)
+		d.offerHookAfterCommand(ctx, c, g, s, preview)
 	}
 	if preview.Refusal != nil && d.effect != "" {
 		preview.Effect = d.effect + " " + cmp.Or(preview.Effect, "No Goal was changed.")
@@ -104,48 +104,48 @@ func (d *dialog) effectIfRefused() string {
 	return d.effect + " No Goal was changed."
 }
 
-// complete takes a command from its first preview to its result.
-func (d *dialog) complete(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+// confirmAndExecute takes a command from its first preview to its result.
+func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
 	for agreed := false; ; agreed = true {
 		var err error
-		if preview, err = d.clear(ctx, s, d.assume(ctx, s, preview)); err != nil {
+		if preview, err = d.resolveHolds(ctx, s, d.previewWithAssumedAnswers(ctx, s, preview)); err != nil {
 			return nil, err
 		}
-		leases := d.awaitable(preview)
+		leases := d.leasesToWaitFor(preview)
 		if !canExecute(preview) && (leases == nil || agreed) {
 			return preview, nil
 		}
 		if leases != nil {
 			preview.Tables = preview.Tables[:1] // the question names them
 		}
-		d.show(preview.Tables...)
+		d.printNewRows(preview.Tables...)
 		if hosts, ok := preview.Facts["hosts"].([]string); ok {
-			d.say("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
+			d.printLine("These hosts must run adopt --all afterwards: " + strings.Join(hosts, ", "))
 		}
 		if err := d.confirmProject(ctx, preview); err != nil {
 			return nil, err
 		}
 		if !agreed || s.unattested != nil {
-			if err := d.agreeToMove(ctx, wording.Question(preview.Command), leases, s); err != nil {
+			if err := d.confirmMove(ctx, wording.Question(preview.Command), leases, s); err != nil {
 				return nil, err
 			}
 		}
 		if leases == nil {
-			return s.execute(ctx, preview), nil
+			return s.executePreview(ctx, preview), nil
 		}
-		preview = d.await(ctx, s)
+		preview = d.previewAfterLeasesEnd(ctx, s)
 	}
 }
 
-// clear asks about the handoff mode and each kind of hold, and returns the preview with those
+// resolveHolds asks about the handoff mode and each kind of hold, and returns the preview with those
 // answers, or the answer of an offered rehearsal that failed.
-func (d *dialog) clear(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
-	for d.prompt != nil && (canExecute(preview) || askable(holdsOf(preview))) {
-		groups, before := questions(holdsOf(preview)), slices.Clone(s.words)
+func (d *dialog) resolveHolds(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
+	for d.prompt != nil && (canExecute(preview) || canResolveInteractively(holdsOf(preview))) {
+		groups, before := acceptableHoldGroups(holdsOf(preview)), slices.Clone(s.words)
 		if s.suggestedMode == "" && len(groups) == 0 {
 			break
 		}
-		d.show(preview.Tables[:min(1, len(preview.Tables))]...)
+		d.printNewRows(preview.Tables[:min(1, len(preview.Tables))]...)
 		if s.suggestedMode != "" {
 			if err := d.chooseMode(ctx, s); err != nil {
 				return nil, err
@@ -155,19 +155,19 @@ func (d *dialog) clear(ctx context.Context, s *subcommand, preview *answer.Answe
 			}
 		}
 		for _, group := range groups {
-			if failed, err := d.clearKind(ctx, s, preview, group); failed != nil || err != nil {
+			if failed, err := d.resolveHoldGroup(ctx, s, preview, group); failed != nil || err != nil {
 				return failed, err
 			}
 		}
 		if slices.Equal(before, s.words) {
 			break
 		}
-		preview = d.assume(ctx, s, s.run(ctx))
+		preview = d.previewWithAssumedAnswers(ctx, s, s.run(ctx))
 	}
 	return preview, nil
 }
 
-func (d *dialog) clearKind(ctx context.Context, s *subcommand, preview *answer.Answer, group hold.Group) (failed *answer.Answer, err error) {
+func (d *dialog) resolveHoldGroup(ctx context.Context, s *subcommand, preview *answer.Answer, group hold.Group) (failed *answer.Answer, err error) {
 	if group.Code == hold.RehearsalMissing {
 		switch rehearsed, err := d.offerRehearsal(ctx, s, planOf(preview)); {
 		case err != nil || rehearsed != nil && rehearsed.Refusal != nil:
@@ -176,42 +176,42 @@ func (d *dialog) clearKind(ctx context.Context, s *subcommand, preview *answer.A
 			return nil, nil
 		}
 	}
-	if yes, err := d.accept(ctx, s, group); !yes {
-		return nil, cmp.Or(err, notConfirmed())
+	if yes, err := d.askToAcceptHolds(ctx, s, group); !yes {
+		return nil, cmp.Or(err, notConfirmedError())
 	}
-	s.add(d.flagsFor(group)...)
+	s.addFlags(d.acceptanceFlags(group)...)
 	return nil, nil
 }
 
-// agree asks the last question. --yes has answered it.
-func (d *dialog) agree(ctx context.Context, question string) error {
+// askForConfirmation asks the last question. --yes has answered it.
+func (d *dialog) askForConfirmation(ctx context.Context, question string) error {
 	if d.prompt == nil {
 		return nil
 	}
-	defer d.say("")
+	defer d.printLine("")
 	if yes, err := d.prompt.confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
-		return cmp.Or(err, notConfirmed())
+		return cmp.Or(err, notConfirmedError())
 	}
 	return nil
 }
 
-func unfilledPlaceholders() error {
+func unfilledPlaceholdersError() error {
 	return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
 		answer.OwnerToFill, answer.ReasonToFill)
 }
 
-func notConfirmed() error {
+func notConfirmedError() error {
 	return hold.Refuse(hold.KindRefused, "not_confirmed", "you did not confirm")
 }
 
-// show prints tables without the rows that an earlier preview has shown.
-func (d *dialog) show(tables ...screen.Table) {
-	earlier := maps.Clone(d.shown)
+// printNewRows prints tables without the rows that an earlier preview has shown.
+func (d *dialog) printNewRows(tables ...screen.Table) {
+	earlier := maps.Clone(d.shownRows)
 	var fresh []screen.Table
 	for _, t := range tables {
 		t.Rows = slices.DeleteFunc(slices.Clone(t.Rows), func(row screen.Row) bool {
 			key := t.Title + "\n" + strings.Join(row.Cells, "\n")
-			d.shown[key] = true
+			d.shownRows[key] = true
 			return earlier[key]
 		})
 		if len(t.Rows) > 0 {
@@ -221,13 +221,13 @@ func (d *dialog) show(tables ...screen.Table) {
 	var text bytes.Buffer
 	terminal := screen.Terminal(d.out)
 	if err := screen.Tables(&text, fresh, terminal, screen.WantColor(d.color, terminal)); err != nil {
-		d.say(err.Error())
+		d.printLine(err.Error())
 	} else if text.Len() > 0 {
 		d.write(text.String() + "\n")
 	}
 }
 
-func (d *dialog) say(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
+func (d *dialog) printLine(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
 
 // write ignores errors: a closed terminal fails the next question, and a closed pipe must not stop a move.
 func (d *dialog) write(text string) { _, _ = io.WriteString(d.out, text) }

@@ -58,8 +58,8 @@ func (c *conversation) check(err error) {
 	}
 }
 
-// on waits for a text and then types keys.
-func (c *conversation) on(text, keys string) *conversation {
+// typeAfter waits for a text and then types keys.
+func (c *conversation) typeAfter(text, keys string) *conversation {
 	c.t.Helper()
 	for buffer := make([]byte, 4096); !bytes.Contains(c.unread, []byte(text)); {
 		n, err := c.tty.Read(buffer)
@@ -74,9 +74,9 @@ func (c *conversation) on(text, keys string) *conversation {
 	return c
 }
 
-func (c *conversation) ends(exit int, text string) {
+func (c *conversation) expectExit(exit int, text string) {
 	c.t.Helper()
-	c.on(text, "")
+	c.typeAfter(text, "")
 	if err := c.cmd.Wait(); c.cmd.ProcessState.ExitCode() != exit {
 		c.t.Fatalf("%v, want exit %d\n%s", err, exit, c.unread)
 	}
@@ -91,12 +91,12 @@ func TestConfirmThereAndBack(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	l.write(0, "legacy", "One", "Two", unknownKey)
-	l.atTerminal(confirmOne).on("Migrate g00: Markdown files -> SQLite", "").on("3 Todos", "").
-		on("Handoff mode?", "7\n").on("type a number", "2\n").on("legacy -> hard_lease", "").
-		on("metadata_key_unknown", "y\n").on("Confirm that they are stopped, and migrate?", "Yes\n").ends(0, "Migrated g00 to SQLite.")
-	l.says(0, "manifest export", `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
-	l.atTerminal("rollback --confirm").on("legacy_read_only_in_loopx_2_1", "y\n").
-		on("Roll back now?", "y\n").ends(0, "Rolled g00 back")
+	l.atTerminal(confirmOne).typeAfter("Migrate g00: Markdown files -> SQLite", "").typeAfter("3 Todos", "").
+		typeAfter("Handoff mode?", "7\n").typeAfter("type a number", "2\n").typeAfter("legacy -> hard_lease", "").
+		typeAfter("metadata_key_unknown", "y\n").typeAfter("Confirm that they are stopped, and migrate?", "Yes\n").expectExit(0, "Migrated g00 to SQLite.")
+	l.expectOutput(0, "manifest export", `"hold": ?"metadata_key_unknown"[^}]*"owner": ?"`+regexp.QuoteMeta(manifest.Principal()))
+	l.atTerminal("rollback --confirm").typeAfter("legacy_read_only_in_loopx_2_1", "y\n").
+		typeAfter("Roll back now?", "y\n").expectExit(0, "Rolled g00 back")
 }
 
 // inProject is a laptop whose one Goal is a fixture.
@@ -109,13 +109,13 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	t.Parallel()
 	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
-	l.says(3, "cutover --to sqlite"+registry, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
+	l.expectOutput(3, "cutover --to sqlite"+registry, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
 
 	l = newLaptop(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	writeFile(t, l.stateFile(0)+".lock", []byte(lock))
-	c := l.atTerminal(confirmOne).on("edits there are erased", "").on("Enter: soft_claim", "\n").on("last wrote to g00", "").on("migrate? [y/N]", "y\n")
-	c.on("Migrated g00 to SQLite.", "").on("edits there are erased", "").on("~/.loopx/authority/sqlite-v0, outside the project", "").ends(0, "Agents can work")
+	c := l.atTerminal(confirmOne).typeAfter("edits there are erased", "").typeAfter("Enter: soft_claim", "\n").typeAfter("last wrote to g00", "").typeAfter("migrate? [y/N]", "y\n")
+	c.typeAfter("Migrated g00 to SQLite.", "").typeAfter("edits there are erased", "").typeAfter("~/.loopx/authority/sqlite-v0, outside the project", "").expectExit(0, "Agents can work")
 	if n := strings.Count(c.read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.read)
 	}
@@ -123,7 +123,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	if originals, _ := filepath.Glob(filepath.Join(kept, "*", "files.json")); len(originals) != 1 {
 		t.Errorf("no original in %s", kept)
 	}
-	l.says(0, "manifest export", "loopx_0_5_1_seen", "writers_not_stopped")
+	l.expectOutput(0, "manifest export", "loopx_0_5_1_seen", "writers_not_stopped")
 }
 
 func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
@@ -133,10 +133,10 @@ func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
 			t.Parallel()
 			l, dir, registry := inProject(t, "legacy/complex")
 			fixture.Leased(t, dir)
-			c := l.atTerminal(confirmOne+registry+flags+" --progress plain").on("runs for another", "").on(question, "").on("[y/N]", "y\n")
-			c.on("waiting for leases to end", "")
+			c := l.atTerminal(confirmOne+registry+flags+" --progress plain").typeAfter("runs for another", "").typeAfter(question, "").typeAfter("[y/N]", "y\n")
+			c.typeAfter("waiting for leases to end", "")
 			released(t, dir)
-			c.ends(0, "Migrated demo-complex to SQLite")
+			c.expectExit(0, "Migrated demo-complex to SQLite")
 		})
 	}
 }
@@ -146,63 +146,63 @@ func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
 	l := newLaptop(t, 1)
 	before := fixture.TreeHash(t, l.home)
 	for _, keys := range []string{"\n", "n\n", "\x04"} {
-		l.atTerminal(confirmOne+noQuestions).on("Migrate now?", keys).ends(3, "not_confirmed")
+		l.atTerminal(confirmOne+noQuestions).typeAfter("Migrate now?", keys).expectExit(3, "not_confirmed")
 	}
-	l.atTerminal(confirmOne).on("Handoff mode?", "\n").on("they are stopped", "\n").ends(3, "not_confirmed")
-	l.atTerminal(confirmOne).on("Handoff mode?", "\x04").ends(3, "not_confirmed")
-	l.atTerminal(confirmOne).on("Handoff mode?", "\x03").ends(130, "Stopped")
+	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\n").typeAfter("they are stopped", "\n").expectExit(3, "not_confirmed")
+	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\x04").expectExit(3, "not_confirmed")
+	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\x03").expectExit(130, "Stopped")
 	fixture.Unchanged(t, l.home, before)
 }
 
 func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	c := l.atTerminal(confirmOne+noQuestions).on("Migrate now?", "")
+	c := l.atTerminal(confirmOne+noQuestions).typeAfter("Migrate now?", "")
 	l.write(0, "hard_lease", "Ship it")
-	c.on("", "y\n").ends(5, "plan_changed")
-	l.says(0, "status --all", "Markdown files +yes")
+	c.typeAfter("", "y\n").expectExit(5, "plan_changed")
+	l.expectOutput(0, "status --all", "Markdown files +yes")
 }
 
 func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, migrateAll+" --yes")
+	l.expectOutput(0, migrateAll+" --yes")
 	if err := os.RemoveAll(filepath.Join(l.home, ".loopx", "authority", "sqlite-v0")); err != nil {
 		t.Fatal(err)
 	}
-	l.atTerminal("rollback --confirm").on("", "y\ny\n").ends(3, "--accept target_rewound:0")
+	l.atTerminal("rollback --confirm").typeAfter("", "y\ny\n").expectExit(3, "--accept target_rewound:0")
 }
 
 func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
 	l.write(1, "legacy", unknownKey)
-	l.atTerminal(confirmOne+" --all").on("migrate, as soft_claim", "").on("edits there are erased", "").on("Handoff mode?", "2\n").
-		on("For g01:", "n\n").on("migrate, as hard_lease", "").on("they are stopped, and migrate 2 Goals?", "y\n").ends(3, "2 done, 1 unconfirmed")
+	l.atTerminal(confirmOne+" --all").typeAfter("migrate, as soft_claim", "").typeAfter("edits there are erased", "").typeAfter("Handoff mode?", "2\n").
+		typeAfter("For g01:", "n\n").typeAfter("migrate, as hard_lease", "").typeAfter("they are stopped, and migrate 2 Goals?", "y\n").expectExit(3, "2 done, 1 unconfirmed")
 }
 
 func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	t.Parallel()
 	l, db := newLaptop(t, 1), pgtest.New(t)
 	c := l.atTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
-	c.on("Still needed to move g00", "").on("Tenant?", "shop\n").on("--details shows them", "").on("Run pg install now?", "y\n").
-		on("Rehearse the move", "y\n").on("The rehearsal passed.", "").on("Accept this hold?", "y\n").on("Migrate now?", "y\n")
+	c.typeAfter("Still needed to move g00", "").typeAfter("Tenant?", "shop\n").typeAfter("--details shows them", "").typeAfter("Run pg install now?", "y\n").
+		typeAfter("Rehearse the move", "y\n").typeAfter("The rehearsal passed.", "").typeAfter("Accept this hold?", "y\n").typeAfter("Migrate now?", "y\n")
 	t.Cleanup(func() {
 		c.check(os.Remove(filepath.Join(os.TempDir(), regexp.MustCompile(`loopx-rehearsal-\S+`).FindString(c.read))))
 	})
-	c.ends(0, "Migrated g00 to PostgreSQL.")
+	c.expectExit(0, "Migrated g00 to PostgreSQL.")
 	again := "cutover --all --to postgres --postgres " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
-	l.says(0, again+" --tenant shop", "1 skipped")
-	l.says(3, again+" --tenant other", "1 blocked")
+	l.expectOutput(0, again+" --tenant shop", "1 skipped")
+	l.expectOutput(3, again+" --tenant other", "1 blocked")
 }
 
 func TestConfirmAllAsksOnceForTenantAndInstall(t *testing.T) {
 	t.Parallel()
 	l, db := newLaptop(t, 2), pgtest.New(t)
 	command := "cutover --all --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions
-	l.atTerminal(command).on("Tenant?", "\n").on("Run pg install now?", "y\n").on("Accept this hold?", "n\n").ends(3, "2 unconfirmed")
-	l.atTerminal(command).on("Tenant?", "Shop\n").on("rehearsal_missing", "y\n").on("needs_service_runtime", "y\n").
-		on("Migrate 2 Goals now?", "y\n").ends(0, "2 Goals")
+	l.atTerminal(command).typeAfter("Tenant?", "\n").typeAfter("Run pg install now?", "y\n").typeAfter("Accept this hold?", "n\n").expectExit(3, "2 unconfirmed")
+	l.atTerminal(command).typeAfter("Tenant?", "Shop\n").typeAfter("rehearsal_missing", "y\n").typeAfter("needs_service_runtime", "y\n").
+		typeAfter("Migrate 2 Goals now?", "y\n").expectExit(0, "2 Goals")
 	if got := db.Text(t, "SELECT string_agg(tenant_id, ' ') FROM loopx_control_plane.authority_heads"); got != "Shop Shop" {
 		t.Errorf("the Goals' tenants: %s", got)
 	}

@@ -16,7 +16,7 @@ import (
 
 // showConsequences adds to the preview or result of a move what it changes for the user.
 func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
-	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortened}
+	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortenPath}
 	at := len(a.Tables) - 1
 	switch p := result.Plan; {
 	case len(a.Tables) == 0:
@@ -49,10 +49,10 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
 }
 
-// shortened writes a path below the home directory as a shell reads it.
-func (e *env) shortened(path string) string {
+// shortenPath writes a path below the home directory as a shell reads it.
+func (e *env) shortenPath(path string) string {
 	const separator = string(filepath.Separator)
-	if rest, below := strings.CutPrefix(path, e.base+separator); below && e.base != "" {
+	if rest, below := strings.CutPrefix(path, e.displayRoot+separator); below && e.displayRoot != "" {
 		return rest
 	}
 	home := filepath.Clean(e.getenv("HOME"))

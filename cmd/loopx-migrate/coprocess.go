@@ -16,8 +16,8 @@ func (e *env) serveCommands(ctx context.Context, in io.Reader) int {
 	coprocess.Serve(ctx, in, e.stdout, func(args []string) coprocess.Result {
 		var out bytes.Buffer
 		one := newEnv(e.program[0], &out, e.stderr)
-		status := one.runInTime(ctx, args)
-		return coprocess.Result{Status: status, Stdout: out.Bytes(), Last: one.ends.Load() == endsOverdue}
+		status := one.runWithHardTimeout(ctx, args)
+		return coprocess.Result{Status: status, Stdout: out.Bytes(), Last: one.finishedBy.Load() == finishedByTimeout}
 	})
 	if endLoopX() != nil {
 		return int(hold.KindOther)

@@ -31,9 +31,9 @@ func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	}
 	compare("manifest verify", 3)
 	compare("no-such-command", 2)
-	l.says(0, moveToJournal+" --writers-stopped --handoff-mode soft_claim")
+	l.expectOutput(0, moveToJournal+" --writers-stopped --handoff-mode soft_claim")
 	compare("manifest verify", 0)
-	l.says(0, "cutover --to sqlite --yes")
+	l.expectOutput(0, "cutover --to sqlite --yes")
 	compare("manifest verify", 0)
 	retired := l.leaves(1, "retired/*/authority-store-*.json")[0]
 	writeFile(t, retired, bytes.Replace(contentOf(t, retired), []byte("Ship it"), []byte("Sink it"), 1))

@@ -24,13 +24,13 @@ import (
 // site is one Goal in a folder, and the commands that are run on it.
 type site struct {
 	t            *testing.T
-	world        world
+	world        observer
 	acknowledged []string
 	program      string
 }
 
 func newSite(t *testing.T, root string, acknowledged []string) *site {
-	return &site{t: t, world: world{t: t, root: root}, acknowledged: acknowledged, program: faulty(t)}
+	return &site{t: t, world: observer{t: t, root: root}, acknowledged: acknowledged, program: faultInjectingProgram(t)}
 }
 
 // reply is what a command printed and how it ended.
@@ -122,8 +122,8 @@ func (s *site) execOnce(env, argv []string) reply {
 	return r
 }
 
-// line previews a command and returns the line that executes it.
-func (s *site) line(args ...string) []string {
+// previewCommand previews a command and returns the line that executes it.
+func (s *site) previewCommand(args ...string) []string {
 	s.t.Helper()
 	r := s.run(nil, args...)
 	if r.Exit != 0 || r.Next == nil {
@@ -134,7 +134,7 @@ func (s *site) line(args ...string) []string {
 
 func (s *site) do(args ...string) {
 	s.t.Helper()
-	if r := s.exec(nil, s.line(args...)); r.Exit != 0 {
+	if r := s.exec(nil, s.previewCommand(args...)); r.Exit != 0 {
 		s.t.Fatalf("%v: exit %d %s: %s", args, r.Exit, r.ReasonCode, r.Sentence)
 	}
 }
@@ -157,8 +157,8 @@ func (s *site) truth() reply {
 	return r
 }
 
-// crossing is one command in one situation, and where the Goal has to end.
-type crossing struct {
+// crashScenario is one command in one situation, and where the Goal has to end.
+type crashScenario struct {
 	name   string
 	server bool       // a database server is one side
 	files  bool       // the legacy files are the source
@@ -172,7 +172,7 @@ type crossing struct {
 	grow    string // the store that takes commits before the command
 }
 
-var crossings = []crossing{
+var crossings = []crashScenario{
 	{name: "import-live", run: []string{"import", "--to", "sqlite:"}, ends: "file", undo: "file"},
 	{name: "freeze", run: []string{"freeze", "--to", "sqlite:"}, undo: "file"},
 	{name: "import", setup: [][]string{{"freeze", "--to", "sqlite:"}}, run: []string{"import"}, undo: "file"},
@@ -221,20 +221,20 @@ func toServer(command string, more ...string) []string {
 	return append([]string{command, "--to", "postgres", "--accept", "needs_service_runtime:harbour", "--owner", "ops", "--reason", "it is there"}, more...)
 }
 
-// situation makes the folder a crossing starts from, once; runs work on copies.
-func situation(t *testing.T, c crossing) *site {
+// prepareScenario makes the folder a crossing starts from, once; runs work on copies.
+func prepareScenario(t *testing.T, c crashScenario) *site {
 	home := filepath.Join(t.TempDir(), "runtime")
 	if c.files {
-		return c.prepare(filesSituation(t, home))
+		return c.prepare(prepareMarkdownScenario(t, home))
 	}
-	layJournal(t, home, fixture.History(7, 70, 3, 40))
+	createJournalGoal(t, home, fixture.History(7, 70, 3, 40))
 	s := newSite(t, home, nil)
 	s.acknowledged = operations(t, s.world.journal())
 	return c.prepare(s)
 }
 
-// layJournal lays out a Goal whose authority is a journal with that history.
-func layJournal(t *testing.T, home string, history iter.Seq[fixture.Step]) {
+// createJournalGoal lays out a Goal whose authority is a journal with that history.
+func createJournalGoal(t *testing.T, home string, history iter.Seq[fixture.Step]) {
 	t.Helper()
 	fixture.FileV0(t, filepath.Join(home, "authority", "file-v0"), fixture.HistoryGoal, history)
 	fence := strings.ReplaceAll(string(fixture.Read(t, "goal-file-v0", "runtime", "authority-transition", "file-v0",
@@ -244,7 +244,7 @@ func layJournal(t *testing.T, home string, history iter.Seq[fixture.Step]) {
 }
 
 // prepare leads a Goal to where the crossing starts from.
-func (c crossing) prepare(s *site) *site {
+func (c crashScenario) prepare(s *site) *site {
 	s.t.Helper()
 	if c.server {
 		s.world.database = pgtest.New(s.t)
@@ -295,11 +295,11 @@ func (s *site) copy() (*site, func()) {
 }
 
 // undisturbed counts the durable effects of an undisturbed run, and names them.
-func undisturbed(t *testing.T, c crossing, from *site) []string {
+func undisturbed(t *testing.T, c crashScenario, from *site) []string {
 	s, drop := from.copy()
 	defer drop()
 	trace := filepath.Join(t.TempDir(), "trace")
-	line := s.line(s.targeted(c.run)...)
+	line := s.previewCommand(s.targeted(c.run)...)
 	if r := s.exec([]string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + s.world.root}, line); r.Exit != 0 {
 		t.Fatalf("undisturbed %v: exit %d %s: %s", c.run, r.Exit, r.ReasonCode, r.Sentence)
 	}
@@ -322,7 +322,7 @@ func TestEveryEffectBroken(t *testing.T) {
 	for _, c := range append(crossings, between...) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			from := situation(t, c)
+			from := prepareScenario(t, c)
 			names := undisturbed(t, c, from)
 			published := matrix{command: c.name}
 			if c.sampled {
@@ -334,11 +334,11 @@ func TestEveryEffectBroken(t *testing.T) {
 					continue
 				}
 				published.effects = append(published.effects, name)
-				if testing.Short() && !turns(name) && i%shortStride != 0 {
+				if testing.Short() && !changesStoredState(name) && i%shortStride != 0 {
 					published.left = append(published.left, remains{untried: true})
 					continue
 				}
-				if *update && !c.sampled && i > 0 && !turns(names[i-1]) { // a full run checks that nothing else changes the state
+				if *update && !c.sampled && i > 0 && !changesStoredState(names[i-1]) { // a full run checks that nothing else changes the state
 					published.left = append(published.left, published.left[len(published.left)-1])
 					continue
 				}
@@ -376,9 +376,9 @@ func aPart(faults []string, effect int) []string {
 
 // faultsOf is how an effect is broken. What fails or is torn on other pages in the same
 // way is only killed at on these: files beside a server, and locks beside legacy files.
-func (c crossing) faultsOf(n int, name string) []string {
+func (c crashScenario) faultsOf(n int, name string) []string {
 	lock, commit := c.files && strings.Contains(name, ".lock"), strings.Contains(name, " commit ")
-	if c.sampled && !turns(name) {
+	if c.sampled && !changesStoredState(name) {
 		return nil
 	}
 	faults := []string{fmt.Sprintf("kill:%d", n)}
@@ -396,15 +396,15 @@ func (c crossing) faultsOf(n int, name string) []string {
 
 // breakAndRecover breaks one effect and leads the Goal out in one of three ways: the
 // same command again, resume, or giving up. It returns what the break left behind.
-func (s *site) breakAndRecover(c crossing, fault string, n int) remains {
+func (s *site) breakAndRecover(c crashScenario, fault string, n int) remains {
 	s.t.Helper()
-	line := s.line(s.targeted(c.run)...)
+	line := s.previewCommand(s.targeted(c.run)...)
 	broken := s.exec([]string{"LM_FAULT=" + fault}, line)
 	if strings.HasPrefix(fault, "kill") && !broken.killed {
 		s.t.Errorf("%s: the process was not killed (exit %d)", fault, broken.Exit)
 	}
 	status := s.truth()
-	left := remains{accepts: s.world.accepts(), state: status.Facts.State, phase: status.Facts.Migration.Phase}
+	left := remains{accepts: s.world.acceptingStore(), state: status.Facts.State, phase: status.Facts.Migration.Phase}
 	unfinished := status.Facts.State == "unfinished"
 	want := c.ends
 	switch way := n % 3; {
@@ -418,14 +418,14 @@ func (s *site) breakAndRecover(c crossing, fault string, n int) remains {
 	if s.t.Failed() {
 		return left
 	}
-	if s.truth(); s.world.accepts() != want {
-		s.t.Errorf("%s: after recovery %q accepts writes, want %q", fault, s.world.accepts(), want)
+	if s.truth(); s.world.acceptingStore() != want {
+		s.t.Errorf("%s: after recovery %q accepts writes, want %q", fault, s.world.acceptingStore(), want)
 	}
 	return left
 }
 
 // finished reports whether the command had done its work when it was broken.
-func (c crossing) finished(broken, status reply) bool {
+func (c crashScenario) finished(broken, status reply) bool {
 	done := map[string]string{"promote": "promoted", "cutover": "promoted", "rollback": "rolled_back"}
 	return broken.Exit == 0 && !broken.killed || status.Facts.Migration.Phase == done[c.run[0]]
 }
@@ -433,11 +433,11 @@ func (c crossing) finished(broken, status reply) bool {
 // resume finishes the step. A cutover that could not have a lock before anything was
 // fenced has taken its intent back, and one that failed behind the fence the fence too:
 // then there is nothing to resume, and it runs anew.
-func (s *site) resume(c crossing) {
+func (s *site) resume(c crashScenario) {
 	s.t.Helper()
-	r := s.exec(nil, s.line("resume"))
+	r := s.exec(nil, s.previewCommand("resume"))
 	if r.ReasonCode == "plan_changed" { // a first try went on with the copy and could not have a lock
-		r = s.exec(nil, s.line("resume"))
+		r = s.exec(nil, s.previewCommand("resume"))
 	}
 	undone := strings.HasSuffix(r.ReasonCode, "_undone")
 	if aside := c.files || c.run[0] == "rollback"; undone && aside != strings.Contains(r.Sentence, "the copy is set aside") {
@@ -455,12 +455,12 @@ func (s *site) resume(c crossing) {
 // again runs the same line: it finishes, or says that it had finished. A cutover that
 // failed before anything was fenced has left its candidate, so that the plan is
 // another one now; it is previewed and run anew.
-func (s *site) again(c crossing, line []string) {
+func (s *site) again(c crashScenario, line []string) {
 	s.t.Helper()
 	for range 2 { // the second time is a replay
 		r := s.exec(nil, line)
 		if r.ReasonCode == "plan_changed" || strings.HasSuffix(r.ReasonCode, "_undone") {
-			line = s.line(s.targeted(c.run)...)
+			line = s.previewCommand(s.targeted(c.run)...)
 			r = s.exec(nil, line)
 		}
 		if r.Exit != 0 {
@@ -473,14 +473,14 @@ func (s *site) again(c crossing, line []string) {
 // giveUp aborts and returns who has to accept writes then. A command that died before
 // it had begun anything leaves nothing to give up; one whose result was published
 // already says so, and is finished instead.
-func (s *site) giveUp(c crossing) string {
+func (s *site) giveUp(c crashScenario) string {
 	s.t.Helper()
 	r := s.run(nil, "abort")
 	switch r.ReasonCode {
 	case "wrong_phase":
 		return c.undo
 	case "already_published", "already_restored":
-		if r = s.exec(nil, s.line("resume")); r.Exit != 0 {
+		if r = s.exec(nil, s.previewCommand("resume")); r.Exit != 0 {
 			s.t.Errorf("resume of what is not given up: exit %d %s: %s", r.Exit, r.ReasonCode, r.Sentence)
 		}
 		return c.ends

@@ -80,7 +80,7 @@ func (p mishap) crawl(t *testing.T, from leftover, first string, forGood bool) {
 		o.meet = func() { o.takeBack(before, after) }
 	}
 	t.Logf("position: %s", p.row)
-	end := o.leadsOut(first)
+	end := o.followAdvice(first)
 	t.Logf("end: %s", cmp.Or(end, "a writer can write"))
 	switch known := slices.Contains(strings.Fields(p.deadEnds), first); {
 	case end != "" && !known:
@@ -148,12 +148,12 @@ func altered(name string) func(*operator) {
 }
 
 // put writes a file where none may be.
-func put(path func(world) string, text string) func(*operator) {
+func put(path func(observer) string, text string) func(*operator) {
 	return func(o *operator) { writeFile(o.t, path(o.world), []byte(text)) }
 }
 
 // copied puts a second copy of a file somewhere.
-func copied(name string, to func(world) string) func(*operator) {
+func copied(name string, to func(observer) string) func(*operator) {
 	return func(o *operator) { writeFile(o.t, to(o.world), o.read(o.world.one(name))) }
 }
 
@@ -189,7 +189,7 @@ func written(o *operator, name string) {
 }
 
 // one is the only path of that name below the root.
-func (w world) one(name string) string {
+func (w observer) one(name string) string {
 	w.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(w.root, name))
 	if err != nil || len(paths) != 1 {

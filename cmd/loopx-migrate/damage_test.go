@@ -15,18 +15,18 @@ import (
 func TestStatusKnowsWhatVerifyFound(t *testing.T) {
 	for _, command := range [][]string{{"verify", "sqlite:"}, {"manifest", "verify"}} {
 		dir := fixture.ShortCopy(t, "goal-file-v1")
-		g := flags(dir, "harbour-crane")
-		ask(t, 0, with(g, "cutover", "--to", "sqlite", "--yes")...)
+		g := goalFlags(dir, "harbour-crane")
+		runJSON(t, 0, withArgs(g, "cutover", "--to", "sqlite", "--yes")...)
 		place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
 		if err != nil || !damagetest.Byte(t, store.Opener{}, (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessUntouched), 3) {
 			t.Fatal("nothing was damaged", err)
 		}
-		ask(t, 3, with(g, command...)...)
-		if next := ask(t, 6, with(g, "status")...).Next; next == nil || commandIn(next.Argv) != "adopt" {
+		runJSON(t, 3, withArgs(g, command...)...)
+		if next := runJSON(t, 6, withArgs(g, "status")...).Next; next == nil || commandIn(next.Argv) != "adopt" {
 			t.Fatalf("after %v status prints %+v", command, next)
 		}
-		ask(t, 0, with(g, "adopt", "--accept", "store_damaged:sqlite", "--owner", "ops", "--reason", "a bad disk", "--yes")...)
-		ask(t, 0, with(g, "status")...)
-		ask(t, 0, with(g, command...)...)
+		runJSON(t, 0, withArgs(g, "adopt", "--accept", "store_damaged:sqlite", "--owner", "ops", "--reason", "a bad disk", "--yes")...)
+		runJSON(t, 0, withArgs(g, "status")...)
+		runJSON(t, 0, withArgs(g, command...)...)
 	}
 }

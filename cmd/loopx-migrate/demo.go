@@ -32,12 +32,12 @@ func (e *env) demoCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keep", Usage: "keep the folder and say where it is"},
 			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},
 		},
-		Action: e.action(e.demo),
+		Action: e.newAction(e.demo),
 	}
 }
 
 func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	for _, flag := range e.given {
+	for _, flag := range e.typedGlobals {
 		for _, name := range []string{"--runtime-root", "--goal-id", "--registry", "--state-file", "--loopx"} {
 			if strings.HasPrefix(flag, name+"=") {
 				return nil, usage("flag_without_effect", "demo works on a copy of its own; %s has no effect there", name)
@@ -48,9 +48,9 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if kind != authority.KindSQLite && kind != authority.KindPostgreSQL {
 		return nil, usage("flag_value", "--to is %q and must be sqlite or postgres", c.String("to"))
 	}
-	open, run := demogoal.Markdown, e.showCutover
+	open, run := demogoal.Markdown, e.runDemoForPeople
 	if g.output == outputJSON {
-		open, run = fixtures.Promoted, e.reportSteps
+		open, run = fixtures.Promoted, e.runDemoForJSON
 	}
 	var server *pgserver.Cluster
 	var err error
@@ -71,14 +71,14 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	a.Fact("steps", t.Steps, "seconds", e.now().Sub(began).Round(10*time.Millisecond).Seconds())
 	if c.Bool("keep") || err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		// The folder is named on the terminal only: facts carry no path.
-		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n  "+screen.Shell(slices.Concat(e.program, []string{"--registry", registryIn(dir), "status"}))+"\n"))
+		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n  "+screen.Shell(slices.Concat(e.program, []string{"--registry", demoRegistryPath(dir), "status"}))+"\n"))
 	}
 	return a, errors.Join(err, faultio.RemoveAll(dir))
 }
 
-// reportSteps is the demo for programs: the step commands on a journal, with their released facts.
-func (e *env) reportSteps(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
-	s, err := e.story(copyOf(dir, "demo", e.globals))
+// runDemoForJSON is the demo for programs: the step commands on a journal, with their released facts.
+func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
+	s, err := e.newDemoStory(disposableGoalGlobals(dir, "demo", e.globals))
 	if err != nil {
 		return err
 	}
@@ -89,26 +89,26 @@ func (e *env) reportSteps(ctx context.Context, t *demo.Teller, dir string, serve
 	return s.Tell(ctx)
 }
 
-// copyOf are the globals for a disposable Goal. Who made it owns it.
-func copyOf(dir, actor string, g globals) globals {
+// disposableGoalGlobals are the globals for a disposable Goal. Who made it owns it.
+func disposableGoalGlobals(dir, actor string, g globals) globals {
 	return globals{Choice: goals.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: demo.Goal}, actor: actor, progress: "none",
-		output: g.output, color: g.color, lockTimeout: g.lockTimeout, who: manifest.Principal()}
+		output: g.output, color: g.color, lockTimeout: g.lockTimeout, principalName: manifest.Principal()}
 }
 
-// story is the demo's, about the Goal of the globals. Nobody hears it yet.
-func (e *env) story(g globals) (*demo.Story, error) {
+// newDemoStory is the demo's, about the Goal of the globals. Nobody hears it yet.
+func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 	home, err := g.Choice.Home()
 	if err != nil {
 		return nil, err
 	}
-	flow := e.flowAt(g, home)
-	return &demo.Story{Flow: flow, Operation: e.mintOperation, Hear: func(demo.Chapter) error { return nil },
+	flow := e.disposableFlow(g, home)
+	return &demo.Story{Flow: flow, Operation: e.newOperationID, Hear: func(demo.Chapter) error { return nil },
 		Inspect: func(ctx context.Context) (cutover.Inspection, error) {
 			seen, err := flow.Inspect(ctx)
 			if err != nil {
 				return seen, err
 			}
-			return seen, standsAgainst(ctx, flow, &seen)
+			return seen, checkNextStepPossible(ctx, flow, &seen)
 		},
 		Status: func(ctx context.Context) (cutover.Status, error) {
 			status, err := flow.Status(ctx)

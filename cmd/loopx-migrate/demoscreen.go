@@ -22,7 +22,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-func registryIn(dir string) string { return filepath.Join(dir, "project", ".loopx", "registry.json") }
+func demoRegistryPath(dir string) string {
+	return filepath.Join(dir, "project", ".loopx", "registry.json")
+}
 
 // demoUser takes the suggested handoff mode and says yes to everything else.
 type demoUser struct{ screen *bytes.Buffer }
@@ -36,13 +38,13 @@ func (o demoUser) Read(p []byte) (int, error) {
 	return copy(p, reply), nil
 }
 
-// showCutover is the demo for people. It runs the real commands on a Markdown Goal, without LoopX,
+// runDemoForPeople is the demo for people. It runs the real commands on a Markdown Goal, without LoopX,
 // which may not be installed.
-func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) (err error) {
+func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) (err error) {
 	if err := faultio.MkdirAll(filepath.Join(dir, "runtime"), 0o700); err != nil {
 		return err
 	}
-	set, err := goals.Open(goals.Choice{Registry: registryIn(dir), GoalID: demogoal.ID}, e.surroundings)
+	set, err := goals.Open(goals.Choice{Registry: demoRegistryPath(dir), GoalID: demogoal.ID}, e.readSurroundings)
 	if err != nil {
 		return err
 	}
@@ -51,22 +53,22 @@ func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, serve
 		return err
 	}
 	story := demo.Story{Flow: migrate.At(home, migrate.Options{}).Flow, Target: cutover.Target{Kind: authority.KindSQLite}}
-	e.base, e.installed = dir, &installed{located: true}
-	s := &subcommand{parent: e, choice: set.Choice, set: set, given: []string{"--loopx=none", "--progress=none"},
+	e.displayRoot, e.cache = dir, &sharedCache{locationShown: true}
+	s := &subcommand{parent: e, choice: set.Choice, set: set, typedGlobals: []string{"--loopx=none", "--progress=none"},
 		words: []string{cutover.CommandCutover, "--to=sqlite", "--max-stall=1m"}}
 	to := "sqlite"
 	if server != nil {
 		story.ToServer(server)
-		s.given = append(s.given, "--postgres="+story.Flow.Server, "--tenant="+demo.Tenant)
+		s.typedGlobals = append(s.typedGlobals, "--postgres="+story.Flow.Server, "--tenant="+demo.Tenant)
 		s.words[1], to = "--to=postgres", "postgres"
-		s.add("--accept="+hold.RehearsalMissing, "--owner=demo", "--reason=the Goal is disposable")
+		s.addFlags("--accept="+hold.RehearsalMissing, "--owner=demo", "--reason=the Goal is disposable")
 	}
 
 	var out bytes.Buffer
 	defer func() { err = errors.Join(err, t.Say(out.String())) }()
 	out.WriteString("A disposable Goal, with its Todos in " + filepath.Base(home.Registration.StateFile) + ".\n")
 	out.WriteString("$ loopx-migrate cutover --to " + to + " --max-stall 1m --confirm\n")
-	if err := e.demonstrate(ctx, s, &out, &out); err != nil {
+	if err := e.runDemoCommand(ctx, s, &out, &out); err != nil {
 		return err
 	}
 	const todo = "Print shipping labels"
@@ -74,7 +76,7 @@ func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, serve
 		return err
 	}
 	out.WriteString("\nAn agent adds \"" + todo + "\". A rollback keeps it (preview left out):\n$ loopx-migrate rollback --confirm\n")
-	if err := e.demonstrate(ctx, s.with(cutover.CommandRollback), &bytes.Buffer{}, &out); err != nil {
+	if err := e.runDemoCommand(ctx, s.withWords(cutover.CommandRollback), &bytes.Buffer{}, &out); err != nil {
 		return err
 	}
 	state, err := system.ReadFile(home.Registration.StateFile)
@@ -84,11 +86,11 @@ func (e *env) showCutover(ctx context.Context, t *demo.Teller, dir string, serve
 	return err
 }
 
-// demonstrate runs a command as --confirm does, with its dialog on one screen and its result on another.
-func (e *env) demonstrate(ctx context.Context, s *subcommand, questions *bytes.Buffer, result io.Writer) error {
-	d := &dialog{out: questions, prompt: newPrompt(demoUser{questions}, questions), shown: map[string]bool{},
-		ownership: []string{"--owner=demo", "--reason=the Goal is disposable"}}
-	a, err := d.complete(ctx, s, s.run(ctx))
+// runDemoCommand runs a command as --confirm does, with its dialog on one screen and its result on another.
+func (e *env) runDemoCommand(ctx context.Context, s *subcommand, questions *bytes.Buffer, result io.Writer) error {
+	d := &dialog{out: questions, prompt: newPrompt(demoUser{questions}, questions), shownRows: map[string]bool{},
+		ownerAndReasonFlags: []string{"--owner=demo", "--reason=the Goal is disposable"}}
+	a, err := d.confirmAndExecute(ctx, s, s.run(ctx))
 	if err != nil {
 		return err
 	}

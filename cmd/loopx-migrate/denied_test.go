@@ -33,12 +33,12 @@ func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
 		{"pg", "install"}, {"pg", "rotate-identity"}, {"pg", "uninstall"},
 	} {
 		name := strings.Join(command[:min(2, len(command))], " ")
-		line := with(g, append(command, "--operation-id", "op-"+strings.ReplaceAll(command[0], "-", ""), "--plan-digest", "sha256:"+strings.Repeat("0", 64), "--execute")...)
-		if got := ask(t, 3, line...); got.ReasonCode != "permission_denied" {
+		line := withArgs(g, append(command, "--operation-id", "op-"+strings.ReplaceAll(command[0], "-", ""), "--plan-digest", "sha256:"+strings.Repeat("0", 64), "--execute")...)
+		if got := runJSON(t, 3, line...); got.ReasonCode != "permission_denied" {
 			t.Errorf("%s: %s", name, got.ReasonCode)
 		}
 		before := fixture.TreeHash(t, dir)
-		if got := ask(t, 3, line...); got.ReasonCode != "permission_denied" || got.Facts.Replayed {
+		if got := runJSON(t, 3, line...); got.ReasonCode != "permission_denied" || got.Facts.Replayed {
 			t.Errorf("%s again: %s", name, got.ReasonCode)
 		}
 		fixture.Unchanged(t, dir, before)
@@ -64,27 +64,27 @@ func TestDatabaseRoleAsPrincipal(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	as := func(role string) []string {
-		return with(g, "--principal=role", "--postgres="+db.Cluster.Cluster.URL(db.Name, role))
+		return withArgs(g, "--principal=role", "--postgres="+db.Cluster.Cluster.URL(db.Name, role))
 	}
-	if got := ask(t, 3, with(as(role), "freeze", "--to", "sqlite:")...); got.ReasonCode != "permission_denied" {
+	if got := runJSON(t, 3, withArgs(as(role), "freeze", "--to", "sqlite:")...); got.ReasonCode != "permission_denied" {
 		t.Errorf("without a grant: %s", got.ReasonCode)
 	}
-	execute(t, 0, with(g, "grant", "role:"+role)...)
-	line := ask(t, 0, with(as(role), "freeze", "--to", "sqlite:")...).Next.Argv[2:]
-	if got := ask(t, 0, line...); got.Status != answer.Done {
+	previewAndExecute(t, 0, withArgs(g, "grant", "role:"+role)...)
+	line := runJSON(t, 0, withArgs(as(role), "freeze", "--to", "sqlite:")...).Next.Argv[2:]
+	if got := runJSON(t, 0, line...); got.Status != answer.Done {
 		t.Errorf("with one: %s", got.Status)
 	}
-	if got := ask(t, 3, with(as(pgtest.Admin), "import")...); got.ReasonCode != "permission_denied" {
+	if got := runJSON(t, 3, withArgs(as(pgtest.Admin), "import")...); got.ReasonCode != "permission_denied" {
 		t.Errorf("another role: %s", got.ReasonCode)
 	}
-	execute(t, 0, with(g, "revoke", "role:"+role)...)
+	previewAndExecute(t, 0, withArgs(g, "revoke", "role:"+role)...)
 	before := fixture.TreeHash(t, dir)
-	if got := ask(t, 3, line...); got.ReasonCode != "permission_denied" {
+	if got := runJSON(t, 3, line...); got.ReasonCode != "permission_denied" {
 		t.Errorf("after the withdrawal: %s", got.ReasonCode)
 	}
 	fixture.Unchanged(t, dir, before)
-	execute(t, 0, with(g, "grant", "role:"+role)...)
-	if got := ask(t, 0, line...); got.Status != "replayed" {
+	previewAndExecute(t, 0, withArgs(g, "grant", "role:"+role)...)
+	if got := runJSON(t, 0, line...); got.Status != "replayed" {
 		t.Errorf("after the grant's return: %s", got.Status)
 	}
 }
@@ -96,12 +96,12 @@ func TestRotatedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := ask(t, 0, "--postgres="+db.Cluster.Cluster.URL(db.Name, pgtest.Admin), "pg", "rotate-identity").Next.Argv[2:]
-	if got := ask(t, 0, line...); got.Status != answer.Done {
+	line := runJSON(t, 0, "--postgres="+db.Cluster.Cluster.URL(db.Name, pgtest.Admin), "pg", "rotate-identity").Next.Argv[2:]
+	if got := runJSON(t, 0, line...); got.Status != answer.Done {
 		t.Errorf("%s", got.Status)
 	}
 	identity := db.Text(t, "select store_identity from loopx_control_plane.authority_store_metadata")
-	if got := ask(t, 0, line...); got.Status != "replayed" {
+	if got := runJSON(t, 0, line...); got.Status != "replayed" {
 		t.Errorf("again: %s", got.Status)
 	}
 	if now := db.Text(t, "select store_identity from loopx_control_plane.authority_store_metadata"); now != identity {
@@ -116,8 +116,8 @@ func TestBoundByTheCommandLine(t *testing.T) {
 	server := "--postgres=" + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)
 	bound := func(want string, args ...string) {
 		t.Helper()
-		line := ask(t, 0, append([]string{server, "pg", "install"}, args...)...).Next.Argv[2:]
-		if got := ask(t, 0, line...); got.Status != answer.Done {
+		line := runJSON(t, 0, append([]string{server, "pg", "install"}, args...)...).Next.Argv[2:]
+		if got := runJSON(t, 0, line...); got.Status != answer.Done {
 			t.Errorf("%s", got.Status)
 		}
 		if got := db.Text(t, "select coalesce(string_agg(tenant_id, ' ' order by tenant_id), '') from loopx_control_plane.loopx_migrate_bindings"); got != want {
@@ -126,7 +126,7 @@ func TestBoundByTheCommandLine(t *testing.T) {
 	}
 	bound("a,b c=d", "--operator-role", role, "--bind", role+"=a,b", "--bind", role+"=c=d")
 	bound("c=d", "--unbind", role+"=a,b")
-	if got := ask(t, 3, server, "pg", "install", "--bind", role); got.ReasonCode != "tenant_required" {
+	if got := runJSON(t, 3, server, "pg", "install", "--bind", role); got.ReasonCode != "tenant_required" {
 		t.Errorf("without a tenant: %s", got.ReasonCode)
 	}
 }

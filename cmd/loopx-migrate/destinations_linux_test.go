@@ -18,21 +18,21 @@ import (
 
 func TestCase115FileSystemWithoutExclusiveRename(t *testing.T) {
 	t.Setenv("LOOPX_MIGRATE_TRIAL", "1")
-	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	s := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	systemtest.Without(t, systemtest.ExclusiveRename, systemtest.HardLinks, systemtest.Chmod)
 	for _, move := range []struct {
 		words []string
 		ends  string
 	}{{filesToJournal, "file"}, {toSQLite, "sqlite"}, {[]string{"rollback"}, "file"}} {
 		if s.do(move.words...); s.world.check(s.acknowledged) != move.ends {
-			t.Fatalf("after %v %q takes writes", move.words, s.world.accepts())
+			t.Fatalf("after %v %q takes writes", move.words, s.world.acceptingStore())
 		}
 	}
 }
 
 func TestAFileSystemWithoutLocksIsRefusedByName(t *testing.T) {
-	s := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
-	line := s.line(filesCutover...)
+	s := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
+	line := s.previewCommand(filesCutover...)
 	systemtest.Without(t, systemtest.FileLocks)
 	if r := s.exec(nil, line); r.ReasonCode != "platform_unsupported" || s.world.writable() != "legacy" {
 		t.Errorf("%s: %s; %q takes writes", r.ReasonCode, r.Sentence, s.world.writable())
@@ -93,8 +93,8 @@ func TestThePreviewNamesAnUnusableDestination(t *testing.T) {
 		{"files-rollback", own + "/retained", "no_permission", makeReadOnly},
 	} {
 		t.Run(c.crossing+" "+c.code+" "+filepath.Base(c.path), func(t *testing.T) {
-			crossing := crossingNamed(c.crossing)
-			m := newFaultedMove(t, crossing, smallSituation(t, crossing))
+			crossing := scenarioNamed(c.crossing)
+			m := newFaultedMove(t, crossing, prepareSmallScenario(t, crossing))
 			if err := c.spoil(t, filepath.Join(m.world.root, c.path)); err != nil {
 				t.Fatal(err)
 			}

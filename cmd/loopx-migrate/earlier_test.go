@@ -53,7 +53,7 @@ func TestAnEarlierProgramInACopy(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	copies := map[string]string{}
 	keep := func(phase string) {
@@ -63,20 +63,20 @@ func TestAnEarlierProgramInACopy(t *testing.T) {
 		}
 		asEarlier(t, copies[phase], s.goal)
 	}
-	execute(t, 0, with(g, s.to("freeze", "t1")...)...)
-	execute(t, 0, with(g, "import")...)
-	execute(t, 0, with(g, "compare")...)
+	previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
+	previewAndExecute(t, 0, withArgs(g, "import")...)
+	previewAndExecute(t, 0, withArgs(g, "compare")...)
 	keep("verified")
-	execute(t, 0, with(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
+	previewAndExecute(t, 0, withArgs(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
 	keep("promoted")
 	s.commitTo(t, "live")
 	had := s.count(t)
 	for phase, root := range copies {
 		for _, command := range []string{"abort", "rollback", "resume"} {
-			line := append([]string{"--output=json", "--runtime-root=" + root}, with(g[1:], command)...)
+			line := append([]string{"--output=json", "--runtime-root=" + root}, withArgs(g[1:], command)...)
 			for range 2 {
 				out, err := exec.Command(program, line...).Output()
-				var said object
+				var said jsonResult
 				if json.Unmarshal(out, &said) != nil {
 					t.Fatalf("%v: %v\n%s", line, err, out)
 				}
@@ -92,5 +92,5 @@ func TestAnEarlierProgramInACopy(t *testing.T) {
 		}
 	}
 	s.commitTo(t, "still-live")
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 }

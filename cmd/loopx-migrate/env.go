@@ -28,32 +28,32 @@ import (
 // env is what a command gets from outside: streams, clock, random numbers, stores,
 // who runs it. Nothing else in this package touches the process.
 type env struct {
-	program []string // how it was invoked, to begin the lines it prints
-	self    string   // the executable, for the probe's process
-	stdout  io.Writer
-	stderr  io.Writer
-	now     func() time.Time
-	random  io.Reader
-	stores  side.Stores
-	opener  store.Opener // beneath stores; a subcommand shares what it has proved
-	getenv  func(name string) string
+	program        []string // how it was invoked, to begin the lines it prints
+	executablePath string   // the executable, for the probe's process
+	stdout         io.Writer
+	stderr         io.Writer
+	now            func() time.Time
+	random         io.Reader
+	stores         side.Stores
+	opener         store.Opener // beneath stores; a subcommand shares what it has proved
+	getenv         func(name string) string
 	// probe runs the writer that a fence is tried with; nil starts a process.
 	probe func(ctx context.Context, command []string) ([]byte, error)
 
 	// terminal is where answers are typed, nil if there is no terminal.
-	terminal  io.Reader
-	installed *installed
+	terminal io.Reader
+	cache    *sharedCache
 	// registryFrom names the variable or file that set --registry, if one did.
 	registryFrom string
 	// goal is the Goal of the flags, once it was opened.
 	goal *migrate.Goal
-	// base is the folder that paths are shown relative to, in a demo.
-	base string
-	// within is set for a command that another one runs.
-	within *subcommand
+	// displayRoot is the folder that paths are shown relative to, in a demo.
+	displayRoot string
+	// asSubcommand is set for a command that another one runs.
+	asSubcommand *subcommand
 
-	// given are the global flags as they were typed, to be repeated in printed lines.
-	given []string
+	// typedGlobals are the global flags as they were typed, to be repeated in printed lines.
+	typedGlobals []string
 	// words are the command, its flags and arguments as they were read, globals its global flags.
 	words   []string
 	globals globals
@@ -64,40 +64,40 @@ type env struct {
 	answer *answer.Answer
 	// overdue is closed when the command goes on long after its --timeout.
 	overdue chan struct{}
-	// ends says who answers: the command, or whoever ends it when it is overdue.
-	ends atomic.Int32
-	mode string // how the answer is printed
+	// finishedBy says who answers: the command, or whoever ends it when it is overdue.
+	finishedBy atomic.Int32
+	outputMode string // how the answer is printed
 	// grace is how long it has after its --timeout to stop at a safe point.
 	grace time.Duration
 }
 
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 	opener := store.Remembering()
-	return &env{program: invoked(arg0), self: executable(arg0), stdout: stdout, stderr: stderr,
+	return &env{program: invocationPrefix(arg0), executablePath: findExecutable(arg0), stdout: stdout, stderr: stderr,
 		now: time.Now, random: rand.Reader, stores: opener, opener: opener, progress: screen.NewMeter(stderr, time.Now),
-		terminal: terminal(stderr), installed: &installed{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
+		terminal: terminalInput(stderr), cache: &sharedCache{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
 }
 
-// terminal is standard input, if both it and the stream for questions are terminals.
-func terminal(questions io.Writer) io.Reader {
+// terminalInput is standard input, if both it and the stream for questions are terminals.
+func terminalInput(questions io.Writer) io.Reader {
 	if screen.Terminal(questions) && screen.Terminal(os.Stdin) {
 		return os.Stdin
 	}
 	return nil
 }
 
-// goRun is how a program that `go run` made is called again: it is gone when it ends.
-var goRun = []string{"go", "run", "./cmd/loopx-migrate"}
+// goRunCommand is how a program that `go run` made is called again: it is gone when it ends.
+var goRunCommand = []string{"go", "run", "./cmd/loopx-migrate"}
 
-// invoked is the beginning of a line that can be pasted.
-func invoked(arg0 string) []string {
+// invocationPrefix is the beginning of a line that can be pasted.
+func invocationPrefix(arg0 string) []string {
 	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && (strings.Contains(path, "/exe/") || strings.Contains(path, "-d/")) { // linked anew, or cached
-		return goRun
+		return goRunCommand
 	}
 	return []string{arg0}
 }
 
-func executable(arg0 string) string {
+func findExecutable(arg0 string) string {
 	if path, err := exec.LookPath(arg0); err == nil {
 		if abs, err := filepath.Abs(path); err == nil {
 			return abs
@@ -110,8 +110,8 @@ func executable(arg0 string) string {
 	return path
 }
 
-// mintOperation returns a fresh operation id: op- and 16 hexadecimal digits.
-func (e *env) mintOperation() (string, error) {
+// newOperationID returns a fresh operation id: op- and 16 hexadecimal digits.
+func (e *env) newOperationID() (string, error) {
 	var b [8]byte
 	_, err := io.ReadFull(e.random, b[:])
 	return "op-" + hex.EncodeToString(b[:]), err
@@ -119,13 +119,13 @@ func (e *env) mintOperation() (string, error) {
 
 // Values of env.ends.
 const (
-	endsItself int32 = iota + 1
-	endsOverdue
+	finishedByCommand int32 = iota + 1
+	finishedByTimeout
 )
 
-// runInTime is run that ends even where something waits for what never comes, like a disk that is
+// runWithHardTimeout is run that ends even where something waits for what never comes, like a disk that is
 // away. The process has to end then: every step survives that, and the kernel gives back its locks.
-func (e *env) runInTime(ctx context.Context, args []string) int {
+func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 	done := make(chan int, 1)
 	go func() { done <- e.run(ctx, args) }()
 	select {
@@ -133,37 +133,37 @@ func (e *env) runInTime(ctx context.Context, args []string) int {
 		return status
 	case <-e.overdue:
 	}
-	if !e.ends.CompareAndSwap(0, endsOverdue) {
+	if !e.finishedBy.CompareAndSwap(0, finishedByTimeout) {
 		return <-done // it is just printing its answer
 	}
 	late := newEnv(e.program[0], e.stdout, e.stderr) // the other one is still in use
-	late.program, late.given, late.words = e.program, e.given, e.words
+	late.program, late.typedGlobals, late.words = e.program, e.typedGlobals, e.words
 	kind := hold.KindUnreachable
 	if len(withoutFlags(e.words, "execute", "confirm", "yes")) < len(e.words) {
 		kind = hold.KindUnproved // it may have changed something
 	}
-	return late.deliver(late.refused(nil, args, hold.Refuse(kind, "timeout",
-		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.mode)
+	return late.deliverAnswer(late.failureAnswer(nil, args, hold.Refuse(kind, "timeout",
+		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.outputMode)
 }
 
 // run reads the line, runs its command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
-	if len(args) > 0 && args[0] == completeWord {
-		_ = e.complete(described(e.app()), args[1:]) // a shell that asks is told nothing rather than an error
+	if len(args) > 0 && args[0] == completionArgument {
+		_ = e.printCompletions(describeProgram(e.newApp()), args[1:]) // a shell that asks is told nothing rather than an error
 		return 0
 	}
-	a := e.evaluate(ctx, args)
-	if !e.ends.CompareAndSwap(0, endsItself) && e.ends.Load() == endsOverdue {
+	a := e.parseAndRun(ctx, args)
+	if !e.finishedBy.CompareAndSwap(0, finishedByCommand) && e.finishedBy.Load() == finishedByTimeout {
 		select {} // it was answered for, and the process ends
 	}
-	return e.deliver(a, e.mode)
+	return e.deliverAnswer(a, e.outputMode)
 }
 
-// evaluate runs a command and returns its answer, which may be a refusal.
-func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
-	app := e.app()
-	program := described(app)
-	if opener, is := e.stores.(store.Opener); is && !e.within.isListEntry() {
+// parseAndRun runs a command and returns its answer, which may be a refusal.
+func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
+	app := e.newApp()
+	program := describeProgram(app)
+	if opener, is := e.stores.(store.Opener); is && !e.asSubcommand.examinesOneOfMany() {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		e.stores = pooled
@@ -172,16 +172,16 @@ func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 	if i := slices.Index(args, "--"); i >= 0 {
 		end = i
 	}
-	own, secret := withoutInvitation(pgurl.ConcealArguments(args[:end]))
+	own, secret := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
-	line, err := cmdline.Read(program, args, e.known(program, args[:end]))
-	e.given, e.words = line.Globals, line.Words
-	set, unusable := e.settings(program, line.Globals)
+	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
+	e.typedGlobals, e.words = line.Globals, line.Words
+	set, unusable := e.configuredFlags(program, line.Globals)
 	mode := outputTable
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
 	}
-	if e.mode = mode; mode == outputJSON {
+	if e.outputMode = mode; mode == outputJSON {
 		e.progress.Mute()
 	}
 	switch {
@@ -189,22 +189,22 @@ func (e *env) evaluate(ctx context.Context, args []string) *answer.Answer {
 		err = secret
 	case err != nil:
 	case line.Help || slices.Equal(line.Path, []string{flagsTopic}) || slices.Equal(line.Path, []string{commandsTopic}):
-		e.answer, e.mode = &answer.Answer{Raw: []byte(help(program, line.Path))}, outputTable
+		e.answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Path))}, outputTable
 	case unusable != nil:
 		err = unusable
 	default:
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Globals, set, line.Words))
 	}
 	if err != nil {
-		e.answer = e.refused(e.answer, args, err)
+		e.answer = e.failureAnswer(e.answer, args, err)
 	}
 	return e.answer
 }
 
-// deliver prints an answer and returns the exit status: the answer's own, or 1 if
+// deliverAnswer prints an answer and returns the exit status: the answer's own, or 1 if
 // it could not be printed. A reader that went away is no trouble.
-func (e *env) deliver(a *answer.Answer, mode string) int {
-	err := e.print(a, mode)
+func (e *env) deliverAnswer(a *answer.Answer, mode string) int {
+	err := e.printAnswer(a, mode)
 	if err == nil || answer.IsBrokenPipe(err) {
 		return a.Exit()
 	}
@@ -219,8 +219,8 @@ func (e *env) deliver(a *answer.Answer, mode string) int {
 	return a.Exit()
 }
 
-// print writes an answer once.
-func (e *env) print(a *answer.Answer, mode string) error {
+// printAnswer writes an answer once.
+func (e *env) printAnswer(a *answer.Answer, mode string) error {
 	e.progress.Done()
 	switch {
 	case a.Shown:
@@ -232,13 +232,13 @@ func (e *env) print(a *answer.Answer, mode string) error {
 }
 
 func (e *env) printer() answer.Printer {
-	return answer.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.lines()}
+	return answer.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.commandFormatter()}
 }
 
-// lines writes those that lead on from this one.
-func (e *env) lines() answer.Lines {
+// commandFormatter writes those that lead on from this one.
+func (e *env) commandFormatter() answer.Lines {
 	g := e.globals
-	return answer.Lines{Program: e.program, Globals: e.given, Words: e.words, Goal: g.GoalID, Tenant: g.tenant,
+	return answer.Lines{Program: e.program, Globals: e.typedGlobals, Words: e.words, Goal: g.GoalID, Tenant: g.tenant,
 		Placed: g.GoalID != "" && (g.RuntimeRoot != "" || g.Registry != ""),
 		Served: func() (url, tenant string) {
 			url, tenant = g.Served(g.postgres, g.tenant)

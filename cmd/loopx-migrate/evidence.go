@@ -27,7 +27,7 @@ func (e *env) reportCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Usage: "the `DIR` of the bundle"},
 			&cli.StringFlag{Name: "rehearsal", Usage: "the result `FILE` that a rehearsal wrote"},
 		},
-		Action: e.action(e.report),
+		Action: e.newAction(e.report),
 	}
 }
 
@@ -37,7 +37,7 @@ func (e *env) evidenceCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name: "verify", Usage: "check a bundle to the byte, without any database", ArgsUsage: "DIR",
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: the bundle must be that one"}},
-			Action: e.action(e.evidenceVerify),
+			Action: e.newAction(e.evidenceVerify),
 		}},
 	}
 }
@@ -47,11 +47,11 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if dir == "" {
 		return nil, usage("target_required", "report needs --to DIR, a folder that is empty or not there")
 	}
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
 	}
-	bundle := report.Bundle{Flow: flow, Environment: environment(), Rehearsal: c.String("rehearsal"), Page: page.Render}
+	bundle := report.Bundle{Flow: flow, Environment: buildEnvironment(), Rehearsal: c.String("rehearsal"), Page: page.Render}
 	index, err := bundle.Write(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -63,8 +63,8 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// environment is where this program runs.
-func environment() evidence.Environment {
+// buildEnvironment is where this program runs.
+func buildEnvironment() evidence.Environment {
 	here := build.Environment()
 	here.SQLite = sqlitestore.Version().Version
 	return here

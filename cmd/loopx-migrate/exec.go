@@ -30,18 +30,18 @@ func (e *env) execCommand() *cli.Command {
 			"Database credentials are removed from its environment, but a process of the\n" +
 			"same user can still find them. exec loads a hook that LoopX does not support.",
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
-		Action: e.action(e.exec),
+		Action: e.newAction(e.exec),
 
 		HideHelp: true, // or a command named help or h would be the library's
 	}
 }
 
 func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	if e.typedGlobal("timeout") {
+	if e.isGlobalFlagTyped("timeout") {
 		return nil, usage("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
-	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.typedGlobal("postgres"),
-		Gateway: slices.Concat([]string{e.self}, e.given, []string{"--timeout=0s", "exec-gateway"})}
+	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.isGlobalFlagTyped("postgres"),
+		Gateway: slices.Concat([]string{e.executablePath}, e.typedGlobals, []string{"--timeout=0s", "exec-gateway"})}
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
 		return nil, usage("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
@@ -64,9 +64,9 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if err := e.checkHook(program); err != nil {
 		return nil, err
 	}
-	if set, err := goals.Open(g.Choice, e.surroundings); err == nil && set.Root != "" {
+	if set, err := goals.Open(g.Choice, e.readSurroundings); err == nil && set.Root != "" {
 		launch.Config.Follow = set.Root
-		e.followDecisions(ctx, set.Root, set.IDs...) // a sleeping service must not delay the commands of other projects
+		e.applyOwnerDecisions(ctx, set.Root, set.IDs...) // a sleeping service must not delay the commands of other projects
 	}
 	status, err := launch.Exec()
 	if err != nil {
@@ -75,7 +75,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
 }
 
-func (e *env) followDecisions(ctx context.Context, root string, ids ...string) {
+func (e *env) applyOwnerDecisions(ctx context.Context, root string, ids ...string) {
 	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
 		e.warnAlways(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
 	}
@@ -83,7 +83,7 @@ func (e *env) followDecisions(ctx context.Context, root string, ids ...string) {
 
 // warnAlways also writes to standard error where JSON was asked for, since no later command repeats the line.
 func (e *env) warnAlways(line string) {
-	if e.mode == outputJSON {
+	if e.outputMode == outputJSON {
 		_, _ = fmt.Fprintln(e.stderr, screen.Clean(line))
 	} else {
 		e.progress.Warn(line)
@@ -92,15 +92,15 @@ func (e *env) warnAlways(line string) {
 
 // defaultRoot is the runtime root that LoopX would use here, if there is one. The command may name another.
 func (e *env) defaultRoot(g globals) string {
-	set, err := goals.Open(g.Choice, e.surroundings)
+	set, err := goals.Open(g.Choice, e.readSurroundings)
 	if err != nil {
 		return ""
 	}
 	return set.Root
 }
 
-func (e *env) typedGlobal(flag string) bool {
-	return slices.ContainsFunc(e.given, func(word string) bool { return strings.HasPrefix(word, "--"+flag+"=") })
+func (e *env) isGlobalFlagTyped(flag string) bool {
+	return slices.ContainsFunc(e.typedGlobals, func(word string) bool { return strings.HasPrefix(word, "--"+flag+"=") })
 }
 
 // checkHook refuses a named LoopX that the hook does not fit. It only warns of the one on PATH,
@@ -119,12 +119,12 @@ func (e *env) checkHook(program string) error {
 func (e *env) execGatewayCommand() *cli.Command {
 	return &cli.Command{
 		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec or an installed hook starts", ArgsUsage: "PID",
-		Action: e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}
 			switch c.Args().First() {
 			case "follow":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // as below; a Goal that is stopped starts no gateway
-				e.followDecisions(ctx, g.RuntimeRoot, g.GoalID)
+				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
 				return reportLogin(ctx, g.postgres)

@@ -8,33 +8,33 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// refused turns an error into an answer, keeping what the command had to say.
-func (e *env) refused(a *answer.Answer, args []string, err error) *answer.Answer {
+// failureAnswer turns an error into an answer, keeping what the command had to say.
+func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.Answer {
 	if a == nil {
-		a = &answer.Answer{Command: commandOf(e, args)}
+		a = &answer.Answer{Command: findCommandName(e, args)}
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		err = usage(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	a.Refuse(err)
-	if e.within == nil && planOf(a).Command != "" && askable(holdsOf(a)) {
+	if e.asSubcommand == nil && planOf(a).Command != "" && canResolveInteractively(holdsOf(a)) {
 		a.Effect = "Nothing was changed. With --confirm, the command asks about each hold."
 	}
 	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
 		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
 	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
-		a.Next, a.Alone = e.goalLike(e.globals.GoalID)
+		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
 	}
-	e.lines().After(a)
+	e.commandFormatter().After(a)
 	return a
 }
 
-// commandOf names the command of a line that could not be run.
-func commandOf(e *env, args []string) string {
+// findCommandName names the command of a line that could not be run.
+func findCommandName(e *env, args []string) string {
 	for _, arg := range args {
-		if command := e.app().Command(arg); command != nil {
+		if command := e.newApp().Command(arg); command != nil {
 			return command.Name
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func (e *env) explainCommand() *cli.Command {
-	return &cli.Command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE", Action: e.action(e.explain)}
+	return &cli.Command{Name: "explain", Usage: "print the meaning and remedy of a reason code", ArgsUsage: "CODE", Action: e.newAction(e.explain)}
 }
 
 func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -40,7 +40,7 @@ func (e *env) exportCommand() *cli.Command {
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),
-		Action: e.changing(e.export),
+		Action: e.newChangingAction(e.export),
 	}
 }
 
@@ -58,20 +58,20 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	if to == backup.Stdio || to == archiveScheme+backup.Stdio {
 		return nil, usage("flag_value", "only a backup can be written to standard output: give --to backup:-")
 	}
-	from, err := e.exported(ctx, g, c.String("from"))
+	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {
 		return nil, err
 	}
 	if isStoreURL(to) {
 		g.tenant = cmp.Or(from.Tenant, g.tenant)
-		return e.importAlone(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
+		return e.copyStandalone(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
 	}
-	flow := e.alone()
+	flow := e.standaloneFlow()
 	path, err := archivePath(ctx, flow, from, to)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.permitted(ctx, g, r); err != nil {
+	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
 	result, err := flow.ExportArchive(ctx, r, from, path)
@@ -98,12 +98,12 @@ func isStoreURL(to string) bool {
 	return found && scheme != "archive" && !strings.ContainsAny(scheme, "/.")
 }
 
-// exported is the store a URL names, or the authority.
-func (e *env) exported(ctx context.Context, g globals, url string) (side.Ref, error) {
+// resolveExportSource is the store a URL names, or the authority.
+func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (side.Ref, error) {
 	if url != "" {
-		return e.named(g, url)
+		return e.resolveStoreURL(g, url)
 	}
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return side.Ref{}, err
 	}
@@ -118,7 +118,7 @@ func (e *env) exported(ctx context.Context, g globals, url string) (side.Ref, er
 	if status.Verdict.Kind == authority.KindPostgreSQL {
 		return flow.Goal().Live(side.InServer(flow.Goal(), status.Manifest), side.AccessUntouched), nil
 	}
-	return e.named(g, string(status.Verdict.Kind)+":")
+	return e.resolveStoreURL(g, string(status.Verdict.Kind)+":")
 }
 
 // archivePath is the file an archive goes to. In a folder it is named after the Goal

@@ -30,7 +30,7 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	if err != nil {
 		return nil, err
 	}
-	rows, err := e.goalsToBackUp(g)
+	rows, err := e.findGoalsToBackUp(g)
 	if err != nil {
 		return nil, err
 	}
@@ -48,18 +48,18 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 		if a.Show(append([]screen.Table{backupsTable(rows)}, omitted...)...); len(ready) > 0 {
 			a.Next = append(slices.Clone(e.words), "--yes")
 		}
-		return a, firstFailedBackup(a, rows)
+		return a, firstBackupError(a, rows)
 	}
-	d.show(omitted...)
+	d.printNewRows(omitted...)
 	if d.prompt != nil {
-		d.show(backupsTable(rows))
+		d.printNewRows(backupsTable(rows))
 	}
-	if err := d.agree(ctx, "Back up "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
+	if err := d.askForConfirmation(ctx, "Back up "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
 		return nil, err
 	}
 	written := 0
 	for _, row := range ready {
-		if row.record(goalFailed, row.command.execute(ctx, row.answer)); row.answer.Refusal == nil {
+		if row.recordResult(goalFailed, row.command.executePreview(ctx, row.answer)); row.answer.Refusal == nil {
 			row.Status, written = answer.Done, written+1
 		} else if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -68,12 +68,12 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	a.Status, a.Sentence = answer.Done, "Wrote "+screen.Count(written, "backup")+" to "+folder+"; each is durable, and was read back."
 	a.Effect = a.Sentence
 	a.Show(backupsTable(rows))
-	return a, firstFailedBackup(a, rows)
+	return a, firstBackupError(a, rows)
 }
 
-// goalsToBackUp has a row for each Goal, and a blocked one for each registry or store whose Goals cannot be told.
-func (e *env) goalsToBackUp(g globals) (rows []*goalRow, err error) {
-	around, err := e.surroundings()
+// findGoalsToBackUp has a row for each Goal, and a blocked one for each registry or store whose Goals cannot be told.
+func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
+	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, err
 	}
@@ -86,12 +86,12 @@ func (e *env) goalsToBackUp(g globals) (rows []*goalRow, err error) {
 		if rows = append(rows, row); found.Set != nil {
 			only := *found.Set
 			only.IDs = []string{found.ID}
-			row.command = e.rowsOf(&only)[0].command
+			row.command = e.newGoalRows(&only)[0].command
 			continue
 		}
 		failed := &answer.Answer{}
 		failed.Refuse(found.Err)
-		row.record(goalBlocked, failed)
+		row.recordResult(goalBlocked, failed)
 	}
 	return rows, err
 }
@@ -107,7 +107,7 @@ func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		switch row.record(goalBlocked, a); {
+		switch row.recordResult(goalBlocked, a); {
 		case canExecute(a):
 			row.Status = goalReady
 		case row.Reason == "handed_over":
@@ -143,14 +143,14 @@ func backupsTable(rows []*goalRow) screen.Table {
 	return t
 }
 
-func firstFailedBackup(a *answer.Answer, rows []*goalRow) error {
+func firstBackupError(a *answer.Answer, rows []*goalRow) error {
 	failed := slices.DeleteFunc(slices.Clone(rows), func(row *goalRow) bool { return row.Status != goalBlocked && row.Status != goalFailed })
 	if len(failed) == 0 {
 		return nil
 	}
 	first := failed[0]
 	if first.command != nil {
-		a.Next = first.alone(first.command.words...)
+		a.Next = first.commandForGoal(first.command.words...)
 	}
 	return hold.Refuse(first.answer.Refusal.Kind, first.Reason, "%d of %s cannot be backed up in full, such as %s", len(failed), screen.Count(len(rows), "Goal"), first.Goal)
 }

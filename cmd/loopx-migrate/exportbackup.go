@@ -27,7 +27,7 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	if file != "" && os.IsPathSeparator(file[len(file)-1]) && !pathname.Exists(r.Backup) {
 		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file)
 	}
-	a, err := e.perform(ctx, g, r)
+	a, err := e.runRequest(ctx, g, r)
 	switch {
 	case a == nil || a.Status != answer.Done:
 	case r.HandOver:
@@ -43,7 +43,7 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 // withStdio lets a typed command read a backup from standard input, or write one to standard
 // output. In that case everything else that it prints goes to standard error.
 func (e *env) withStdio(ctx context.Context, c *cli.Context) (context.Context, error) {
-	if e.within != nil {
+	if e.asSubcommand != nil {
 		return ctx, nil
 	}
 	stdout := e.stdout

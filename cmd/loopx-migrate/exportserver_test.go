@@ -8,13 +8,13 @@ import (
 )
 
 func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	s.commitTo(t, "third")
-	execute(t, 0, with(g, "export", "--to", "sqlite:"+filepath.Join(t.TempDir(), "goal.sqlite"))...)
+	previewAndExecute(t, 0, withArgs(g, "export", "--to", "sqlite:"+filepath.Join(t.TempDir(), "goal.sqlite"))...)
 	archive := filepath.Join(t.TempDir(), "goal.archive.jsonl")
-	execute(t, 0, with(g, "export", "--to", "archive:"+archive)...)
+	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+archive)...)
 	if seal, err := export.ProveArchive(t.Context(), archive); err != nil || seal.Lineage.End.Cursor != 3 {
 		t.Errorf("the archive ends at cursor %s, want 3; %v", seal.Lineage.End.Cursor, err)
 	}

@@ -14,21 +14,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// faulty is the program with its fault seam.
-func faulty(t *testing.T) string {
+// faultInjectingProgram is the program with its fault seam.
+func faultInjectingProgram(t *testing.T) string {
 	t.Helper()
 	return fixture.Program(t, "loopx-migrate", "faultinject")
 }
 
-// fault runs the program with an environment for its fault seam.
-func fault(t *testing.T, environment []string, args ...string) answered {
+// runWithFaults runs the program with an environment for its fault seam.
+func runWithFaults(t *testing.T, environment []string, args ...string) processResult {
 	t.Helper()
-	cmd := exec.Command(faulty(t), args...)
+	cmd := exec.Command(faultInjectingProgram(t), args...)
 	cmd.Env = append(os.Environ(), environment...)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	_ = cmd.Run() // its end is read from the state
-	return answered{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	return processResult{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }
 
 // effects counts the durable effects of a command that is executed undisturbed.
@@ -41,7 +41,7 @@ func effects(t *testing.T, args ...string) int {
 func effectLines(t *testing.T, args ...string) []string {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
-	if got := fault(t, []string{"LM_FAULT_TRACE=" + trace}, args...); got.exit != 0 {
+	if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace}, args...); got.exit != 0 {
 		t.Fatalf("%v: exit %d %s", args, got.exit, got.stderr)
 	}
 	text, err := os.ReadFile(trace)
@@ -55,7 +55,7 @@ func TestCase58TargetOnANetworkFilesystem(t *testing.T) {
 	for _, kind := range []string{"0x6969", "0xff534d42", "0x01021997", "0x65735546"} {
 		dir := fixture.Case(t, "58-target-on-a-network-filesystem")
 		before := fixture.TreeHash(t, dir)
-		got := fault(t, []string{"LM_TEST_FSTYPE=" + kind}, with(flags(dir, "net-goal"), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
+		got := runWithFaults(t, []string{"LM_TEST_FSTYPE=" + kind}, withArgs(goalFlags(dir, "net-goal"), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
 		if got.exit != 3 || !strings.Contains(got.stderr, "file_system_unsuitable") {
 			t.Errorf("%s: exit %d %s", kind, got.exit, got.stderr)
 		}
@@ -75,17 +75,17 @@ type ready struct {
 func planned(t *testing.T, name, goal, command string) ready {
 	t.Helper()
 	dir := fixture.Case(t, name)
-	engage(t, dir, goal, 4)
+	makeJournalGoal(t, dir, goal, 4)
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=" + goal}
 	for _, step := range []string{"freeze", "import", "compare", "promote"} {
-		args := with(g, step)
+		args := withArgs(g, step)
 		if step == "freeze" {
 			args = append(args, "--to", "sqlite:")
 		}
 		if step == command {
-			return ready{dir, g, args[len(g):], ask(t, 0, args...).Next.Argv[2:]}
+			return ready{dir, g, args[len(g):], runJSON(t, 0, args...).Next.Argv[2:]}
 		}
-		execute(t, 0, args...)
+		previewAndExecute(t, 0, args...)
 	}
 	t.Fatalf("no step %s", command)
 	return ready{}
@@ -102,7 +102,7 @@ func (r ready) copy(t *testing.T) ready {
 	for _, word := range r.g {
 		moved.g = append(moved.g, strings.ReplaceAll(word, r.dir, dir))
 	}
-	moved.line = ask(t, 0, with(moved.g, moved.step...)...).Next.Argv[2:] // a plan is for one folder
+	moved.line = runJSON(t, 0, withArgs(moved.g, moved.step...)...).Next.Argv[2:] // a plan is for one folder
 	return moved
 }
 
@@ -127,8 +127,8 @@ func TestCase67PromoteGivesUpCleanly_Slow(t *testing.T) {
 // it back.
 func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 	t.Helper()
-	broken := fault(t, []string{"LM_FAULT=" + spec}, goal.line...)
-	status := run(t, with(goal.g, "status", "--details")...)
+	broken := runWithFaults(t, []string{"LM_FAULT=" + spec}, goal.line...)
+	status := run(t, withArgs(goal.g, "status", "--details")...)
 	switch {
 	case strings.HasPrefix(spec, "error") && broken.exit == 0 && !strings.Contains(status.stdout, "promoted"):
 		t.Errorf("%s: exit 0 and status is\n%s", spec, status.stdout)
@@ -137,14 +137,14 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 	}
 	published := strings.Contains(status.stdout, "authority     sqlite")
 	if finish || published {
-		ask(t, 0, goal.line...)
-		if got := ask(t, 0, with(goal.g, "status")...); got.Status != "promoted" {
+		runJSON(t, 0, goal.line...)
+		if got := runJSON(t, 0, withArgs(goal.g, "status")...); got.Status != "promoted" {
 			t.Errorf("%s: finished and status is %s", spec, got.Status)
 		}
 		return
 	}
-	execute(t, 0, with(goal.g, "abort")...)
-	if got := run(t, with(goal.g, "inspect")...); got.exit != 0 || !strings.Contains(got.stdout, "JSON journal (the authority)") {
+	previewAndExecute(t, 0, withArgs(goal.g, "abort")...)
+	if got := run(t, withArgs(goal.g, "inspect")...); got.exit != 0 || !strings.Contains(got.stdout, "JSON journal (the authority)") {
 		t.Errorf("%s: taken back and inspect exits with %d\n%s%s", spec, got.exit, got.stdout, got.stderr)
 	}
 }
@@ -157,14 +157,14 @@ func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
 	for n := 1; n <= total; n += stride {
 		errno := []string{"ENOSPC", "EIO"}[n%2]
 		this := goal.copy(t)
-		got := fault(t, []string{fmt.Sprintf("LM_FAULT=error:%d:%s", n, errno)}, this.line...)
-		status := run(t, with(this.g, "status", "--details")...)
+		got := runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=error:%d:%s", n, errno)}, this.line...)
+		status := run(t, withArgs(this.g, "status", "--details")...)
 		if frozen := strings.Contains(status.stdout, "phase        frozen"); got.exit == 0 && !frozen {
 			t.Errorf("%s at effect %d: exit 0 and the goal is not frozen\n%s", errno, n, status.stdout)
 		}
 		again := run(t, this.line...)
 		if strings.Contains(again.stderr, "plan_changed") || strings.Contains(again.stderr, "freeze_undone") { // it undid itself, or has just finished that
-			execute(t, 0, with(this.g, "freeze", "--to", "sqlite:")...)
+			previewAndExecute(t, 0, withArgs(this.g, "freeze", "--to", "sqlite:")...)
 		} else if again.exit != 0 {
 			t.Errorf("%s at effect %d: the same line again exits with %d\n%s", errno, n, again.exit, again.stderr)
 		}
@@ -186,23 +186,23 @@ func noTemporaryFiles(t *testing.T, dir string) {
 func TestInterrupted(t *testing.T) {
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "import")
 	interrupted(t, goal, 12, "Stopped: the import is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.")
-	ask(t, 0, goal.line...)
-	if got := ask(t, 6, with(goal.g, "status")...); got.Facts.State != "imported" {
+	runJSON(t, 0, goal.line...)
+	if got := runJSON(t, 6, withArgs(goal.g, "status")...); got.Facts.State != "imported" {
 		t.Errorf("state is %s", got.Facts.State)
 	}
-	execute(t, 0, with(goal.g, "compare")...)
-	goal.line = ask(t, 0, with(goal.g, "promote")...).Next.Argv[2:]
+	previewAndExecute(t, 0, withArgs(goal.g, "compare")...)
+	goal.line = runJSON(t, 0, withArgs(goal.g, "promote")...).Next.Argv[2:]
 	interrupted(t, goal, 1, "Stopped: nothing was changed. Agents can neither read nor write cut-goal.")
-	goal.line = ask(t, 0, with(goal.g, "abort")...).Next.Argv[2:]
+	goal.line = runJSON(t, 0, withArgs(goal.g, "abort")...).Next.Argv[2:]
 	interrupted(t, goal, 19, "Stopped: the abort is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.") // it reads the journal
-	ask(t, 0, goal.line...)
+	runJSON(t, 0, goal.line...)
 }
 
 // interrupted presses Ctrl-C while a command stands before one of its effects.
 func interrupted(t *testing.T, goal ready, before int, want string) {
 	t.Helper()
 	gate := filepath.Join(t.TempDir(), "gate")
-	cmd := exec.Command(faulty(t), goal.line...)
+	cmd := exec.Command(faultInjectingProgram(t), goal.line...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", before, gate))
 	said, err := os.Create(gate + ".stderr")
 	if err != nil {
@@ -225,7 +225,7 @@ func interrupted(t *testing.T, goal ready, before int, want string) {
 		return err == nil
 	})
 	running := fmt.Sprintf("is running (process %d)", cmd.Process.Pid)
-	if status := run(t, with(goal.g, "status")...).stdout; before > 1 && (!strings.Contains(status, running) || strings.Contains(status, "loopx-migrate ")) {
+	if status := run(t, withArgs(goal.g, "status")...).stdout; before > 1 && (!strings.Contains(status, running) || strings.Contains(status, "loopx-migrate ")) {
 		t.Errorf("while a command runs status says\n%s", status)
 	}
 	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {

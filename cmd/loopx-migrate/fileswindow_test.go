@@ -15,7 +15,7 @@ import (
 // by their numbers: right behind the first, in the middle, right before the second.
 func window(t *testing.T, from *site) []int {
 	t.Helper()
-	c := crossing{run: filesFreeze}
+	c := crashScenario{run: filesFreeze}
 	names := undisturbed(t, c, from)
 	at := func(part string) int {
 		return 1 + slices.IndexFunc(names, func(name string) bool { return strings.Contains(name, " rename ") && strings.Contains(name, part) })
@@ -31,17 +31,17 @@ func window(t *testing.T, from *site) []int {
 // the frozen selector, has stopped no such writer. What that one writes then is in the
 // import when the freeze is resumed, and in the files when it is given up.
 func TestFilesWrittenBeforeTheFence(t *testing.T) {
-	from := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	from := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	for _, n := range window(t, from) {
 		for _, way := range []string{"resume", "abort"} {
 			s, _ := from.copy()
-			line := s.line(filesFreeze...)
+			line := s.previewCommand(filesFreeze...)
 			if r := s.exec([]string{fmt.Sprintf("LM_FAULT=kill:%d", n)}, line); !r.killed {
 				t.Fatalf("effect %d: exit %d %s", n, r.Exit, r.Sentence)
 			}
 			s.writeLikeAnOldLoopX()
-			if s.truth(); s.world.accepts() != "legacy" {
-				t.Fatalf("effect %d: %q accepts writes", n, s.world.accepts())
+			if s.truth(); s.world.acceptingStore() != "legacy" {
+				t.Fatalf("effect %d: %q accepts writes", n, s.world.acceptingStore())
 			}
 			s.do(way)
 			want := "legacy"
@@ -51,8 +51,8 @@ func TestFilesWrittenBeforeTheFence(t *testing.T) {
 				}
 				want = "sqlite"
 			}
-			if s.truth(); s.world.accepts() != want {
-				t.Errorf("effect %d, %s: %q accepts writes, want %q", n, way, s.world.accepts(), want)
+			if s.truth(); s.world.acceptingStore() != want {
+				t.Errorf("effect %d, %s: %q accepts writes, want %q", n, way, s.world.acceptingStore(), want)
 			}
 			if _, err := os.Stat(s.world.selector()); way == "abort" && !os.IsNotExist(err) {
 				t.Errorf("effect %d: after the abort a selector stands there: %v", n, err)
@@ -71,10 +71,10 @@ func (s *site) writeLikeAnOldLoopX() {
 // A lease that is taken in that window stands against the freeze: it cannot be resumed, which it
 // says, and takes itself back. The files stay as they are, and the next freeze is a new one.
 func TestFilesLeasedBeforeTheFence(t *testing.T) {
-	from := filesSituation(t, filepath.Join(t.TempDir(), "runtime"))
+	from := prepareMarkdownScenario(t, filepath.Join(t.TempDir(), "runtime"))
 	for _, n := range window(t, from) {
 		s, _ := from.copy()
-		line := s.line(filesFreeze...)
+		line := s.previewCommand(filesFreeze...)
 		s.exec([]string{fmt.Sprintf("LM_FAULT=kill:%d", n)}, line)
 		path := filepath.Join(s.world.leases(), "todo_fce99541009e.json")
 		text, err := os.ReadFile(path)
@@ -83,15 +83,15 @@ func TestFilesLeasedBeforeTheFence(t *testing.T) {
 		}
 		taken := strings.NewReplacer(`"released"`, `"active"`, "2026-12-01T15:47:19Z", "2099-12-01T15:47:19Z").Replace(string(text))
 		writeFile(t, path, []byte(taken))
-		r := s.exec(nil, s.line("resume"))
+		r := s.exec(nil, s.previewCommand("resume"))
 		if r.Exit != 6 || r.ReasonCode != "lease_active" || r.Next == nil || !slices.Contains(r.Next.Argv, "cutover") {
 			t.Errorf("effect %d: resume ends with %d %s: %s, next %v", n, r.Exit, r.ReasonCode, r.Sentence, r.Next)
 		}
-		if s.world.accepts() != "legacy" {
-			t.Errorf("effect %d: %q accepts writes", n, s.world.accepts())
+		if s.world.acceptingStore() != "legacy" {
+			t.Errorf("effect %d: %q accepts writes", n, s.world.acceptingStore())
 		}
 		s.do("abort")
-		if after, err := os.ReadFile(path); err != nil || string(after) != taken || s.world.accepts() != "legacy" {
+		if after, err := os.ReadFile(path); err != nil || string(after) != taken || s.world.acceptingStore() != "legacy" {
 			t.Errorf("effect %d: after the abort the lease is %s, %v", n, after, err)
 		}
 		if s.truth().Facts.State == "unfinished" {

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// filesSituation lays out the legacy files of a Goal: LoopX's small fixture, in a state
+// prepareMarkdownScenario lays out the legacy files of a Goal: LoopX's small fixture, in a state
 // that can be promoted.
-func filesSituation(t *testing.T, root string) *site {
+func prepareMarkdownScenario(t *testing.T, root string) *site {
 	s := newSite(t, root, nil)
-	layFiles(s)
+	createMarkdownFiles(s)
 	return s
 }
 
-func layFiles(s *site) {
+func createMarkdownFiles(s *site) {
 	t := s.t
 	goal := func(text []byte) string {
 		return strings.ReplaceAll(string(text), "demo-small", fixture.HistoryGoal)
@@ -40,7 +40,7 @@ func layFiles(s *site) {
 // something to bring back.
 func (s *site) growOnStore(kind string) {
 	s.t.Helper()
-	store := s.world.opened(kind)
+	store := s.world.openStore(kind)
 	defer store.Close()
 	now, err := store.Load(s.t.Context())
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
-func (e *env) surroundings() (fence.Surroundings, error) {
+func (e *env) readSurroundings() (fence.Surroundings, error) {
 	folder, err := os.Getwd()
 	home := e.getenv("HOME")
 	if runtime.GOOS == "windows" { // WSL can pass USERPROFILE on to Linux, where LoopX ignores it
@@ -25,25 +25,25 @@ func (e *env) surroundings() (fence.Surroundings, error) {
 	return fence.Surroundings{Registry: e.getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
 }
 
-// inProject completes a choice that names no place with the project around the working directory.
-func (e *env) inProject(c goals.Choice) goals.Choice {
-	if around, err := e.surroundings(); err == nil && c.Registry == "" && c.RuntimeRoot == "" && around.Registry == "" {
+// defaultToEnclosingProject completes a choice that names no place with the project around the working directory.
+func (e *env) defaultToEnclosingProject(c goals.Choice) goals.Choice {
+	if around, err := e.readSurroundings(); err == nil && c.Registry == "" && c.RuntimeRoot == "" && around.Registry == "" {
 		c.Registry = registry.Enclosing(around.Folder)
 	}
 	return c
 }
 
-// shownGoals is how many Goals a refusal looks at: goals shows all of them.
-const shownGoals = 10
+// maxGoalsInRefusal is how many Goals a refusal looks at: goals shows all of them.
+const maxGoalsInRefusal = 10
 
-// which refuses a line that could mean any of several Goals. It shows them, and the line for the first
+// refuseAmbiguousGoal refuses a line that could mean any of several Goals. It shows them, and the line for the first
 // ones, and chooses none.
-func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
-	set, err := goals.Open(several.Choice, e.surroundings)
+func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
+	set, err := goals.Open(several.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.look(ctx, g, set, several.IDs[:min(shownGoals, len(several.IDs))])
+	found, err := e.examineGoals(ctx, g, set, several.IDs[:min(maxGoalsInRefusal, len(several.IDs))])
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +61,9 @@ func (e *env) which(ctx context.Context, g globals, several *goals.Several) (*an
 	return a, usage(goals.GoalOpen, "%s", sentence)
 }
 
-// goalLike is the same line for the Goal whose id is most like one that is not there; nil where none is.
-func (e *env) goalLike(id string) (next []string, alone bool) {
-	set, err := goals.Open(e.globals.Choice, e.surroundings)
+// suggestSimilarGoal is the same line for the Goal whose id is most like one that is not there; nil where none is.
+func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
+	set, err := goals.Open(e.globals.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, false
 	}
@@ -71,21 +71,21 @@ func (e *env) goalLike(id string) (next []string, alone bool) {
 	if meant == "" {
 		return nil, false
 	}
-	given := slices.DeleteFunc(slices.Clone(e.given), func(word string) bool { return strings.HasPrefix(word, "--goal-id=") })
+	given := slices.DeleteFunc(slices.Clone(e.typedGlobals), func(word string) bool { return strings.HasPrefix(word, "--goal-id=") })
 	return slices.Concat(given, []string{"--goal-id=" + meant}, e.words), true
 }
 
-// known lists the Goals of the place that a line names, or else of the one that LoopX would take: they
+// goalIDSuggestions lists the Goals of the place that a line names, or else of the one that LoopX would take: they
 // may stand behind --goal-id. Where they cannot be read there are none.
-func (e *env) known(program cmdline.Command, line []string) cmdline.Values {
+func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.Values {
 	return func(flag string) (ids []cmdline.Candidate) {
-		set, err := e.settings(program, nil)
+		set, err := e.configuredFlags(program, nil)
 		if flag != "goal-id" || err != nil {
 			return nil
 		}
-		g := placeOf(slices.Concat(set, line))
+		g := parseLocationFlags(slices.Concat(set, line))
 		if g.Registry == "" && g.RuntimeRoot == "" {
-			if g, _, err = g.Default(nil, e.surroundings); err != nil {
+			if g, _, err = g.Default(nil, e.readSurroundings); err != nil {
 				return nil
 			}
 		}
@@ -100,8 +100,8 @@ func (e *env) known(program cmdline.Command, line []string) cmdline.Values {
 	}
 }
 
-// placeOf reads where a line says that its Goals are, although the line may not be whole.
-func placeOf(words []string) (c goals.Choice) {
+// parseLocationFlags reads where a line says that its Goals are, although the line may not be whole.
+func parseLocationFlags(words []string) (c goals.Choice) {
 	for i, word := range words {
 		name, value, attached := strings.Cut(word, "=")
 		if !attached && i+1 < len(words) {

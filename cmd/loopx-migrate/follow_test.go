@@ -24,16 +24,16 @@ func TestFollowedThenMoved_Slow(t *testing.T) { followedThenMoved(t, 100*time.Mi
 
 // followedThenMoved lets each process follow for a time before it is killed.
 func followedThenMoved(t *testing.T, each time.Duration) {
-	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := c.flags(dir, "t1")
-	c.promoted(t, g, "t1")
+	c.migrateToServer(t, g, "t1")
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), c.goal)
 	if err != nil {
 		t.Fatal(err)
 	}
 	agent := &steady{serverCase: c, place: place}
-	stop := agent.works(t, 10*time.Millisecond)
-	line := ask(t, 0, with(g, "import", "--follow", "--to=sqlite:")...).Next.Argv[2:]
+	stop := agent.startWriting(t, 10*time.Millisecond)
+	line := runJSON(t, 0, withArgs(g, "import", "--follow", "--to=sqlite:")...).Next.Argv[2:]
 	for range 5 {
 		if exit := followed(t, place, line, each, os.Kill); exit != -1 {
 			t.Errorf("a killed process ended with %d", exit)
@@ -42,7 +42,7 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 	if exit := followed(t, place, line, 0, os.Interrupt); exit != 0 {
 		t.Errorf("Ctrl-C ends it with %d", exit)
 	}
-	stopped := ask(t, 0, with(line, "--for=10ms")...)
+	stopped := runJSON(t, 0, withArgs(line, "--for=10ms")...)
 	if stopped.Facts.Result["followed_since"] == "" || stopped.Next == nil {
 		t.Errorf("at its end: %+v", stopped)
 	}
@@ -53,11 +53,11 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 		t.Fatal(err)
 	}
 	// The limit is the tool's own: a move that takes longer is undone. A busy machine may need another try.
-	var moved object
+	var moved jsonResult
 	for _, limit := range []string{"500ms", "500ms", "500ms", "1m"} {
-		preview := ask(t, 0, with(g, "cutover", "--max-stall="+limit)...)
+		preview := runJSON(t, 0, withArgs(g, "cutover", "--max-stall="+limit)...)
 		exit := run(t, preview.Next.Argv[1:]...)
-		if moved = ask(t, exit.exit, preview.Next.Argv[2:]...); exit.exit == 0 {
+		if moved = runJSON(t, exit.exit, preview.Next.Argv[2:]...); exit.exit == 0 {
 			break
 		}
 		t.Logf("limit %s: %s", limit, moved.Sentence)
@@ -83,19 +83,19 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 
 // A copy in a server follows a journal.
 func TestFollowsIntoAServer_Slow(t *testing.T) {
-	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := c.flags(dir, "t1")
-	line := ask(t, 0, with(g, c.to("import", "t1", "--follow", "--for=1ms")...)...).Next.Argv[2:]
-	if got := ask(t, 0, line...).Facts.Result; got["copied_through"] != "2" || got["behind"] != "0" {
+	line := runJSON(t, 0, withArgs(g, c.moveArgs("import", "t1", "--follow", "--for=1ms")...)...).Next.Argv[2:]
+	if got := runJSON(t, 0, line...).Facts.Result; got["copied_through"] != "2" || got["behind"] != "0" {
 		t.Errorf("at first: %v", got)
 	}
 	for range 3 {
-		ask(t, 0, with(g, "probe-writer")...)
+		runJSON(t, 0, withArgs(g, "probe-writer")...)
 	}
-	if got := ask(t, 0, line...).Facts.Result; got["copied_through"] != "5" || got["followed_since"] != "2" || c.count(t) != "5 rows, last 5" {
+	if got := runJSON(t, 0, line...).Facts.Result; got["copied_through"] != "5" || got["followed_since"] != "2" || c.count(t) != "5 rows, last 5" {
 		t.Errorf("after three commits: %v, %s", got, c.count(t))
 	}
-	if got := ask(t, 0, with(g, "compare", "--minimum-operations=3")...); got.Status != "preview" {
+	if got := runJSON(t, 0, withArgs(g, "compare", "--minimum-operations=3")...); got.Status != "preview" {
 		t.Errorf("%s %s", got.Status, got.Sentence)
 	}
 	other := filepath.Join(t.TempDir(), "runtime") // a copy of the runtime root, whose journal goes on by itself
@@ -107,8 +107,8 @@ func TestFollowsIntoAServer_Slow(t *testing.T) {
 		args[slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "--registry=") })] = "--runtime-root=" + other
 		return args
 	}
-	ask(t, 0, with(there(g), "probe-writer")...)
-	if got := ask(t, 3, there(line)...); got.ReasonCode != "led_elsewhere" || c.count(t) != "5 rows, last 5" {
+	runJSON(t, 0, withArgs(there(g), "probe-writer")...)
+	if got := runJSON(t, 3, there(line)...); got.ReasonCode != "led_elsewhere" || c.count(t) != "5 rows, last 5" {
 		t.Errorf("from a copy of the runtime root: %s, %s", got.ReasonCode, c.count(t))
 	}
 }
@@ -151,8 +151,8 @@ type steady struct {
 	text  string // of the selector that the store is from
 }
 
-// works begins; the function that it returns ends it.
-func (s *steady) works(t *testing.T, every time.Duration) (stop func()) {
+// startWriting begins; the function that it returns ends it.
+func (s *steady) startWriting(t *testing.T, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -209,7 +209,7 @@ func (s *steady) opens(ctx context.Context, now fence.SelectorView) (err error) 
 	}
 	ref := side.Ref{Kind: now.Selection.Provider, Goal: s.goal, Access: side.AccessWrite, Path: s.place.Database()}
 	if ref.Kind == authority.KindPostgreSQL {
-		ref.Path, ref.Server, ref.Tenant = "", s.as(s.operator), "t1"
+		ref.Path, ref.Server, ref.Tenant = "", s.urlForRole(s.operator), "t1"
 	}
 	s.text = string(now.Text)
 	if s.store, err = newEnv("loopx-migrate", nil, nil).stores.Open(ctx, ref); err != nil {

@@ -19,7 +19,7 @@ const (
 func backsUp(t *testing.T, g []string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "goal.jsonl")
-	execute(t, 0, with(g, "export", "--to", "archive:"+file)...)
+	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+file)...)
 	if got := run(t, "--output=json", "verify", "archive:"+file); got.exit != 0 || !strings.Contains(got.stdout, `"cursor": "4"`) {
 		t.Errorf("the export: %s", got.stdout)
 	}
@@ -40,8 +40,8 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 			server.Exec(t, strings.ReplaceAll(c.change, "@", server.operator))
 			backsUp(t, g)
 			if c.reason == "" {
-				execute(t, 0, with(g, "rollback")...)
-			} else if got := run(t, with(g, "rollback")...); got.exit == 0 || !strings.Contains(got.stderr, c.reason) || !strings.Contains(got.stdout+got.stderr, c.names) {
+				previewAndExecute(t, 0, withArgs(g, "rollback")...)
+			} else if got := run(t, withArgs(g, "rollback")...); got.exit == 0 || !strings.Contains(got.stderr, c.reason) || !strings.Contains(got.stdout+got.stderr, c.names) {
 				t.Errorf("the preview of the rollback: %d\n%s%s", got.exit, got.stdout, got.stderr)
 			}
 		})
@@ -51,7 +51,7 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, "CREATE POLICY hide ON "+commitsTable+" AS RESTRICTIVE FOR SELECT USING (cursor < 2)")
-	got := run(t, with(g, "export", "--yes", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
+	got := run(t, withArgs(g, "export", "--yes", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
 	if got.exit == 0 || !strings.Contains(got.stderr, "policy hide") || strings.Contains(got.stderr, "history_defect") {
 		t.Errorf("export: %d %s", got.exit, got.stderr)
 	}
@@ -63,29 +63,29 @@ func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, strings.Replace(auditTrigger, "PERFORM pg_notify('audit', TG_OP)", "IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'no'; END IF", 1))
-	if got := run(t, with(g, "rollback", "--yes")...); got.exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.stderr), " "), "a trigger or rule") {
+	if got := run(t, withArgs(g, "rollback", "--yes")...); got.exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.stderr), " "), "a trigger or rule") {
 		t.Errorf("rollback: %d %s", got.exit, got.stderr)
 	}
 	server.commitTo(t, "op-5")
 	server.Exec(t, "ALTER TABLE "+commitsTable+" DISABLE TRIGGER audit")
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 }
 
 func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
-	c, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	c.Exec(t, auditTrigger)
-	move := with(c.flags(dir, "t1"), c.wholeMove()...)
-	if h := ask(t, 3, move...).Facts.Holds; len(h) != 1 || h[0].Code != "foreign_object" || h[0].Record != "trigger audit on authority_commits" {
+	move := withArgs(c.flags(dir, "t1"), c.wholeMove()...)
+	if h := runJSON(t, 3, move...).Facts.Holds; len(h) != 1 || h[0].Code != "foreign_object" || h[0].Record != "trigger audit on authority_commits" {
 		t.Fatalf("%+v", h)
 	}
-	execute(t, 0, append(move, "--accept", "foreign_object")...)
+	previewAndExecute(t, 0, append(move, "--accept", "foreign_object")...)
 }
 
 func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
 	dir := fixture.Case(t, "62-restored-database-incarnation")
 	writeFence(t, dir, "pg-res")
-	g := flags(dir, "pg-res")
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
+	g := goalFlags(dir, "pg-res")
+	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
 	databases, err := filepath.Glob(filepath.Join(dir, "*", "authority", "sqlite-v0", "*.sqlite"))
 	if err != nil || len(databases) != 1 {
 		t.Fatal(databases, err)
@@ -96,6 +96,6 @@ func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
 		CREATE TRIGGER audit AFTER INSERT ON commits BEGIN INSERT INTO log VALUES (new.operation_id); END`)
 	must(t, err)
 	must(t, db.Close())
-	execute(t, 0, with(g, "export", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 }

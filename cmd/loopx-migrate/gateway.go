@@ -40,7 +40,7 @@ func (e *env) gatewayCommand() *cli.Command {
 			&cli.BoolFlag{Name: "print-unit", Usage: "print a systemd unit for this command"},
 			&cli.StringFlag{Name: "run-as", Usage: "with --print-unit: a system unit that runs as this `USER`"},
 		},
-		Action: e.action(e.gateway),
+		Action: e.newAction(e.gateway),
 	}
 }
 
@@ -59,16 +59,16 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 		return nil, usage("flag_without_effect", "--run-as goes with --print-unit only")
 	case c.IsSet("allow-user") && !c.IsSet("socket") && !c.IsSet("run-as"):
 		return nil, usage("flag_without_effect", "other users cannot reach the default socket; give --socket with --allow-user")
-	case e.typedGlobal("goal-id") || e.typedGlobal("tenant"):
+	case e.isGlobalFlagTyped("goal-id") || e.isGlobalFlagTyped("tenant"):
 		return nil, usage("flag_without_effect", "--goal-id and --tenant do not restrict the gateway: it serves all Goals of its runtime root")
 	case c.Bool("print-env"):
 		return e.gatewayEnvironment(c, g)
 	}
-	users, err := userIDs(c.StringSlice("allow-user"))
+	users, err := lookUpUserIDs(c.StringSlice("allow-user"))
 	if err != nil {
 		return nil, err
 	}
-	served, err := goals.Open(g.Choice, e.surroundings)
+	served, err := goals.Open(g.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	e.progress.Mute() // a signal is the normal end
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
-	if err := serve(ctx, c, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
+	if err := serveGateway(ctx, c, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
 	}
 	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
@@ -89,8 +89,8 @@ func isListenAddress(address string) bool {
 	return err == nil && outOfRange == nil
 }
 
-// serve opens the socket and the port, and serves until ctx ends or one of them fails.
-func serve(ctx context.Context, c *cli.Context, config gateway.Config) error {
+// serveGateway opens the socket and the port, and serves until ctx ends or one of them fails.
+func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var servers []func() error
@@ -144,9 +144,9 @@ func serve(ctx context.Context, c *cli.Context, config gateway.Config) error {
 	return errors.Join(failures...)
 }
 
-// storesOf opens the stores of a Goal. Commands that only read its current state also work on a
+// storesForGoal opens the stores of a Goal. Commands that only read its current state also work on a
 // host where only a gateway has the database credential or the token.
-func (e *env) storesOf(place authority.Place) side.Stores {
+func (e *env) storesForGoal(place authority.Place) side.Stores {
 	stores := gateway.Linked(e.stores, place)
 	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {
 		return gateway.Fallback(stores, place, e.getenv)
@@ -174,7 +174,7 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 	if err != nil {
 		return nil, err
 	}
-	argv := []string{e.self, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
+	argv := []string{e.executablePath, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
 	if g.postgres != "" {
 		argv = append(argv, "--postgres="+pgurl.Effective(g.postgres))
 	}
@@ -213,7 +213,7 @@ func gatewaySocket(c *cli.Context) (path string, err error) {
 	return path, gateway.CheckSocketPath(path)
 }
 
-func userIDs(names []string) (ids []int, err error) {
+func lookUpUserIDs(names []string) (ids []int, err error) {
 	for _, name := range names {
 		id, err := strconv.Atoi(name)
 		if err != nil {

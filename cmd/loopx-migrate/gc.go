@@ -13,16 +13,16 @@ func tuneGC() {
 		debug.SetMemoryLimit(1 << 30) // a state file of 100 MB needs that much, and twice as much without
 	}
 	if os.Getenv("GOGC") == "" {
-		keepHeadroom(struct{}{})
+		adjustGCPercent(struct{}{})
 	}
 }
 
-// keepHeadroom lets a small heap grow by a fixed amount between collections. Histories are streamed, so
+// adjustGCPercent lets a small heap grow by a fixed amount between collections. Histories are streamed, so
 // little stays live, and the default would collect after every few megabytes. A large heap doubles as usual.
-func keepHeadroom(struct{}) {
+func adjustGCPercent(struct{}) {
 	const headroom, smallestHeap = 24 << 20, 4 << 20
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	debug.SetGCPercent(int(max(100, 100*headroom/max(live[0].Value.Uint64(), smallestHeap))))
-	runtime.AddCleanup(new(*int), keepHeadroom, struct{}{}) // runs after the next collection
+	runtime.AddCleanup(new(*int), adjustGCPercent, struct{}{}) // runs after the next collection
 }

@@ -42,7 +42,7 @@ type globals struct {
 	actor, loopx                       string
 	postgres, tenant, nokvConfig       string
 	output, color, progress, principal string
-	who                                string // the principal itself
+	principalName                      string // the principal itself
 	logLevel                           slog.Level
 	timeout, lockTimeout               time.Duration
 }
@@ -96,9 +96,9 @@ func readGlobals(c *cli.Context) (globals, error) {
 	return g, g.logLevel.UnmarshalText([]byte(c.String("log-level")))
 }
 
-// who is the principal: the operating-system user, or the role that the database server
+// resolvePrincipal is the principal: the operating-system user, or the role that the database server
 // has authenticated this process as.
-func (e *env) who(ctx context.Context, g globals) (string, error) {
+func (e *env) resolvePrincipal(ctx context.Context, g globals) (string, error) {
 	if g.principal != principalRole {
 		return manifest.Principal(), nil
 	}
@@ -106,17 +106,17 @@ func (e *env) who(ctx context.Context, g globals) (string, error) {
 	return manifest.RolePrincipal(role), err
 }
 
-// alone is a flow for stores that are named by URL, which no migration stands behind.
-func (e *env) alone() *cutover.Flow {
-	return &cutover.Flow{Stores: e.stores, Clock: e.now, Watch: e.watch()}
+// standaloneFlow is a flow for stores that are named by URL, which no migration stands behind.
+func (e *env) standaloneFlow() *cutover.Flow {
+	return &cutover.Flow{Stores: e.stores, Clock: e.now, Watch: e.progressCallback()}
 }
 
-// probes are the writers whose try has to fail: LoopX itself where it was named,
+// testWriters are the writers whose try has to fail: LoopX itself where it was named,
 // else this program's model of one, in a process of its own.
-func (e *env) probes(g globals, h goals.Home) cutover.Probes {
+func (e *env) testWriters(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
 		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
-			e.self, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
+			e.executablePath, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}
 		if g.loopx != "" && g.loopx != loopx.None {
 			named := loopxProbe{probe, probe}
 			named.By, named.Wait = "loopx", ""

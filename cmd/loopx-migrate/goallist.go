@@ -35,8 +35,8 @@ func showGoals(a *answer.Answer, found []goals.State) {
 	}
 }
 
-// workingGoals is the verdict on a list.
-func workingGoals(found []goals.State) string {
+// summarizeGoalHealth is the verdict on a list.
+func summarizeGoalHealth(found []goals.State) string {
 	count := map[string]int{}
 	for _, one := range found {
 		count[one.Health.Answer]++

@@ -26,7 +26,7 @@ const cutoverToJournal = "cutover --to file --writers-stopped --handoff-mode sof
 func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
-	l.says(0, "--goal-id g00 "+cutoverToJournal)
+	l.expectOutput(0, "--goal-id g00 "+cutoverToJournal)
 	l.write(0, "soft_claim", "Ship it", "Typed later")
 	screen, exit, _ := l.withLoopX2("")
 	for _, want := range []string{"Agents can work on 1 of 3 Goals.", "g01, g02: LoopX 2.1.1 only reads", "g00: the Markdown files hold work", " cutover --to sqlite --confirm\n"} {
@@ -39,8 +39,8 @@ func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, cutoverToJournal)
-	l.says(0, "project --yes")
+	l.expectOutput(0, cutoverToJournal)
+	l.expectOutput(0, "project --yes")
 	for _, dir := range []string{"authority", "authority-transition"} {
 		if err := os.RemoveAll(filepath.Join(l.home, ".loopx", dir)); err != nil {
 			t.Fatal(err)
@@ -49,13 +49,13 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	if screen, exit, _ := l.withLoopX2(""); exit != 6 || !strings.Contains(screen, "g00: its store is missing") || strings.Contains(screen, "cutover") {
 		t.Errorf("exit %d:\n%s", exit, screen)
 	}
-	l.says(6, "status", `(?s)IN DOUBT: .*its store is\s+missing.*first: mount.*gone for good.*cutover`)
+	l.expectOutput(6, "status", `(?s)IN DOUBT: .*its store is\s+missing.*first: mount.*gone for good.*cutover`)
 }
 
 func TestOnlyTheStatusOfOneGoalAsksLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, cutoverToJournal)
+	l.expectOutput(0, cutoverToJournal)
 	for command, want := range map[string]bool{"status": true, "status --no-loopx-check": false, "status --all": false, "goals": false, "": false,
 		"status --watch --timeout 1s": false} {
 		if screen, _, asked := l.withLoopX2(command); strings.Contains(asked, "--dry-run") != want || !want && asked != "" {

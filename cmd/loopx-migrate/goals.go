@@ -18,15 +18,15 @@ import (
 )
 
 func (e *env) goalsCommand() *cli.Command {
-	return &cli.Command{Name: "goals", Usage: "all Goals: which store has each, and whether agents can work", Action: e.action(e.goals)}
+	return &cli.Command{Name: "goals", Usage: "all Goals: which store has each, and whether agents can work", Action: e.newAction(e.goals)}
 }
 
 func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
-	set, err := e.openSet(g)
+	set, err := e.openGoalSet(g)
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.look(ctx, g, set, set.IDs)
+	found, err := e.examineGoals(ctx, g, set, set.IDs)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	if len(found) == 0 {
 		return a, nil
 	}
-	a.Headline = workingGoals(found)
+	a.Headline = summarizeGoalHealth(found)
 	first := found[0]
 	stopped := slices.IndexFunc(found, func(s goals.State) bool { return s.Health.Answer == "no" })
 	a.Next = []string{"--goal-id=" + found[max(stopped, 0)].Goal, "status"}
@@ -49,10 +49,10 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	return a, first.Health.Err()
 }
 
-// look examines some Goals of a set.
-func (e *env) look(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
+// examineGoals examines some Goals of a set.
+func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
 	return goals.Look(ctx, ids, func(id string) (*cutover.Flow, error) {
-		flow, err := e.flows(g, set)(id)
+		flow, err := e.flowOpener(g, set)(id)
 		if err == nil {
 			flow.Stores = store.Memoized(flow.Stores)
 		}
@@ -60,23 +60,23 @@ func (e *env) look(ctx context.Context, g globals, set *goals.Set, ids []string)
 	})
 }
 
-// flows opens the Goals of a set by their ids.
-func (e *env) flows(g globals, set *goals.Set) goals.Flows {
+// flowOpener opens the Goals of a set by their ids.
+func (e *env) flowOpener(g globals, set *goals.Set) goals.Flows {
 	return func(id string) (*cutover.Flow, error) {
 		home, err := set.Home(id)
 		if err != nil {
 			return nil, err
 		}
-		return e.equip(g, migrate.At(home, g.options())).Flow, nil
+		return e.configureGoal(g, migrate.At(home, g.options())).Flow, nil
 	}
 }
 
 func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	set, err := e.openSet(g)
+	set, err := e.openGoalSet(g)
 	if err != nil {
 		return nil, err
 	}
-	all, err := beside.AdoptAll(ctx, set.IDs, e.flows(g, set), r)
+	all, err := beside.AdoptAll(ctx, set.IDs, e.flowOpener(g, set), r)
 	if all == nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
 	}
 	if all.Next != nil {
-		a.Next = append(e.lines().Spell(*all.Next), "--all")
+		a.Next = append(e.commandFormatter().Spell(*all.Next), "--all")
 	} else if err == nil {
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
 	}

@@ -24,7 +24,7 @@ func (e *env) grantCommand() *cli.Command {
 		Name: "grant", Usage: "let another principal run the commands that change this Goal", ArgsUsage: "PRINCIPAL",
 		Description: "PRINCIPAL is os:NAME, os:#UID or role:NAME (a role of the database server).\n" +
 			"The owner of the runtime root holds the first grant; whoever holds one gives others.",
-		Flags: executeFlags(), Action: e.changing(e.changeGrants),
+		Flags: executeFlags(), Action: e.newChangingAction(e.changeGrants),
 	}
 }
 
@@ -34,16 +34,16 @@ func (e *env) revokeCommand() *cli.Command {
 		Description: "NAME is a principal or an invited host. A principal then gets permission_denied,\n" +
 			"also for operations that had succeeded; a host is refused at its next call.\n" +
 			"The grant of the runtime root's owner cannot be withdrawn.",
-		Flags: executeFlags(), Action: e.changing(e.changeGrants),
+		Flags: executeFlags(), Action: e.newChangingAction(e.changeGrants),
 	}
 }
 
 func (e *env) grantsCommand() *cli.Command {
-	return &cli.Command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.onGoal(e.grants)}
+	return &cli.Command{Name: "grants", Usage: "list who may change this Goal, and the invited hosts", Action: e.newReadOnlyAction(e.grants)}
 }
 
 func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
 	}
@@ -56,15 +56,15 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 		return &answer.Answer{Next: append(e.words[:len(e.words)-1:len(e.words)-1], "os:"+name)},
 			usage("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
 	}
-	if r.Principal, err = principalOf(r.Command, c.Args().First(), flow); err != nil {
+	if r.Principal, err = resolveGrantPrincipal(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err
 	}
-	return e.perform(ctx, g, r)
+	return e.runRequest(ctx, g, r)
 }
 
-// principalOf reads whose grant is meant. To take one back it is enough that it stands:
+// resolveGrantPrincipal reads whose grant is meant. To take one back it is enough that it stands:
 // the host may have forgotten that user.
-func principalOf(command, text string, flow *cutover.Flow) (string, error) {
+func resolveGrantPrincipal(command, text string, flow *cutover.Flow) (string, error) {
 	principal, err := manifest.ParsePrincipal(text)
 	if err == nil || command != cutover.CommandRevoke || hold.AsRefusal(err).Kind == hold.KindUsage {
 		return principal, err
@@ -147,13 +147,13 @@ func summarizeAgents(invited, registered []string) string {
 	return text
 }
 
-// permitted asks for a grant on the Goal where the flags name one with its runtime root.
+// checkGrant asks for a grant on the Goal where the flags name one with its runtime root.
 // Where they name only stores by URL, the file system and the database server decide.
-func (e *env) permitted(ctx context.Context, g globals, r cutover.Request) error {
+func (e *env) checkGrant(ctx context.Context, g globals, r cutover.Request) error {
 	if g.Choice = e.globals.Choice; g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
 		return nil
 	}
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 // headSituation is a Goal in a file journal whose head is a coordination head of schema
 // v0, and the identity of its store.
 func headSituation(t *testing.T) (*site, string) {
-	s := situation(t, crossing{run: []string{"inspect"}})
+	s := prepareScenario(t, crashScenario{run: []string{"inspect"}})
 	if err := os.Remove(s.world.journal()); err != nil {
 		t.Fatal(err)
 	}
@@ -46,20 +46,20 @@ func headSituation(t *testing.T) (*site, string) {
 func TestEveryEffectOfAHeadChangeBroken(t *testing.T) {
 	s, identity := headSituation(t)
 	upgrade := []string{"upgrade-head", "--store-identity", identity}
-	t.Run("upgrade-head", func(t *testing.T) { s.breakHeadChange(t, crossing{run: upgrade, ends: "file"}) })
+	t.Run("upgrade-head", func(t *testing.T) { s.breakHeadChange(t, crashScenario{run: upgrade, ends: "file"}) })
 	s.do(upgrade...)
 	s.acknowledged = operations(t, s.world.journal())
 	for _, command := range [][]string{{"freeze", "--to", "sqlite:"}, {"import"}, {"compare"}, {"promote"}} {
 		s.do(command...)
 	}
-	t.Run("rebind", func(t *testing.T) { s.breakHeadChange(t, crossing{run: []string{"rebind"}, ends: "sqlite"}) })
+	t.Run("rebind", func(t *testing.T) { s.breakHeadChange(t, crashScenario{run: []string{"rebind"}, ends: "sqlite"}) })
 }
 
-func (s *site) breakHeadChange(t *testing.T, c crossing) {
+func (s *site) breakHeadChange(t *testing.T, c crashScenario) {
 	trace := filepath.Join(t.TempDir(), "trace")
 	clean, drop := s.copy()
 	defer drop()
-	if r := clean.exec([]string{"LM_FAULT_TRACE=" + trace}, clean.line(c.run...)); r.Exit != 0 {
+	if r := clean.exec([]string{"LM_FAULT_TRACE=" + trace}, clean.previewCommand(c.run...)); r.Exit != 0 {
 		t.Fatalf("undisturbed: %+v", r)
 	}
 	text, err := os.ReadFile(trace)
@@ -70,7 +70,7 @@ func (s *site) breakHeadChange(t *testing.T, c crossing) {
 	for i, name := range effects {
 		for _, fault := range c.faultsOf(i+1, name) {
 			broken, drop := s.copy()
-			line := broken.line(c.run...)
+			line := broken.previewCommand(c.run...)
 			broken.exec([]string{"LM_FAULT=" + fault}, line)
 			if err := broken.onceOrNot(c, len(s.acknowledged)); err != nil {
 				t.Errorf("%s at %q: %v", fault, name, err)
@@ -89,13 +89,13 @@ func (s *site) breakHeadChange(t *testing.T, c crossing) {
 
 // onceOrNot fails unless the store that accepts writes holds what was acknowledged and
 // at most one transaction more, and no fewer than least.
-func (s *site) onceOrNot(c crossing, least int) error {
+func (s *site) onceOrNot(c crashScenario, least int) error {
 	path := s.world.journal()
 	if c.ends == "sqlite" {
 		path = s.world.sqlite()
 	}
 	found := operations(s.t, path)
-	if accepts := s.world.accepts(); accepts != c.ends {
+	if accepts := s.world.acceptingStore(); accepts != c.ends {
 		return fmt.Errorf("%q accepts writes", accepts)
 	}
 	more := len(found) - len(s.acknowledged)

@@ -19,7 +19,7 @@ func (e *env) upgradeHeadCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "store-identity", Usage: "the `IDENTITY` of the authority, as inspect shows it"},
 		}, executeFlags()...),
-		Action: e.changing(e.changeHead),
+		Action: e.newChangingAction(e.changeHead),
 	}
 }
 
@@ -28,24 +28,24 @@ func (e *env) rebindCommand() *cli.Command {
 		Name: "rebind", Usage: "bind a coordination head to the store it was migrated to",
 		Description: "The receipt names the migration and the digest of its manifest. Until then every\n" +
 			"command on the head answers store_lineage_mismatch.",
-		Flags: executeFlags(), Action: e.changing(e.changeHead),
+		Flags: executeFlags(), Action: e.newChangingAction(e.changeHead),
 	}
 }
 
 func (e *env) changeHead(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if r.Command == cutover.CommandUpgradeHead {
-		if !validIdentity(r.Store) {
+		if !isValidIdentity(r.Store) {
 			return nil, usage("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}
 	}
-	a, err := e.perform(ctx, g, r)
+	a, err := e.runRequest(ctx, g, r)
 	if a != nil && a.Status == answer.Done {
 		a.Sentence = "The transaction is committed and its receipt was read back."
 	}
 	return a, err
 }
 
-func validIdentity(identity authority.Identity) bool {
+func isValidIdentity(identity authority.Identity) bool {
 	kinds := []authority.Kind{authority.KindFile, authority.KindSQLite, authority.KindPostgreSQL}
 	return slices.ContainsFunc(kinds, identity.Valid)
 }
@@ -59,13 +59,13 @@ func (e *env) projectCommand() *cli.Command {
 			"The file that is replaced is kept beside what the migration kept.\n" +
 			"On a shared Goal it shows the validation commands that other hosts offer, and\n" +
 			"installs those that you accept.",
-		Flags:  append(executeFlags(), ownedFlags()...),
-		Action: e.changing(e.project),
+		Flags:  append(executeFlags(), holdFlags()...),
+		Action: e.newChangingAction(e.project),
 	}
 }
 
 func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	a, err := e.perform(ctx, g, r)
+	a, err := e.runRequest(ctx, g, r)
 	if a == nil {
 		return nil, err
 	}

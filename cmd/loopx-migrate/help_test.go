@@ -13,15 +13,15 @@ import (
 
 // Every command is under one task, its help fits, and its example is a line that can be run.
 func TestHelp(t *testing.T) {
-	program := described(newEnv("loopx-migrate", nil, nil).app())
-	fitsOneScreen(t, "--help", help(program, nil))
-	fits(t, "commands", help(program, []string{commandsTopic}))
-	if text := help(program, nil); strings.Count(text, "\n  ") > 14 || !strings.Contains(text, "loopx-migrate help commands") {
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
+	fitsOneScreen(t, "--help", helpText(program, nil))
+	fits(t, "commands", helpText(program, []string{commandsTopic}))
+	if text := helpText(program, nil); strings.Count(text, "\n  ") > 14 || !strings.Contains(text, "loopx-migrate help commands") {
 		t.Errorf("--help must list about a dozen commands, and say how to list the rest:\n%s", text)
 	}
-	fits(t, "flags", help(program, []string{flagsTopic}))
+	fits(t, "flags", helpText(program, []string{flagsTopic}))
 	var listed []string
-	for _, task := range tasks {
+	for _, task := range allTasks {
 		listed = append(listed, task.Commands...)
 		readable(t, program, task.Example)
 	}
@@ -32,12 +32,12 @@ func TestHelp(t *testing.T) {
 		if n := len(slices.DeleteFunc(slices.Clone(listed), func(name string) bool { return name != command.Name })); n != 1 {
 			t.Errorf("%s is listed under %d tasks", command.Name, n)
 		}
-		if overview := strings.Join(strings.Fields(help(program, []string{commandsTopic})), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
+		if overview := strings.Join(strings.Fields(helpText(program, []string{commandsTopic})), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
 			t.Errorf("help commands has no summary of %s", command.Name)
 		}
 		for _, sub := range append(command.Commands, cmdline.Command{}) {
 			path := strings.Fields(command.Name + " " + sub.Name)
-			fits(t, strings.Join(path, " "), help(program, path))
+			fits(t, strings.Join(path, " "), helpText(program, path))
 			example := examples[strings.Join(path, " ")]
 			if !strings.HasPrefix(example, command.Name) {
 				t.Errorf("%v has the example %q", path, example)

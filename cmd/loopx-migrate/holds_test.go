@@ -26,14 +26,14 @@ func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	l.write(0, "legacy", overlong, "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
 	l.editState(0, "## Agent Todo\n\n", "## Agent Todo\n\n- [ ] Typed\n")
 	before := string(contentOf(t, l.stateFile(0)))
-	l.says(0, "inspect", "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
-	l.says(0, script, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
-	l.says(0, andBack)
+	l.expectOutput(0, "inspect", "text_over_500", "todo_id_missing", "role_contradicts_section", "metadata_comment_is_text")
+	l.expectOutput(0, script, "long texts move in full", "rows without an id keep", "legacy -> soft_claim")
+	l.expectOutput(0, andBack)
 	if after := string(contentOf(t, l.stateFile(0))); after != before {
 		t.Errorf("the state file was\n%s\nand is\n%s", before, after)
 	}
 	for _, code := range []string{"text_over_500", "todo_id_missing", "role_contradicts_section", "lease_expired_still_active:todo_1", "metadata_comment_is_text", "loopx_0_5_1_seen"} {
-		l.says(0, strings.Replace(script, "--yes", "--owner me --reason old --accept "+code, 1), "is not needed here")
+		l.expectOutput(0, strings.Replace(script, "--yes", "--owner me --reason old --accept "+code, 1), "is not needed here")
 	}
 }
 
@@ -52,36 +52,36 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 	l.write(0, "legacy", unknownKey, "Ship it")
 	writeFile(t, l.stateFile(0), append(contentOf(t, l.stateFile(0)), archived...))
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
-	l.says(0, script+" --accept metadata_key_unknown --accept archived_without_identity --accept state_writer_died --owner ada --reason known")
-	l.says(0, andBack)
+	l.expectOutput(0, script+" --accept metadata_key_unknown --accept archived_without_identity --accept state_writer_died --owner ada --reason known")
+	l.expectOutput(0, andBack)
 
 	l.editState(0, "## User Todo", "A new line moves the rows.\n\n## User Todo")
 	l.editState(0, "Ship it", "Ship it soon")
-	l.says(0, "inspect")
-	l.says(3, strings.Replace(script, " --writers-stopped", "", 1), `an answer to 1 hold \(writers_not_stopped\)`)
-	l.says(0, script, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
-	l.says(0, "manifest export", `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
-	l.says(0, andBack)
+	l.expectOutput(0, "inspect")
+	l.expectOutput(3, strings.Replace(script, " --writers-stopped", "", 1), `an answer to 1 hold \(writers_not_stopped\)`)
+	l.expectOutput(0, script, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
+	l.expectOutput(0, "manifest export", `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
+	l.expectOutput(0, andBack)
 
 	for code, edit := range map[string][2]string{"metadata_key_unknown": {"colour=red", "colour=blue"}, "archived_without_identity": {"Typed into", "Added to"}} {
 		l.editState(0, edit[0], edit[1])
-		l.says(3, script, `an answer to 1 hold \(`+code)
+		l.expectOutput(3, script, `an answer to 1 hold \(`+code)
 		l.editState(0, edit[1], edit[0])
 	}
 	l.editState(0, "into the archive\n", "into the archive\n  with a note\n")
-	l.says(3, script, `an answer to 1 hold \(archived_without_identity`)
+	l.expectOutput(3, script, `an answer to 1 hold \(archived_without_identity`)
 	l.editState(0, "  with a note\n", "")
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
-	l.says(3, script, `an answer to 1 hold \(state_writer_died`)
+	l.expectOutput(3, script, `an answer to 1 hold \(state_writer_died`)
 }
 
 func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 3)
 	l.write(1, "legacy", unknownKey)
-	l.says(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
-	l.says(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
+	l.expectOutput(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
+	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
 		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON.* --yes`)
 	l.editState(1, "---", "\ufeff---")
-	l.says(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: a byte order mark .*\(byte_order_mark\)`, "first g01: a byte order mark", "1 blocked")
+	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: a byte order mark .*\(byte_order_mark\)`, "first g01: a byte order mark", "1 blocked")
 }

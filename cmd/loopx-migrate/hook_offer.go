@@ -50,16 +50,16 @@ func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask 
 	if state, text = hookState(ctx, flow); ask == nil || state == "" || state == plain.Installed {
 		return state, text
 	}
-	d := &dialog{out: e.stderr, color: g.color, prompt: ask, shown: map[string]bool{}}
-	s := e.subcommand(g.Choice).with("hook")
+	d := &dialog{out: e.stderr, color: g.color, prompt: ask, shownRows: map[string]bool{}}
+	s := e.newSubcommand(g.Choice).withWords("hook")
 	result := s.run(ctx)
 	if canExecute(result) {
-		d.say(strings.TrimSuffix(text, hookRemedy))
-		d.say("")
-		if d.show(result.Tables...); d.agree(ctx, "Install the hook now?") != nil {
+		d.printLine(strings.TrimSuffix(text, hookRemedy))
+		d.printLine("")
+		if d.printNewRows(result.Tables...); d.askForConfirmation(ctx, "Install the hook now?") != nil {
 			return state, text
 		}
-		result = s.execute(ctx, result)
+		result = s.executePreview(ctx, result)
 	}
 	if result.Refusal != nil {
 		return state, view.Sentence(result.Refusal.Sentence) + " Run LoopX under `loopx-migrate exec`."
@@ -77,7 +77,7 @@ func (e *env) terminalPrompt() *prompt {
 
 // offerHookAfterMove adds the outcome of the offer to the result of a move that has ended in PostgreSQL.
 func (e *env) offerHookAfterMove(ctx context.Context, g globals, d *dialog, result *answer.Answer) {
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return // the result names the command hook too
 	}

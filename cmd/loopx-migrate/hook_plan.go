@@ -29,12 +29,12 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s; name the agents' LoopX with --loopx", p.Missing)
 	}
 	postgres := ""
-	if e.typedGlobal("postgres") { // a URL from elsewhere may have a password
+	if e.isGlobalFlagTyped("postgres") { // a URL from elsewhere may have a password
 		postgres = pgurl.Effective(g.postgres)
 	}
 	// A package manager's link outlasts an upgrade, and the file behind it may not.
-	program := e.self
-	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.self, "")) {
+	program := e.executablePath
+	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
 		program = linked
 	}
 	plan, err = plain.User{Home: home}.PlanInstall(p, program, postgres)
@@ -44,16 +44,16 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 func (e *env) hookTable(title string, plan plain.Plan) screen.Table {
 	t := screen.Pairs(title)
 	for _, path := range plan.Remove {
-		t.Add("Remove", e.shortened(path))
+		t.Add("Remove", e.shortenPath(path))
 	}
 	if len(plan.Write) == 0 {
 		return t
 	}
 	t.Add("Effect", "plain loopx reaches joined Goals and PostgreSQL: in a terminal, from cron and in the dashboard")
 	for _, path := range plan.Write {
-		t.Add("Write", e.shortened(path))
+		t.Add("Write", e.shortenPath(path))
 	}
-	t.Add("Gateway", e.shortened(plan.Program)+", started on demand; it ends with LoopX's background process")
+	t.Add("Gateway", e.shortenPath(plan.Program)+", started on demand; it ends with LoopX's background process")
 	if plan.Postgres != "" {
 		t.Add("Server", plan.Postgres)
 	}

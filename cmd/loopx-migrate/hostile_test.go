@@ -20,14 +20,14 @@ import (
 )
 
 // said runs a command in this process, with a time limit that nothing here comes near.
-func said(t *testing.T, arguments ...string) (answer object, text string) {
+func said(t *testing.T, arguments ...string) (answer jsonResult, text string) {
 	t.Helper()
 	var stdout, stderr strings.Builder
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	if !slices.Contains(arguments, "--output=json") { // a printed line has both
 		arguments = append([]string{"--output=json", "--timeout=20s"}, arguments...)
 	}
-	e.runInTime(t.Context(), arguments)
+	e.runWithHardTimeout(t.Context(), arguments)
 	if err := json.Unmarshal([]byte(stdout.String()), &answer); err != nil {
 		t.Fatalf("%q printed %q and %q: %v", arguments, stdout.String(), stderr.String(), err)
 	}
@@ -109,7 +109,7 @@ func TestTimeoutEndsWhatHangs(t *testing.T) {
 	var stdout, stderr strings.Builder
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	e.stores, e.grace = stuck{e.stores}, time.Millisecond
-	exit := e.runInTime(t.Context(), []string{"--output=json", "--timeout=1ms", "--runtime-root=" + root, "--goal-id=harbour-crane", "verify", "file:"})
+	exit := e.runWithHardTimeout(t.Context(), []string{"--output=json", "--timeout=1ms", "--runtime-root=" + root, "--goal-id=harbour-crane", "verify", "file:"})
 	if exit != int(hold.KindUnreachable) || !strings.Contains(stdout.String(), `"reason_code": "timeout"`) {
 		t.Errorf("%d: %s%s", exit, stdout.String(), stderr.String())
 	}
@@ -122,8 +122,8 @@ func TestTimeoutOfWhatExecutes(t *testing.T) {
 	var stdout, stderr strings.Builder
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	e.now, e.grace = func() time.Time { select {} }, time.Millisecond // before it looks at any Goal
-	exit := e.runInTime(t.Context(), []string{"--timeout=1ms", "--goal-id=harbour-crane", "freeze", "--to=sqlite:", "--operation-id=op-1", "--plan-digest=sha256:0", "--execute"})
-	var said object
+	exit := e.runWithHardTimeout(t.Context(), []string{"--timeout=1ms", "--goal-id=harbour-crane", "freeze", "--to=sqlite:", "--operation-id=op-1", "--plan-digest=sha256:0", "--execute"})
+	var said jsonResult
 	if err := json.Unmarshal([]byte(stdout.String()), &said); err != nil || exit != int(hold.KindUnproved) || said.ReasonCode != "timeout" || said.Next == nil {
 		t.Errorf("%d, %v: %s%s", exit, err, stdout.String(), stderr.String())
 	}
@@ -154,7 +154,7 @@ func TestDoneAtTheLastMoment(t *testing.T) {
 	e := newEnv("loopx-migrate", nil, io.Discard)
 	out := &lastMoment{overdue: e.overdue, again: make(chan struct{})}
 	e.stdout = out
-	if exit := e.runInTime(t.Context(), []string{"--output=json", "version"}); exit != 0 || out.writes.Load() != 1 {
+	if exit := e.runWithHardTimeout(t.Context(), []string{"--output=json", "version"}); exit != 0 || out.writes.Load() != 1 {
 		t.Errorf("exit %d, %d answers", exit, out.writes.Load())
 	}
 }

@@ -18,10 +18,10 @@ func TestPreviewNamesWhoHasTheDatabaseOpen_Slow(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("no other system says who has a file open")
 	}
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir := fixture.ShortCopy(t, "goal-file-v1")
-	g := flags(dir, "harbour-crane")
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
+	g := goalFlags(dir, "harbour-crane")
+	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:")...)
 	databases, err := filepath.Glob(filepath.Join(dir, "runtime", "authority", "sqlite-v0", "*.sqlite"))
 	if err != nil || len(databases) != 1 {
 		t.Fatal(databases, err)
@@ -35,9 +35,9 @@ func TestPreviewNamesWhoHasTheDatabaseOpen_Slow(t *testing.T) {
 	if err := idle.QueryRow("select count(*) from commits").Scan(&rows); err != nil || rows == 0 {
 		t.Fatal(rows, err)
 	}
-	rollback, freeze := with(g, "--output", "json", "rollback"), with(g, "--output", "json", "freeze", "--to", "file:")
+	rollback, freeze := withArgs(g, "--output", "json", "rollback"), withArgs(g, "--output", "json", "freeze", "--to", "file:")
 	for _, line := range [][]string{rollback, freeze} {
-		held := answeredBy(t, program, 3, line...)
+		held := runProgramJSON(t, program, 3, line...)
 		if me := fmt.Sprintf("[%d]", os.Getpid()); held.Reason != "database_open" || !strings.Contains(held.Next.Need, me) {
 			t.Errorf("%s, next %+v, and it is open in %s", held.Reason, held.Next, me)
 		}
@@ -45,6 +45,6 @@ func TestPreviewNamesWhoHasTheDatabaseOpen_Slow(t *testing.T) {
 	if err := idle.Close(); err != nil {
 		t.Fatal(err)
 	}
-	answeredBy(t, program, 0, rollback...)
-	answeredBy(t, program, 0, freeze...)
+	runProgramJSON(t, program, 0, rollback...)
+	runProgramJSON(t, program, 0, freeze...)
 }

@@ -27,32 +27,32 @@ func (e *env) importCommand() *cli.Command {
 			&cli.StringFlag{Name: "from", Usage: "copy this `STORE` without a migration: nothing is fenced or recorded"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
-		}, executeFlags()...), acceptFlags()...),
-		Action: e.changing(e.importCommandRun),
+		}, executeFlags()...), throughAndHoldFlags()...),
+		Action: e.newChangingAction(e.runImport),
 	}
 }
 
-func (e *env) importCommandRun(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	from := c.String("from")
 	if r.Follow && from != "" {
 		return nil, usage("flag_without_effect", "--follow cannot be used with --from")
 	}
 	if from != "" {
-		return e.importAlone(ctx, g, r, from, c.String("to"))
+		return e.copyStandalone(ctx, g, r, from, c.String("to"))
 	}
-	return e.step(ctx, c, g, r)
+	return e.runMigrationCommand(ctx, c, g, r)
 }
 
-// importAlone copies one store into another, without a migration.
-func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
+// copyStandalone copies one store into another, without a migration.
+func (e *env) copyStandalone(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
 	if to == "" {
 		return nil, usage("target_required", "--from needs --to: where does the copy go?")
 	}
-	source, err := e.named(g, from)
+	source, err := e.resolveStoreURL(g, from)
 	if err != nil {
 		return nil, err
 	}
-	target, err := e.named(g, to)
+	target, err := e.resolveStoreURL(g, to)
 	if err != nil {
 		return nil, err
 	}
@@ -61,13 +61,13 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 			"a copy without a migration does not go to LoopX's default location; give a path, or import without --from")
 	}
 	if target.Kind == authority.KindPostgreSQL {
-		return e.notIntoServer(ctx, g, from, to)
+		return e.refuseCopyToPostgres(ctx, g, from, to)
 	}
 	r.To = cutover.Target{Kind: target.Kind, Path: cmp.Or(target.Path, target.Workbench)}
-	if err := e.permitted(ctx, g, r); err != nil {
+	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
-	flow := e.alone()
+	flow := e.standaloneFlow()
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
 	if a.Status == answer.Preview && a.Next != nil { // as they were typed: no path that nobody gave
@@ -81,9 +81,9 @@ func (e *env) importAlone(ctx context.Context, g globals, r cutover.Request, fro
 	return a, err
 }
 
-// notIntoServer refuses a copy into a database server, with the lines that suit the Goal, where one is known.
-func (e *env) notIntoServer(ctx context.Context, g globals, from, to string) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+// refuseCopyToPostgres refuses a copy into a database server, with the lines that suit the Goal, where one is known.
+func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to string) (*answer.Answer, error) {
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return answer.NotIntoServer(from, to, fence.Verdict{}, "")
 	}
@@ -98,9 +98,9 @@ func (e *env) notIntoServer(ctx context.Context, g globals, from, to string) (*a
 	return answer.NotIntoServer(from, to, status.Verdict, journal)
 }
 
-// named is the store a URL names, for the Goal of the flags. A runtime root is only
+// resolveStoreURL is the store a URL names, for the Goal of the flags. A runtime root is only
 // needed where LoopX's own place is meant.
-func (e *env) named(g globals, url string) (side.Ref, error) {
+func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
 		return side.Ref{}, usage("store_url_invalid", "no PostgreSQL server is configured: name it as postgres://HOST/DATABASE, or set --postgres")

@@ -21,7 +21,7 @@ func (e *env) inspectCommand() *cli.Command {
 		Name:   "inspect",
 		Usage:  "verify the Goal's stores and list its holds",
 		Flags:  []cli.Flag{detailsFlag(), allFlag()},
-		Action: e.onGoal(e.inspect),
+		Action: e.newReadOnlyAction(e.inspect),
 	}
 }
 
@@ -30,12 +30,12 @@ func (e *env) inspectCommand() *cli.Command {
 // the fence of a migration is gone.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	there, err := side.Exists(flow.Place.Database())
-	local := localPrograms(ctx, flow.LoopX, there && err == nil || e.mode == outputJSON) // JSON always has local_node
+	local := startLocalProgramLookup(ctx, flow.LoopX, there && err == nil || e.outputMode == outputJSON) // JSON always has local_node
 	seen, err := flow.Inspect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	refused := standsAgainst(ctx, flow, &seen)
+	refused := checkNextStepPossible(ctx, flow, &seen)
 	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration. Nothing was changed."}
 	if refused == nil && seen.Verdict.Kind == authority.KindLegacy && seen.Legacy == nil {
 		a.Sentence = "The files before any store are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
@@ -66,7 +66,7 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	if !e.details {
 		found = slices.DeleteFunc(slices.Clone(found), func(p programs.Program) bool { return p.Reason == "" })
 	}
-	a.Show(e.inspectedStores(seen)...)
+	a.Show(e.storeInspectionTables(seen)...)
 	a.Show(view.Holds(seen.Holds, e.details), view.Programs(found))
 	if a.Headline = a.Sentence; refused != nil {
 		a.Headline = ""
@@ -74,12 +74,12 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 			a.Headline = flow.Place.GoalID() + " cannot be moved now."
 		}
 	}
-	e.lines().Lead(a, seen.Next, refused == nil && seen.Position.Row().Idle)
+	e.commandFormatter().Lead(a, seen.Next, refused == nil && seen.Position.Row().Idle)
 	return a, refused
 }
 
-// inspectedStores shows each store. Without --details, that is its contents and whatever is wrong with it.
-func (e *env) inspectedStores(seen cutover.Inspection) (tables []screen.Table) {
+// storeInspectionTables shows each store. Without --details, that is its contents and whatever is wrong with it.
+func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Table) {
 	shown := func(t screen.Table, details ...string) screen.Table {
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return !e.details && slices.Contains(details, row.Cells[0]) })
 		return t
@@ -97,9 +97,9 @@ func (e *env) inspectedStores(seen cutover.Inspection) (tables []screen.Table) {
 	return tables
 }
 
-// standsAgainst is the refusal that an inspection ends with, nil when nothing stands against the next
+// checkNextStepPossible is the refusal that an inspection ends with, nil when nothing stands against the next
 // step: what makes the Goal unfit before a hold.
-func standsAgainst(ctx context.Context, flow *cutover.Flow, seen *cutover.Inspection) error {
+func checkNextStepPossible(ctx context.Context, flow *cutover.Flow, seen *cutover.Inspection) error {
 	if err := view.Unfit(*seen); err != nil {
 		return err
 	}

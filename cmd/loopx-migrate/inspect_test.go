@@ -16,7 +16,7 @@ import (
 // and the line accepts that.
 func (o operator) agrees(inspect []string) {
 	o.t.Helper()
-	seen := o.paste(inspect)
+	seen := o.runCommand(inspect)
 	final := func(h hold.Hold) bool { return !h.Acceptable }
 	if seen.Exit != 0 && (len(seen.Facts.Holds) == 0 || slices.ContainsFunc(seen.Facts.Holds, final)) {
 		return
@@ -24,7 +24,7 @@ func (o operator) agrees(inspect []string) {
 	if seen.Next == nil || seen.Ways[0].Need != "" {
 		o.t.Fatalf("inspect exits %d, and prints no line that works: %+v", seen.Exit, seen.Ways)
 	}
-	if next := o.paste(seen.Next.Argv); next.Exit != 0 {
+	if next := o.runCommand(seen.Next.Argv); next.Exit != 0 {
 		o.t.Errorf("inspect exits %d, and the preview of its line %d %s", seen.Exit, next.Exit, next.ReasonCode)
 	}
 }
@@ -36,8 +36,8 @@ func TestInspectAgreesWithItsLine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			root := fixture.Copy(t, name)
-			o := operator{t: t, world: world{root: root}}
-			o.agrees(append([]string{"loopx-migrate", "--output=json"}, with(flags(root, fixture.HistoryGoal), "inspect")...))
+			o := operator{t: t, world: observer{root: root}}
+			o.agrees(append([]string{"loopx-migrate", "--output=json"}, withArgs(goalFlags(root, fixture.HistoryGoal), "inspect")...))
 		})
 	}
 }
@@ -61,7 +61,7 @@ func TestRegistryHoldsBeforehand(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := ask(t, 3, with(g, "inspect")...); got.ReasonCode != reason {
+		if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != reason {
 			t.Errorf("%s: inspect answers %s %+v", reason, got.ReasonCode, got.Facts.Holds)
 		}
 	}

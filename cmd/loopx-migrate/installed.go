@@ -10,22 +10,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// installed is shared by the commands of --all and --confirm, so that they ask each program only once.
-type installed struct {
-	loopx   *loopx.Installation
-	server  *serverSetup // of the move's target, if it has been examined
-	located bool         // the user was told which Goal or registry is meant
+// sharedCache is shared by the commands of --all and --confirm, so that they ask each program only once.
+type sharedCache struct {
+	loopx         *loopx.Installation
+	server        *serverSetup // of the move's target, if it has been examined
+	locationShown bool         // the user was told which Goal or registry is meant
 }
 
-// localPrograms asks for a project's LoopX, and its Node.js if that matters, while the caller does
+// startLocalProgramLookup asks for a project's LoopX, and its Node.js if that matters, while the caller does
 // something else. It returns what waits for the result.
-func localPrograms(ctx context.Context, i *loopx.Installation, node bool) func() []programs.Program {
+func startLocalProgramLookup(ctx context.Context, i *loopx.Installation, node bool) func() []programs.Program {
 	ask := sync.OnceValue(func() (found []programs.Program) {
 		if p, _ := i.Find(ctx); p.Release != "" { // the plan reports a --loopx that does not exist
 			found = append(found, programs.Program{Name: programs.LoopX, Path: p.Path, Version: string(p.Release)})
 		}
 		if node {
-			found = append(found, localNode(ctx, i)...)
+			found = append(found, findLocalNode(ctx, i)...)
 		}
 		return found
 	})
@@ -33,8 +33,8 @@ func localPrograms(ctx context.Context, i *loopx.Installation, node bool) func()
 	return ask
 }
 
-// localNode is the Node.js that LoopX takes, or nothing.
-func localNode(ctx context.Context, i *loopx.Installation) []programs.Program {
+// findLocalNode is the Node.js that LoopX takes, or nothing.
+func findLocalNode(ctx context.Context, i *loopx.Installation) []programs.Program {
 	node := i.Node(ctx)
 	if node.Version == "" {
 		return nil
@@ -46,13 +46,13 @@ func localNode(ctx context.Context, i *loopx.Installation) []programs.Program {
 	return []programs.Program{p}
 }
 
-// showUnableNode adds a Node.js that cannot open SQLite to a preview. The plan has a hold for it
+// showIncompatibleNode adds a Node.js that cannot open SQLite to a preview. The plan has a hold for it
 // only where a LoopX was found. --loopx none ignores both.
-func showUnableNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
+func showIncompatibleNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
 	if i.Program == loopx.None {
 		return
 	}
-	if node := localNode(ctx, i); len(node) > 0 && node[0].Reason != "" {
+	if node := findLocalNode(ctx, i); len(node) > 0 && node[0].Reason != "" {
 		a.Fact("local_programs", node)
 		a.Show(view.Programs(node))
 	}

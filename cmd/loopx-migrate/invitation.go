@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxPasted = 1 << 20
+	maxPastedBytes = 1 << 20
 	// pastePause is the silence after which a paste is taken to be over.
 	pastePause = 500 * time.Millisecond
 )
@@ -22,7 +22,7 @@ const (
 // If the invitation is optional, empty input gives the zero value.
 func (e *env) readInvitation(ctx context.Context, optional bool) (gateway.Invitation, error) {
 	if e.terminal == nil {
-		return readPasted(ctx, os.Stdin, optional, nil)
+		return readPastedInvitation(ctx, os.Stdin, optional, nil)
 	}
 	restore, err := screen.Raw(e.terminal)
 	if err != nil {
@@ -41,19 +41,19 @@ func (e *env) readInvitation(ctx context.Context, optional bool) (gateway.Invita
 	e.terminal = chunkReader{ctx, typed}
 	pasting, stop := context.WithCancel(ctx)
 	defer stop()
-	return readPasted(ctx, chunkReader{pasting, typed}, optional, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
+	return readPastedInvitation(ctx, chunkReader{pasting, typed}, optional, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
 }
 
-// readPasted reads until the text holds a whole invitation. incomplete is nil unless in is a
+// readPastedInvitation reads until the text holds a whole invitation. incomplete is nil unless in is a
 // terminal. There it reads to the end of the paste, since the shell would run whatever is left.
-func readPasted(ctx context.Context, in io.Reader, optional bool, incomplete func()) (gateway.Invitation, error) {
+func readPastedInvitation(ctx context.Context, in io.Reader, optional bool, incomplete func()) (gateway.Invitation, error) {
 	const ctrlC, ctrlD = 3, 4
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	var text []byte
 	var pause <-chan time.Time
 	omitted := func() bool { return optional && len(bytes.Trim(text, " \t\r\n\x04")) == 0 }
-	for chunks := readChunks(reading, io.LimitReader(in, maxPasted)); ; {
+	for chunks := readChunks(reading, io.LimitReader(in, maxPastedBytes)); ; {
 		select {
 		case <-ctx.Done():
 			return gateway.Invitation{}, ctx.Err()
@@ -118,9 +118,9 @@ func (r chunkReader) Read(p []byte) (int, error) {
 	return 0, io.EOF
 }
 
-// withoutInvitation cuts the arguments off at an invitation, which a shell may have split into
+// rejectInvitationArgument cuts the arguments off at an invitation, which a shell may have split into
 // several, so that no message repeats it.
-func withoutInvitation(args []string) ([]string, error) {
+func rejectInvitationArgument(args []string) ([]string, error) {
 	for i, arg := range args {
 		if gateway.MentionsInvitation(arg) {
 			return args[:i], usage("stray_argument", "an invitation is a secret, and no argument; run loopx-migrate join alone and paste it "+

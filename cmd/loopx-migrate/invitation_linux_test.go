@@ -25,13 +25,13 @@ func TestAPastedInvitationReachesNeitherScreenNorShell(t *testing.T) {
 	l, _, _ := inProject(t, "goal-file-v1")
 	lines := wrappedInvitation(t)
 	c := l.atTerminal("join --goal-id other")
-	c.on("not shown): ", "Here it is:\n> "+lines[0]+"\n").on("Paste the rest", "> "+strings.Join(lines[1:], "\n> ")+"\nrm -r notes\n").on("bakery", "")
+	c.typeAfter("not shown): ", "Here it is:\n> "+lines[0]+"\n").typeAfter("Paste the rest", "> "+strings.Join(lines[1:], "\n> ")+"\nrm -r notes\n").typeAfter("bakery", "")
 	shell, _, errno := unix.Syscall(unix.SYS_IOCTL, c.tty.Fd(), unix.TIOCGPTPEER, unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK)
 	if errno != 0 {
 		t.Fatal(errno)
 	}
 	defer func() { c.check(unix.Close(int(shell))) }()
-	c.ends(2, "flag_value")
+	c.expectExit(2, "flag_value")
 	settings, err := unix.IoctlGetTermios(int(shell), unix.TCGETS)
 	c.check(err)
 	if unread, _ := unix.Read(int(shell), make([]byte, 100)); unread > 0 || settings.Lflag&unix.ECHO == 0 {
@@ -42,7 +42,7 @@ func TestAPastedInvitationReachesNeitherScreenNorShell(t *testing.T) {
 			t.Errorf("the screen shows the secret:\n%s", c.read)
 		}
 	}
-	l.atTerminal("join").on("not shown): ", "\x03").ends(130, "Stopped")
+	l.atTerminal("join").typeAfter("not shown): ", "\x03").expectExit(130, "Stopped")
 }
 
 func TestAnInvitationAsArgumentIsNotRepeated(t *testing.T) {

@@ -25,7 +25,7 @@ func (e *env) inviteCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "agent", Usage: "register this `AGENT` for the Goal; can be repeated"},
 			&cli.DurationFlag{Name: "expires", Value: time.Hour, Usage: "the secret is void after this `TIME`"},
 		},
-		Action: e.action(e.invite),
+		Action: e.newAction(e.invite),
 	}
 }
 
@@ -34,7 +34,7 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err := invite.Check(); err != nil {
 		return nil, err
 	}
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func (e *env) joinCommand() *cli.Command {
 			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
 			"no preview; work that the service lacks is refused. On a host that has joined,\n" +
 			"it needs no invitation to repair a registry or state file that git removed.",
-		Action: e.action(e.join),
+		Action: e.newAction(e.join),
 	}
 }
 
@@ -74,8 +74,8 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 // prepareJoin reads the invitation. Without one, a host that has joined uses its token.
 func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, err error) {
 	join = sharing.Join{LoopX: g.ownLoopX(), Choice: g.Choice,
-		Open: func(home goals.Home) *cutover.Flow { return e.equip(g, migrate.At(home, g.options())).Flow }}
-	if join.Around, err = e.surroundings(); err != nil {
+		Open: func(home goals.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow }}
+	if join.Around, err = e.readSurroundings(); err != nil {
 		return join, err
 	}
 	joined := sharing.FindMemberships(g.Choice, join.Around)
@@ -88,7 +88,7 @@ func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, er
 		err = usage("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", join.Invitation.GoalID, g.GoalID)
 	}
 	if err == nil {
-		join.OperationID, err = e.mintOperation()
+		join.OperationID, err = e.newOperationID()
 	}
 	return join, err
 }

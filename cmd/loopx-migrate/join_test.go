@@ -36,18 +36,18 @@ func hostWithDatabase(t *testing.T, goal, todos string) authority.Place {
 }
 
 func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	join := func(place authority.Place) []string {
-		return slices.Concat([]string{"--runtime-root=" + place.Root()}, g[1:], []string{"adopt", "--to", s.as(s.operator)})
+		return slices.Concat([]string{"--runtime-root=" + place.Root()}, g[1:], []string{"adopt", "--to", s.urlForRole(s.operator)})
 	}
-	if got := ask(t, 3, join(hostWithDatabase(t, s.goal, `{"todo_id":"todo_1"}`))...); got.ReasonCode != "goal_is_here" {
+	if got := runJSON(t, 3, join(hostWithDatabase(t, s.goal, `{"todo_id":"todo_1"}`))...); got.ReasonCode != "goal_is_here" {
 		t.Errorf("with a Todo: %s", got.Sentence)
 	}
 	place := hostWithDatabase(t, s.goal, "")
 	for range 2 {
-		execute(t, 0, join(place)...)
+		previewAndExecute(t, 0, join(place)...)
 		kept, err := filepath.Glob(filepath.Join(place.Migration(), "quarantine", "before-join", "*", "*.sqlite"))
 		if err != nil || len(kept) != 1 || fence.ReadSelector(place).Selection.TenantID != "t1" {
 			t.Fatalf("quarantined %v (%v); the selector is %s", kept, err, fence.ReadSelector(place).Text)
@@ -59,17 +59,17 @@ func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
 }
 
 func TestARehearsalFromPostgreSQLCountsForTheMove_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	const rows = "SELECT count(*) FROM loopx_control_plane.authority_commits"
 	before, result := s.Text(t, rows), filepath.Join(t.TempDir(), "rehearsal.json")
-	if got := ask(t, 3, with(g, "rehearse", "--server", s.as(s.operator))...); got.ReasonCode != "rehearsal_on_production" {
+	if got := runJSON(t, 3, withArgs(g, "rehearse", "--server", s.urlForRole(s.operator))...); got.ReasonCode != "rehearsal_on_production" {
 		t.Errorf("on the source's server: %s", got.Sentence)
 	}
-	ask(t, 0, with(g, "rehearse", "--arms=sqlite", "--workload=recorded", "--operations=2", "--out", result)...)
+	runJSON(t, 0, withArgs(g, "rehearse", "--arms=sqlite", "--workload=recorded", "--operations=2", "--out", result)...)
 	if after := s.Text(t, rows); after != before {
 		t.Errorf("the source had %s commits and has %s", before, after)
 	}
-	ask(t, 0, with(g, "cutover", "--to=sqlite:", "--require-rehearsal", "--rehearsal", result)...)
+	runJSON(t, 0, withArgs(g, "cutover", "--to=sqlite:", "--require-rehearsal", "--rehearsal", result)...)
 }

@@ -31,7 +31,7 @@ func (e *env) ladderCommand() *cli.Command {
 			&cli.BoolFlag{Name: "allow-unverified", Usage: "claims that could not be tried here do not count"},
 			&cli.BoolFlag{Name: "allow-pending", Usage: "claims that are not built do not count"},
 		},
-		Action: e.action(e.ladder),
+		Action: e.newAction(e.ladder),
 	}
 }
 
@@ -54,7 +54,7 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	with, err := ladder.Observe(ctx, environment())
+	with, err := ladder.Observe(ctx, buildEnvironment())
 	with.LoopX = loopx.Version
 	all := l.Climb(ctx, selected, func(done int) {
 		e.progress.Watch(screen.Sign{Act: "trying", Rows: "claims", Done: uint64(done), Total: uint64(len(selected))})
@@ -68,19 +68,19 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return nil, err
 	}
-	return laddered(all, with, private, c.Bool("allow-unverified"), c.Bool("allow-pending"))
+	return ladderAnswer(all, with, private, c.Bool("allow-unverified"), c.Bool("allow-pending"))
 }
 
 // newLadder is a ladder for this program.
 func (e *env) newLadder(loopx string) (*ladder.Ladder, error) {
-	return ladder.New(ladder.Ladder{Program: e.inProcess, Path: e.self, Environment: childEnvironment(), LoopX: loopx,
-		Stores: e.stores, Operation: e.mintOperation, Fill: strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable")})
+	return ladder.New(ladder.Ladder{Program: e.runInProcess, Path: e.executablePath, Environment: childEnvironment(), LoopX: loopx,
+		Stores: e.stores, Operation: e.newOperationID, Fill: strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable")})
 }
 
-// inProcess runs a command line as a process would that has these variables of this program, and no others.
-func (e *env) inProcess(ctx context.Context, environment, args []string, stdout, stderr io.Writer) int {
+// runInProcess runs a command line as a process would that has these variables of this program, and no others.
+func (e *env) runInProcess(ctx context.Context, environment, args []string, stdout, stderr io.Writer) int {
 	own := newEnv("loopx-migrate", stdout, stderr)
-	own.program, own.self, own.now, own.random = e.program, e.self, e.now, e.random
+	own.program, own.executablePath, own.now, own.random = e.program, e.executablePath, e.now, e.random
 	own.getenv = func(name string) string {
 		for _, entry := range environment {
 			if value, found := strings.CutPrefix(entry, name+"="); found {
@@ -95,8 +95,8 @@ func (e *env) inProcess(ctx context.Context, environment, args []string, stdout,
 	return own.run(ctx, args)
 }
 
-// laddered is the answer. What would be printed is searched like evidence: no flag relaxes that.
-func laddered(all []ladder.Result, with ladder.Circumstances, private evidence.Private, allowUnverified, allowPending bool) (*answer.Answer, error) {
+// ladderAnswer is the answer. What would be printed is searched like evidence: no flag relaxes that.
+func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private evidence.Private, allowUnverified, allowPending bool) (*answer.Answer, error) {
 	text, err := json.Marshal([]any{all, with})
 	if err != nil {
 		return nil, err

@@ -101,7 +101,7 @@ func TestLadderExits(t *testing.T) {
 		"pending, allowed":     {of(ladder.Pass, ladder.Pending), false, true, ""},
 		"both, one is allowed": {of(ladder.Unverified, ladder.Pending), true, false, "claims_pending"},
 	} {
-		_, err := laddered(c.all, ladder.Circumstances{}, evidence.Private{}, c.unverified, c.pending)
+		_, err := ladderAnswer(c.all, ladder.Circumstances{}, evidence.Private{}, c.unverified, c.pending)
 		var refusal *hold.Refusal
 		if c.reason == "" && err != nil || c.reason != "" && (!errors.As(err, &refusal) || refusal.Reason != c.reason) {
 			t.Errorf("%s: %v, want %q", name, err, c.reason)
@@ -112,7 +112,7 @@ func TestLadderExits(t *testing.T) {
 // No flag lets through what is private.
 func TestLadderPrintsNothingPrivate(t *testing.T) {
 	for _, why := range []string{"open /home/ops/x: no such file", "Inspect the slewing ring"} {
-		a, err := laddered([]ladder.Result{{ID: "x", State: ladder.Pass, Why: why}}, ladder.Circumstances{}, evidence.Private{Texts: []string{"Inspect the slewing ring"}}, true, true)
+		a, err := ladderAnswer([]ladder.Result{{ID: "x", State: ladder.Pass, Why: why}}, ladder.Circumstances{}, evidence.Private{Texts: []string{"Inspect the slewing ring"}}, true, true)
 		var private *evidence.PrivateError
 		if a != nil || !errors.As(err, &private) {
 			t.Errorf("%q: %v", why, err)

@@ -32,7 +32,7 @@ func (m *faultedMove) at(number int, happen func()) { m.disk.from, m.disk.event 
 
 // followAdvice types printed commands, each time the first whose prerequisite canMeet allows, until the Goal takes
 // writes and nothing is left to finish. A preview and its execution count as one command. It returns what was typed.
-func (m *faultedMove) followAdvice(answer object, status []string, canMeet func(need string) bool) (typed []string) {
+func (m *faultedMove) followAdvice(answer jsonResult, status []string, canMeet func(need string) bool) (typed []string) {
 	m.t.Helper()
 	const untilWrites, inAll = 4, 6
 	for answered := map[string]bool{}; ; {
@@ -44,7 +44,7 @@ func (m *faultedMove) followAdvice(answer object, status []string, canMeet func(
 				answer = now
 			}
 		}
-		i := slices.IndexFunc(answer.Ways, func(w printed) bool { return w.Need == "" || canMeet(w.Need) })
+		i := slices.IndexFunc(answer.Ways, func(w nextCommand) bool { return w.Need == "" || canMeet(w.Need) })
 		if i < 0 || len(typed) == inAll || len(typed) == untilWrites && !writes {
 			m.t.Fatalf("a dead end after %q: %s, and then %+v", typed, answer.ReasonCode, answer.Ways)
 		}
@@ -125,26 +125,26 @@ func (s *remoteServer) line(m *faultedMove, words ...string) []string {
 }
 
 // serverCrossings are the moves into and out of a server. A short run takes one in each direction.
-func serverCrossings() (found []crossing) {
+func serverCrossings() (found []crashScenario) {
 	names := []string{"cutover-server", "rollback-server", "files-cutover-server", "files-rollback-server", "import-server", "promote-server",
 		"cutover-server-sqlite", "rollback-server-sqlite"}
 	if testing.Short() {
 		names = names[:2]
 	}
 	for _, name := range names {
-		found = append(found, crossingNamed(name))
+		found = append(found, scenarioNamed(name))
 	}
 	return found
 }
 
 // eachTurningEffect runs try at each effect of a crossing that changes a store, the selector or the manifest. A short
 // run takes every stride-th of all the cases that share the counter.
-func eachTurningEffect(t *testing.T, c crossing, faults []string, counter *int, stride int, try func(m *faultedMove, fault string, effect int)) {
+func eachTurningEffect(t *testing.T, c crashScenario, faults []string, counter *int, stride int, try func(m *faultedMove, fault string, effect int)) {
 	t.Run(c.name, func(t *testing.T) {
-		from := smallSituation(t, c)
+		from := prepareSmallScenario(t, c)
 		for i, line := range traceOf(t, c, from) {
 			for _, fault := range faults {
-				if !turns(line) {
+				if !changesStoredState(line) {
 					continue
 				}
 				if *counter++; !testing.Short() || *counter%stride == 0 {
@@ -162,7 +162,7 @@ func TestLastingFaultsOfAServerThatReturns(t *testing.T) {
 		eachTurningEffect(t, c, []string{"waited", "aborted"}, &cases, 7, func(m *faultedMove, operator string, effect int) {
 			server := m.reachServerByLink()
 			m.at(effect, server.cutOff)
-			answer := m.disk.execute(server.line(m, m.crossing.run...))
+			answer := m.disk.execute(server.line(m, m.crashScenario.run...))
 			if slices.Contains(damageVerdicts, answer.ReasonCode) || answer.Exit != 0 && answer.Exit != 6 && answer.Exit != 7 {
 				m.t.Errorf("the outage ended in %d, %s: %s", answer.Exit, answer.ReasonCode, answer.Sentence)
 			}
@@ -191,7 +191,7 @@ func TestLastingFaultsOfAServerThatIsGone(t *testing.T) {
 		eachTurningEffect(t, c, []string{"unreachable", "dropped", "replaced"}, &cases, 8, func(m *faultedMove, fault string, effect int) {
 			server := m.reachServerByLink()
 			m.at(effect, map[string]func(){"unreachable": server.cutOff, "dropped": server.drop, "replaced": server.replace}[fault])
-			m.disk.execute(server.line(m, m.crossing.run...))
+			m.disk.execute(server.line(m, m.crashScenario.run...))
 			m.world.database = nil
 			status := server.line(m, "status")
 			typed := m.followAdvice(m.disk.run(status), status, func(need string) bool { return strings.Contains(need, "gone for good") })
@@ -200,11 +200,11 @@ func TestLastingFaultsOfAServerThatIsGone(t *testing.T) {
 
 			m.world.database = pgtest.New(m.t)
 			installIn(m.t, m.world.database)
-			m.crossing = crossing{run: toServer("cutover", "--max-stall", "1m"), ends: "postgresql"}
+			m.crashScenario = crashScenario{run: toServer("cutover", "--max-stall", "1m"), ends: "postgresql"}
 			if m.world.writable() == "legacy" {
-				m.crossing.run = filesToServer
+				m.crashScenario.run = filesToServer
 			}
-			if stale := m.disk.run(m.line(m.crossing.run...)); stale.Exit != 0 && commandIn(stale.Next.Argv) == "abort" { // a migration is open to the lost server
+			if stale := m.disk.run(m.line(m.crashScenario.run...)); stale.Exit != 0 && commandIn(stale.Next.Argv) == "abort" { // a migration is open to the lost server
 				m.disk.execute(stale.Next.Argv)
 			}
 			m.repeatMove()
@@ -216,7 +216,7 @@ func TestLastingFaultsOfAServerThatIsGone(t *testing.T) {
 // the crossing made in the lost store may be missing, and only if a loss was accepted.
 func (m *faultedMove) keepOnlyWhatSurvived(typed []string) {
 	m.t.Helper()
-	if kind := m.world.writable(); strings.Contains(strings.Join(typed, " "), "--accept") && m.crossing.run[0] == "rollback" {
+	if kind := m.world.writable(); strings.Contains(strings.Join(typed, " "), "--accept") && m.crashScenario.run[0] == "rollback" {
 		const grown = 3
 		survived := m.acknowledged[:max(0, len(m.acknowledged)-grown)]
 		if m.world.files {
@@ -249,8 +249,8 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 		},
 	}
 	for _, name := range []string{"cutover", "cutover-sqlite-file", "files-cutover", "files-cutover-journal"} {
-		c := crossingNamed(name)
-		from := smallSituation(t, c)
+		c := scenarioNamed(name)
+		from := prepareSmallScenario(t, c)
 		for fault, cause := range faults {
 			t.Run(name+"/"+fault, func(t *testing.T) {
 				m := newFaultedMove(t, c, from)
@@ -279,9 +279,9 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 func TestLastingFaultsOfATargetThatVanishes(t *testing.T) {
 	cases := 0
 	for _, name := range []string{"cutover", "files-cutover", "cutover-sqlite-file"} {
-		eachTurningEffect(t, crossingNamed(name), []string{"deleted"}, &cases, 6, func(m *faultedMove, _ string, effect int) {
+		eachTurningEffect(t, scenarioNamed(name), []string{"deleted"}, &cases, 6, func(m *faultedMove, _ string, effect int) {
 			m.at(effect, func() { _ = os.Remove(m.world.path(m.ends)) }) // it may not be there yet
-			m.disk.execute(m.line(m.crossing.run...))
+			m.disk.execute(m.line(m.crashScenario.run...))
 			m.followAdvice(m.disk.run(m.line("status")), m.line("status"), func(string) bool { return false })
 			m.world.check(m.acknowledged)
 			m.commit(m.world.writable())
@@ -294,10 +294,10 @@ func TestLastingFaultsOfATargetThatVanishes(t *testing.T) {
 func TestLastingFaultsOfAFullDisk(t *testing.T) {
 	cases := 0
 	for _, name := range []string{"cutover", "rollback", "files-cutover", "files-rollback", "cutover-sqlite-file"} {
-		eachTurningEffect(t, crossingNamed(name), []string{"full"}, &cases, 7, func(m *faultedMove, _ string, effect int) {
+		eachTurningEffect(t, scenarioNamed(name), []string{"full"}, &cases, 7, func(m *faultedMove, _ string, effect int) {
 			filler := m.moveToSmallDisk()
 			m.at(effect, func() { _ = os.WriteFile(filler, make([]byte, 8<<20), 0o600) }) // it fails when the disk is full
-			answer := m.disk.execute(m.line(m.crossing.run...))
+			answer := m.disk.execute(m.line(m.crashScenario.run...))
 			must(m.t, os.Remove(filler))
 			if status := m.disk.run(m.line("status")); slices.Contains(damageVerdicts, answer.ReasonCode) || strings.Contains(status.Facts.Position, "was written to") {
 				m.t.Errorf("the full disk ended in %s, and status says %q", answer.ReasonCode, status.Facts.Position)

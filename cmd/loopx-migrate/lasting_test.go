@@ -69,7 +69,7 @@ var faultModes = []faultMode{
 // brokenDisk runs commands in this process. From its effect number from on, a fault lasts through all of them.
 type brokenDisk struct {
 	t     *testing.T
-	world world
+	world observer
 	mode  faultMode
 	from  int // zero: no fault
 	// event, if set, happens just before that effect, in place of a fault.
@@ -105,12 +105,12 @@ func (d *brokenDisk) decide(e faultio.Effect) error {
 	return e.Do()
 }
 
-func (d *brokenDisk) run(line []string) object {
+func (d *brokenDisk) run(line []string) jsonResult {
 	d.t.Helper()
-	defer d.world.buryLocks() // a lock that could not be released dies with its process
+	defer d.world.markLocksStale() // a lock that could not be released dies with its process
 	faultio.Interpose(d.decide)
 	defer faultio.Interpose(nil)
-	answer := operator{t: d.t, world: d.world}.paste(line)
+	answer := operator{t: d.t, world: d.world}.runCommand(line)
 	if answer.ReasonCode == "internal_error" {
 		d.t.Errorf("%s ended with internal_error: %s", commandIn(line), answer.Sentence)
 	}
@@ -118,7 +118,7 @@ func (d *brokenDisk) run(line []string) object {
 }
 
 // execute previews a command, accepts its holds, and executes it unless it is refused.
-func (d *brokenDisk) execute(line []string) object {
+func (d *brokenDisk) execute(line []string) jsonResult {
 	d.t.Helper()
 	answer := d.run(line)
 	for range 2 {
@@ -193,7 +193,7 @@ func eachLastingFault(t *testing.T, trace []string, stride int, try func(t *test
 			if testing.Short() {
 				folder := mode.of(e).folder
 				first := folder != "" && !folders[folder]
-				if folders[folder] = true; !turns(line) && !first {
+				if folders[folder] = true; !changesStoredState(line) && !first {
 					continue
 				}
 				if cases++; cases%stride != 0 {

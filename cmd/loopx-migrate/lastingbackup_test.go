@@ -81,19 +81,19 @@ func (w *workstation) finishTransfer(words []string) {
 	case words[0] != "export" && w.tool("status").Exit != 0:
 		w.perform(words...)
 	}
-	w.works()
+	w.requireGoalIntact()
 }
 
 // A prune never keeps agents from writing, and leaves a record that verifies once it has been finished.
 func TestLastingFaultsInAPrune(t *testing.T) {
 	prune := []string{"prune"}
-	for name, c := range map[string]crossing{
+	for name, c := range map[string]crashScenario{
 		"retired":    {setup: [][]string{toSQLite}, run: prune, ends: "sqlite"},
 		"quarantine": {setup: [][]string{toSQLite, {"rollback"}}, run: prune, ends: "file"},
 		"markdown":   {files: true, setup: [][]string{filesFreeze, {"import"}, {"abort"}}, run: prune, ends: "legacy"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			from := smallSituation(t, c)
+			from := prepareSmallScenario(t, c)
 			if name == "retired" { // only its name gives up the rollback
 				found, _ := filepath.Glob(filepath.Join(from.world.root, "authority-transition", "loopx-migrate", "*", "retired", "mig-*"))
 				c.run = []string{"prune", "--free", "retired/" + filepath.Base(found[0]), "--accept", "rollback_given_up", "--owner", "ops", "--reason", "known"}
@@ -105,7 +105,7 @@ func TestLastingFaultsInAPrune(t *testing.T) {
 				m.commit(c.ends)
 				m.disk.printed(m.line("status"), func(string) {})
 				if m.world.check(m.acknowledged) != c.ends {
-					t.Errorf("%q takes writes", m.world.accepts())
+					t.Errorf("%q takes writes", m.world.acceptingStore())
 				}
 				m.disk.fault = lastingFault{}
 				m.finish()

@@ -18,7 +18,7 @@ import (
 )
 
 // wholeMoves are the cutovers that the other crash tests cover only step by step.
-var wholeMoves = []crossing{
+var wholeMoves = []crashScenario{
 	{name: "cutover-sqlite-file", setup: [][]string{toSQLite}, run: []string{"cutover", "--to", "file:", "--max-stall", "1m"}, ends: "file", undo: "sqlite"},
 	{name: "cutover-server", server: true, run: toServer("cutover", "--max-stall", "1m"), ends: "postgresql", undo: "file"},
 	{name: "cutover-server-sqlite", server: true, setup: [][]string{toServer("cutover", "--max-stall", "1m")}, run: toSQLite, ends: "sqlite", undo: "postgresql"},
@@ -35,7 +35,7 @@ func TestLastingFaultsInMoves(t *testing.T) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
-			from := smallSituation(t, c)
+			from := prepareSmallScenario(t, c)
 			eachLastingFault(t, traceOf(t, c, from), 5, func(t *testing.T, mode faultMode, n int) {
 				m := newFaultedMove(t, c, from)
 				m.disk.mode, m.disk.from = mode, n
@@ -45,9 +45,9 @@ func TestLastingFaultsInMoves(t *testing.T) {
 	}
 }
 
-func crossingNamed(name string) crossing {
+func scenarioNamed(name string) crashScenario {
 	all := slices.Concat(crossings, between, wholeMoves)
-	return all[slices.IndexFunc(all, func(c crossing) bool { return c.name == name })]
+	return all[slices.IndexFunc(all, func(c crashScenario) bool { return c.name == name })]
 }
 
 // effectNumber is the number of the first effect that matches.
@@ -73,8 +73,8 @@ func TestAFailedCleanUpDoesNotBlockTheUnfreeze(t *testing.T) {
 		"files-abort":           `^\d+ rename .*/quarantine/`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := crossingNamed(name)
-			from := smallSituation(t, c)
+			c := scenarioNamed(name)
+			from := prepareSmallScenario(t, c)
 			m := newFaultedMove(t, c, from)
 			m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), pattern)
 			if m.try(); !m.written {
@@ -86,16 +86,16 @@ func TestAFailedCleanUpDoesNotBlockTheUnfreeze(t *testing.T) {
 
 // The abort quarantines the candidate, and can then write neither the selector nor the manifest.
 func TestAnAbortThatFailedUnrecordedIsAdvisedAgain(t *testing.T) {
-	c := crossingNamed("abort-sqlite-file")
-	from := smallSituation(t, c)
+	c := scenarioNamed("abort-sqlite-file")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = faultModes[0], effectNumber(t, traceOf(t, c, from), `^\d+ sync .*manifest.json.tmp`)
 	m.try()
 }
 
 func TestThePreviewOfPromoteRefusesAQuarantinedCopy(t *testing.T) {
-	c := crossingNamed("abort-sqlite-file")
-	from := smallSituation(t, c)
+	c := scenarioNamed("abort-sqlite-file")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = faultModes[0], effectNumber(t, traceOf(t, c, from), `^\d+ sync .*manifest.json.tmp`)
 	m.disk.execute(m.line("abort"))
@@ -106,8 +106,8 @@ func TestThePreviewOfPromoteRefusesAQuarantinedCopy(t *testing.T) {
 }
 
 func TestResumeAdvisesTheLimitOfTheCutoverThatItUndid(t *testing.T) {
-	c := crossingNamed("files-cutover")
-	from := smallSituation(t, c)
+	c := scenarioNamed("files-cutover")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*\.sqlite -> authority/`)
 	m.disk.mode.of = func(effect) lastingFault {
@@ -121,8 +121,8 @@ func TestResumeAdvisesTheLimitOfTheCutoverThatItUndid(t *testing.T) {
 }
 
 func TestAStepIsNotResumedAfterAnUnrecordedAbort(t *testing.T) {
-	c := crossingNamed("promote-sqlite-file")
-	from := smallSituation(t, c)
+	c := scenarioNamed("promote-sqlite-file")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*manifest.json$`)+1
 	m.disk.execute(m.line("promote"))
@@ -130,15 +130,15 @@ func TestAStepIsNotResumedAfterAnUnrecordedAbort(t *testing.T) {
 	m.commit("sqlite")
 	m.disk.fault = lastingFault{}
 	if answer := m.disk.execute(m.line("resume")); answer.ReasonCode != "fence_lost" || m.world.check(m.acknowledged) != "sqlite" {
-		t.Errorf("resume answered %s, and %q takes writes", answer.ReasonCode, m.world.accepts())
+		t.Errorf("resume answered %s, and %q takes writes", answer.ReasonCode, m.world.acceptingStore())
 	}
 	m.finish()
 }
 
 // An undo that could not put the state file back is finished later. What was written there meanwhile stays.
 func TestALateCleanUpKeepsAnEditOfTheStateFile(t *testing.T) {
-	c := crossingNamed("files-rollback")
-	from := smallSituation(t, c)
+	c := scenarioNamed("files-rollback")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ syncdir project$`)
 	m.disk.execute(m.line(c.run...))
@@ -159,8 +159,8 @@ func TestALateCleanUpKeepsAnEditOfTheStateFile(t *testing.T) {
 
 // Beside a database that cannot leave, LoopX finds the journal only by a selector. No attempt may take that away.
 func TestTheSelectorStaysWhileADatabaseIsInTheWay(t *testing.T) {
-	c := crossingNamed("cutover")
-	from := smallSituation(t, c)
+	c := scenarioNamed("cutover")
+	from := prepareSmallScenario(t, c)
 	m := newFaultedMove(t, c, from)
 	m.disk.mode, m.disk.from = inFolder, effectNumber(t, traceOf(t, c, from), `^\d+ rename .*\.sqlite -> authority/`)+1
 	m.try()
@@ -177,8 +177,8 @@ func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
 	selector, migration := regexp.MustCompile(onSelector), regexp.MustCompile(`/mig-.*`)
 	for _, name := range []string{"cutover", "rollback", "files-cutover", "files-cutover-journal", "files-rollback", "files-freeze", "cutover-sqlite-file"} {
 		t.Run(name, func(t *testing.T) {
-			c := crossingNamed(name)
-			from := smallSituation(t, c)
+			c := scenarioNamed(name)
+			from := prepareSmallScenario(t, c)
 			trace := traceOf(t, c, from)
 			frozen := trace[effectNumber(t, trace, onSelector):]
 			if end := slices.IndexFunc(frozen, selector.MatchString); end >= 0 {
@@ -208,7 +208,7 @@ func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
 }
 
 // traceOf lists the effects of a crossing without a fault.
-func traceOf(t *testing.T, c crossing, from *site) []string {
+func traceOf(t *testing.T, c crashScenario, from *site) []string {
 	t.Helper()
 	m := newFaultedMove(t, c, from)
 	if answer := m.disk.execute(m.line(c.run...)); answer.Exit != 0 || len(m.disk.trace) == 0 {
@@ -217,13 +217,13 @@ func traceOf(t *testing.T, c crossing, from *site) []string {
 	return m.disk.trace
 }
 
-func smallSituation(t *testing.T, c crossing) *site {
+func prepareSmallScenario(t *testing.T, c crashScenario) *site {
 	t.Helper()
 	if c.files {
-		return situation(t, c)
+		return prepareScenario(t, c)
 	}
 	s := newSite(t, filepath.Join(t.TempDir(), "runtime"), nil)
-	layJournal(t, s.world.root, fixture.History(7, 4, 2, 20))
+	createJournalGoal(t, s.world.root, fixture.History(7, 4, 2, 20))
 	s.acknowledged = operations(t, s.world.journal())
 	return c.prepare(s)
 }
@@ -231,18 +231,18 @@ func smallSituation(t *testing.T, c crossing) *site {
 // faultedMove is one crossing on its own copy of a Goal.
 type faultedMove struct {
 	*site
-	crossing
+	crashScenario
 	disk    *brokenDisk
 	written bool
 }
 
-func newFaultedMove(t *testing.T, c crossing, from *site) *faultedMove {
+func newFaultedMove(t *testing.T, c crashScenario, from *site) *faultedMove {
 	t.Helper()
 	original := *from
 	original.t = t
 	s, drop := original.copy()
 	t.Cleanup(drop)
-	return &faultedMove{site: s, crossing: c, disk: &brokenDisk{t: t, world: s.world}}
+	return &faultedMove{site: s, crashScenario: c, disk: &brokenDisk{t: t, world: s.world}}
 }
 
 func (m *faultedMove) line(words ...string) []string {
@@ -254,8 +254,8 @@ func (m *faultedMove) line(words ...string) []string {
 }
 
 func (m *faultedMove) try() {
-	command, wasLive := m.crossing.run[0], m.world.writable() != ""
-	answer := m.disk.execute(m.line(m.crossing.run...))
+	command, wasLive := m.crashScenario.run[0], m.world.writable() != ""
+	answer := m.disk.execute(m.line(m.crashScenario.run...))
 	if m.disk.fault == (lastingFault{}) {
 		m.t.Fatal("the fault never began")
 	}
@@ -285,14 +285,14 @@ func (m *faultedMove) finish() {
 	if m.world.database != nil {
 		o.server = serverURL(m.world.database)
 	}
-	if deadEnd := o.leadsOut("status"); deadEnd != "" {
+	if deadEnd := o.followAdvice("status"); deadEnd != "" {
 		m.t.Fatalf("after the fault has ended: %s", deadEnd)
 	}
 	m.repeatMove()
 }
 
 // wholeMove returns the one command that does what the user of a crossing came for, and the store that it ends in.
-func (c crossing) wholeMove() (command []string, ends string) {
+func (c crashScenario) wholeMove() (command []string, ends string) {
 	if c.run[0] == "cutover" || c.run[0] == "rollback" {
 		return c.run, c.ends
 	}
@@ -338,7 +338,7 @@ func (m *faultedMove) requireWrites(command string, hadLocks bool) {
 		return
 	}
 	needed := m.neededForWrites()
-	if command == "abort" && m.crossing.run[0] == "promote" && m.undo == "sqlite" { // its fence is lifted by a write in its own folder
+	if command == "abort" && m.crashScenario.run[0] == "promote" && m.undo == "sqlite" { // its fence is lifted by a write in its own folder
 		needed = append(needed, effectOn("commit", m.world.sqlite()))
 	}
 	if !hadLocks {
@@ -360,7 +360,7 @@ func (m *faultedMove) commit(kind string) {
 		m.world.addTodo(id)
 		return
 	}
-	store := m.world.opened(kind)
+	store := m.world.openStore(kind)
 	defer store.Close()
 	head, err := store.Load(m.t.Context())
 	if err == nil && m.world.files {

@@ -19,12 +19,12 @@ func (e *env) leaveCommand() *cli.Command {
 		Name: "leave", Usage: "remove a joined Goal and its token from this host",
 		Description: "It also works when the service is gone. The state file and the run history\n" +
 			"stay, and the Goal goes on at the serving host.",
-		Flags: executeFlags(), Action: e.changing(e.leave),
+		Flags: executeFlags(), Action: e.newChangingAction(e.leave),
 	}
 }
 
 func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	flow, err := e.findLeaving(g, r)
+	flow, err := e.findGoalToLeave(g, r)
 	if err != nil {
 		return nil, err
 	}
@@ -36,17 +36,17 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	return a, err
 }
 
-// findLeaving also finds a Goal that no registry lists any more, because the same command has
+// findGoalToLeave also finds a Goal that no registry lists any more, because the same command has
 // removed it. What the flags select now may then be another Goal, or none.
-func (e *env) findLeaving(g globals, r cutover.Request) (*cutover.Flow, error) {
+func (e *env) findGoalToLeave(g globals, r cutover.Request) (*cutover.Flow, error) {
 	at := func(place authority.Place) *cutover.Flow {
-		return e.equip(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
+		return e.configureGoal(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
 	}
 	root := e.defaultRoot(g)
 	if place, found := sharing.FindEarlierLeave(root, g.GoalID, r); found {
 		return at(place), nil
 	}
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if place, invalid := authority.NewPlace(root, g.GoalID); err != nil && invalid == nil && gateway.Joined(place) {
 		return at(place), nil
 	}

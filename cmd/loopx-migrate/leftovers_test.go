@@ -90,13 +90,13 @@ func archive(t *testing.T, name string) *txtar.Archive {
 
 // layOut puts a leftover into a folder of its own, as old as its dead process's locks have to
 // be before another one takes them.
-func (l leftover) layOut(t *testing.T) world {
+func (l leftover) layOut(t *testing.T) observer {
 	t.Helper()
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := world{t: t, root: root}
+	w := observer{t: t, root: root}
 	for _, file := range l.files {
 		path := filepath.Join(root, strings.TrimSuffix(file.Name, uncutMark))
 		if strings.HasSuffix(file.Name, "/") {
@@ -124,7 +124,7 @@ func (l leftover) layOut(t *testing.T) world {
 }
 
 // age lets every file be as old as that.
-func (w world) age(by time.Duration) {
+func (w observer) age(by time.Duration) {
 	w.t.Helper()
 	then := time.Now().Add(-by)
 	err := filepath.WalkDir(w.root, func(path string, _ os.DirEntry, err error) error {
@@ -223,7 +223,7 @@ func TestLeftovers_Slow(t *testing.T) {
 				if first == "status" {
 					o.agrees(o.line("inspect"))
 				}
-				if end := o.leadsOut(first); end != "" {
+				if end := o.followAdvice(first); end != "" {
 					t.Errorf("a dead end: %s", end)
 				}
 			})

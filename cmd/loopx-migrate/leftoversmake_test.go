@@ -133,14 +133,14 @@ type maker struct {
 func (m maker) make(w wanted) *txtar.Archive {
 	m.t.Helper()
 	all := append(slices.Clone(crossings), between...)
-	c := all[slices.IndexFunc(all, func(c crossing) bool { return c.name == w.command })]
+	c := all[slices.IndexFunc(all, func(c crashScenario) bool { return c.name == w.command })]
 	s := m.stand(c)
 	if w.after == notBegun {
 		return m.read(s, w.command+", not begun", w.why)
 	}
 	trace := filepath.Join(m.t.TempDir(), "trace")
 	traced := []string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + m.root}
-	if r := s.exec(traced, s.line(c.run...)); r.Exit != 0 {
+	if r := s.exec(traced, s.previewCommand(c.run...)); r.Exit != 0 {
 		m.t.Fatalf("%s: exit %d %s", w.command, r.Exit, r.Sentence)
 	}
 	heading := w.command + ", left to end"
@@ -148,7 +148,7 @@ func (m maker) make(w wanted) *txtar.Archive {
 		number, effect := w.effect(m.t, trace)
 		heading = w.command + ", killed right after: " + effect
 		s = m.stand(c)
-		if r := s.exec([]string{fmt.Sprintf("LM_FAULT=kill:%d", number+1)}, s.line(c.run...)); !r.killed {
+		if r := s.exec([]string{fmt.Sprintf("LM_FAULT=kill:%d", number+1)}, s.previewCommand(c.run...)); !r.killed {
 			m.t.Fatalf("%s was not killed: exit %d %s", w.command, r.Exit, r.Sentence)
 		}
 	}
@@ -177,7 +177,7 @@ func (w wanted) effect(t *testing.T, trace string) (number int, name string) {
 }
 
 // stand lays the Goal out where a command begins.
-func (m maker) stand(c crossing) *site {
+func (m maker) stand(c crashScenario) *site {
 	m.t.Helper()
 	key := fmt.Sprint(c.files, c.setup, c.grow, c.run[0] == "rollback")
 	aside := filepath.Join(filepath.Dir(m.root), "aside", fixture.SHA256([]byte(key)))
@@ -202,20 +202,20 @@ func (m maker) stand(c crossing) *site {
 
 // begun leads a fresh Goal to where a command begins. What the way there has in common with
 // that of another command is walked once, so that both hold the same stores.
-func (m maker) begun(c crossing) *site {
+func (m maker) begun(c crashScenario) *site {
 	m.t.Helper()
 	if n := len(c.setup); n > 0 {
-		s := m.stand(crossing{files: c.files, setup: c.setup[:n-1], run: []string{""}})
+		s := m.stand(crashScenario{files: c.files, setup: c.setup[:n-1], run: []string{""}})
 		s.do(c.setup[n-1]...)
-		return crossing{files: c.files, run: c.run, undo: c.undo, grow: c.grow}.prepare(s)
+		return crashScenario{files: c.files, run: c.run, undo: c.undo, grow: c.grow}.prepare(s)
 	}
-	s := &site{t: m.t, world: world{t: m.t, root: m.root}, program: m.program}
+	s := &site{t: m.t, world: observer{t: m.t, root: m.root}, program: m.program}
 	if c.files {
 		s.world.files = true
-		layFiles(s)
+		createMarkdownFiles(s)
 		return s
 	}
-	layJournal(m.t, m.root, fixture.History(7, 6, 2, 20))
+	createJournalGoal(m.t, m.root, fixture.History(7, 6, 2, 20))
 	s.acknowledged = operations(m.t, s.world.journal())
 	return s
 }

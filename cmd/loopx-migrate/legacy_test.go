@@ -27,7 +27,7 @@ func legacyGoal(t *testing.T) (g []string, state string) {
 		}
 		writeFile(t, path, bytes.Replace(text, []byte(change[0]), []byte(change[1]), 1))
 	}
-	return flags(dir, "demo-small"), state
+	return goalFlags(dir, "demo-small"), state
 }
 
 // The legacy files through the command line, there and back: the writer that must fail is
@@ -38,44 +38,44 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := ask(t, 3, with(g, "inspect")...)
+	seen := runJSON(t, 3, withArgs(g, "inspect")...)
 	if seen.ReasonCode != "loopx_0_5_1_seen" || len(seen.Facts.Holds) != 1 {
 		t.Errorf("inspect: %s %+v", seen.ReasonCode, seen.Facts.Holds)
 	}
-	printed := run(t, with(g, "inspect", "--output", "json")...).stdout
+	printed := run(t, withArgs(g, "inspect", "--output", "json")...).stdout
 	if strings.Contains(printed, "Implement the parser") || !strings.Contains(printed, `"todo_fce99541009e"`) {
 		t.Errorf("inspect prints\n%s", printed)
 	}
 	owned := []string{"--owner", "ops", "--reason", "upgraded"}
-	if got := ask(t, 3, with(g, append([]string{"freeze", "--to", "sqlite:", "--accept", "loopx_0_5_1_seen:demo-small"}, owned...)...)...); got.ReasonCode != "writers_not_stopped" {
+	if got := runJSON(t, 3, withArgs(g, append([]string{"freeze", "--to", "sqlite:", "--accept", "loopx_0_5_1_seen:demo-small"}, owned...)...)...); got.ReasonCode != "writers_not_stopped" {
 		t.Errorf("without the attestation: %s", got.ReasonCode)
 	}
-	execute(t, 0, with(g, append([]string{"freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small"}, owned...)...)...)
+	previewAndExecute(t, 0, withArgs(g, append([]string{"freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small"}, owned...)...)...)
 	for _, command := range []string{"import", "compare", "promote", "project"} {
-		execute(t, 0, with(g, command)...)
+		previewAndExecute(t, 0, withArgs(g, command)...)
 	}
-	ask(t, 0, with(g, "project")...)
-	if got := ask(t, 0, with(g, "status")...); got.Status != "promoted" {
+	runJSON(t, 0, withArgs(g, "project")...)
+	if got := runJSON(t, 0, withArgs(g, "status")...); got.Status != "promoted" {
 		t.Errorf("status %s", got.Status)
 	}
-	ask(t, 0, with(g, "manifest", "verify")...)
-	ask(t, 0, ask(t, 0, with(g, "inspect")...).Next.Argv[2:]...) // the way back, with what it asks to be accepted
-	back := execute(t, 0, with(g, append([]string{"rollback", "--accept", "legacy_read_only_in_loopx_2_1:demo-small"}, owned...)...)...)
+	runJSON(t, 0, withArgs(g, "manifest", "verify")...)
+	runJSON(t, 0, runJSON(t, 0, withArgs(g, "inspect")...).Next.Argv[2:]...) // the way back, with what it asks to be accepted
+	back := previewAndExecute(t, 0, withArgs(g, append([]string{"rollback", "--accept", "legacy_read_only_in_loopx_2_1:demo-small"}, owned...)...)...)
 	if back.Status != "done" {
 		t.Errorf("rollback %s", back.Status)
 	}
-	if got := ask(t, 3, with(g, "inspect")...); got.ReasonCode != "loopx_0_5_1_seen" || len(got.Facts.Holds) != 1 {
+	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "loopx_0_5_1_seen" || len(got.Facts.Holds) != 1 {
 		t.Errorf("after the way back: %+v", got.Facts.Holds)
 	}
-	if next := ask(t, 3, with(g, "compare")...).Next.Argv; next[len(next)-1] != "status" {
+	if next := runJSON(t, 3, withArgs(g, "compare")...).Next.Argv; next[len(next)-1] != "status" {
 		t.Errorf("a needless compare advises %q", next)
 	}
-	for name, next := range map[string][]string{"status": ask(t, 0, with(g, "status")...).Next.Argv[2:], "rollback": back.Next.Argv[2:]} {
-		if got := ask(t, 3, next...); got.ReasonCode != "loopx_0_5_1_seen" {
+	for name, next := range map[string][]string{"status": runJSON(t, 0, withArgs(g, "status")...).Next.Argv[2:], "rollback": back.Next.Argv[2:]} {
+		if got := runJSON(t, 3, next...); got.ReasonCode != "loopx_0_5_1_seen" {
 			t.Errorf("what %s says to run next is held by %s", name, got.ReasonCode)
 		}
 		accepted := append(append(next, "--accept", "loopx_0_5_1_seen:demo-small"), owned...)
-		if got := ask(t, 0, accepted...); got.Status != answer.Preview {
+		if got := runJSON(t, 0, accepted...); got.Status != answer.Preview {
 			t.Errorf("what %s says to run next, with the hold accepted: %s", name, got.Status)
 		}
 	}
@@ -101,7 +101,7 @@ func TestHoldsOfManyTodos_Slow(t *testing.T) {
 	at := bytes.Index(text, []byte("\n- [ ] [P0] Implement the parser"))
 	writeFile(t, state, slices.Concat(text[:at], []byte(long.String()), text[at:]))
 
-	command := with(g, "cutover", "--to", "sqlite:", "--writers-stopped")
+	command := withArgs(g, "cutover", "--to", "sqlite:", "--writers-stopped")
 	shown := run(t, command...)
 	if lines := strings.Count(shown.stdout+shown.stderr, "\n"); shown.exit != 3 || lines > 40 || strings.Count(shown.stderr, "--accept metadata_key_unknown ") != 1 {
 		t.Errorf("exit %d, %d lines\n%s%s", shown.exit, lines, shown.stdout, shown.stderr)
@@ -109,8 +109,8 @@ func TestHoldsOfManyTodos_Slow(t *testing.T) {
 	if listed := strings.Count(run(t, append(command, "--details")...).stdout, "\nmetadata_key_unknown "); listed != todos {
 		t.Errorf("--details lists %d Todos", listed)
 	}
-	execute(t, 0, ask(t, 3, command...).Next.Argv[2:]...)
-	record := run(t, with(g, "manifest", "show", "--output", "json")...).stdout
+	previewAndExecute(t, 0, runJSON(t, 3, command...).Next.Argv[2:]...)
+	record := run(t, withArgs(g, "manifest", "show", "--output", "json")...).stdout
 	if accepted := strings.Count(record, `"metadata_key_unknown"`); accepted != todos {
 		t.Errorf("%d acceptances are on record", accepted)
 	}

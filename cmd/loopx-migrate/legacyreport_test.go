@@ -28,26 +28,26 @@ func TestReportOfLegacyFiles_Slow(t *testing.T) {
 				t.Fatal(err)
 			}
 			writeFile(t, lease, bytes.Replace(text, []byte("small-run-1"), []byte("run one of alice"), 1))
-			execute(t, 0, with(g, "freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small", "--owner", "ops", "--reason", c.reason)...)
+			previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small", "--owner", "ops", "--reason", c.reason)...)
 			report := func() {
 				t.Helper()
 				dir := filepath.Join(t.TempDir(), "bundle")
-				if got := ask(t, c.exit, with(g, "report", "--to", dir)...); got.ReasonCode != c.code {
+				if got := runJSON(t, c.exit, withArgs(g, "report", "--to", dir)...); got.ReasonCode != c.code {
 					t.Errorf("report: %q, want %q", got.ReasonCode, c.code)
 				}
 				if c.exit == 0 {
-					ask(t, 0, "evidence", "verify", dir)
+					runJSON(t, 0, "evidence", "verify", dir)
 				} else if _, err := os.Stat(dir); err == nil {
 					t.Error("something was written")
 				}
 			}
 			report()
-			execute(t, 0, with(g, "abort")...)
+			previewAndExecute(t, 0, withArgs(g, "abort")...)
 			report()
 			if err := os.WriteFile(state, nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if got := ask(t, 3, with(g, "report", "--to", filepath.Join(t.TempDir(), "bundle"))...); got.ReasonCode != "privacy_scan_incomplete" {
+			if got := runJSON(t, 3, withArgs(g, "report", "--to", filepath.Join(t.TempDir(), "bundle"))...); got.ReasonCode != "privacy_scan_incomplete" {
 				t.Errorf("without its files: %q", got.ReasonCode)
 			}
 		})
@@ -57,11 +57,11 @@ func TestReportOfLegacyFiles_Slow(t *testing.T) {
 // A state file that cannot be read behind the fence is no proof either.
 func TestReportOfUnreadableFiles(t *testing.T) {
 	g, state := legacyGoal(t)
-	execute(t, 0, with(g, "freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small", "--owner", "ops", "--reason", "upgraded")...)
+	previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small", "--owner", "ops", "--reason", "upgraded")...)
 	if err := errors.Join(os.Remove(state), os.Mkdir(state, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if got := ask(t, 7, with(g, "report", "--to", filepath.Join(t.TempDir(), "bundle"))...); got.ReasonCode != "privacy_scan_incomplete" {
+	if got := runJSON(t, 7, withArgs(g, "report", "--to", filepath.Join(t.TempDir(), "bundle"))...); got.ReasonCode != "privacy_scan_incomplete" {
 		t.Errorf("report: %q", got.ReasonCode)
 	}
 }

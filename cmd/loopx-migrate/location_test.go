@@ -80,8 +80,8 @@ func (s *workspace) run(args ...string) (output string, exit int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// says demands an exit status and phrases on the terminal, however they are wrapped.
-func (s *workspace) says(exit int, command string, phrases ...string) {
+// expectOutput demands an exit status and phrases on the terminal, however they are wrapped.
+func (s *workspace) expectOutput(exit int, command string, phrases ...string) {
 	s.t.Helper()
 	out, got := s.run(strings.Fields(command)...)
 	joined := func(text string) string { return strings.Join(strings.Fields(text), "") }
@@ -96,7 +96,7 @@ func (s *workspace) follow(command string, holds ...string) {
 	args := strings.Fields("--output=json " + command)
 	for tries := 1; ; tries++ {
 		out, _ := s.run(args...)
-		var o object
+		var o jsonResult
 		s.must(json.Unmarshal([]byte(out), &o))
 		holds = slices.DeleteFunc(holds, func(code string) bool {
 			return slices.ContainsFunc(o.Facts.Holds, func(h hold.Hold) bool { return h.Code == code })
@@ -123,19 +123,19 @@ func TestLocationOneIDInTwoProjects(t *testing.T) {
 	s.cwd = "garden"
 	garden := fixture.TreeHash(t, s.path("garden"))
 	for _, command := range []string{"inspect", moveFiles} {
-		s.says(3, command, "goal_id_shared", s.path("garden/.codex"), s.path("bakery/.codex"), "another id")
+		s.expectOutput(3, command, "goal_id_shared", s.path("garden/.codex"), s.path("bakery/.codex"), "another id")
 	}
-	s.says(2, moveFiles+" --accept goal_id_shared --owner ops --reason test", "hold_accepted_by_record")
+	s.expectOutput(2, moveFiles+" --accept goal_id_shared --owner ops --reason test", "hold_accepted_by_record")
 	s.must(os.Rename(s.path("bakery"), s.path("gone")))
-	s.says(0, moveFiles)
+	s.expectOutput(0, moveFiles)
 	s.must(os.Rename(s.path("gone"), s.path("bakery")))
 	s.cwd = "bakery"
 	s.follow(moveFiles)
 	s.cwd = "garden"
-	s.says(6, "status", "another project's state file")
+	s.expectOutput(6, "status", "another project's state file")
 	s.must(os.Rename(s.path("bakery"), s.path("gone"))) // garden is still not its new name
-	s.says(3, "rollback", "two_state_files")
-	s.says(3, "project", "two_state_files")
+	s.expectOutput(3, "rollback", "two_state_files")
+	s.expectOutput(3, "project", "two_state_files")
 	fixture.Unchanged(t, s.path("garden"), garden)
 }
 
@@ -151,13 +151,13 @@ func TestLocationRenamedProjectInEachPhase_Slow(t *testing.T) {
 				old := s.cwd
 				s.cwd = "shop-" + step
 				s.must(os.Rename(s.path(old), s.path(s.cwd)))
-				s.says(3, step, "state_folder_missing")
+				s.expectOutput(3, step, "state_folder_missing")
 				s.edit(s.cwd+"/.loopx/registry.json", s.path(old), s.path(s.cwd))
-				s.says(3, "--runtime-root ../runtime "+step, "state_folder_missing", "--registry")
+				s.expectOutput(3, "--runtime-root ../runtime "+step, "state_folder_missing", "--registry")
 				s.follow(step)
 				s.absent(old)
 			}
-			s.says(0, "status")
+			s.expectOutput(0, "status")
 			if after := s.read(s.cwd + bakeryState); after != before {
 				t.Errorf("the state file is now\n%s", after)
 			}
@@ -171,7 +171,7 @@ func TestLocationCopiedProjectIsRefused(t *testing.T) {
 	s.cwd = "shop"
 	s.must(os.CopyFS(s.path("shop"), os.DirFS(s.path("project"))))
 	s.edit("shop/.loopx/registry.json", s.path("project"), s.path("shop"))
-	s.says(3, "rollback", "two_state_files", s.path("project"+bakeryState), s.path("shop"+bakeryState))
+	s.expectOutput(3, "rollback", "two_state_files", s.path("project"+bakeryState), s.path("shop"+bakeryState))
 }
 
 func TestLocationRelativeRootThroughALink(t *testing.T) {
@@ -180,8 +180,8 @@ func TestLocationRelativeRootThroughALink(t *testing.T) {
 	s.must(errors.Join(os.Mkdir(s.path("project/.local"), 0o700), os.MkdirAll(s.path("worktree/.local"), 0o700),
 		os.Symlink("../project/.loopx", s.path("worktree/.loopx"))))
 	s.follow(moveFiles)
-	s.says(0, "--output=json status --registry ../project/flat.json", `"state": "promoted"`)
-	s.says(0, "--output=json status --runtime-root ../project/.local", `"state": "promoted"`)
+	s.expectOutput(0, "--output=json status --registry ../project/flat.json", `"state": "promoted"`)
+	s.expectOutput(0, "--output=json status --runtime-root ../project/.local", `"state": "promoted"`)
 	s.must(os.Remove(s.path("worktree/.local"))) // still empty
 }
 
@@ -195,8 +195,8 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 	s.must(err)
 	t.Cleanup(func() { s.must(os.RemoveAll(other)) })
 	s.must(os.Symlink(other, s.path("runtime/authority")))
-	s.says(3, moveFiles, "different_file_systems", "authority/sqlite-v0", "authority-transition/loopx-migrate")
-	s.says(3, "freeze"+leaveFiles, "different_file_systems")
+	s.expectOutput(3, moveFiles, "different_file_systems", "authority/sqlite-v0", "authority-transition/loopx-migrate")
+	s.expectOutput(3, "freeze"+leaveFiles, "different_file_systems")
 
 	own := s.path("runtime/authority-transition/loopx-migrate") // the remedy that the hold names
 	s.must(errors.Join(os.Mkdir(other+"/own", 0o700), os.MkdirAll(filepath.Dir(own), 0o700), os.Symlink(other+"/own", own)))
@@ -204,8 +204,8 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 
 	databases := other + "/sqlite-v0"
 	s.must(errors.Join(os.CopyFS(s.path("db"), os.DirFS(databases)), os.Rename(databases, other+"/aside"), os.Symlink(s.path("db"), databases)))
-	s.says(0, "status", "Rollback is blocked")
-	s.says(3, "rollback", "different_file_systems")
+	s.expectOutput(0, "status", "Rollback is blocked")
+	s.expectOutput(3, "rollback", "different_file_systems")
 	s.must(errors.Join(os.Remove(databases), os.Rename(other+"/aside", databases)))
 	s.follow("rollback")
 }
@@ -214,7 +214,7 @@ func TestLocationTodoTypedByHand(t *testing.T) {
 	s := newWorkspace(t, "85-one-todo-typed-by-hand")
 	before := s.read("project" + bakeryState)
 	s.follow(moveFiles)
-	s.says(0, "status")
+	s.expectOutput(0, "status")
 	s.follow("project")
 	if shown := s.read("project" + bakeryState); strings.Count(shown, "todo_id=") != 4 || !strings.Contains(shown, "todo_id=todo_75198af37e0e") {
 		t.Errorf("the store shows\n%s", shown)
@@ -228,33 +228,33 @@ func TestLocationTodoTypedByHand(t *testing.T) {
 func TestLocationCloneOfAGoalInAStore(t *testing.T) {
 	s := newWorkspace(t, "86-clone-of-a-goal-that-has-a-store")
 	_, revision, _ := strings.Cut(s.read("project"+bakeryState), "provider_revision=")
-	s.says(3, "inspect", "state_file_shows_store", strings.Fields(revision)[0])
+	s.expectOutput(3, "inspect", "state_file_shows_store", strings.Fields(revision)[0])
 	s.follow("cutover --to sqlite: --writers-stopped", "state_file_shows_store")
-	s.says(0, "--output=json manifest show", "state_file_shows_store")
-	s.says(0, "status")
+	s.expectOutput(0, "--output=json manifest show", "state_file_shows_store")
+	s.expectOutput(0, "status")
 }
 
 func TestLocationConfigAsTyped(t *testing.T) {
 	s := newWorkspace(t, "87-config-as-people-type-it")
 	s.cwd = "."
-	s.says(0, "--registry=~/project/.loopx/registry.json status", "bakery")
-	s.says(3, "--registry broken.json status", s.path("broken.json"), ": line ")
+	s.expectOutput(0, "--registry=~/project/.loopx/registry.json status", "bakery")
+	s.expectOutput(3, "--registry broken.json status", s.path("broken.json"), ": line ")
 	for _, form := range []string{"tilde", "quotes", "comment", "bom"} {
 		s.env = []string{"XDG_CONFIG_HOME=" + s.path(form)}
-		s.says(0, "status", "bakery")
+		s.expectOutput(0, "status", "bakery")
 	}
 	s.edit("bom/loopx-migrate/config", "project", "typo")
-	s.says(3, "status", s.path("typo/.loopx/registry.json"), s.path("bom/loopx-migrate/config"))
+	s.expectOutput(3, "status", s.path("typo/.loopx/registry.json"), s.path("bom/loopx-migrate/config"))
 	s.edit("bom/loopx-migrate/config", "= ", `= "`)
-	s.says(2, "status", "line 1", "closing quote")
+	s.expectOutput(2, "status", "line 1", "closing quote")
 }
 
 func TestLocationRuntimeRootNotThereYet(t *testing.T) {
 	s := newWorkspace(t, "89-runtime-root-not-there-yet")
 	s.must(os.Remove(s.path("runtime")))
-	s.says(3, moveFiles, "mkdir -p '"+s.path("runtime"))
-	s.says(3, moveFiles+" --registry .loopx/none.json", "mkdir -p '"+s.path(".loopx"))
-	s.says(3, moveFiles+" --registry .loopx/windows.json", "Windows paths", "common_runtime_root, repo, state_file")
+	s.expectOutput(3, moveFiles, "mkdir -p '"+s.path("runtime"))
+	s.expectOutput(3, moveFiles+" --registry .loopx/none.json", "mkdir -p '"+s.path(".loopx"))
+	s.expectOutput(3, moveFiles+" --registry .loopx/windows.json", "Windows paths", "common_runtime_root, repo, state_file")
 	s.must(os.Mkdir(s.path(".loopx"), 0o700))
 	s.follow(moveFiles + " --registry .loopx/none.json")
 }
@@ -270,7 +270,7 @@ func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
 	s.follow(moveFiles)
 	s.follow("project")
 	s.edit(state, "\n", "\r\n")
-	s.says(0, "status")
+	s.expectOutput(0, "status")
 	s.follow("rollback")
 	info, err := os.Stat(s.path(state))
 	s.must(err)
@@ -289,11 +289,11 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 	s.must(errors.Join(os.Mkdir(s.path("closed"), 0), os.Chmod(s.path("open/.config/loopx-migrate/config"), 0)))
 	for _, home := range []string{s.path("closed"), os.DevNull} {
 		s.env = []string{"HOME=" + home}
-		s.says(0, "version")
-		s.says(0, "status --registry .loopx/registry.json")
+		s.expectOutput(0, "version")
+		s.expectOutput(0, "status --registry .loopx/registry.json")
 	}
 	s.env = []string{"HOME=" + s.path("open")}
-	s.says(2, "status", "LOOPX_MIGRATE_CONFIG=off")
+	s.expectOutput(2, "status", "LOOPX_MIGRATE_CONFIG=off")
 }
 
 func TestLocationLitterChangesNothing_Slow(t *testing.T) {
@@ -313,17 +313,17 @@ func TestLocationLitterChangesNothing_Slow(t *testing.T) {
 			}
 			return nil
 		}))
-		s.says(0, "--output=json --runtime-root ../runtime grants") // there is still only one Goal
+		s.expectOutput(0, "--output=json --runtime-root ../runtime grants") // there is still only one Goal
 		s.follow(step)
 	}
-	s.says(0, "status")
+	s.expectOutput(0, "status")
 }
 
 func TestLocationAmbiguousEntryHidesNoOtherGoal(t *testing.T) {
 	s := newWorkspace(t, plainBakery)
 	s.edit("project/.loopx/registry.json", `"goals": [`, `"goals": [{"id": "twin", "repo": "/a", "state_file": "s"}, {"id": "twin", "repo": "/b", "state_file": "s"},`)
-	s.says(3, "--goal-id twin status", "registry_ambiguous", "/a/s", "/b/s")
-	s.says(6, "--output=json goals", "registry_ambiguous", "bakery")
+	s.expectOutput(3, "--goal-id twin status", "registry_ambiguous", "/a/s", "/b/s")
+	s.expectOutput(6, "--output=json goals", "registry_ambiguous", "bakery")
 }
 
 func TestWorkOutsideTheAuthority(t *testing.T) {
@@ -332,25 +332,25 @@ func TestWorkOutsideTheAuthority(t *testing.T) {
 	work := func(s *workspace) {
 		s.write(lease, `{"schema_version": "task_lease_v0", "goal_id": "bakery", "todo_id": "todo_oven", "owner": "ana", "idempotency_key": "k",
 			"write_scopes": [], "version": 1, "status": "active", "expires_at": "2999-01-01T00:00:00Z"}`)
-		s.says(6, "status", "leased todo_oven")
+		s.expectOutput(6, "status", "leased todo_oven")
 		s.edit(lease, "active", "released")
 		s.edit(state, "todo_oven status=open", "todo_oven status=done evidence=by-old")
-		s.says(6, "--output=json status", "work_outside_authority", "changed todo_oven")
-		s.says(3, "cutover --to file:", "work_outside_authority")
+		s.expectOutput(6, "--output=json status", "work_outside_authority", "changed todo_oven")
+		s.expectOutput(3, "cutover --to file:", "work_outside_authority")
 	}
 	t.Run("kept", func(t *testing.T) {
 		s := newWorkspace(t, plainBakery)
 		s.follow(moveFiles)
 		work(s)
-		s.says(6, "status", "run rollback")
+		s.expectOutput(6, "status", "run rollback")
 		newer := s.read(state) + s.read(lease)
 		s.follow("rollback", "newer_files_kept")
-		s.says(0, "manifest verify")
+		s.expectOutput(0, "manifest verify")
 		if s.read(state)+s.read(lease) != newer {
 			t.Errorf("the files were changed:\n%s", s.read(state))
 		}
 		s.follow(moveFiles)
-		s.says(0, "status")
+		s.expectOutput(0, "status")
 	})
 	t.Run("replaced", func(t *testing.T) {
 		s := newWorkspace(t, plainBakery)
@@ -379,8 +379,8 @@ func TestFileLimits(t *testing.T) {
 			if s.write(c.file, c.text); c.text == "" {
 				s.must(os.Truncate(s.path(c.file), 8<<30))
 			}
-			s.says(3, "inspect", filepath.Base(c.file), "limit of "+c.limit)
-			s.says(3, moveFiles, "limit of "+c.limit)
+			s.expectOutput(3, "inspect", filepath.Base(c.file), "limit of "+c.limit)
+			s.expectOutput(3, moveFiles, "limit of "+c.limit)
 		})
 	}
 }

@@ -16,40 +16,40 @@ import (
 var giveUp = []string{"rollback", "--accept", "server_lost:t1", "--owner", "ana", "--reason", "the provider deleted it"}
 
 func (c *serverCase) wholeMove() []string {
-	return append(c.to("cutover", "t1"), "--max-stall", "1m", "--accept", "rehearsal_missing")
+	return append(c.moveArgs("cutover", "t1"), "--max-stall", "1m", "--accept", "rehearsal_missing")
 }
 
 // movedBehindProxy is a Goal of two commits that moved to a server and took two more, which this host has seen.
 // lose makes the server unreachable.
 func movedBehindProxy(t *testing.T) (c *serverCase, dir string, g []string, lose func()) {
 	t.Helper()
-	c, dir = onServer(t, "62-restored-database-incarnation", "pg-res")
+	c, dir = newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	proxy := pgtest.NewProxy(t, c.Cluster, nil)
 	c.port = proxy.Port()
 	g = c.flags(dir, "t1")
-	execute(t, 0, with(g, c.wholeMove()...)...)
+	previewAndExecute(t, 0, withArgs(g, c.wholeMove()...)...)
 	c.commitTo(t, "op-3")
 	c.commitTo(t, "op-4")
-	ask(t, 0, with(g, "status")...)
+	runJSON(t, 0, withArgs(g, "status")...)
 	return c, dir, g, func() { proxy.Close(); proxy.CutAll() }
 }
 
 func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	c, dir, g, lose := movedBehindProxy(t)
 	lose()
-	held := ask(t, 7, with(g, "rollback", "--yes")...)
+	held := runJSON(t, 7, withArgs(g, "rollback", "--yes")...)
 	if h := held.Facts.Holds; len(h) != 1 || h[0].Code != "server_lost" || !strings.Contains(h[0].Detail, "at least 2 commits lost") || !strings.Contains(h[0].Detail, "Other hosts") {
 		t.Fatalf("%s: %+v", held.Sentence, h)
 	}
 	if !strings.Contains(held.Sentence, "unreachable") || !strings.Contains(held.Next.Need, "reachable") {
 		t.Errorf("%q, and first %+v", held.Sentence, held.Next)
 	}
-	if text := run(t, with(g, "status")...).stdout; strings.Contains(text, "ends frozen") {
+	if text := run(t, withArgs(g, "status")...).stdout; strings.Contains(text, "ends frozen") {
 		t.Errorf("status: %s", text)
 	}
-	ask(t, 2, with(g, "rollback", "--accept", "server_lost", "--owner", "ana", "--reason", "gone")...)
-	ask(t, 2, with(g, "rollback", "--accept", "server_lost:t1")...)
-	if done := execute(t, 0, with(g, giveUp...)...); done.Facts.Result["authority"] != "file" || done.Facts.Result["commits_known_lost"] != "2" {
+	runJSON(t, 2, withArgs(g, "rollback", "--accept", "server_lost", "--owner", "ana", "--reason", "gone")...)
+	runJSON(t, 2, withArgs(g, "rollback", "--accept", "server_lost:t1")...)
+	if done := previewAndExecute(t, 0, withArgs(g, giveUp...)...); done.Facts.Result["authority"] != "file" || done.Facts.Result["commits_known_lost"] != "2" {
 		t.Errorf("%+v", done.Facts.Result)
 	}
 
@@ -63,32 +63,32 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 			defer conn.Close()
 		}
 	}()
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 	if calls.Load() != 0 {
 		t.Errorf("moves called the lost server %d times", calls.Load())
 	}
-	if text := run(t, with(g, "status")...); text.exit != 0 || !strings.Contains(text.stdout, "has not come back") {
+	if text := run(t, withArgs(g, "status")...); text.exit != 0 || !strings.Contains(text.stdout, "has not come back") {
 		t.Errorf("status: %d %s", text.exit, text.stdout)
 	}
 
 	c.port = 0
 	g = c.flags(dir, "t1")
 	c.commitTo(t, "op-5-of-another-host")
-	back := ask(t, 6, with(g, "status")...)
+	back := runJSON(t, 6, withArgs(g, "status")...)
 	if !strings.Contains(back.Sentence, "a second copy of the Goal is open") || commandIn(back.Next.Argv) != "adopt" {
 		t.Fatalf("%s, then %v", back.Sentence, back.Next)
 	}
-	execute(t, 0, back.Next.Argv[2:]...)
+	previewAndExecute(t, 0, back.Next.Argv[2:]...)
 	const in = "SELECT count(*)::text FROM loopx_control_plane."
 	if live, kept := c.Text(t, in+"authority_commits"), c.Text(t, in+"loopx_migrate_quarantine_commits"); live != "0" || kept != "5" ||
 		c.Text(t, in+"loopx_migrate_fences WHERE state = 'fenced'") != "1" {
 		t.Errorf("%s commits are in use and %s in quarantine, or the Goal is not fenced", live, kept)
 	}
-	if text := run(t, with(g, "status")...); text.exit != 0 || strings.Contains(text.stdout, "gave up") {
+	if text := run(t, withArgs(g, "status")...); text.exit != 0 || strings.Contains(text.stdout, "gave up") {
 		t.Errorf("status: %d %s", text.exit, text.stdout)
 	}
-	execute(t, 0, with(g, c.wholeMove()...)...)
+	previewAndExecute(t, 0, withArgs(g, c.wholeMove()...)...)
 }
 
 func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
@@ -96,12 +96,12 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 	refuses := func(what string, exit int, cause string, flags []string) {
 		t.Helper()
 		for _, command := range [][]string{{"rollback"}, giveUp, append([]string{"adopt"}, giveUp[1:]...)} {
-			if got := run(t, with(flags, append(command, "--yes")...)...); got.exit == 0 || command[0] == "rollback" && (got.exit != exit || !strings.Contains(got.stderr, cause)) {
+			if got := run(t, withArgs(flags, append(command, "--yes")...)...); got.exit == 0 || command[0] == "rollback" && (got.exit != exit || !strings.Contains(got.stderr, cause)) {
 				t.Fatalf("%s, %v: %d %s", what, command, got.exit, got.stderr)
 			}
 		}
 	}
-	ask(t, 2, with(g, giveUp...)...)
+	runJSON(t, 2, withArgs(g, giveUp...)...)
 
 	mistyped := *c
 	mistyped.Database = &pgtest.Database{Cluster: c.Cluster, Name: "mistyped"}
@@ -131,10 +131,10 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 	standby := other.Standby(t)
 	defer other.WaitForNobody(t)
 	giveUpAt := func(d *pgtest.Database) []string {
-		return with(append(flags(dir, c.goal), "--tenant=t1", "--postgres="+serverURL(d)), giveUp...)
+		return withArgs(append(goalFlags(dir, c.goal), "--tenant=t1", "--postgres="+serverURL(d)), giveUp...)
 	}
 	if got := run(t, append(giveUpAt(empty.On(standby)), "--yes")...); got.exit != 7 || !strings.Contains(got.stderr, "standby") {
 		t.Errorf("with a standby: %d %s%s", got.exit, got.stdout, got.stderr)
 	}
-	execute(t, 0, giveUpAt(empty)...)
+	previewAndExecute(t, 0, giveUpAt(empty)...)
 }

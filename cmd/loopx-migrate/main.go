@@ -14,10 +14,10 @@ import (
 )
 
 // main is the only place that exits, so that every deferred unlock runs.
-func main() { os.Exit(program()) }
+func main() { os.Exit(runProgram()) }
 
-// program runs the command line of this process.
-func program() int {
+// runProgram runs the command line of this process.
+func runProgram() int {
 	if trial.Serve(os.Args[1:], os.Stdout) {
 		return 0
 	}
@@ -29,5 +29,5 @@ func program() int {
 	if slices.Equal(os.Args[1:], coprocess.Args) {
 		return e.serveCommands(ctx, os.Stdin)
 	}
-	return e.runInTime(ctx, os.Args[1:])
+	return e.runWithHardTimeout(ctx, os.Args[1:])
 }

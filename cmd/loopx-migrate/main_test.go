@@ -217,7 +217,7 @@ func inScript(ts *testscript.TestScript, args []string) (exit int) {
 			environment = append(environment, name+"="+ts.Getenv(name))
 		}
 	}
-	return newEnv("loopx-migrate", nil, nil).inProcess(context.Background(), environment, args, ts.Stdout(), ts.Stderr())
+	return newEnv("loopx-migrate", nil, nil).runInProcess(context.Background(), environment, args, ts.Stdout(), ts.Stderr())
 }
 
 // needed is what a person is to do before the line below it works.
@@ -379,19 +379,19 @@ func normal() int {
 	return 0
 }
 
-// answered is what one run of the program answered.
-type answered struct {
+// processResult is what one run of the program answered.
+type processResult struct {
 	stdout, stderr string
 	exit           int
 }
 
 // run runs the program as a process of its own.
-func run(t *testing.T, args ...string) answered {
+func run(t *testing.T, args ...string) processResult {
 	t.Helper()
 	return runWith(t, nil, args...)
 }
 
-func runWith(t *testing.T, environment []string, args ...string) answered {
+func runWith(t *testing.T, environment []string, args ...string) processResult {
 	t.Helper()
 	cmd := exec.Command("loopx-migrate", allFilledIn(args)...)
 	cmd.Env = append(os.Environ(), environment...)
@@ -402,5 +402,5 @@ func runWith(t *testing.T, environment []string, args ...string) answered {
 	if err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
 	}
-	return answered{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	return processResult{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }

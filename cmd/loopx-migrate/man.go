@@ -10,7 +10,7 @@ import (
 
 // manCommand is for those who pack the program; people get the page with their installation.
 func (e *env) manCommand() *cli.Command {
-	return &cli.Command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.action(e.man)}
+	return &cli.Command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.newAction(e.man)}
 }
 
 func (e *env) man(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {

@@ -18,7 +18,7 @@ import (
 
 func (e *env) manifestCommand() *cli.Command {
 	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*answer.Answer, error)) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, Action: e.onGoal(run)}
+		return &cli.Command{Name: name, Usage: usage, Action: e.newReadOnlyAction(run)}
 	}
 	return &cli.Command{
 		Name: "manifest", Usage: "show, verify or export the manifest of a migration", ArgsUsage: "show|verify|export",
@@ -30,8 +30,8 @@ func (e *env) manifestCommand() *cli.Command {
 	}
 }
 
-// record loads the manifest of the Goal; one is needed.
-func record(flow *cutover.Flow) (*manifest.Manifest, error) {
+// loadManifest loads the manifest of the Goal; one is needed.
+func loadManifest(flow *cutover.Flow) (*manifest.Manifest, error) {
 	snap, err := flow.Folder.Load()
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func record(flow *cutover.Flow) (*manifest.Manifest, error) {
 }
 
 func (e *env) manifestShow(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	m, err := record(flow)
+	m, err := loadManifest(flow)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 	if slices.ContainsFunc(proof.Sides, func(s side.SideProof) bool {
 		return s.Side != "quarantine" && s.Problem != "" && !strings.HasPrefix(s.Problem, "it is gone")
 	}) {
-		suspect(flow.Goal())
+		markPossiblyDamaged(flow.Goal())
 	}
 	if problem != "" {
 		return a, hold.Refuse(hold.KindRefused, "manifest_not_proved", "%s", problem)
@@ -78,7 +78,7 @@ func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.A
 // manifestExport prints canonical JSON as the only thing on stdout, also without
 // --output json, so that it can be kept as a file.
 func (e *env) manifestExport(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
-	m, err := record(flow)
+	m, err := loadManifest(flow)
 	if err != nil {
 		return nil, err
 	}

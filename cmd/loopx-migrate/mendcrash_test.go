@@ -36,17 +36,17 @@ func TestMendsBrokenAtEveryEffect(t *testing.T) {
 			t.Parallel()
 			o, line := p.mended(t, from, m.command)
 			trace := filepath.Join(t.TempDir(), "trace")
-			if got := fault(t, []string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + o.world.root}, line[1:]...); got.exit != 0 {
+			if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + o.world.root}, line[1:]...); got.exit != 0 {
 				t.Fatalf("%v: exit %d %s%s", line, got.exit, got.stdout, got.stderr)
 			}
 			for i, name := range strings.Split(strings.TrimSpace(string(o.read(trace))), "\n") {
-				if testing.Short() && (!turns(name) || i%3 != 0) { // what turns nothing is left to the long run, too
+				if testing.Short() && (!changesStoredState(name) || i%3 != 0) { // what turns nothing is left to the long run, too
 					continue
 				}
 				o, line := p.mended(t, from, m.command)
-				fault(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line[1:]...)
+				runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line[1:]...)
 				(&site{t: t, world: o.world}).ageTornLocks()
-				if end := o.leadsOut("status"); end != "" {
+				if end := o.followAdvice("status"); end != "" {
 					t.Fatalf("killed before %q: %s", name, end)
 				}
 			}
@@ -59,11 +59,11 @@ func (p mishap) mended(t *testing.T, from leftover, command string) (*operator, 
 	t.Helper()
 	o := &operator{t: t, world: from.layOut(t), acknowledged: slices.Clone(from.acknowledged)}
 	p.done(o)
-	for _, way := range o.paste(o.line("status")).Ways {
+	for _, way := range o.runCommand(o.line("status")).Ways {
 		if commandIn(way.Argv) == command {
-			line := o.paste(way.Argv).Next.Argv
+			line := o.runCommand(way.Argv).Next.Argv
 			if !slices.Contains(line, "--execute") { // it accepts a hold
-				line = o.paste(line).Next.Argv
+				line = o.runCommand(line).Next.Argv
 			}
 			return o, line
 		}

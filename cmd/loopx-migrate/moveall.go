@@ -37,7 +37,7 @@ const (
 )
 
 func (r *goalRow) shownStatus() string {
-	if r.Status != goalBlocked || !askable(holdsOf(r.answer)) {
+	if r.Status != goalBlocked || !canResolveInteractively(holdsOf(r.answer)) {
 		return r.Status
 	}
 	if slices.ContainsFunc(holdsOf(r.answer), func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
@@ -50,14 +50,14 @@ func (r *goalRow) shownStatus() string {
 // what is left to do, so the same command continues after any interruption.
 type batch struct {
 	*dialog
-	request cutover.Request
-	words   []string // the command as it was typed
-	since   time.Time
-	rows    []*goalRow
-	last    *goalRow // the Goal whose error ended the batch
+	request   cutover.Request
+	words     []string // the command as it was typed
+	since     time.Time
+	rows      []*goalRow
+	stoppedAt *goalRow // the Goal whose error ended the batch
 
-	flows     func(row *goalRow) (*cutover.Flow, error)
-	shortened func(path string) string
+	openFlow    func(row *goalRow) (*cutover.Flow, error)
+	shortenPath func(path string) string
 }
 
 func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
@@ -65,8 +65,8 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	if err != nil {
 		return nil, err
 	}
-	b.rows, b.shortened = rows, e.shortened
-	b.flows = func(row *goalRow) (*cutover.Flow, error) { return e.flows(g, row.command.set)(row.Goal) }
+	b.rows, b.shortenPath = rows, e.shortenPath
+	b.openFlow = func(row *goalRow) (*cutover.Flow, error) { return e.flowOpener(g, row.command.set)(row.Goal) }
 	if err := b.previewAll(ctx); err != nil {
 		return nil, err
 	}
@@ -77,43 +77,43 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	a.Fact("goals", rows)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		a.Show(b.overview()...)
-		if len(b.having(goalReady)) > 0 || slices.ContainsFunc(b.having(goalBlocked), func(r *goalRow) bool { return askable(holdsOf(r.answer)) }) {
+		a.Show(b.overviewTables()...)
+		if len(b.rowsWithStatus(goalReady)) > 0 || slices.ContainsFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return canResolveInteractively(holdsOf(r.answer)) }) {
 			a.Next = append(withoutFlags(e.words, "confirm", "yes"), "--confirm")
 		}
 		return a, b.summarize(a)
 	}
-	if err := b.askAll(ctx); err != nil {
+	if err := b.showOverviewAndAsk(ctx); err != nil {
 		return &answer.Answer{Effect: b.effectIfRefused()}, err
 	}
-	ready, waiting := b.having(goalReady), b.waiting()
-	if err := b.agreeToAll(ctx, b.movable()); err != nil {
+	ready, waiting := b.rowsWithStatus(goalReady), b.rowsWaitingForLeases()
+	if err := b.confirmBatch(ctx, b.movableRows()); err != nil {
 		a.Effect = b.effectIfRefused()
 		return a, err
 	}
-	b.execute(ctx, ready)
+	b.executeMoves(ctx, ready)
 	for _, row := range waiting {
-		if b.last != nil {
+		if b.stoppedAt != nil {
 			break
 		}
-		switch row.record(goalBlocked, b.await(ctx, row.command)); {
+		switch row.recordResult(goalBlocked, b.previewAfterLeasesEnd(ctx, row.command)); {
 		case canExecute(row.answer):
-			b.execute(ctx, []*goalRow{row})
+			b.executeMoves(ctx, []*goalRow{row})
 		case ctx.Err() != nil:
-			b.last = row
+			b.stoppedAt = row
 		}
 	}
-	if moved := b.having(goalMoved); len(moved) > 0 {
-		a.Show(b.notes(moved))
+	if moved := b.rowsWithStatus(goalMoved); len(moved) > 0 {
+		a.Show(b.notesTable(moved))
 	}
 	return a, b.summarize(a)
 }
 
 func (b *batch) previewAll(ctx context.Context) error {
 	for _, row := range b.rows {
-		if b.include(ctx, row) {
+		if b.needsPreview(ctx, row) {
 			b.postponeWait(row.command)
-			b.preview(ctx, row)
+			b.previewRow(ctx, row)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -128,7 +128,7 @@ func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
 	if b.dialog, err = e.newDialog(c, g); err != nil {
 		return nil, err
 	}
-	if b.request, err = e.request(c); err != nil {
+	if b.request, err = e.parseRequest(c); err != nil {
 		return nil, err
 	}
 	for _, a := range b.request.Accept {
@@ -172,10 +172,10 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, usage("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
 }
 
-// include reports whether there is something to preview for a Goal. An interrupted move of the
+// needsPreview reports whether there is something to preview for a Goal. An interrupted move of the
 // requested kind is resumed.
-func (b *batch) include(ctx context.Context, row *goalRow) bool {
-	flow, err := b.flows(row)
+func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
+	flow, err := b.openFlow(row)
 	if err != nil {
 		return true // the preview reports it
 	}
@@ -193,7 +193,7 @@ func (b *batch) include(ctx context.Context, row *goalRow) bool {
 		row.Sentence = "migrated earlier"
 	case m != nil && m.Intent != nil:
 		if m.Intent.Command == b.request.Command && (back || m.Target.Kind == to.Kind && m.Target.Tenant == to.Tenant) {
-			row.command = row.command.with(cutover.CommandResume)
+			row.command = row.command.withWords(cutover.CommandResume)
 		}
 		return true
 	case !s.Position.Live():
@@ -212,44 +212,44 @@ func (b *batch) include(ctx context.Context, row *goalRow) bool {
 	return false
 }
 
-// preview plans a Goal's move. A typed flag is passed on only to a Goal whose holds call for it:
+// previewRow plans a Goal's move. A typed flag is passed on only to a Goal whose holds call for it:
 // --handoff-mode must not change a Goal that has chosen its mode.
-func (b *batch) preview(ctx context.Context, row *goalRow) {
+func (b *batch) previewRow(ctx context.Context, row *goalRow) {
 	preview := row.command.run(ctx)
-	for row.command.add(b.typedFor(holdsOf(preview))...) {
+	for row.command.addFlags(b.typedFlagsForHolds(holdsOf(preview))...) {
 		preview = row.command.run(ctx)
 	}
-	if row.record(goalBlocked, b.assume(ctx, row.command, preview)); canExecute(row.answer) {
+	if row.recordResult(goalBlocked, b.previewWithAssumedAnswers(ctx, row.command, preview)); canExecute(row.answer) {
 		row.Status = goalReady
 	}
 }
 
-// typedFor are the typed flags that clear some of these holds.
-func (b *batch) typedFor(holds []hold.Hold) (flags []string) {
+// typedFlagsForHolds are the typed flags that clear some of these holds.
+func (b *batch) typedFlagsForHolds(holds []hold.Hold) (flags []string) {
 	for _, h := range holds {
 		accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
 		switch {
 		case h.Code == hold.ModeUnsaid && b.request.HandoffMode != "":
 			flags = append(flags, "--handoff-mode="+b.request.HandoffMode)
 		case h.Code == hold.WritersRunning && b.request.WritersStopped, h.Acceptable && slices.ContainsFunc(b.request.Accept, accepts):
-			flags = append(flags, b.flagsFor(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})...)
+			flags = append(flags, b.acceptanceFlags(hold.Group{Code: h.Code, Holds: []hold.Hold{h}})...)
 		}
 	}
 	return flags
 }
 
-func (b *batch) having(status string) []*goalRow {
+func (b *batch) rowsWithStatus(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.Status != status })
 }
 
-func (b *batch) shownAs(status string) []*goalRow {
+func (b *batch) rowsShownAs(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.shownStatus() != status })
 }
 
-// takeSharedIdentity puts the identity that the journals have by now into a confirmed plan. All journals
+// updatePlanWithJournalIdentity puts the identity that the journals have by now into a confirmed plan. All journals
 // of a runtime root share one, which the first move creates. The execution checks the rest of the plan,
 // and reports whatever fails here.
-func (r *goalRow) takeSharedIdentity(ctx context.Context) {
+func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	plan, confirmed := planOf(r.answer), slices.Index(r.answer.Next, "--plan-digest")+1
 	home, err := r.command.set.Home(r.Goal)
 	if err != nil || plan.Command != cutover.CommandCutover || confirmed == 0 {
@@ -265,14 +265,14 @@ func (r *goalRow) takeSharedIdentity(ctx context.Context) {
 	}
 }
 
-// count says how many Goals have each status.
-func (b *batch) count(a *answer.Answer) {
+// addStatusCounts says how many Goals have each status.
+func (b *batch) addStatusCounts(a *answer.Answer) {
 	counts, parts := map[string]int{}, []string{}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
-		counts[status] = len(b.having(status))
+		counts[status] = len(b.rowsWithStatus(status))
 	}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalUnconfirmed, goalWaiting, goalBlocked, goalSkipped} {
-		if n := len(b.shownAs(status)); n > 0 {
+		if n := len(b.rowsShownAs(status)); n > 0 {
 			parts = append(parts, fmt.Sprint(n, " ", status))
 		}
 	}
@@ -286,69 +286,69 @@ func (b *batch) count(a *answer.Answer) {
 
 // summarize counts the Goals, and returns the error that the command ends with.
 func (b *batch) summarize(a *answer.Answer) error {
-	if b.count(a); b.last != nil {
-		return b.ended(a)
+	if b.addStatusCounts(a); b.stoppedAt != nil {
+		return b.stoppedBatchError(a)
 	}
-	return b.refuseTheRest(a)
+	return b.blockedGoalsError(a)
 }
 
-// refuseTheRest is the error for the Goals that did not move, or nil.
-func (b *batch) refuseTheRest(a *answer.Answer) error {
-	if blocked := b.shownAs(goalBlocked); len(blocked) > 0 {
+// blockedGoalsError is the error for the Goals that did not move, or nil.
+func (b *batch) blockedGoalsError(a *answer.Answer) error {
+	if blocked := b.rowsShownAs(goalBlocked); len(blocked) > 0 {
 		first := blocked[0]
 		cause := first.Sentence
-		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return askable([]hold.Hold{h}) }); len(holds) > 0 {
+		if holds := slices.DeleteFunc(holdsOf(first.answer), func(h hold.Hold) bool { return canResolveInteractively([]hold.Hold{h}) }); len(holds) > 0 {
 			cause = hold.ByKind(holds)[0].Means()
 		}
 		if a.Next == nil {
-			a.Next = first.alone(withoutFlags(first.command.words, "accept", "owner", "reason")...)
+			a.Next = first.commandForGoal(withoutFlags(first.command.words, "accept", "owner", "reason")...)
 		}
 		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
 	}
-	rest := b.having(goalBlocked)
+	rest := b.rowsWithStatus(goalBlocked)
 	if len(rest) == 0 {
 		return nil
 	}
 	if a.Next == nil {
-		a.Follow(b.answeredCommand(rest))
+		a.Follow(b.commandResolvingHolds(rest))
 	}
 	need := "an answer is needed for"
-	if len(b.shownAs(goalUnconfirmed)) == 0 {
+	if len(b.rowsShownAs(goalUnconfirmed)) == 0 {
 		need = "leases are still running in"
 	}
 	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s %s", need, screen.Count(len(rest), "Goal"))
 }
 
-// answeredCommand is the typed command with the flags that answer the holds of some Goals. --confirm asks instead.
-func (b *batch) answeredCommand(rows []*goalRow) (way answer.Way) {
+// commandResolvingHolds is the typed command with the flags that answer the holds of some Goals. --confirm asks instead.
+func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
 	command := subcommand{words: withoutFlags(b.words, "yes")} // a program that follows it only previews
 	for _, row := range rows {
 		for _, h := range holdsOf(row.answer) {
 			switch {
 			case b.prompt != nil:
 			case h.Code == hold.ModeUnsaid:
-				command.add("--handoff-mode=auto")
+				command.addFlags("--handoff-mode=auto")
 			case h.Code == hold.WritersRunning:
 				way.Need = "stop every writer of the Markdown files"
-				command.add("--writers-stopped")
+				command.addFlags("--writers-stopped")
 			case h.Acceptable:
-				command.add("--accept=" + h.Code)
+				command.addFlags("--accept=" + h.Code)
 			case b.wait == 0:
-				command.add("--wait=10m")
+				command.addFlags("--wait=10m")
 			}
 		}
 	}
 	if len(withoutFlags(command.words, "accept")) < len(command.words) && len(withoutFlags(command.words, "reason")) == len(command.words) {
-		command.add("--reason=" + answer.ReasonToFill)
+		command.addFlags("--reason=" + answer.ReasonToFill)
 	}
 	way.Argv = command.words
 	return way
 }
 
-// ended words the error of the Goal at which the batch stopped.
-func (b *batch) ended(a *answer.Answer) error {
-	row, refusal := b.last, *b.last.answer.Refusal
-	a.Goal, a.Next = row.Goal, row.alone("status")
+// stoppedBatchError words the error of the Goal at which the batch stopped.
+func (b *batch) stoppedBatchError(a *answer.Answer) error {
+	row, refusal := b.stoppedAt, *b.stoppedAt.answer.Refusal
+	a.Goal, a.Next = row.Goal, row.commandForGoal("status")
 	a.Fact("health", row.Facts["health"])
 	if refusal.Kind == hold.KindInterrupted && row.Facts["result"] == nil {
 		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.effect(), "it was not changed")
@@ -357,10 +357,10 @@ func (b *batch) ended(a *answer.Answer) error {
 	}
 	switch {
 	case row.Reason == "loopx_check_failed" && len(row.answer.Next) > 0:
-		a.Next = row.alone(row.answer.Next...)
+		a.Next = row.commandForGoal(row.answer.Next...)
 		a.Effect += " This Goal has moved. Find the cause before you move the rest."
-	case row.Status == goalMoved && len(b.having(goalReady)) == 0:
-		a.Next = row.alone(row.answer.Next...)
+	case row.Status == goalMoved && len(b.rowsWithStatus(goalReady)) == 0:
+		a.Next = row.commandForGoal(row.answer.Next...)
 	case row.Status == goalMoved:
 		a.Next = b.words
 		a.Effect += " Check " + row.Goal + " with status --check-loopx."

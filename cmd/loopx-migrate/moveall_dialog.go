@@ -29,17 +29,17 @@ func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer,
 	}
 	b.request.To.Tenant = cmp.Or(b.tenant, b.request.To.Tenant)
 	for _, row := range b.rows {
-		row.command.given = first.command.given
+		row.command.typedGlobals = first.command.typedGlobals
 	}
 	return nil, b.previewAll(ctx)
 }
 
-// askAll shows the table and asks its questions. Rows that the answers change are shown again.
-func (b *batch) askAll(ctx context.Context) error {
-	b.show(b.overview()...)
+// showOverviewAndAsk shows the table and asks its questions. Rows that the answers change are shown again.
+func (b *batch) showOverviewAndAsk(ctx context.Context) error {
+	b.printNewRows(b.overviewTables()...)
 	err := b.askHolds(ctx)
 	if err == nil {
-		b.show(b.overview()...)
+		b.printNewRows(b.overviewTables()...)
 	}
 	return err
 }
@@ -58,14 +58,14 @@ func (b *batch) askHolds(ctx context.Context) error {
 			return ctx.Err()
 		}
 		asked[group.Code] = true
-		b.say("For " + idsOf(rows) + ":")
-		yes, err := b.accept(ctx, rows[0].command, group)
+		b.printLine("For " + joinGoalIDs(rows) + ":")
+		yes, err := b.askToAcceptHolds(ctx, rows[0].command, group)
 		if err != nil {
 			return err
 		}
 		for _, row := range rows {
-			if yes && row.command.add(b.flagsFor(row.holds(group.Code))...) {
-				b.preview(ctx, row)
+			if yes && row.command.addFlags(b.acceptanceFlags(row.holdsWithCode(group.Code))...) {
+				b.previewRow(ctx, row)
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func (b *batch) askMode(ctx context.Context) error {
 	}
 	for _, row := range rows {
 		if mode := planOf(row.answer).Mode; mode == nil || !slices.Contains(row.command.words, "--handoff-mode="+mode.To) {
-			b.preview(ctx, row)
+			b.previewRow(ctx, row)
 		}
 	}
 	return nil
@@ -89,44 +89,46 @@ func (b *batch) askMode(ctx context.Context) error {
 
 // nextQuestion returns a kind of hold that was not asked about, and the Goals that an answer helps.
 func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
-	for _, row := range b.having(goalBlocked) {
+	for _, row := range b.rowsWithStatus(goalBlocked) {
 		holds := holdsOf(row.answer)
-		open := questions(holds)
-		if !askable(holds) || len(open) == 0 || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
+		open := acceptableHoldGroups(holds)
+		if !canResolveInteractively(holds) || len(open) == 0 || slices.ContainsFunc(holds, func(h hold.Hold) bool { return asked[h.Code] }) {
 			continue
 		}
 		group.Code = cmp.Or(group.Code, open[0].Code)
-		if own := row.holds(group.Code).Holds; len(own) > 0 {
+		if own := row.holdsWithCode(group.Code).Holds; len(own) > 0 {
 			group.Holds, rows = append(group.Holds, own...), append(rows, row)
 		}
 	}
 	return group, rows
 }
 
-func (r *goalRow) holds(code string) hold.Group {
+func (r *goalRow) holdsWithCode(code string) hold.Group {
 	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
 }
 
-// waiting are the Goals that only running leases block. They move after the others.
-func (b *batch) waiting() []*goalRow {
-	return slices.DeleteFunc(b.having(goalBlocked), func(r *goalRow) bool { return b.awaitable(r.answer) == nil })
+// rowsWaitingForLeases are the Goals that only running leases block. They move after the others.
+func (b *batch) rowsWaitingForLeases() []*goalRow {
+	return slices.DeleteFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return b.leasesToWaitFor(r.answer) == nil })
 }
 
-func (b *batch) movable() []*goalRow { return slices.Concat(b.having(goalReady), b.waiting()) }
+func (b *batch) movableRows() []*goalRow {
+	return slices.Concat(b.rowsWithStatus(goalReady), b.rowsWaitingForLeases())
+}
 
-// agreeToAll asks the last question for the Goals that will move.
-func (b *batch) agreeToAll(ctx context.Context, rows []*goalRow) error {
+// confirmBatch asks the last question for the Goals that will move.
+func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	var leases []hold.Hold
 	for _, row := range rows {
-		for _, h := range b.awaitable(row.answer) {
+		for _, h := range b.leasesToWaitFor(row.answer) {
 			h.Record += " of " + row.Goal
 			leases = append(leases, h)
 		}
 	}
-	return b.agreeToMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal")+" now?", leases, commandsOf(rows)...)
+	return b.confirmMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal")+" now?", leases, commandsOf(rows)...)
 }
 
 func commandsOf(rows []*goalRow) (commands []*subcommand) {
@@ -136,7 +138,7 @@ func commandsOf(rows []*goalRow) (commands []*subcommand) {
 	return commands
 }
 
-func idsOf(rows []*goalRow) string {
+func joinGoalIDs(rows []*goalRow) string {
 	var ids []string
 	for _, row := range rows {
 		ids = append(ids, row.Goal)
@@ -144,8 +146,8 @@ func idsOf(rows []*goalRow) string {
 	return strings.Join(ids, ", ")
 }
 
-// table has one row for each Goal.
-func (b *batch) table() screen.Table {
+// goalsTable has one row for each Goal.
+func (b *batch) goalsTable() screen.Table {
 	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
 	back := b.request.Command == cutover.CommandRollback
 	if back {
@@ -154,7 +156,7 @@ func (b *batch) table() screen.Table {
 	for _, row := range b.rows {
 		about, plan := "", "skip: "+row.Sentence
 		if row.Status != goalSkipped {
-			about, plan = wording.Data(planOf(row.answer)), b.plan(row)
+			about, plan = wording.Data(planOf(row.answer)), b.describePlan(row)
 		}
 		if !row.MigratedAt.IsZero() {
 			about = row.MigratedAt.Format(dateLayout)
@@ -164,7 +166,7 @@ func (b *batch) table() screen.Table {
 	return t
 }
 
-func (b *batch) plan(r *goalRow) string {
+func (b *batch) describePlan(r *goalRow) string {
 	p := planOf(r.answer)
 	text := "migrate"
 	switch {
@@ -188,22 +190,22 @@ func (b *batch) plan(r *goalRow) string {
 	return text
 }
 
-// overview is the preview of the batch.
-func (b *batch) overview() []screen.Table {
-	return []screen.Table{b.table(), b.obstacles(), b.notes(slices.Concat(b.having(goalReady), b.shownAs(goalWaiting), b.shownAs(goalUnconfirmed)))}
+// overviewTables is the preview of the batch.
+func (b *batch) overviewTables() []screen.Table {
+	return []screen.Table{b.goalsTable(), b.holdsTable(), b.notesTable(slices.Concat(b.rowsWithStatus(goalReady), b.rowsShownAs(goalWaiting), b.rowsShownAs(goalUnconfirmed)))}
 }
 
-// obstacles says why Goals are not ready, once for each kind of hold. It leaves out what a question will say.
-func (b *batch) obstacles() screen.Table {
+// holdsTable says why Goals are not ready, once for each kind of hold. It leaves out what a question will say.
+func (b *batch) holdsTable() screen.Table {
 	var found findings
-	for _, row := range slices.Concat(b.shownAs(goalBlocked), b.having(goalBlocked)) {
+	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
 		holds := holdsOf(row.answer)
 		if len(holds) == 0 {
 			found.add(row.Goal, row.Reason, row.Sentence)
 		}
 		for _, group := range hold.ByKind(holds) {
 			switch {
-			case b.prompt != nil && (askable(holds) || askable(group.Holds)):
+			case b.prompt != nil && (canResolveInteractively(holds) || canResolveInteractively(group.Holds)):
 			case group.Code == hold.LeaseActive: // its detail needs the Todo
 				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 			default:
@@ -218,8 +220,8 @@ func (b *batch) obstacles() screen.Table {
 	return t
 }
 
-// notes are the notes of single previews or results, each once. One that not all Goals share names its Goals.
-func (b *batch) notes(rows []*goalRow) (t screen.Table) {
+// notesTable are the notes of single previews or results, each once. One that not all Goals share names its Goals.
+func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 	var order []cutover.Note
 	concerned := map[cutover.Note][]*goalRow{}
 	for _, row := range rows {
@@ -232,7 +234,7 @@ func (b *batch) notes(rows []*goalRow) (t screen.Table) {
 	}
 	for _, note := range order {
 		if some := concerned[note]; len(some) < len(rows) {
-			note.Text += " (" + idsOf(some) + ")"
+			note.Text += " (" + joinGoalIDs(some) + ")"
 		}
 		t.Add(note.Label, note.Text)
 	}
@@ -249,5 +251,5 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		return notes
 	}
 	return slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
-		Several: true, Shorten: b.shortened}.Consequences())
+		Several: true, Shorten: b.shortenPath}.Consequences())
 }

@@ -16,7 +16,7 @@ import (
 func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 	t.Parallel()
 	args, trace := strings.Fields(migrateAll+" --yes"), filepath.Join(t.TempDir(), "trace")
-	fault(t, newLaptop(t, 1).environment("LM_FAULT_TRACE="+trace), args...)
+	runWithFaults(t, newLaptop(t, 1).environment("LM_FAULT_TRACE="+trace), args...)
 	selections := regexp.MustCompile(`(?m)^(\d+) rename .*provider-[^/]*\.json$`).FindAllSubmatch(contentOf(t, trace), -1)
 	if len(selections) == 0 {
 		t.Fatalf("the selector is not written in\n%s", contentOf(t, trace))
@@ -29,7 +29,7 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 	}
 	defer said.Close()
 	text := func() string { return strings.Join(strings.Fields(string(contentOf(t, said.Name()))), " ") }
-	cmd := exec.CommandContext(t.Context(), faulty(t), args...)
+	cmd := exec.CommandContext(t.Context(), faultInjectingProgram(t), args...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), l.environment(fmt.Sprintf("LM_PAUSE=%s:%s", selections[len(selections)-1][1], gate))...), said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -44,15 +44,15 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 	if cmd.ProcessState.ExitCode() != 130 || !strings.Contains(text(), "has moved to SQLite") || !strings.Contains(text(), "1 done, 1 ready") {
 		t.Errorf("exit %d\n%s", cmd.ProcessState.ExitCode(), text())
 	}
-	l.says(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
+	l.expectOutput(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
 }
 
 func TestAllFitsATerminal_Slow(t *testing.T) {
 	t.Parallel()
 	l, dir, registry := inProject(t, "legacy/complex")
 	fixture.Leased(t, dir)
-	c := l.atTerminal(confirmOne+registry+" --all --wait 1s --progress plain").on("migrate, after", "").on("[y/N]", "y\n")
-	c.on("1 waiting for leases", "").ends(3, "next:")
+	c := l.atTerminal(confirmOne+registry+" --all --wait 1s --progress plain").typeAfter("migrate, after", "").typeAfter("[y/N]", "y\n")
+	c.typeAfter("1 waiting for leases", "").expectExit(3, "next:")
 	for line := range strings.Lines(c.read) {
 		// A path is never broken, so that it can be copied.
 		if line = strings.TrimSpace(line); utf8.RuneCountInString(line) > 80 && !strings.Contains(line, dir) || strings.Contains(line, " blocked") {

@@ -16,8 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// begunMove is a Goal's command, which runs in a goroutine of its own.
-type begunMove struct {
+// runningMove is a Goal's command, which runs in a goroutine of its own.
+type runningMove struct {
 	row      *goalRow
 	label    string
 	checking chan struct{} // the move is over, and only a routine check with LoopX remains
@@ -25,24 +25,24 @@ type begunMove struct {
 	answer   *answer.Answer // once done is closed
 }
 
-// execute moves the Goals in order, one at a time, and begins none after a failure. An interrupted
+// executeMoves moves the Goals in order, one at a time, and begins none after a failure. An interrupted
 // move comes first, because its Goal may be frozen.
 //
 // A check with LoopX takes longer than a small move. Once an installation has passed one, the next
 // moves therefore begin beside its checks. The window bounds how many can follow a Goal whose check will fail.
-func (b *batch) execute(ctx context.Context, ready []*goalRow) {
+func (b *batch) executeMoves(ctx context.Context, ready []*goalRow) {
 	rank := map[string]int{cutover.CommandResume: -1}
 	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
 	window := min(max(runtime.GOMAXPROCS(0), 2), 4)
-	var open []*begunMove
+	var open []*runningMove
 	for i, row := range ready {
 		if len(open) == window {
-			open = b.finishFirst(ctx, open)
+			open = b.finishOldestMove(ctx, open)
 		}
-		if i > 0 && b.request.To.Kind == authority.KindFile && b.last == nil {
-			row.takeSharedIdentity(ctx)
+		if i > 0 && b.request.To.Kind == authority.KindFile && b.stoppedAt == nil {
+			row.updatePlanWithJournalIdentity(ctx)
 		}
-		if b.last != nil || slices.ContainsFunc(open, (*begunMove).failed) {
+		if b.stoppedAt != nil || slices.ContainsFunc(open, (*runningMove).failed) {
 			break
 		}
 		next := beginMove(ctx, row, fmt.Sprintf("[%d/%d]", i+1, len(ready)))
@@ -50,28 +50,28 @@ func (b *batch) execute(ctx context.Context, ready []*goalRow) {
 		for moving := true; moving && len(open) > 0; {
 			select {
 			case <-open[0].done:
-				open = b.finishFirst(ctx, open)
+				open = b.finishOldestMove(ctx, open)
 			case <-next.checking:
 				moving = false
 			}
 		}
 	}
 	for len(open) > 0 {
-		open = b.finishFirst(ctx, open)
+		open = b.finishOldestMove(ctx, open)
 	}
 }
 
-func beginMove(ctx context.Context, row *goalRow, label string) *begunMove {
-	m := &begunMove{row: row, label: label, checking: make(chan struct{}), done: make(chan struct{})}
+func beginMove(ctx context.Context, row *goalRow, label string) *runningMove {
+	m := &runningMove{row: row, label: label, checking: make(chan struct{}), done: make(chan struct{})}
 	ctx = check.WhenRoutine(ctx, sync.OnceFunc(func() { close(m.checking) }))
 	go func() {
 		defer close(m.done)
-		m.answer = row.command.execute(ctx, row.answer)
+		m.answer = row.command.executePreview(ctx, row.answer)
 	}()
 	return m
 }
 
-func (m *begunMove) failed() bool {
+func (m *runningMove) failed() bool {
 	select {
 	case <-m.done:
 		return m.answer.Refusal != nil
@@ -80,40 +80,40 @@ func (m *begunMove) failed() bool {
 	}
 }
 
-// finishFirst waits for the oldest command, reports it, and returns the others.
-func (b *batch) finishFirst(ctx context.Context, open []*begunMove) []*begunMove {
+// finishOldestMove waits for the oldest command, reports it, and returns the others.
+func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*runningMove {
 	m := open[0]
 	<-m.done
 	a, row := m.answer, m.row
 	stopped := a.Refusal != nil && (a.Refusal.Reason == "interrupted" || a.Refusal.Reason == "timeout")
 	switch {
 	case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
-		row.record(goalMoved, a)
-	case stopped && a.Effect != "" && healthOf(a).Live && b.hasArrived(ctx, row): // the same command verifies it
-		row.record(goalMoved, a)
+		row.recordResult(goalMoved, a)
+	case stopped && a.Effect != "" && healthOf(a).Live && b.newStoreIsLive(ctx, row): // the same command verifies it
+		row.recordResult(goalMoved, a)
 	case stopped && a.Effect == "":
-		row.record(goalReady, a)
+		row.recordResult(goalReady, a)
 	default:
-		row.record(goalFailed, a)
+		row.recordResult(goalFailed, a)
 	}
 	row.command.parent.progress.Done() // a later command may be drawing
 	if a.Refusal == nil {
-		b.say(m.label + " " + a.Sentence + " " + view.Sentence(healthOf(a).Summary))
+		b.printLine(m.label + " " + a.Sentence + " " + view.Sentence(healthOf(a).Summary))
 		return open[1:]
 	}
 	// The command ends with one error. Any other gets a line.
-	if b.last == nil || row.urgency() > b.last.urgency() {
-		row, b.last = b.last, row
+	if b.stoppedAt == nil || row.failureUrgency() > b.stoppedAt.failureUrgency() {
+		row, b.stoppedAt = b.stoppedAt, row
 	}
 	if row != nil && row.Status != goalReady {
-		b.say(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
+		b.printLine(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
 	}
 	return open[1:]
 }
 
-// hasArrived reports whether the store that a Goal's plan leads to is the authority and takes writes.
-func (b *batch) hasArrived(ctx context.Context, row *goalRow) bool {
-	flow, err := b.flows(row)
+// newStoreIsLive reports whether the store that a Goal's plan leads to is the authority and takes writes.
+func (b *batch) newStoreIsLive(ctx context.Context, row *goalRow) bool {
+	flow, err := b.openFlow(row)
 	if err != nil {
 		return false
 	}
@@ -122,8 +122,8 @@ func (b *batch) hasArrived(ctx context.Context, row *goalRow) bool {
 	return err == nil && s.Position.Live() && s.Verdict.Kind == to
 }
 
-// urgency ranks Goals that ended with an error: first one that may be frozen, last one that was not touched.
-func (r *goalRow) urgency() int {
+// failureUrgency ranks Goals that ended with an error: first one that may be frozen, last one that was not touched.
+func (r *goalRow) failureUrgency() int {
 	switch {
 	case r.Status == goalReady:
 		return 0

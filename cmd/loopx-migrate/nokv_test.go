@@ -242,12 +242,12 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 // TestRehearsalWithNoKV_Slow: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
 func TestRehearsalWithNoKV_Slow(t *testing.T) {
-	root, program := fixture.ShortCopy(t, "goal-file-v1"), rehearser(t)
+	root, program := fixture.ShortCopy(t, "goal-file-v1"), rehearsalProgram(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
 		return append([]string{"--output=json", "--goal-id=harbour-crane", "--tenant=harbour", "--runtime-root=" + filepath.Join(root, "runtime"), "--nokv-config=" + server.Config(t)}, words...)
 	}
 	rehearse := []string{"rehearse", "--arms=sqlite,nokv:loopx", "--operations=4"}
-	said := answeredBy(t, program, 0, flags(nokvtest.New(t), rehearse...)...)
+	said := runProgramJSON(t, program, 0, flags(nokvtest.New(t), rehearse...)...)
 	r := said.Facts.Rehearsal
 	compared := slices.ContainsFunc(r.Verdicts, func(v evidence.CheckVerdict) bool {
 		return slices.Equal(v.Arms, []string{"file", "nokv"}) && v.Outcome == parity.Equal && int(v.Compared) > fixture.ShortRows
@@ -257,7 +257,7 @@ func TestRehearsalWithNoKV_Slow(t *testing.T) {
 	}
 
 	full, server := tooLongForNoKV(t, filepath.Join(root, "runtime")), nokvtest.New(t)
-	if refused := answeredBy(t, program, 3, flags(server, rehearse...)...); refused.Reason != "store_capacity_exhausted" {
+	if refused := runProgramJSON(t, program, 3, flags(server, rehearse...)...); refused.Reason != "store_capacity_exhausted" {
 		t.Errorf("a rehearsal of a goal that is too long: %s", refused.Reason)
 	}
 	preview := run(t, flags(server, "export", "--to=nokv:loopx")...)
@@ -323,9 +323,9 @@ func TestNoKVIsNoAuthority(t *testing.T) {
 // TestNoKVToPostgreSQL_Slow: no copy goes into a server. The refusal has the two lines that bring the history there,
 // for a Goal whose own store is away.
 func TestNoKVToPostgreSQL_Slow(t *testing.T) {
-	c, dir := onServer(t, "60-commit-answer-lost", "pg-amb")
+	c, dir := newServerCase(t, "60-commit-answer-lost", "pg-amb")
 	u := nokvUser{t, append(c.flags(dir, "t1"), "--output=json", "--nokv-config="+nokvtest.New(t).Config(t))}
-	into := c.as(c.operator)
+	into := c.urlForRole(c.operator)
 	u.exports("file:", "nokv:loopx")
 	refused, exit := u.runs("export", "--from", "nokv:loopx", "--to", into)
 	if want := []string{"cutover", "--to", into}; exit != 3 || refused.Reason != "pair_not_supported" || !slices.Equal(refused.Next.Argv[len(refused.Next.Argv)-3:], want) {

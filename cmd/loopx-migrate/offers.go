@@ -21,15 +21,15 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 		return nil, err
 	}
 	result := filepath.Join(os.TempDir(), "loopx-rehearsal-"+plan.OperationID+".json")
-	a := s.with("rehearse", "--arms="+string(plan.Target.Kind), "--out="+result).run(ctx)
+	a := s.withWords("rehearse", "--arms="+string(plan.Target.Kind), "--out="+result).run(ctx)
 	switch {
 	case a.Refusal == nil:
 		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
-		s.add("--rehearsal=" + result)
+		s.addFlags("--rehearsal=" + result)
 	case a.Refusal.Reason == "server_programs_missing":
-		d.say(view.Sentence(a.Refusal.Sentence))
+		d.printLine(view.Sentence(a.Refusal.Sentence))
 		a = nil
 	}
-	d.say("")
+	d.printLine("")
 	return a, nil
 }

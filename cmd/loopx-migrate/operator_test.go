@@ -22,7 +22,7 @@ var met sync.Map
 // nothing else.
 type operator struct {
 	t            *testing.T
-	world        world
+	world        observer
 	acknowledged []string
 	// meet does what only a person can do before a printed line works: it takes back what was
 	// done to the Goal. Nil where nobody can.
@@ -41,15 +41,15 @@ const mostChanges = 3
 
 var stops = []string{"import", "compare", "promote"}
 
-// leadsOut follows the printed lines until a writer that keeps LoopX's rules can write, nothing is
+// followAdvice follows the printed lines until a writer that keeps LoopX's rules can write, nothing is
 // left to be executed or resumed, and status says that all is well. It returns what is in the way,
 // empty where that was reached.
-func (o *operator) leadsOut(first string) (deadEnd string) {
+func (o *operator) followAdvice(first string) (deadEnd string) {
 	o.t.Helper()
 	var changes []string
 	seen := map[string]bool{} // what was answered since a line changed something
 	for line := o.line(first); ; {
-		answer := o.paste(line)
+		answer := o.runCommand(line)
 		if answer.Exit == int(hold.KindUsage) {
 			o.t.Errorf("%s was printed to be run next, and is no line that this program takes", commandIn(line))
 		}
@@ -85,7 +85,7 @@ func (o *operator) leadsOut(first string) (deadEnd string) {
 }
 
 // chosen is the line that the operator pastes: the first one that he can, once its need is met.
-func (o *operator) chosen(answer object) []string {
+func (o *operator) chosen(answer jsonResult) []string {
 	for _, way := range answer.Ways {
 		if way.Need != "" && o.meet == nil {
 			continue
@@ -114,7 +114,7 @@ func (o operator) line(command string) []string {
 }
 
 // goesOn reports whether the line to run next finishes something.
-func (o object) goesOn() bool {
+func (o jsonResult) goesOn() bool {
 	return o.Next != nil && (o.Facts.State == "unfinished" || commandIn(o.Next.Argv) == "resume" || slices.Contains(o.Next.Argv, "--execute"))
 }
 
@@ -139,8 +139,8 @@ func commandIn(argv []string) string {
 	return ""
 }
 
-// paste runs a line in this process.
-func (o operator) paste(line []string) (answer object) {
+// runCommand runs a line in this process.
+func (o operator) runCommand(line []string) (answer jsonResult) {
 	o.t.Helper()
 	line = allFilledIn(line)
 	var stdout, stderr strings.Builder
@@ -162,8 +162,8 @@ func (o operator) paste(line []string) (answer object) {
 
 // writable is the store that a LoopX which looks at the selector first, as it does today, would
 // write to now, or "".
-func (w world) writable() string {
-	accepting := w.accepts()
+func (w observer) writable() string {
+	accepting := w.acceptingStore()
 	text, err := os.ReadFile(w.selector())
 	selection := strings.Contains(string(text), "loopx_local_authority_provider_v0")
 	if accepting == "legacy" && !selection && !os.IsNotExist(err) {
@@ -183,7 +183,7 @@ func (o operator) write(kind string) {
 		o.world.check(acknowledged)
 		return
 	}
-	store := o.world.opened(kind)
+	store := o.world.openStore(kind)
 	now, err := store.Load(o.t.Context())
 	if err != nil {
 		o.t.Fatal(err)
@@ -205,7 +205,7 @@ func (o operator) write(kind string) {
 }
 
 // path is where a store that is a file has its place.
-func (w world) path(kind string) string {
+func (w observer) path(kind string) string {
 	return map[string]string{"file": w.journal(), "sqlite": w.sqlite()}[kind]
 }
 

@@ -27,11 +27,11 @@ func TestPreviewedForAnotherFolder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			here, there := fixture.Copy(t, c.fixture), fixture.Copy(t, c.fixture)
 			before := fixture.TreeHash(t, there)
-			line := ask(t, 0, with(flags(here, c.goal), c.line...)...).Next.Argv[2:]
+			line := runJSON(t, 0, withArgs(goalFlags(here, c.goal), c.line...)...).Next.Argv[2:]
 			for i := range line {
 				line[i] = strings.ReplaceAll(line[i], here, there)
 			}
-			if got := ask(t, 5, line...); got.ReasonCode != "plan_changed" {
+			if got := runJSON(t, 5, line...); got.ReasonCode != "plan_changed" {
 				t.Errorf("%s", got.ReasonCode)
 			}
 			for _, change := range before.Diff(fixture.TreeHash(t, there)) {
@@ -49,7 +49,7 @@ func TestPreviewedForAnotherDatabase(t *testing.T) {
 	administer := func(server string, r cutover.Request) (*answer.Answer, error) {
 		e := newEnv("loopx-migrate", io.Discard, io.Discard)
 		e.globals.postgres = server
-		return e.administer(r, plan, nil, func() error { ran++; return nil })
+		return e.previewOrExecuteSQL(r, plan, nil, func() error { ran++; return nil })
 	}
 	preview, err := administer("postgres://ada@staging/loopx", cutover.Request{OperationID: "op-1"})
 	if err != nil {

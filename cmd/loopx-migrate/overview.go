@@ -18,7 +18,7 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 		return nil, usage("command_required", "no command was given; see loopx-migrate --help")
 	}
 	g.GoalID, g.StateFile = "", ""
-	set, err := goals.Open(e.inProject(g.Choice), e.surroundings)
+	set, err := goals.Open(e.defaultToEnclosingProject(g.Choice), e.readSurroundings)
 	if err != nil && hold.AsRefusal(err).Reason != goals.RootOpen {
 		return nil, err
 	}
@@ -27,9 +27,9 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}, nil
 	}
 	e.words = []string{"status"}
-	a, err := e.surveyAll(ctx, e.rowsOf(set))
+	a, err := e.examineAllGoals(ctx, e.newGoalRows(set))
 	if a != nil && len(a.Tables) > 0 {
-		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortened(cmp.Or(set.Choice.Registry, set.Root)))
+		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortenPath(cmp.Or(set.Choice.Registry, set.Root)))
 	}
 	return a, err
 }

@@ -24,7 +24,7 @@ func (e *env) pgCommand() *cli.Command {
 		Name: "pg", Usage: "prepare, check and inspect a PostgreSQL database", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
 		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
 		Subcommands: []*cli.Command{
-			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.changing(e.pgInstall),
+			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newChangingAction(e.pgInstall),
 				Flags: append([]cli.Flag{
 					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},
 					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (repeatable)"},
@@ -34,13 +34,13 @@ func (e *env) pgCommand() *cli.Command {
 					&cli.BoolFlag{Name: "same-database", Usage: "this is the database that it was, on another server: after pg_upgrade, and not for a copy"},
 					sqlFlag(),
 				}, executeFlags()...)},
-			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.action(e.pgDoctor),
+			{Name: "doctor", Usage: "what is missing or wrong on that server", Action: e.newAction(e.pgDoctor),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "runtime-role", Usage: "the `ROLE` LoopX connects as"},
 					&cli.StringFlag{Name: "operator-role", Usage: "the `ROLE` this tool connects as"},
 					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"}}},
 			e.pgGoalsCommand(),
 			e.pgTrailCommand(),
-			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.changing(e.pgRotate),
+			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.newChangingAction(e.pgRotate),
 				Flags: append([]cli.Flag{&cli.StringFlag{Name: "identity", Usage: "with --execute: the new store `IDENTITY` of the preview"}, sqlFlag()}, executeFlags()...)},
 			e.pgUninstallCommand(),
 		},
@@ -83,7 +83,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err != nil {
 		return nil, err
 	}
-	if err := e.permitted(ctx, g, r); err != nil {
+	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
 	options := pgstore.InstallOptions{Identity: authority.Identity(c.String("identity")), Runtime: c.StringSlice("runtime-role"), Operators: c.StringSlice("operator-role"),
@@ -98,14 +98,14 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err != nil {
 		return nil, err
 	}
-	return e.administer(r, plan, answer.Installing(options), func() error {
+	return e.previewOrExecuteSQL(r, plan, answer.Installing(options), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return err
-	}, installing(options)...)
+	}, describeInstallation(options)...)
 }
 
-// installing describes an installation, as labels and texts.
-func installing(o pgstore.InstallOptions) []string {
+// describeInstallation describes an installation, as labels and texts.
+func describeInstallation(o pgstore.InstallOptions) []string {
 	list := func(all []pgstore.Binding) string {
 		var texts []string
 		for _, b := range all {
@@ -124,14 +124,14 @@ func installing(o pgstore.InstallOptions) []string {
 	return about
 }
 
-// administer previews SQL, described by labels and texts, or runs it when it is the SQL that was previewed.
-func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, run func() error, about ...string) (*answer.Answer, error) {
-	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+database(e.globals.postgres))).String()
+// previewOrExecuteSQL previews SQL, described by labels and texts, or runs it when it is the SQL that was previewed.
+func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again []string, run func() error, about ...string) (*answer.Answer, error) {
+	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+urlWithoutRole(e.globals.postgres))).String()
 	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
 	if !r.Execute {
 		a.Fact("sql", plan.Text())
-		summary := screen.Pairs(strings.TrimSuffix(view.Sentence(plan.Title), ".")+": "+database(e.globals.postgres), about...)
+		summary := screen.Pairs(strings.TrimSuffix(view.Sentence(plan.Title), ".")+": "+urlWithoutRole(e.globals.postgres), about...)
 		if e.details {
 			a.Show(summary, view.SQL(plan))
 		} else {
@@ -153,8 +153,8 @@ func (e *env) administer(r cutover.Request, plan pgstore.Plan, again []string, r
 	return a, nil
 }
 
-// database is the URL of a server without the role: a preview may be executed by somebody else, and not elsewhere.
-func database(server string) string {
+// urlWithoutRole is the URL of a server without the role: a preview may be executed by somebody else, and not elsewhere.
+func urlWithoutRole(server string) string {
 	at, err := pgurl.Parse(server)
 	if err != nil {
 		return server
@@ -197,7 +197,7 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	if err != nil {
 		return nil, err
 	}
-	if err := e.permitted(ctx, g, r); err != nil {
+	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
 	now, err := pgstore.InstalledIdentity(ctx, server)
@@ -219,7 +219,7 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	if err != nil {
 		return nil, err
 	}
-	a, err := e.administer(r, plan, []string{"pg", "rotate-identity", "--identity", string(next)},
+	a, err := e.previewOrExecuteSQL(r, plan, []string{"pg", "rotate-identity", "--identity", string(next)},
 		func() error { return pgstore.RotateIdentity(ctx, server, now, next) },
 		"Changes", "the database gets a new store identity, so revisions from before a restore are refused; no Goal is changed")
 	if a != nil && len(hosts) > 0 {

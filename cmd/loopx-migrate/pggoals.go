@@ -14,7 +14,7 @@ import (
 
 func (e *env) pgGoalsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.action(e.pgGoals),
+		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.newAction(e.pgGoals),
 		Description: "--postgres names the owner of the tables, or a superuser. The state is open, fenced, candidate or\n" +
 			"quarantined. The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
 			"checksums and quarantine; indexes and free space are not in it. Nothing is changed.",
@@ -23,7 +23,7 @@ func (e *env) pgGoalsCommand() *cli.Command {
 
 func (e *env) pgUninstallCommand() *cli.Command {
 	return &cli.Command{
-		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.changing(e.pgUninstall),
+		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.newChangingAction(e.pgUninstall),
 		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was quarantined,\n" +
 			"and while a Goal is in the quarantine. pg goals lists them. Checksums and ownership are removed too.",
 		Flags: append(executeFlags(), sqlFlag()),
@@ -51,12 +51,12 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 	if err != nil {
 		return nil, err
 	}
-	if err := e.permitted(ctx, g, r); err != nil {
+	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
 	if err := pgstore.CheckUninstall(ctx, server); err != nil {
 		return nil, err
 	}
-	return e.administer(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) },
+	return e.previewOrExecuteSQL(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) },
 		"Changes", "removes the migration fence, checksums and ownership; LoopX's tables and Goals stay")
 }

@@ -14,16 +14,16 @@ import (
 // An administrator sees what is in a database, is kept from taking the fences off while one stands, and
 // takes everything off when none does.
 func TestPgGoalsAndUninstall_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
-	admin := []string{"--postgres=" + s.as(pgtest.Admin)}
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
+	admin := []string{"--postgres=" + s.urlForRole(pgtest.Admin)}
 	s.goal = "other"
 	s.commitTo(t, "first")
 	s.goal = "pg-res"
 	g := s.flags(dir, "t1")
-	execute(t, 0, with(g, s.to("freeze", "t1")...)...)
-	execute(t, 0, with(g, "import")...)
+	previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
+	previewAndExecute(t, 0, withArgs(g, "import")...)
 
-	seen := run(t, with(admin, "--output=json", "pg", "goals")...)
+	seen := run(t, withArgs(admin, "--output=json", "pg", "goals")...)
 	var said struct {
 		Facts struct{ Goals []view.ServerGoal }
 	}
@@ -37,40 +37,40 @@ func TestPgGoalsAndUninstall_Slow(t *testing.T) {
 	if moved.Goal != "pg-res" || moved.State != "candidate" || moved.Cursor != "2" || moved.LeadHost == "" || strings.Contains(seen.stdout, dir) {
 		t.Errorf("%+v\n%s", moved, seen.stdout)
 	}
-	if table := run(t, with(admin, "pg", "goals")...); table.exit != 0 || !strings.Contains(table.stdout, "candidate") {
+	if table := run(t, withArgs(admin, "pg", "goals")...); table.exit != 0 || !strings.Contains(table.stdout, "candidate") {
 		t.Errorf("exit %d\n%s%s", table.exit, table.stdout, table.stderr)
 	}
 	for _, command := range []string{"goals", "uninstall"} {
-		if got := ask(t, 3, "--postgres="+s.as(s.operator), "pg", command); got.ReasonCode != "owner_required" {
+		if got := runJSON(t, 3, "--postgres="+s.urlForRole(s.operator), "pg", command); got.ReasonCode != "owner_required" {
 			t.Errorf("%s as the operator: %s", command, got.ReasonCode)
 		}
 	}
 
 	s.knowsWhoDidIt(t, dir)
 
-	held := ask(t, 3, with(admin, "pg", "uninstall")...)
+	held := runJSON(t, 3, withArgs(admin, "pg", "uninstall")...)
 	if held.ReasonCode != "loopx_migrate_in_use" || held.Next == nil || held.Next.Argv[len(held.Next.Argv)-1] != "goals" {
 		t.Errorf("under a candidate: %s, next %v", held.ReasonCode, held.Next)
 	}
 	s.Exec(t, "SELECT set_config('loopx_migrate.turning', 'yes', FALSE); UPDATE loopx_control_plane.loopx_migrate_fences SET state = 'open', fence_id = ''")
-	line := ask(t, 0, with(admin, "pg", "uninstall")...).Next.Argv[2:]
+	line := runJSON(t, 0, withArgs(admin, "pg", "uninstall")...).Next.Argv[2:]
 	for range 2 {
-		ask(t, 0, line...)
+		runJSON(t, 0, line...)
 	}
-	if got := ask(t, 3, with(admin, "pg", "goals")...); got.ReasonCode != "loopx_migrate_not_installed" {
+	if got := runJSON(t, 3, withArgs(admin, "pg", "goals")...); got.ReasonCode != "loopx_migrate_not_installed" {
 		t.Errorf("afterwards: %s", got.ReasonCode)
 	}
 	s.goal = "other"
 	s.commitTo(t, "second")
-	execute(t, 0, with(admin, "pg", "install")...)
+	previewAndExecute(t, 0, withArgs(admin, "pg", "install")...)
 	s.commitTo(t, "third")
 }
 
 // knowsWhoDidIt reads the trail of two commands as the operator's role, and needs no runtime root for it.
 func (c *serverCase) knowsWhoDidIt(t *testing.T, dir string) {
 	t.Helper()
-	server := "--postgres=" + c.as(c.operator)
-	if got := ask(t, 2, server, "pg", "trail"); got.ReasonCode != "tenant_required" {
+	server := "--postgres=" + c.urlForRole(c.operator)
+	if got := runJSON(t, 2, server, "pg", "trail"); got.ReasonCode != "tenant_required" {
 		t.Errorf("without a tenant: %s", got.ReasonCode)
 	}
 	seen := run(t, "--output=json", server, "--tenant=t1", "pg", "trail")

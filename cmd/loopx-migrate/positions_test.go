@@ -45,10 +45,10 @@ var stopped = []mishap{
 	{"candidate-gone", "import-done", candidateGone, "", gone(theCandidate)},
 	{"candidate-gone-verified", "promote-before", candidateGone, "", gone(theCandidate)},
 	{"candidate-gone-journal", "promote-sqlite-file-before", candidateGone, "", gone(theCandidate)},
-	{"place-taken", "promote-before", placeTaken, "", put(world.sqlite, "notes\n")},
-	{"place-taken-promoting", "promote-candidate", placeTaken, "", put(world.sqlite, "notes\n")},
+	{"place-taken", "promote-before", placeTaken, "", put(observer.sqlite, "notes\n")},
+	{"place-taken-promoting", "promote-candidate", placeTaken, "", put(observer.sqlite, "notes\n")},
 	{"place-taken-journal", "promote-sqlite-file-before", placeTaken, "",
-		put(world.journal, "notes\n")},
+		put(observer.journal, "notes\n")},
 	{"selector-gone", "promote-before", selectorLost, "", gone(theSelector)},
 	{"selector-gone-journal", "promote-sqlite-file-before", selectorLost, "", gone(theSelector)},
 	{"selector-gone-files", "files-promote-before", selectorLost, "", gone(theSelector)},
@@ -69,20 +69,20 @@ var stopped = []mishap{
 		o.world.addTodo("todo_zz_behind")
 		o.acknowledged = append(o.acknowledged, "todo_zz_behind")
 	}},
-	{"journal-put-back-promoting", "promote-journal", died, "", copied(theRetired, world.journal)},
+	{"journal-put-back-promoting", "promote-journal", died, "", copied(theRetired, observer.journal)},
 	{"fence-without-record", "rollback-fence", fenceNoRecord, "", gone(theFolder)},
 
 	{"record-before-freeze", "import-live-done", recordBehind, "", func(o *operator) {
 		path := o.world.one(theRecord)
 		older := o.read(path)
-		o.paste(o.paste(o.line("freeze")).Next.Argv)
+		o.runCommand(o.runCommand(o.line("freeze")).Next.Argv)
 		writeFile(o.t, path, older)
 	}},
 	{"source-damaged", "promote-before", sourceLost, "", altered(theJournal)},
 	{"source-gone", "promote-before", sourceLost, "", gone(theJournal)},
 	{"found-wrong-with-commits", "promote-phase", foundWrong, "", func(o *operator) {
 		edited(o)
-		store := o.world.opened("sqlite")
+		store := o.world.openStore("sqlite")
 		now, errLoad := store.Load(o.t.Context())
 		_, err := store.Commit(o.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "published",
 			Events: []byte("[]"), Projection: now.Projection, Receipts: []byte("[]")})
@@ -119,7 +119,7 @@ var stopped = []mishap{
 	{"back-record-behind", "rollback-exported", recordBehind, "",
 		taken("rollback-before", theRecord)},
 	{"back-record-older", "rollback-done", backRecord, "", taken("rollback-before", theRecord)},
-	{"back-place-taken", "rollback-database", placeTaken, "", put(world.journal, "notes\n")},
+	{"back-place-taken", "rollback-database", placeTaken, "", put(observer.journal, "notes\n")},
 	{"back-export-gone", "rollback-database", candidateGone, "", gone(theExport)},
 	{"back-retired-gone", "rollback-selector", retiredDamaged, "", gone(theRetired)},
 	{"back-held", "rollback-exported", backHeld, "", reader},
@@ -127,11 +127,11 @@ var stopped = []mishap{
 
 // live are Goals on their new store, which an operator may want to bring back.
 var live = []mishap{
-	{"place-taken-live", "rollback-done", besideB, "", put(world.sqlite, "notes\n")},
+	{"place-taken-live", "rollback-done", besideB, "", put(observer.sqlite, "notes\n")},
 	{"foreign-fence", "promote-done", foreignFence, "", fencedByAnother},
 	{"copy-elsewhere", "rollback-done", copyElsewhere, "", func(o *operator) {
 		target := "sqlite:" + filepath.Join(o.t.TempDir(), "copy.sqlite")
-		o.paste(o.paste(append(o.line("import"), "--to", target)).Next.Argv)
+		o.runCommand(o.runCommand(append(o.line("import"), "--to", target)).Next.Argv)
 	}},
 	{"blocked", "import-live-done", blocked, "", func(o *operator) {
 		gone(theFolder)(o)
@@ -141,7 +141,7 @@ var live = []mishap{
 	{"retired-gone", "rollback-before", retiredDamaged, "", gone(theRetired)},
 	{"retired-written", "rollback-before", retiredDamaged, "",
 		func(o *operator) { written(o, theRetired) }},
-	{"journal-put-back", "rollback-before", retiredBack, "", copied(theRetired, world.journal)},
+	{"journal-put-back", "rollback-before", retiredBack, "", copied(theRetired, observer.journal)},
 	{"selection-gone", "rollback-before", selectionLost, "", gone(theSelector)},
 	{"selection-gone-journal", "rollback-sqlite-file-before", selectionLost, "", gone(theSelector)},
 	{"selection-gone-files", "files-rollback-before", selectionLost, "", gone(theSelector)},
@@ -167,7 +167,7 @@ func edited(o *operator) {
 // fencedByAnother is a database that another program has closed, which alone opens it again.
 func fencedByAnother(o *operator) {
 	turn := func(do func(side.Fencer, authority.Applied) error) {
-		store := o.world.opened("sqlite")
+		store := o.world.openStore("sqlite")
 		now, err := store.Load(o.t.Context())
 		if err := errors.Join(err, do(store.(side.Fencer), authority.Applied{Cursor: now.Cursor, Revision: now.Revision}), store.Close()); err != nil {
 			o.t.Fatal(err)
@@ -182,7 +182,7 @@ func fencedByAnother(o *operator) {
 }
 
 // resumed finishes the step that died, or finds out why it cannot be.
-func (o *operator) resumed() { o.paste(o.paste(o.line("resume")).Next.Argv) }
+func (o *operator) resumed() { o.runCommand(o.runCommand(o.line("resume")).Next.Argv) }
 
 // reader keeps the database open in the middle of a read.
 func reader(o *operator) {

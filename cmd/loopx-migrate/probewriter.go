@@ -15,13 +15,13 @@ func (e *env) probeWriterCommand() *cli.Command {
 	return &cli.Command{
 		Name: "probe-writer", Hidden: true, Flags: []cli.Flag{&cli.BoolFlag{Name: "on-input", Usage: "print a blank, and try when a byte comes on standard input"}},
 		Usage:  "FOR PROBES ONLY: try to write one transaction as a LoopX writer would, and do it if nothing stops it",
-		Action: e.action(e.probeWriter),
+		Action: e.newAction(e.probeWriter),
 	}
 }
 
-// probedPlace reads no registry when the Goal is named in full, as a move names it. The probe runs behind
+// testWriteLocation reads no registry when the Goal is named in full, as a move names it. The probe runs behind
 // the fence, and must not fail on a file that the preview had no reason to read.
-func probedPlace(g globals) (authority.Place, error) {
+func testWriteLocation(g globals) (authority.Place, error) {
 	if filepath.IsAbs(g.RuntimeRoot) && g.GoalID != "" {
 		return authority.NewPlace(g.RuntimeRoot, g.GoalID)
 	}
@@ -30,11 +30,11 @@ func probedPlace(g globals) (authority.Place, error) {
 }
 
 func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	place, err := probedPlace(g)
+	place, err := testWriteLocation(g)
 	if err != nil {
 		return nil, err
 	}
-	operation, err := e.mintOperation()
+	operation, err := e.newOperationID()
 	if err != nil {
 		return nil, err
 	}

@@ -12,26 +12,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// telling are the commands that begin with a Goal that is live or frozen, and leave it so.
-var telling = []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote, cutover.CommandCutover, cutover.CommandRollback}
+// commandsWithStepProgress are the commands that begin with a Goal that is live or frozen, and leave it so.
+var commandsWithStepProgress = []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote, cutover.CommandCutover, cutover.CommandRollback}
 
-// watch shows the signs of life of work that is on no Goal, or on a copy.
-func (e *env) watch() func(side.Progress) {
+// progressCallback shows the signs of life of work that is on no Goal, or on a copy.
+func (e *env) progressCallback() func(side.Progress) {
 	var p view.Progress
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }
 
-// watchGoal shows those of this command on the Goal that lives at a place.
-func (e *env) watchGoal(place authority.Place) func(side.Progress) {
-	p := view.Progress{Rows: e.rows(place)}
-	if slices.Contains(e.words, "--execute") && slices.Contains(telling, e.words[0]) {
+// goalProgressCallback shows those of this command on the Goal that lives at a place.
+func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
+	p := view.Progress{Rows: e.knownCommitCount(place)}
+	if slices.Contains(e.words, "--execute") && slices.Contains(commandsWithStepProgress, e.words[0]) {
 		p.Command, p.Look = e.words[0], fence.Looks(place)
 	}
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }
 
-// rows is how many rows the Goal has at least, as the line or the record says, and 0 where neither does.
-func (e *env) rows(place authority.Place) uint64 {
+// knownCommitCount is how many rows the Goal has at least, as the line or the record says, and 0 where neither does.
+func (e *env) knownCommitCount(place authority.Place) uint64 {
 	for _, word := range e.words {
 		if text, is := strings.CutPrefix(word, "--through="); is {
 			through, _ := authority.ParseCursor(text) // the command refuses it

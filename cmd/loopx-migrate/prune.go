@@ -23,18 +23,18 @@ func (e *env) pruneCommand() *cli.Command {
 			"files, rows in PostgreSQL and a Goal that was handed over are never touched.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
-		}, executeFlags(), ownedFlags()),
-		Action: e.changing(e.prune),
+		}, executeFlags(), holdFlags()),
+		Action: e.newChangingAction(e.prune),
 	}
 }
 
 func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
 	}
 	if len(r.Free) > 0 {
-		return e.free(ctx, g, r)
+		return e.pruneNamed(ctx, g, r)
 	}
 	if r.Execute || len(r.Accept) > 0 {
 		return nil, usage("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
@@ -43,21 +43,21 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if err != nil {
 		return nil, err
 	}
-	found := sortLeftovers(all)
-	a := &answer.Answer{Status: answer.Done, Headline: found.verdict()}
+	found := groupLeftovers(all)
+	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpace()}
 	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
 	a.Show(leftoverTables(all)...)
-	if e.mode != outputJSON && len(found.free)+len(found.rollback) > 0 {
+	if e.outputMode != outputJSON && len(found.free)+len(found.rollback) > 0 {
 		a.Next = []string{beside.CommandPrune, "--confirm"}
 	} else if len(found.free) > 0 { // a script that follows "next" is never led to give up a rollback
-		a.Next = append([]string{beside.CommandPrune}, found.free.flags()...)
+		a.Next = append([]string{beside.CommandPrune}, found.free.freeFlags()...)
 	}
 	return a, nil
 }
 
-func (e *env) free(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	a, err := e.perform(ctx, g, r)
+func (e *env) pruneNamed(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	a, err := e.runRequest(ctx, g, r)
 	if err != nil || a.Status != answer.Done {
 		return a, err
 	}
@@ -74,35 +74,35 @@ func (e *env) free(ctx context.Context, g globals, r cutover.Request) (*answer.A
 
 type leftoverList []beside.Leftover
 
-func (ls leftoverList) bytes() (total int64) {
+func (ls leftoverList) totalBytes() (total int64) {
 	for _, l := range ls {
 		total += l.Bytes
 	}
 	return total
 }
 
-func (ls leftoverList) flags() (flags []string) {
+func (ls leftoverList) freeFlags() (flags []string) {
 	for _, l := range ls {
 		flags = append(flags, "--free", l.Name)
 	}
 	return flags
 }
 
-// size is empty for no leftover.
-func (ls leftoverList) size() string {
+// formatSize is empty for no leftover.
+func (ls leftoverList) formatSize() string {
 	if len(ls) == 0 {
 		return ""
 	}
-	return screen.Size(ls.bytes())
+	return screen.Size(ls.totalBytes())
 }
 
-// prunable are leftovers that can go, those that only a rollback needs, and those that have to stay.
+// leftoverGroups are leftovers that can go, those that only a rollback needs, and those that have to stay.
 // Giving up the rollback to the Markdown originals frees nothing, so it is never suggested.
-type prunable struct{ free, rollback, originals, kept leftoverList }
+type leftoverGroups struct{ free, rollback, originals, kept leftoverList }
 
 func isMarkdown(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "frozen/") }
 
-func sortLeftovers(all []beside.Leftover) (s prunable) {
+func groupLeftovers(all []beside.Leftover) (s leftoverGroups) {
 	for _, l := range all {
 		switch {
 		case l.Needed == "":
@@ -118,15 +118,15 @@ func sortLeftovers(all []beside.Leftover) (s prunable) {
 	return s
 }
 
-func (s prunable) verdict() string {
-	text := cmp.Or(s.free.size(), "Nothing") + " can be freed"
+func (s leftoverGroups) describeFreeableSpace() string {
+	text := cmp.Or(s.free.formatSize(), "Nothing") + " can be freed"
 	switch {
 	case len(s.rollback) == 0:
 		return text + "."
 	case len(s.free) == 0:
-		return s.rollback.size() + " can be freed by giving up the rollback."
+		return s.rollback.formatSize() + " can be freed by giving up the rollback."
 	}
-	return text + ", and " + s.rollback.size() + " more by giving up the rollback."
+	return text + ", and " + s.rollback.formatSize() + " more by giving up the rollback."
 }
 
 func leftoverTables(all []beside.Leftover) []screen.Table {

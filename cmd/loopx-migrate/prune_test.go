@@ -60,38 +60,38 @@ func removeAll(t *testing.T, paths ...string) {
 func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 2)
-	l.says(0, migrateAll+" --yes")
-	l.says(0, "prune --all", "Nothing can be freed")
-	l.says(0, "prune --all --yes", "Nothing can be freed")
-	l.says(2, "prune --all --yes --accept commits_lost --reason x", "acceptance_without_hold")
-	l.says(2, "prune --all --free frozen/x", "flags_exclude")
-	l.says(0, "--goal-id g00 rollback --accept legacy_read_only_in_loopx_2_1 --owner me --reason x")
+	l.expectOutput(0, migrateAll+" --yes")
+	l.expectOutput(0, "prune --all", "Nothing can be freed")
+	l.expectOutput(0, "prune --all --yes", "Nothing can be freed")
+	l.expectOutput(2, "prune --all --yes --accept commits_lost --reason x", "acceptance_without_hold")
+	l.expectOutput(2, "prune --all --free frozen/x", "flags_exclude")
+	l.expectOutput(0, "--goal-id g00 rollback --accept legacy_read_only_in_loopx_2_1 --owner me --reason x")
 
-	l.says(0, "prune --all"+givingUp, "2 migrations can no longer be rolled back")
+	l.expectOutput(0, "prune --all"+givingUp, "2 migrations can no longer be rolled back")
 	originals := l.leaves(2, "frozen/*/files.json")
-	l.says(0, "--goal-id g00 manifest verify", `source +1\.\.1 +0 +yes`)
+	l.expectOutput(0, "--goal-id g00 manifest verify", `source +1\.\.1 +0 +yes`)
 	removeAll(t, originals...) // as release 0.4.0 did
-	l.says(0, "--goal-id g00 manifest verify", "source +pruned")
-	l.says(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
-	l.says(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
-	l.says(3, "--goal-id g00 rollback", "a rollback of this migration impossible")
-	l.says(0, revertAll+" --yes", "2 skipped")
-	l.says(0, "--goal-id g00 "+moveToJournal, "Migrated")
+	l.expectOutput(0, "--goal-id g00 manifest verify", "source +pruned")
+	l.expectOutput(0, "--goal-id g00 manifest export", `"hold":"rollback_given_up"[^}]*"reason":"finished"`, `"command":"prune"`)
+	l.expectOutput(0, "--goal-id g00 status --output json", `"position_id": "migrated"`, `"agents_can_work": "yes"`, `"shell": "[^"]* status"`)
+	l.expectOutput(3, "--goal-id g00 rollback", "a rollback of this migration impossible")
+	l.expectOutput(0, revertAll+" --yes", "2 skipped")
+	l.expectOutput(0, "--goal-id g00 "+moveToJournal, "Migrated")
 }
 
 func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, moveToSQLite)
+	l.expectOutput(0, moveToSQLite)
 	state := contentOf(t, l.stateFile(0))
 	l.write(0, "legacy", "Ship it", "Typed after the migration")
-	l.says(0, "prune --output json"+givingUp, "Nothing can be freed", "a rollback may solve")
+	l.expectOutput(0, "prune --output json"+givingUp, "Nothing can be freed", "a rollback may solve")
 	writeFile(t, l.stateFile(0), state)
 
-	l.says(0, moveToJournal)
+	l.expectOutput(0, moveToJournal)
 	retired := l.leaves(1, "retired/*/*.sqlite")[0]
 	name := "retired/" + filepath.Base(filepath.Dir(retired))
-	l.says(3, "prune --yes --free "+name, "rollback_given_up", "prune --free "+name+" --accept")
+	l.expectOutput(3, "prune --yes --free "+name, "rollback_given_up", "prune --free "+name+" --accept")
 	journals, _ := filepath.Glob(filepath.Join(l.home, ".loopx", "authority", "file-v0", "authority-store-*.json"))
 	journal := contentOf(t, journals[0])
 	writeFile(t, journals[0], []byte(strings.Replace(string(journal), "Ship it", "Sink it", 1)))
@@ -102,30 +102,30 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	writeFile(t, journals[0], journal)
 
 	removeAll(t, retired) // by hand: the migration can still be finished
-	l.says(3, "manifest verify", "it is gone")
-	l.says(0, "prune"+givingUp, "1 migration can no longer be rolled back")
-	l.says(0, "manifest verify")
-	l.says(0, "status", "Nothing has to be done")
+	l.expectOutput(3, "manifest verify", "it is gone")
+	l.expectOutput(0, "prune"+givingUp, "1 migration can no longer be rolled back")
+	l.expectOutput(0, "manifest verify")
+	l.expectOutput(0, "status", "Nothing has to be done")
 }
 
 // A kill after the record leaves the files and no outcome.
 func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
-	l.says(0, moveToSQLite)
-	l.says(0, moveToJournal)
+	l.expectOutput(0, moveToSQLite)
+	l.expectOutput(0, moveToJournal)
 	original, outcomes := l.leaves(1, "retired/*/*.sqlite")[0], l.left("outcomes")[0]
 	text := contentOf(t, original)
 	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free retired/"+filepath.Base(filepath.Dir(original)))...)
 	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.stdout)
-	l.says(0, command, "Freed .* The migration is final")
+	l.expectOutput(0, command, "Freed .* The migration is final")
 	for steps, again := range []string{command, "prune --all --yes"} {
 		removeAll(t, outcomes)
 		writeFile(t, original, text)
-		l.says(3, "rollback", "a rollback of this migration impossible")
-		l.says(0, again, "Freed [1-9]")
+		l.expectOutput(3, "rollback", "a rollback of this migration impossible")
+		l.expectOutput(0, again, "Freed [1-9]")
 		l.leaves(0, "retired/*")
-		l.says(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
+		l.expectOutput(0, "manifest verify --output json", fmt.Sprintf(`"steps_proved": %d`, 2+steps))
 	}
 }
 
@@ -133,18 +133,18 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 1)
 	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
-		l.says(0, command)
+		l.expectOutput(0, command)
 	}
-	l.says(0, "prune --yes", "Nothing can be freed", "its migration is open")
-	l.says(0, "abort --yes")
+	l.expectOutput(0, "prune --yes", "Nothing can be freed", "its migration is open")
+	l.expectOutput(0, "abort --yes")
 	before := fixture.TreeHash(t, l.home)
-	l.says(0, "prune --yes", "can be freed") // as in the releases
+	l.expectOutput(0, "prune --yes", "can be freed") // as in the releases
 	fixture.Unchanged(t, l.home, before)
-	l.says(0, "prune --all --yes", "Freed [1-9]")
-	l.says(0, "manifest verify", "target +pruned")
+	l.expectOutput(0, "prune --all --yes", "Freed [1-9]")
+	l.expectOutput(0, "manifest verify", "target +pruned")
 
 	for _, command := range []string{moveToSQLite, revertAll + " --yes", moveToSQLite, "import --to file --yes", "abort --yes", "prune --all --yes"} {
-		l.says(0, command)
+		l.expectOutput(0, command)
 	}
 	l.leaves(1, "staging/*/return/files.json")
 	l.leaves(0, "quarantine/*/*")
@@ -153,19 +153,19 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	if got := runWith(t, l.environment(), "prune"); strings.Count(got.stdout, "kept") != 1 {
 		t.Errorf("more is kept than the rollback needs:\n%s", got.stdout)
 	}
-	l.says(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
+	l.expectOutput(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
 }
 
 func TestADeletedProjectGetsARemedy(t *testing.T) {
 	t.Parallel()
 	l := newLaptop(t, 2)
-	l.says(0, "--goal-id g00 "+moveToSQLite)
+	l.expectOutput(0, "--goal-id g00 "+moveToSQLite)
 	removeAll(t, filepath.Dir(l.stateFile(0)), filepath.Dir(l.stateFile(1)))
 	const remedy = `loopx\s+retire-global-goal\s+--goal-id\s+`
-	l.says(0, "--goal-id g00 status", "project folder is gone", remedy+"g00")
-	l.says(6, "--goal-id g01 status", `project\s+folder\s+is\s+gone`, remedy+"g01")
-	l.says(3, "--goal-id g01 inspect", "retire-global-goal")
-	l.says(0, "prune --all"+givingUp, "Freed 0 B")
+	l.expectOutput(0, "--goal-id g00 status", "project folder is gone", remedy+"g00")
+	l.expectOutput(6, "--goal-id g01 status", `project\s+folder\s+is\s+gone`, remedy+"g01")
+	l.expectOutput(3, "--goal-id g01 inspect", "retire-global-goal")
+	l.expectOutput(0, "prune --all"+givingUp, "Freed 0 B")
 	l.leaves(1, "frozen/*/files.json")
 }
 

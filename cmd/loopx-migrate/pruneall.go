@@ -15,31 +15,31 @@ import (
 
 const rollbackGivenUp = "rollback_given_up"
 
-// sweep is prune without --free: it removes all that can go, of one Goal or of many.
-type sweep struct {
+// pruneBatch is prune without --free: it removes all that can go, of one Goal or of many.
+type pruneBatch struct {
 	*dialog
 	rows  []*goalRow
-	found map[*goalRow]prunable
-	total prunable
+	found map[*goalRow]leftoverGroups
+	total leftoverGroups
 	// accepted gives up every rollback, and agreed those that the question named.
 	accepted, agreed bool
 }
 
 // pruneOne is prune without a name, with --confirm or an accepted hold.
 func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	row := &goalRow{command: e.subcommand(g.Choice, "confirm", "yes", "accept", "owner", "reason")}
+	row := &goalRow{command: e.newSubcommand(g.Choice, "confirm", "yes", "accept", "owner", "reason")}
 	return e.pruneAll(ctx, c, g, []*goalRow{row})
 }
 
 func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*goalRow) (*answer.Answer, error) {
-	s, err := e.newSweep(c, g, rows)
+	s, err := e.newPruneBatch(c, g, rows)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.list(ctx); err != nil {
+	if err := s.listLeftovers(ctx); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Headline: s.total.verdict(), Tables: []screen.Table{s.table()}}
+	a := &answer.Answer{Status: answer.Done, Headline: s.total.describeFreeableSpace(), Tables: []screen.Table{s.table()}}
 	if !c.Bool("all") {
 		if rows[0].answer.Refusal != nil {
 			return rows[0].answer, nil
@@ -49,23 +49,23 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 	a.Sentence = a.Headline + " Nothing was changed."
 	a.Fact("goals", rows)
 	switch {
-	case len(s.chosen(s.total))+len(s.total.rollback) == 0:
+	case len(s.leftoversToRemove(s.total))+len(s.total.rollback) == 0:
 	case !c.Bool("confirm") && !c.Bool("yes"):
 		a.Status, a.Next = answer.Preview, append(slices.Clone(e.words), "--confirm")
 	default:
-		s.say(a.Headline)
-		s.show(a.Tables...)
+		s.printLine(a.Headline)
+		s.printNewRows(a.Tables...)
 		if err := s.confirm(ctx); err != nil {
 			return &answer.Answer{Goal: a.Goal}, err
 		}
 		a.Sentence, a.Tables = s.execute(ctx), nil
 		a.Headline = a.Sentence
 	}
-	return a, s.failure(ctx, a)
+	return a, s.firstError(ctx, a)
 }
 
-func (e *env) newSweep(c *cli.Context, g globals, rows []*goalRow) (s *sweep, err error) {
-	s = &sweep{rows: rows, found: map[*goalRow]prunable{}, accepted: c.IsSet("accept")}
+func (e *env) newPruneBatch(c *cli.Context, g globals, rows []*goalRow) (s *pruneBatch, err error) {
+	s = &pruneBatch{rows: rows, found: map[*goalRow]leftoverGroups{}, accepted: c.IsSet("accept")}
 	if c.IsSet("free") {
 		return nil, usage("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
 	}
@@ -81,8 +81,8 @@ func (e *env) newSweep(c *cli.Context, g globals, rows []*goalRow) (s *sweep, er
 	return s, err
 }
 
-// list asks each Goal for its leftovers. One that fails hides no other.
-func (s *sweep) list(ctx context.Context) error {
+// listLeftovers asks each Goal for its leftovers. One that fails hides no other.
+func (s *pruneBatch) listLeftovers(ctx context.Context) error {
 	var every []beside.Leftover
 	for _, row := range s.rows {
 		a := row.command.run(ctx)
@@ -90,20 +90,20 @@ func (s *sweep) list(ctx context.Context) error {
 			return ctx.Err()
 		}
 		row.Goal = row.command.choice.GoalID
-		if row.record(goalSkipped, a); a.Refusal != nil {
+		if row.recordResult(goalSkipped, a); a.Refusal != nil {
 			row.Status = goalBlocked
 		}
 		all, _ := a.Facts["leftovers"].([]beside.Leftover)
-		s.found[row], every = sortLeftovers(all), append(every, all...)
-		if len(s.chosen(s.found[row])) > 0 {
+		s.found[row], every = groupLeftovers(all), append(every, all...)
+		if len(s.leftoversToRemove(s.found[row])) > 0 {
 			row.Status = goalReady
 		}
 	}
-	s.total = sortLeftovers(every)
+	s.total = groupLeftovers(every)
 	return nil
 }
 
-func (s *sweep) chosen(found prunable) leftoverList {
+func (s *pruneBatch) leftoversToRemove(found leftoverGroups) leftoverList {
 	switch {
 	case s.accepted:
 		return slices.Concat(found.free, found.rollback, found.originals)
@@ -113,20 +113,20 @@ func (s *sweep) chosen(found prunable) leftoverList {
 	return found.free
 }
 
-func (s *sweep) table() screen.Table {
+func (s *pruneBatch) table() screen.Table {
 	t := screen.Table{Head: []string{"goal", "can be freed", "for a rollback", "must stay"}}
 	for _, row := range s.rows {
 		if found := s.found[row]; row.Status == goalBlocked {
 			t.Mark(true, row.Goal, "", "", "not examined: "+row.Sentence)
 		} else {
-			t.Add(row.Goal, found.free.size(), found.rollback.size(), found.kept.size())
+			t.Add(row.Goal, found.free.formatSize(), found.rollback.formatSize(), found.kept.formatSize())
 		}
 	}
 	return t
 }
 
 // confirm asks about the rollbacks once. A no still frees the rest.
-func (s *sweep) confirm(ctx context.Context) (err error) {
+func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	if s.prompt == nil {
 		return nil
 	}
@@ -136,62 +136,62 @@ func (s *sweep) confirm(ctx context.Context) (err error) {
 		for _, row := range ids {
 			names = append(names, row.Goal)
 		}
-		s.say("The authority has every commit of the original store. Without that store, " + strings.Join(names, ", ") + " can never be rolled back.")
+		s.printLine("The authority has every commit of the original store. Without that store, " + strings.Join(names, ", ") + " can never be rolled back.")
 		if s.agreed, err = s.prompt.confirm(ctx, "Give up the rollback?"); err != nil {
 			return err
 		}
 	}
-	chosen := s.chosen(s.total)
+	chosen := s.leftoversToRemove(s.total)
 	switch {
 	case len(chosen) == 0:
-		return notConfirmed()
-	case chosen.bytes() == 0:
-		return s.agree(ctx, "Give up the rollback now?")
+		return notConfirmedError()
+	case chosen.totalBytes() == 0:
+		return s.askForConfirmation(ctx, "Give up the rollback now?")
 	}
-	return s.agree(ctx, "Remove "+chosen.size()+" now?")
+	return s.askForConfirmation(ctx, "Remove "+chosen.formatSize()+" now?")
 }
 
 // execute prunes the Goals one by one, each by its own preview, and says what was freed.
-func (s *sweep) execute(ctx context.Context) string {
+func (s *pruneBatch) execute(ctx context.Context) string {
 	var freed leftoverList
 	final := 0
 	for _, row := range s.rows {
-		chosen := s.chosen(s.found[row])
+		chosen := s.leftoversToRemove(s.found[row])
 		if len(chosen) == 0 || ctx.Err() != nil {
 			continue
 		}
-		command := row.command.with(append([]string{beside.CommandPrune}, chosen.flags()...)...)
+		command := row.command.withWords(append([]string{beside.CommandPrune}, chosen.freeFlags()...)...)
 		finishes := len(chosen) > len(s.found[row].free)
 		if finishes {
-			command.add(append([]string{"--accept=" + rollbackGivenUp}, s.ownership...)...)
+			command.addFlags(append([]string{"--accept=" + rollbackGivenUp}, s.ownerAndReasonFlags...)...)
 		}
 		a := command.run(ctx)
 		if canExecute(a) {
-			a = command.execute(ctx, a)
+			a = command.executePreview(ctx, a)
 		}
-		if row.record(goalFailed, a); a.Refusal == nil {
+		if row.recordResult(goalFailed, a); a.Refusal == nil {
 			row.Status, freed = goalMoved, append(freed, chosen...)
 			if finishes {
 				final++
 			}
 		}
 	}
-	text := "Freed " + screen.Size(freed.bytes()) + "."
+	text := "Freed " + screen.Size(freed.totalBytes()) + "."
 	if final > 0 {
 		text += " " + screen.Count(final, "migration") + " can no longer be rolled back."
 	}
 	return text
 }
 
-// failure is the error of the first Goal that could not be examined or pruned.
-func (s *sweep) failure(ctx context.Context, a *answer.Answer) error {
+// firstError is the error of the first Goal that could not be examined or pruned.
+func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
 	i := slices.IndexFunc(s.rows, func(row *goalRow) bool { return row.Status == goalBlocked || row.Status == goalFailed })
 	if a.Effect = a.Sentence; i < 0 {
 		return ctx.Err()
 	}
 	row := s.rows[i]
 	if a.Goal = row.Goal; a.Next == nil {
-		a.Next = row.alone(beside.CommandPrune)
+		a.Next = row.commandForGoal(beside.CommandPrune)
 	}
 	return hold.Refuse(row.answer.Refusal.Kind, row.Reason, "%s", row.Sentence)
 }

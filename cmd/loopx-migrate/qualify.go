@@ -25,7 +25,7 @@ func (e *env) qualifyCommand() *cli.Command {
 			&cli.StringFlag{Name: "dir", Value: "qualification", Usage: "keep the results and the disposable stores in this `DIR`"},
 			&cli.BoolFlag{Name: "quick", Usage: "only what takes less than a minute; the rest is missing"},
 			&cli.IntFlag{Name: "history", Value: 300_000, Usage: "the longest history to measure, `N` transactions"},
-		}, Action: e.action(e.qualify)}
+		}, Action: e.newAction(e.qualify)}
 }
 
 func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
@@ -33,12 +33,12 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 		return nil, usage("flag_value", "--history must be at least 1")
 	}
 	scratch := store.Scratch{Dir: filepath.Join(c.String("dir"), qualify.StoresDir), Server: c.String("server")}
-	version, stop, err := scratch.Choose(ctx, c.String("store"), servers.Start)
+	version, stop, err := scratch.Choose(ctx, c.String("store"), postgresServers.Start)
 	if err != nil {
 		return nil, err
 	}
-	ledger, err := qualify.Run(ctx, qualify.Config{Dir: c.String("dir"), Profile: qualify.Machine(version, environment(), scratch.Dir), Stores: scratch,
-		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Writer: qualify.Writer(e.self, childEnvironment(), scratch), Watch: e.watch()})
+	ledger, err := qualify.Run(ctx, qualify.Config{Dir: c.String("dir"), Profile: qualify.Machine(version, buildEnvironment(), scratch.Dir), Stores: scratch,
+		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Writer: qualify.Writer(e.executablePath, childEnvironment(), scratch), Watch: e.progressCallback()})
 	if err = errors.Join(err, stop()); ledger == nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 
 func (e *env) qualifyWriterCommand() *cli.Command {
 	return &cli.Command{Name: "qualify-writer", Hidden: true, ArgsUsage: "GOAL", Usage: "FOR QUALIFY ONLY: commits until it is killed",
-		Action: e.action(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 			var scratch store.Scratch
 			err := json.NewDecoder(c.App.Reader).Decode(&scratch)
 			return nil, errors.Join(err, qualify.Write(ctx, scratch, c.Args().First()))

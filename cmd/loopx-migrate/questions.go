@@ -24,9 +24,9 @@ const longestLease = 24 * time.Hour
 
 var handoffModes = []string{"soft_claim", "hard_lease"}
 
-// askable reports whether answers can clear all these holds. Those about lost commits or ownership
+// canResolveInteractively reports whether answers can clear all these holds. Those about lost commits or ownership
 // need a typed --accept, so that a habitual "y" cannot give up data.
-func askable(holds []hold.Hold) bool {
+func canResolveInteractively(holds []hold.Hold) bool {
 	running := slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == hold.LeaseActive })
 	return len(holds) > 0 && !slices.ContainsFunc(holds, func(h hold.Hold) bool {
 		if reason.Of(h.Code).EndsWithLease {
@@ -36,8 +36,8 @@ func askable(holds []hold.Hold) bool {
 	})
 }
 
-// questions are the kinds of hold that are each accepted by a question of their own.
-func questions(holds []hold.Hold) []hold.Group {
+// acceptableHoldGroups are the kinds of hold that are each accepted by a question of their own.
+func acceptableHoldGroups(holds []hold.Hold) []hold.Group {
 	groups := slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
 	if i := slices.IndexFunc(groups, func(g hold.Group) bool { return g.Code == holdNeedsHook }); i >= 0 {
 		hook := groups[i] // nothing is installed for a move that an earlier answer ends
@@ -46,11 +46,11 @@ func questions(holds []hold.Hold) []hold.Group {
 	return groups
 }
 
-// assume repeats a preview as if the suggested handoff mode had been chosen and writers were
+// previewWithAssumedAnswers repeats a preview as if the suggested handoff mode had been chosen and writers were
 // stopped, so that the operator sees the whole plan before any question. The subcommand keeps
 // what is still to be asked: nothing is executed before agreeToMove.
-func (d *dialog) assume(ctx context.Context, s *subcommand, preview *answer.Answer) *answer.Answer {
-	if d.prompt == nil || !askable(holdsOf(preview)) {
+func (d *dialog) previewWithAssumedAnswers(ctx context.Context, s *subcommand, preview *answer.Answer) *answer.Answer {
+	if d.prompt == nil || !canResolveInteractively(holdsOf(preview)) {
 		return preview
 	}
 	assumed := false
@@ -61,10 +61,10 @@ func (d *dialog) assume(ctx context.Context, s *subcommand, preview *answer.Answ
 			if slices.Contains(preview.Next, handoffModes[1]) {
 				s.suggestedMode = handoffModes[1]
 			}
-			assumed = s.add("--handoff-mode="+s.suggestedMode) || assumed
+			assumed = s.addFlags("--handoff-mode="+s.suggestedMode) || assumed
 		case hold.WritersRunning, hold.OldRelease:
 			s.unattested = append(s.unattested, group.Code)
-			assumed = s.add(d.flagsFor(group)...) || assumed
+			assumed = s.addFlags(d.acceptanceFlags(group)...) || assumed
 		}
 	}
 	if !assumed {
@@ -84,44 +84,44 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 	}
 	mode, err := d.prompt.choose(ctx, "Handoff mode?", suggested, handoffModes...)
 	if mode == "" {
-		return cmp.Or(err, notConfirmed())
+		return cmp.Or(err, notConfirmedError())
 	}
 	for _, s := range commands {
 		if s.suggestedMode = ""; mode != suggested {
 			s.words = withoutFlags(s.words, "handoff-mode")
-			s.add("--handoff-mode=" + mode)
+			s.addFlags("--handoff-mode=" + mode)
 		}
 	}
 	return nil
 }
 
-// accept asks whether to accept one kind of hold. A hook that can connect answers the one about plain LoopX.
-func (d *dialog) accept(ctx context.Context, s *subcommand, group hold.Group) (bool, error) {
+// askToAcceptHolds asks whether to accept one kind of hold. A hook that can connect answers the one about plain LoopX.
+func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold.Group) (bool, error) {
 	if group.Code == holdNeedsHook && d.server != "" {
 		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.server)); ready || err != nil {
 			return ready, err
 		}
 	}
-	defer d.say("")
-	d.say(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
+	defer d.printLine("")
+	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+group.Examples()))
 	return d.prompt.confirm(ctx, "Accept this hold?")
 }
 
-// flagsFor are the flags that accept holds. They name each record, so that one which appeared
+// acceptanceFlags are the flags that accept holds. They name each record, so that one which appeared
 // while the question was open is not accepted unseen.
-func (d *dialog) flagsFor(group hold.Group) (flags []string) {
+func (d *dialog) acceptanceFlags(group hold.Group) (flags []string) {
 	if group.Code == hold.WritersRunning {
 		return []string{"--writers-stopped"}
 	}
 	for _, h := range group.Holds {
 		flags = append(flags, "--accept="+hold.Spelled(manifest.Accepted{Hold: h.Code, Record: h.Record}))
 	}
-	return append(flags, d.ownership...)
+	return append(flags, d.ownerAndReasonFlags...)
 }
 
-// agreeToMove asks the last question, together with the attestation that was assumed and the offer
+// confirmMove asks the last question, together with the attestation that was assumed and the offer
 // to wait for leases.
-func (d *dialog) agreeToMove(ctx context.Context, question string, leases []hold.Hold, commands ...*subcommand) error {
+func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold.Hold, commands ...*subcommand) error {
 	var first, old []string
 	attest := false
 	for _, s := range commands {
@@ -131,18 +131,18 @@ func (d *dialog) agreeToMove(ctx context.Context, question string, leases []hold
 		attest, s.unattested = attest || s.unattested != nil, nil
 	}
 	if old != nil {
-		d.say("LoopX 1.1.0 or earlier last wrote to " + strings.Join(old, ", ") + ".")
+		d.printLine("LoopX 1.1.0 or earlier last wrote to " + strings.Join(old, ", ") + ".")
 	}
 	if attest {
-		d.say("Old LoopX releases, editors and scripts are not locked out during the move.")
+		d.printLine("Old LoopX releases, editors and scripts are not locked out during the move.")
 		first = append(first, "confirm that they are stopped")
 	}
 	if leases != nil {
 		for _, h := range leases {
-			d.say("Lease on " + h.Record + ": " + h.Detail + ".")
+			d.printLine("Lease on " + h.Record + ": " + h.Detail + ".")
 		}
 		if slices.Contains(commands[0].words, cutover.CommandCutover) {
-			d.say("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
+			d.printLine("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
 		}
 		wait := "wait for " + screen.Count(len(leases), "lease")
 		if d.wait > 0 {
@@ -154,7 +154,7 @@ func (d *dialog) agreeToMove(ctx context.Context, question string, leases []hold
 		question = strings.Join(first, ", ") + ", and " + strings.ToLower(question[:1]) + strings.TrimSuffix(question[1:], " now?") + "?"
 		question = strings.ToUpper(question[:1]) + question[1:]
 	}
-	return d.agree(ctx, question)
+	return d.askForConfirmation(ctx, question)
 }
 
 // postponeWait keeps a command from waiting for leases before the questions have been answered.
@@ -164,17 +164,17 @@ func (d *dialog) postponeWait(s *subcommand) {
 	}
 }
 
-// awaitable returns the running leases of a preview that nothing else blocks, if its command can wait.
-func (d *dialog) awaitable(preview *answer.Answer) []hold.Hold {
+// leasesToWaitFor returns the running leases of a preview that nothing else blocks, if its command can wait.
+func (d *dialog) leasesToWaitFor(preview *answer.Answer) []hold.Hold {
 	holds := holdsOf(preview)
 	if d.prompt == nil || preview.Command != cutover.CommandCutover && preview.Command != cutover.CommandRollback ||
-		!askable(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
+		!canResolveInteractively(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return nil
 	}
 	return slices.DeleteFunc(holds, func(h hold.Hold) bool { return h.Code != hold.LeaseActive })
 }
 
-// await previews a command once its leases have ended, or the time to wait has.
-func (d *dialog) await(ctx context.Context, s *subcommand) *answer.Answer {
-	return s.with(append(slices.Clone(s.words), "--wait="+cmp.Or(d.wait, longestLease).String())...).run(ctx)
+// previewAfterLeasesEnd previews a command once its leases have ended, or the time to wait has.
+func (d *dialog) previewAfterLeasesEnd(ctx context.Context, s *subcommand) *answer.Answer {
+	return s.withWords(append(slices.Clone(s.words), "--wait="+cmp.Or(d.wait, longestLease).String())...).run(ctx)
 }

@@ -14,8 +14,8 @@ func (e *env) readCommand() *cli.Command {
 		Name:  "read",
 		Usage: "show a Todo from a copy that is up to date",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "todo-id", Usage: "the `ID` of the Todo"}},
-		Action: e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-			flow, err := e.flow(g)
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+			flow, err := e.openFlow(g)
 			if err != nil {
 				return nil, err
 			}

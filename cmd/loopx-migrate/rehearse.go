@@ -50,7 +50,7 @@ func (e *env) rehearseCommand() *cli.Command {
 			&cli.BoolFlag{Name: "details", Usage: "show every check and time"},
 			&cli.BoolFlag{Name: "release-leases", Usage: "deprecated: active leases no longer block a rehearsal"},
 		},
-		Action: e.action(e.rehearse),
+		Action: e.newAction(e.rehearse),
 	}
 }
 
@@ -59,7 +59,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return nil, errors.Join(err, stop())
 	}
-	config.Watch = e.watch()
+	config.Watch = e.progressCallback()
 	report, kept, err := rehearsal.Run(ctx, config)
 	if err := errors.Join(err, stop()); errors.Is(err, context.Canceled) {
 		return nil, &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: err,
@@ -67,11 +67,11 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	} else if err != nil {
 		return nil, err
 	}
-	return e.rehearsed(report, c.String("out"), kept, g.postgres)
+	return e.rehearsalAnswer(report, c.String("out"), kept, g.postgres)
 }
 
-// rehearsed writes the result and words it. server is the PostgreSQL server of the real migration, if one was named.
-func (e *env) rehearsed(report *evidence.Rehearsal, out, kept, server string) (*answer.Answer, error) {
+// rehearsalAnswer writes the result and words it. server is the PostgreSQL server of the real migration, if one was named.
+func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server string) (*answer.Answer, error) {
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
@@ -87,7 +87,7 @@ func (e *env) rehearsed(report *evidence.Rehearsal, out, kept, server string) (*
 	paths := screen.Pairs("", "Result", out, "Copies", kept) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	if report.Result == evidence.Passed {
-		a.Follow(rehearsedCutover(report, out, server))
+		a.Follow(cutoverAfterRehearsal(report, out, server))
 		return a, nil
 	}
 	again := answer.Way{Argv: e.words, Need: "correct the cause above"}
@@ -102,8 +102,8 @@ func (e *env) rehearsed(report *evidence.Rehearsal, out, kept, server string) (*
 	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
 }
 
-// rehearsedCutover is the migration that a rehearsal stands for. Of several targets it takes the last: PostgreSQL, else SQLite.
-func rehearsedCutover(report *evidence.Rehearsal, out, server string) answer.Way {
+// cutoverAfterRehearsal is the migration that a rehearsal stands for. Of several targets it takes the last: PostgreSQL, else SQLite.
+func cutoverAfterRehearsal(report *evidence.Rehearsal, out, server string) answer.Way {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
 	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
 	if target == authority.KindPostgreSQL {
@@ -127,9 +127,9 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	}
 	g.Choice = e.globals.Choice
 	config = rehearsal.Config{Place: h.Place, Registration: h.Registration, Stores: e.stores, Clock: e.now, Guard: &rehearsal.Guard{},
-		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.readers(), Environment: environment(),
+		MaxStall: c.Duration("max-stall"), Keep: c.Bool("keep"), Output: c.String("out"), Witness: e.independentReaders(), Environment: buildEnvironment(),
 		Database: func(url string) (*sql.DB, error) { return pgstore.Server{DSN: url}.Database() }}
-	if config.Arms, config.NoKV, err = armsOf(c.String("arms"), g.nokvConfig); err != nil {
+	if config.Arms, config.NoKV, err = parseArms(c.String("arms"), g.nokvConfig); err != nil {
 		return config, stop, err
 	}
 	if s := fence.ReadSelector(h.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
@@ -145,34 +145,34 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if config.LoopX != nil && !c.IsSet("arms") {
 		config.Arms = withoutUnusableJournal(config.Arms, installed.Found(), h.Place)
 	}
-	if config.Workload, err = workloadOf(c, e.now); err != nil {
+	if config.Workload, err = chooseWorkload(c, e.now); err != nil {
 		return config, stop, err
 	}
-	if config.Parent, err = workParent(c); err != nil {
+	if config.Parent, err = resolveWorkDir(c); err != nil {
 		return config, stop, err
 	}
 	if err := rehearsal.Vacant(config.Output); err != nil {
 		return config, stop, err
 	}
-	operation, err := e.mintOperation()
+	operation, err := e.newOperationID()
 	if err != nil {
 		return config, stop, err
 	}
 	config.ID = "reh-" + strings.TrimPrefix(operation, "op-")
-	if err := production(ctx, c, g, h, config.Guard); err != nil {
+	if err := protectProduction(ctx, c, g, h, config.Guard); err != nil {
 		return config, stop, err
 	}
-	if stop, err = rehearsalServer(ctx, c.String("server"), &config); err != nil {
+	if stop, err = chooseRehearsalServer(ctx, c.String("server"), &config); err != nil {
 		return config, stop, err
 	}
 	own := g
 	own.Choice, own.loopx, own.actor, own.postgres, own.tenant = goals.Choice{RuntimeRoot: own.RuntimeRoot, GoalID: own.GoalID}, "", "rehearsal", "", ""
-	own.who = manifest.Principal() // whoever makes the copies owns them
+	own.principalName = manifest.Principal() // whoever makes the copies owns them
 	if config.Server != nil {
 		own.postgres, own.tenant = config.Server.URL, config.Server.Tenant
 	}
 	config.Flow = func(place authority.Place, registration fence.Registration) (*cutover.Flow, error) {
-		flow := e.flowAt(own, goals.Home{Place: place, Registration: registration})
+		flow := e.disposableFlow(own, goals.Home{Place: place, Registration: registration})
 		flow.LoopX = installed.ByTable() // the rehearsal has its own checks
 		return flow, nil
 	}
@@ -200,17 +200,17 @@ func rehearsalLoopX(ctx context.Context, i *loopx.Installation, registry string)
 	return &rehearsal.Program{Path: cmp.Or(i.Program, "loopx"), Registry: registry, Patience: i.Timeout}, nil
 }
 
-// workParent is the folder to make the copies in, as an absolute path: the copies name
+// resolveWorkDir is the folder to make the copies in, as an absolute path: the copies name
 // their places by it, and the programs that work on them need not start where this one did.
-func workParent(c *cli.Context) (string, error) {
+func resolveWorkDir(c *cli.Context) (string, error) {
 	if named := c.String("work-dir"); named != "" {
 		return filepath.Abs(named)
 	}
 	return filepath.Abs(os.TempDir())
 }
 
-// armsOf reads --arms. NoKV is named with its workbench, as a store is.
-func armsOf(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
+// parseArms reads --arms. NoKV is named with its workbench, as a store is.
+func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
 	for name := range strings.SplitSeq(text, ",") {
 		if at, err := store.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
 			if nokvConfig == "" {
@@ -231,8 +231,8 @@ func armsOf(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Wor
 	return arms, nokv, nil
 }
 
-// workloadOf chooses the workload. A file is read at once, so that a bad one is refused first.
-func workloadOf(c *cli.Context, now func() time.Time) (rehearsal.Source, error) {
+// chooseWorkload chooses the workload. A file is read at once, so that a bad one is refused first.
+func chooseWorkload(c *cli.Context, now func() time.Time) (rehearsal.Source, error) {
 	named, n := c.String("workload"), c.Int("operations")
 	if n < 1 {
 		return nil, usage("flag_value", "--operations must be at least 1")

@@ -24,14 +24,14 @@ func rehearsedGoal(t *testing.T, name string) (dir string, flags []string) {
 	return dir, []string{"--goal-id", "demo-" + name, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"), "--output", "json"}
 }
 
-// rehearser is the program, as these tests run it.
-func rehearser(t *testing.T) string {
+// rehearsalProgram is the program, as these tests run it.
+func rehearsalProgram(t *testing.T) string {
 	t.Helper()
 	return fixture.Program(t, "loopx-migrate")
 }
 
-// answeredBy runs the program and reads what it says, which must come with that status.
-func answeredBy(t *testing.T, program string, exit int, words ...string) (a struct {
+// runProgramJSON runs the program and reads what it says, which must come with that status.
+func runProgramJSON(t *testing.T, program string, exit int, words ...string) (a struct {
 	Reason string `json:"reason_code"`
 	Facts  struct {
 		Rehearsal *evidence.Rehearsal `json:"rehearsal"`
@@ -59,7 +59,7 @@ func answeredBy(t *testing.T, program string, exit int, words ...string) (a stru
 // where there are server programs, PostgreSQL. The source is left alone, the report is
 // complete, and the real cutover takes its result.
 func TestRehearseLegacyFiles_Slow(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
 	arms := []string{"legacy", "file", "sqlite"}
@@ -69,7 +69,7 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "result.json")
 	t.Setenv("TMPDIR", t.TempDir())
 	before := fixture.TreeHash(t, dir)
-	said := answeredBy(t, program, 0, append(flags, "rehearse", "--arms", strings.Join(arms, ","), "--operations", "1", "--out", out)...)
+	said := runProgramJSON(t, program, 0, append(flags, "rehearse", "--arms", strings.Join(arms, ","), "--operations", "1", "--out", out)...)
 	fixture.Unchanged(t, dir, before)
 	if left, err := filepath.Glob(filepath.Join(os.Getenv("TMPDIR"), "loopx-migrate-*")); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)
@@ -86,13 +86,13 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 	if shared := string(text); strings.Contains(shared, dir) || strings.Contains(shared, os.Getenv("TMPDIR")) || strings.Contains(shared, "[P2] Rehearse") {
 		t.Error("the result holds a path or a record's text")
 	}
-	held := answeredBy(t, program, 3, append(flags, "cutover", "--to", "sqlite:", "--writers-stopped", "--rehearsal", out)...)
+	held := runProgramJSON(t, program, 3, append(flags, "cutover", "--to", "sqlite:", "--writers-stopped", "--rehearsal", out)...)
 	if held.Reason != "lease_active" { // the next thing that holds it, its leases not being released
 		t.Errorf("the cutover does not take the rehearsal: %s", held.Reason)
 	}
 	spoilt := strings.Replace(string(text), `"found":true`, `"found":false`, 1)
 	writeFile(t, out, []byte(spoilt))
-	if said := answeredBy(t, program, 3, append(flags, "cutover", "--to", "sqlite:", "--writers-stopped", "--rehearsal", out)...); said.Reason != "rehearsal_invalid" {
+	if said := runProgramJSON(t, program, 3, append(flags, "cutover", "--to", "sqlite:", "--writers-stopped", "--rehearsal", out)...); said.Reason != "rehearsal_invalid" {
 		t.Errorf("a spoilt result: %s", said.Reason)
 	}
 }
@@ -100,10 +100,10 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 // A promotion that would take too long is refused, so that its arm ends before the work. Nothing
 // differs, and the result says from which step on nothing was checked.
 func TestRehearseNotBroughtToItsEnd_Slow(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
-	said := answeredBy(t, program, 3, append(flags, "rehearse", "--operations", "1", "--arms", "sqlite", "--max-stall", "1ns")...)
+	said := runProgramJSON(t, program, 3, append(flags, "rehearse", "--operations", "1", "--arms", "sqlite", "--max-stall", "1ns")...)
 	report := said.Facts.Rehearsal
 	if said.Reason != "rehearsal_incomplete" || report == nil || report.Result != evidence.Incomplete {
 		t.Fatalf("%s, %+v", said.Reason, report)
@@ -165,7 +165,7 @@ func complete(t *testing.T, report *evidence.Rehearsal, arms []string) {
 
 // Every way to point a rehearsal at production through the command line.
 func TestRehearsePointedAtProduction(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir, flags := rehearsedGoal(t, "small")
 	runtime := filepath.Join(dir, "runtime")
 	link := filepath.Join(t.TempDir(), "link")
@@ -186,13 +186,13 @@ func TestRehearsePointedAtProduction(t *testing.T) {
 		"the result in a linked folder":    {"--out", filepath.Join(link, "result.json")},
 		"the result in a configured place": {"--out", filepath.Join(copies, "result.json"), "--production", copies},
 	} {
-		said := answeredBy(t, program, 3, append(append(slices.Clone(flags), "rehearse"), more...)...)
+		said := runProgramJSON(t, program, 3, append(append(slices.Clone(flags), "rehearse"), more...)...)
 		if said.Reason != "rehearsal_on_production" {
 			t.Errorf("%s: %s", name, said.Reason)
 		}
 	}
 	t.Setenv("TMPDIR", runtime)
-	if said := answeredBy(t, program, 3, append(slices.Clone(flags), "rehearse")...); said.Reason != "rehearsal_on_production" {
+	if said := runProgramJSON(t, program, 3, append(slices.Clone(flags), "rehearse")...); said.Reason != "rehearsal_on_production" {
 		t.Errorf("a temporary folder in the runtime root: %s", said.Reason)
 	}
 	fixture.Unchanged(t, dir, before)

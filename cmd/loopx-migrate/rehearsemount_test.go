@@ -36,7 +36,7 @@ func mounting(t *testing.T, script string) {
 // A bind mount gives production another path without a link in it, and an overlay another
 // device as well. Both are made, and rehearse is pointed at what they show.
 func TestRehearseOnMountsOfProduction(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir, flags := rehearsedGoal(t, "small")
 	runtime, other := filepath.Join(dir, "runtime"), t.TempDir()
 	state := filepath.Join(dir, "project", ".codex", "goals", "demo-small")

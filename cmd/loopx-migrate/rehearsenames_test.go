@@ -66,12 +66,12 @@ func (s *namedServer) names(t *testing.T) map[string]string {
 func serverRefused(t *testing.T, program string, flags []string, exit int, production, server string) string {
 	t.Helper()
 	words := append(slices.Clone(flags), "rehearse", "--arms", "postgresql", "--production", production, "--server", server)
-	return answeredBy(t, program, exit, words...).Reason
+	return runProgramJSON(t, program, exit, words...).Reason
 }
 
 // A production server under any of its names is production under each other name.
 func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	s := newNamedServer(t)
 	dir, flags := rehearsedGoal(t, "small")
 	before := fixture.TreeHash(t, dir)
@@ -94,7 +94,7 @@ func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
 	if got := serverRefused(t, program, flags, 3, names["an address"], "postgres:///"+s.Name); got != "rehearsal_on_production" {
 		t.Errorf("copies by the environment: %s", got)
 	}
-	if got := answeredBy(t, program, 3, append(slices.Clone(flags), "--postgres", names["a host name"], "--tenant", "theirs", "rehearse", "--arms", "postgresql", "--server", names["the socket"])...).Reason; got != "rehearsal_on_production" {
+	if got := runProgramJSON(t, program, 3, append(slices.Clone(flags), "--postgres", names["a host name"], "--tenant", "theirs", "rehearse", "--arms", "postgresql", "--server", names["the socket"])...).Reason; got != "rehearsal_on_production" {
 		t.Errorf("production by --postgres: %s", got)
 	}
 	fixture.Unchanged(t, dir, before)
@@ -103,7 +103,7 @@ func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
 // A database that was renamed or is gone cannot be told from the one for copies, and a
 // standby or a physical copy of production counts as production.
 func TestRehearseOnServersThatMoved(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	s := newNamedServer(t)
 	_, flags := rehearsedGoal(t, "small")
 	old := s.socket(s.Socket())
@@ -120,7 +120,7 @@ func TestRehearseOnServersThatMoved(t *testing.T) {
 }
 
 func TestRehearseOnAStandbyOfProduction_Slow(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	own := pgtest.Own(t)
 	database := own.Database(t)
 	standby := &namedServer{Database: database.On(own.Standby(t))}

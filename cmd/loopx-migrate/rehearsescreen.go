@@ -40,7 +40,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
-	add("Checks", passedChecks(r))
+	add("Checks", summarizePassedChecks(r))
 	var holds, unchecked []string
 	for _, n := range r.NotChecked {
 		if hold, is := strings.CutPrefix(n.What, "hold "); is {
@@ -51,14 +51,14 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		}
 	}
 	if len(holds) > 0 {
-		add("Holds", few(holds)+": accepted for the copies only")
+		add("Holds", joinFirstDistinct(holds)+": accepted for the copies only")
 	}
-	add("Not checked", few(unchecked))
+	add("Not checked", joinFirstDistinct(unchecked))
 	return t
 }
 
-// passedChecks counts the checks that passed, by whose code they ran.
-func passedChecks(r *evidence.Rehearsal) string {
+// summarizePassedChecks counts the checks that passed, by whose code they ran.
+func summarizePassedChecks(r *evidence.Rehearsal) string {
 	var passed, commands, storeCode int
 	for _, v := range r.Verdicts {
 		if v.Outcome != parity.Equal {
@@ -96,8 +96,8 @@ func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 	return strings.Join(parts, ", ")
 }
 
-// few lists the first distinct items, and says if there are more.
-func few(items []string) string {
+// joinFirstDistinct lists the first distinct items, and says if there are more.
+func joinFirstDistinct(items []string) string {
 	const most = 5
 	var distinct []string
 	for _, item := range items {

@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// servers are those of PostgreSQL.
-var servers = rehearsal.Servers{
+// postgresServers are those of PostgreSQL.
+var postgresServers = rehearsal.Servers{
 	Locate: func(ctx context.Context, url string) (rehearsal.Whereabouts, error) {
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
 		return rehearsal.Whereabouts(at), err
@@ -32,9 +32,9 @@ var servers = rehearsal.Servers{
 	},
 }
 
-// production tells the guard what no copy may be: what --production names, the server of
+// protectProduction tells the guard what no copy may be: what --production names, the server of
 // the global flags, and the one that an earlier migration of this goal remembered.
-func production(ctx context.Context, c *cli.Context, g globals, h goals.Home, guard *rehearsal.Guard) error {
+func protectProduction(ctx context.Context, c *cli.Context, g globals, h goals.Home, guard *rehearsal.Guard) error {
 	if h.Registration.Path != "" {
 		guard.Paths = append(guard.Paths, h.Registration.Path)
 	}
@@ -58,11 +58,11 @@ func production(ctx context.Context, c *cli.Context, g globals, h goals.Home, gu
 	if err != nil || c.String("server") == "" { // a private server is nobody's production
 		return err
 	}
-	return servers.Forbid(ctx, guard, append(named, host.Postgres))
+	return postgresServers.Forbid(ctx, guard, append(named, host.Postgres))
 }
 
-// rehearsalServer finds a server for the postgresql arm.
-func rehearsalServer(ctx context.Context, given string, config *rehearsal.Config) (stop func() error, err error) {
+// chooseRehearsalServer finds a server for the postgresql arm.
+func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.Config) (stop func() error, err error) {
 	stop = func() error { return nil }
 	wanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
@@ -78,6 +78,6 @@ func rehearsalServer(ctx context.Context, given string, config *rehearsal.Config
 			return stop, usage("flag_value", "--server names a server: postgres://HOST/DATABASE")
 		}
 	}
-	config.Server, stop, err = servers.Choose(ctx, given, config.ID)
+	config.Server, stop, err = postgresServers.Choose(ctx, given, config.ID)
 	return stop, err
 }

@@ -18,8 +18,8 @@ import (
 // repeat previews a command, and runs the printed command twice.
 func repeat(t *testing.T, args ...string) {
 	t.Helper()
-	line := ask(t, 0, args...).Next.Argv[2:]
-	if first, second := ask(t, 0, line...), ask(t, 0, line...); first.Status != "done" || second.Status != "replayed" {
+	line := runJSON(t, 0, args...).Next.Argv[2:]
+	if first, second := runJSON(t, 0, line...), runJSON(t, 0, line...); first.Status != "done" || second.Status != "replayed" {
 		t.Errorf("%v: %s, then %s", args, first.Status, second.Status)
 	}
 }
@@ -49,7 +49,7 @@ func TestEveryOperationIsReplayedOrAnException_Slow(t *testing.T) {
 	takesID := func(c cmdline.Command) bool {
 		return slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == "operation-id" })
 	}
-	for _, c := range described(newEnv("loopx-migrate", nil, nil).app()).Commands {
+	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).newApp()).Commands {
 		if (takesID(c) || slices.ContainsFunc(c.Commands, takesID)) && !slices.Contains(covered, c.Name) && !strings.Contains(exceptions, "`"+c.Name+"`") {
 			t.Errorf("%s takes an operation id, and is neither repeated here nor among the manual's exceptions", c.Name)
 		}
@@ -70,23 +70,23 @@ func joinedBakery(t *testing.T) fixture.Bakery {
 
 func TestRepeatedLeaveFindsItsGoal(t *testing.T) {
 	b := joinedBakery(t)
-	line := ask(t, 0, "leave", "--registry="+b.Registry).Next.Argv[2:]
-	ask(t, 0, line...)
+	line := runJSON(t, 0, "leave", "--registry="+b.Registry).Next.Argv[2:]
+	runJSON(t, 0, line...)
 	for _, more := range [][]string{nil, {"--goal-id=bakery"}} {
-		if got := ask(t, 0, with(line, more...)...); got.Status != "replayed" || got.Facts.Result["access"] != "not ended" || got.Next != nil {
+		if got := runJSON(t, 0, withArgs(line, more...)...); got.Status != "replayed" || got.Facts.Result["access"] != "not ended" || got.Next != nil {
 			t.Errorf("with %v: %+v", more, got)
 		}
 	}
-	if got := ask(t, 5, with(line[:len(line)-5], "--operation-id", line[len(line)-4], "--plan-digest=sha256:"+strings.Repeat("0", 64), "--execute")...); got.ReasonCode != "operation_identity_mismatch" {
+	if got := runJSON(t, 5, withArgs(line[:len(line)-5], "--operation-id", line[len(line)-4], "--plan-digest=sha256:"+strings.Repeat("0", 64), "--execute")...); got.ReasonCode != "operation_identity_mismatch" {
 		t.Errorf("with another plan: %+v", got)
 	}
 
 	// The registry's only Goal is now another one.
 	writeFile(t, b.Registry, []byte(`{"common_runtime_root": "`+filepath.ToSlash(filepath.Join(b.Dir, "runtime"))+`", "goals": [{"id": "blog"}]}`))
-	if got := ask(t, 0, line...); got.Status != "replayed" {
+	if got := runJSON(t, 0, line...); got.Status != "replayed" {
 		t.Errorf("beside another Goal: %+v", got)
 	}
-	if got := ask(t, 3, with(line, "--goal-id=blog")...); got.ReasonCode != "wrong_phase" {
+	if got := runJSON(t, 3, withArgs(line, "--goal-id=blog")...); got.ReasonCode != "wrong_phase" {
 		t.Errorf("for another Goal: %+v", got)
 	}
 }

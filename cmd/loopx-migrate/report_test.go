@@ -15,7 +15,7 @@ import (
 func TestReportLooksAtTheRetiredStore(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=" + fixture.HistoryGoal}
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
+	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:")...)
 	for _, want := range []string{"", "no longer verifies"} { // in this order
 		if want != "" {
 			retired, err := filepath.Glob(filepath.Join(dir, "runtime", "authority-transition", "loopx-migrate", "*", "retired", "*", "*.json"))
@@ -25,8 +25,8 @@ func TestReportLooksAtTheRetiredStore(t *testing.T) {
 			writeFile(t, retired[0], []byte("{}"))
 		}
 		bundle := filepath.Join(t.TempDir(), "bundle")
-		ask(t, 0, with(g, "report", "--to", bundle)...)
-		ask(t, 0, "evidence", "verify", bundle)
+		runJSON(t, 0, withArgs(g, "report", "--to", bundle)...)
+		runJSON(t, 0, "evidence", "verify", bundle)
 		text, err := os.ReadFile(filepath.Join(bundle, "observed.json"))
 		if err != nil {
 			t.Fatal(err)

@@ -26,29 +26,29 @@ func (e *env) restoreCommand() *cli.Command {
 			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.",
 		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
 			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
-			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, ownedFlags(), executeFlags()),
-		Action: e.changing(e.restore),
+			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),
+		Action: e.newChangingAction(e.restore),
 	}
 }
 
 func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	var err error
 	if r.Backup = backupArgument(c); backup.IsCollection(r.Backup) {
-		if r.Backup, err = newestBackupOf(ctx, r.Backup, g.GoalID); err != nil {
+		if r.Backup, err = findNewestBackup(ctx, r.Backup, g.GoalID); err != nil {
 			return nil, err
 		}
 	}
-	goal, err := migrate.OpenBackup(ctx, r.Backup, e.locating(g))
+	goal, err := migrate.OpenBackup(ctx, r.Backup, e.optionsWithLocation(g))
 	if err != nil {
 		return nil, err
 	}
 	id := goal.Found.GoalID
-	e.goal, e.globals.GoalID = e.equip(g, goal), id
+	e.goal, e.globals.GoalID = e.configureGoal(g, goal), id
 	result, err := e.goal.Run(ctx, r)
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	if e.showConsequences(a, e.goal.Flow, result); len(others) > 0 {
-		a.Fact(factTakeOthers, e.takeCommand(r.Backup, id, others))
+		a.Fact(factTakeOthers, e.takeOtherVersionsCommand(r.Backup, id, others))
 	}
 	switch {
 	case a.Status != answer.Done:
@@ -67,9 +67,9 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 // factTakeOthers is the command that reverses a restore's choices between versions.
 const factTakeOthers = "take_other_versions"
 
-func (e *env) takeCommand(file, id string, take []string) []string {
+func (e *env) takeOtherVersionsCommand(file, id string, take []string) []string {
 	file, _ = backup.Abs(file) // the restore has resolved it
-	lines := e.lines()
+	lines := e.commandFormatter()
 	lines.Globals = append(withoutFlags(lines.Globals, "goal-id"), "--goal-id="+id)
 	return lines.Line(lines.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: take}))
 }
@@ -83,5 +83,5 @@ func (d *dialog) confirmProject(ctx context.Context, preview *answer.Answer) err
 	if !transfer.NewProject(planOf(preview)) {
 		return nil
 	}
-	return d.agree(ctx, "This folder shows no sign of the project. Make it the Goal's project?")
+	return d.askForConfirmation(ctx, "This folder shows no sign of the project. Make it the Goal's project?")
 }

@@ -21,23 +21,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// recovery restores each Goal of a backup whose project is under this user's home folder. Like a
+// restoreBatch restores each Goal of a backup whose project is under this user's home folder. Like a
 // batch of moves it stores nothing of its own, so the same command continues after an interruption.
-type recovery struct {
+type restoreBatch struct {
 	*batch
-	program  []string
-	projects map[*goalRow]transfer.Project
-	homeless []*goalRow // their projects were not found
-	remarks  screen.Table
-	later    []string // commands and their comments
+	program        []string
+	projects       map[*goalRow]transfer.Project
+	withoutProject []*goalRow // their projects were not found
+	remarks        screen.Table
+	followUpLines  []string // commands and their comments
 }
 
 func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-	r, err := e.newRecovery(ctx, c, g)
+	r, err := e.newRestoreBatch(ctx, c, g)
 	if err != nil {
 		return nil, err
 	}
-	for _, row := range r.having(goalBlocked) {
+	for _, row := range r.rowsWithStatus(goalBlocked) {
 		if row.answer != nil { // its file cannot be read
 			continue
 		}
@@ -47,10 +47,10 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("goals", r.rows)
-	r.show(append(r.previews(), r.table(), r.obstacles(), r.remarks)...)
+	r.printNewRows(append(r.previewTables(), r.table(), r.holdsTable(), r.remarks)...)
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
-		if len(r.having(goalReady))+len(r.shownAs(goalUnconfirmed)) > 0 {
+		if len(r.rowsWithStatus(goalReady))+len(r.rowsShownAs(goalUnconfirmed)) > 0 {
 			a.Next = withConfirm(e.words)
 		}
 		return a, r.summarize(a)
@@ -58,9 +58,9 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	if err := r.askHolds(ctx); err != nil {
 		return nil, err
 	}
-	r.show(r.previews()...) // what the answers have changed
-	if ready := r.having(goalReady); len(ready) > 0 {
-		if err := r.agree(ctx, "Restore "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
+	r.printNewRows(r.previewTables()...) // what the answers have changed
+	if ready := r.rowsWithStatus(goalReady); len(ready) > 0 {
+		if err := r.askForConfirmation(ctx, "Restore "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
 			return a, err
 		}
 		r.execute(ctx, ready)
@@ -68,8 +68,8 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	return a, cmp.Or(ctx.Err(), r.summarize(a))
 }
 
-func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*recovery, error) {
-	if len(withoutFlags(e.given, "registry")) < len(e.given) {
+func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*restoreBatch, error) {
+	if len(withoutFlags(e.typedGlobals, "registry")) < len(e.typedGlobals) {
 		return nil, usage("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
 	}
 	if slices.ContainsFunc(c.StringSlice("take"), func(source string) bool { return source != "backup" && source != "host" }) {
@@ -79,7 +79,7 @@ func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*reco
 	if err != nil {
 		return nil, err
 	}
-	around, err := e.surroundings()
+	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, err
 	}
@@ -90,85 +90,85 @@ func (e *env) newRecovery(ctx context.Context, c *cli.Context, g globals) (*reco
 	if err != nil {
 		return nil, err
 	}
-	choices, warnings, err := backupsIn(ctx, path)
+	choices, warnings, err := findBackups(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{batch: b, program: e.program, projects: map[*goalRow]transfer.Project{}}
+	r := &restoreBatch{batch: b, program: e.program, projects: map[*goalRow]transfer.Project{}}
 	for _, warning := range warnings {
 		r.remarks.Add("Warning", warning)
 	}
 	for _, choice := range choices {
 		row := &goalRow{Goal: choice.GoalID, Status: goalBlocked,
-			command: e.subcommand(goals.Choice{GoalID: choice.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
+			command: e.newSubcommand(goals.Choice{GoalID: choice.GoalID}, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")}
 		if i := slices.Index(row.command.words, c.Args().First()); i > 0 { // the printed commands run in other folders
 			row.command.words[i] = choice.Path
 		}
-		r.add(row, choice, around.Home)
+		r.addGoal(row, choice, around.Home)
 	}
 	return r, nil
 }
 
-// add gives a row its project, or the reason why it is not previewed.
-func (r *recovery) add(row *goalRow, choice backup.Choice, home string) {
+// addGoal gives a row its project, or the reason why it is not previewed.
+func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) {
 	if r.rows = append(r.rows, row); choice.HandOver != "" {
 		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
-		r.remarks.Add(row.Goal, handedOverLater(choice))
+		r.remarks.Add(row.Goal, describeLaterHandOver(choice))
 		return
 	}
 	if choice.Err != nil {
 		failed := &answer.Answer{}
 		failed.Refuse(choice.Err)
-		row.record(goalBlocked, failed)
+		row.recordResult(goalBlocked, failed)
 		return
 	}
 	project := transfer.FindProject(choice.File, row.Goal, home)
 	if r.projects[row] = project; project.Exists || project.Err != nil { // the preview reports the error
-		row.command.given = append(slices.Clone(row.command.given), "--registry="+filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
+		row.command.typedGlobals = append(slices.Clone(row.command.typedGlobals), "--registry="+filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
 		return
 	}
 	row.Status, row.Reason, row.Sentence = goalSkipped, "folder_missing", "its project was not found"
-	row.Facts, r.homeless = map[string]any{"argv": r.commandFor(row)}, append(r.homeless, row)
+	row.Facts, r.withoutProject = map[string]any{"argv": r.singleRestoreCommand(row)}, append(r.withoutProject, row)
 }
 
 // previewGoal skips a Goal that is here already.
-func (r *recovery) previewGoal(ctx context.Context, row *goalRow) {
-	if r.preview(ctx, row); row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
+func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
+	if r.previewRow(ctx, row); row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
 		row.Status, row.Sentence = goalSkipped, "it"+strings.TrimPrefix(row.Sentence, "Goal "+row.Goal)
-		r.followUp(row, row.answer)
+		r.addFollowUpCommands(row, row.answer)
 	}
 }
 
-// followUp keeps the command that takes a Goal's other versions, or that its agents still need.
-func (r *recovery) followUp(row *goalRow, a *answer.Answer) {
+// addFollowUpCommands keeps the command that takes a Goal's other versions, or that its agents still need.
+func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
 	if argv, differs := a.Facts[factTakeOthers].([]string); differs {
-		r.later = append(r.later, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
+		r.followUpLines = append(r.followUpLines, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
 	}
 	if len(a.Next) == 0 {
 		return
 	}
 	if why := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}[a.Next[0]]; why != "" {
-		r.later = append(r.later, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.given, []string{"--goal-id=" + row.Goal}, withConfirm(a.Next))))
+		r.followUpLines = append(r.followUpLines, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirm(a.Next))))
 	}
 }
 
-// commandFor restores one Goal with a dialog of its own.
-func (r *recovery) commandFor(row *goalRow) []string {
+// singleRestoreCommand restores one Goal with a dialog of its own.
+func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
 	s := row.command
-	return slices.Concat(r.program, s.given, []string{"--goal-id=" + row.Goal}, withConfirm(withoutFlags(s.words, "accept", "owner", "reason")))
+	return slices.Concat(r.program, s.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirm(withoutFlags(s.words, "accept", "owner", "reason")))
 }
 
 func withConfirm(words []string) []string { return slices.Insert(slices.Clone(words), 1, "--confirm") }
 
-// previews are those of the Goals, with the commands and differences that a person must see.
-func (r *recovery) previews() (tables []screen.Table) {
-	for _, row := range slices.Concat(r.having(goalReady), r.having(goalBlocked)) {
+// previewTables are those of the Goals, with the commands and differences that a person must see.
+func (r *restoreBatch) previewTables() (tables []screen.Table) {
+	for _, row := range slices.Concat(r.rowsWithStatus(goalReady), r.rowsWithStatus(goalBlocked)) {
 		tables = append(tables, row.answer.Tables[:min(1, len(row.answer.Tables))]...)
 	}
 	return tables
 }
 
-func (r *recovery) table() screen.Table {
+func (r *restoreBatch) table() screen.Table {
 	t := screen.Table{Title: "Restore " + screen.Count(len(r.rows), "Goal"), Head: []string{"goal", "project", "plan"}}
 	for _, row := range r.rows {
 		plan := map[string]string{goalReady: "restore", goalUnconfirmed: "restore, if confirmed", goalWaiting: "blocked by leases",
@@ -180,38 +180,38 @@ func (r *recovery) table() screen.Table {
 }
 
 // execute goes on after a failure, since the Goals do not depend on each other.
-func (r *recovery) execute(ctx context.Context, ready []*goalRow) {
+func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 	for i, row := range ready {
 		if ctx.Err() != nil {
 			return
 		}
-		a := row.command.execute(ctx, row.answer)
-		if row.record(goalMoved, a); a.Refusal != nil {
+		a := row.command.executePreview(ctx, row.answer)
+		if row.recordResult(goalMoved, a); a.Refusal != nil {
 			row.Status = goalFailed
-			r.say(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
+			r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
 			continue
 		}
-		r.say(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(healthOf(a).Summary))))
+		r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(healthOf(a).Summary))))
 		var warnings screen.Table
 		notes, _ := a.Facts["notes"].([]cutover.Note)
 		for _, note := range notes {
 			warnings.Add(note.Label, note.Text)
 		}
-		r.show(warnings)
-		r.followUp(row, a)
+		r.printNewRows(warnings)
+		r.addFollowUpCommands(row, a)
 	}
 }
 
 // summarize counts the Goals, lists the command for each one that is left, and returns the first error.
-func (r *recovery) summarize(a *answer.Answer) error {
-	r.count(a)
-	troubled := slices.Concat(r.having(goalFailed), r.shownAs(goalBlocked))
+func (r *restoreBatch) summarize(a *answer.Answer) error {
+	r.addStatusCounts(a)
+	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))
 	var lines []string
-	for _, row := range r.homeless {
-		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.commandFor(row)))
+	for _, row := range r.withoutProject {
+		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.singleRestoreCommand(row)))
 	}
 	for _, row := range troubled {
-		lines = append(lines, "# "+screen.Clean(row.Goal+": "+row.Sentence+" ("+row.Reason+")"), screen.Shell(r.commandFor(row)))
+		lines = append(lines, "# "+screen.Clean(row.Goal+": "+row.Sentence+" ("+row.Reason+")"), screen.Shell(r.singleRestoreCommand(row)))
 		if slices.ContainsFunc(holdsOf(row.answer), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
 			lines[len(lines)-2] = "# " + screen.Clean(row.Goal) + `: it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
 			lines[len(lines)-1] += " --postgres URL"
@@ -220,8 +220,8 @@ func (r *recovery) summarize(a *answer.Answer) error {
 	if len(lines) > 0 {
 		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")
 	}
-	if len(r.later) > 0 {
-		r.write("Afterwards:\n  " + strings.Join(r.later, "\n  ") + "\n\n")
+	if len(r.followUpLines) > 0 {
+		r.write("Afterwards:\n  " + strings.Join(r.followUpLines, "\n  ") + "\n\n")
 	}
 	switch {
 	case len(troubled) > 0:
@@ -231,8 +231,8 @@ func (r *recovery) summarize(a *answer.Answer) error {
 		}
 		reason := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
 		return hold.Refuse(kind, reason, "%s cannot be restored, first %s: %s", screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence)
-	case len(r.homeless) == len(r.rows):
+	case len(r.withoutProject) == len(r.rows):
 		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects is where it was under the old home folder; check them out first")
 	}
-	return r.refuseTheRest(a)
+	return r.blockedGoalsError(a)
 }

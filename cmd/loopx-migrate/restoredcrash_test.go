@@ -17,16 +17,16 @@ import (
 // A runtime root is put back from before its Goal went live in a server. The adoption that follows is killed
 // before each effect, and the printed lines lead out: the server has the Goal, with every commit.
 func TestAdoptionOfARestoredRootBroken(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	execute(t, 0, with(g, s.to("freeze", "t1")...)...)
-	execute(t, 0, with(g, "import")...)
-	execute(t, 0, with(g, "compare")...)
+	previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
+	previewAndExecute(t, 0, withArgs(g, "import")...)
+	previewAndExecute(t, 0, withArgs(g, "compare")...)
 	backup := filepath.Join(t.TempDir(), "backup")
 	if err := os.CopyFS(backup, os.DirFS(filepath.Join(dir, "runtime"))); err != nil {
 		t.Fatal(err)
 	}
-	execute(t, 0, with(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
+	previewAndExecute(t, 0, withArgs(g, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
 	s.commitTo(t, "live")
 	restored := func() (o *serverCase, g, line []string) {
 		again := filepath.Join(t.TempDir(), "runtime")
@@ -37,11 +37,11 @@ func TestAdoptionOfARestoredRootBroken(t *testing.T) {
 		o = s.dump(t)
 		g = o.flags(dir, "t1")
 		g[0] = "--runtime-root=" + again // the registry names the original
-		return o, g, ask(t, 0, ask(t, 3, with(g, "adopt")...).Next.Argv[2:]...).Next.Argv[2:]
+		return o, g, runJSON(t, 0, runJSON(t, 3, withArgs(g, "adopt")...).Next.Argv[2:]...).Next.Argv[2:]
 	}
 	_, _, line := restored()
 	trace := filepath.Join(t.TempDir(), "trace")
-	if got := fault(t, []string{"LM_FAULT_TRACE=" + trace}, line...); got.exit != 0 {
+	if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace}, line...); got.exit != 0 {
 		t.Fatalf("%v: exit %d %s%s", line, got.exit, got.stdout, got.stderr)
 	}
 	effects, err := os.ReadFile(trace)
@@ -49,13 +49,13 @@ func TestAdoptionOfARestoredRootBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, name := range strings.Split(strings.TrimSpace(string(effects)), "\n") {
-		if !turns(name) || testing.Short() && i%3 != 0 {
+		if !changesStoredState(name) || testing.Short() && i%3 != 0 {
 			continue
 		}
 		o, g, line := restored()
-		fault(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line...)
-		if seen, exit := o.answered(t, with(g, "status")); exit != 0 { // else agents work in the server already
-			o.leadsOut(t, g, seen.Facts.Position, nil)
+		runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line...)
+		if seen, exit := o.runAnyExit(t, withArgs(g, "status")); exit != 0 { // else agents work in the server already
+			o.followAdvice(t, g, seen.Facts.Position, nil)
 		}
 		o.commitTo(t, "after")
 		if had := o.count(t); had != "4 rows, last 4" {

@@ -81,13 +81,13 @@ func newTraveller(t *testing.T, name, id string) *traveller {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &traveller{operator: operator{t: t, world: world{root: root}}, id: id, place: place, epochs: map[string]int64{},
+	return &traveller{operator: operator{t: t, world: observer{root: root}}, id: id, place: place, epochs: map[string]int64{},
 		state: filepath.Join(root, "project", ".codex", "goals", id, "ACTIVE_GOAL_STATE.md")}
 }
 
-func (g *traveller) asks(command string) object {
+func (g *traveller) asks(command string) jsonResult {
 	g.t.Helper()
-	return g.paste(append([]string{"loopx-migrate", "--output=json"}, append(flags(g.world.root, g.id), command)...))
+	return g.runCommand(append([]string{"loopx-migrate", "--output=json"}, append(goalFlags(g.world.root, g.id), command)...))
 }
 
 // edits changes the state file as an editor does.
@@ -125,15 +125,15 @@ func (g *traveller) mustNotPass(code string) {
 func (g *traveller) goes(command string) {
 	g.t.Helper()
 	seen := g.asks("inspect")
-	i := slices.IndexFunc(seen.Ways, func(way printed) bool { return way.Need == "" && commandIn(way.Argv) == command })
+	i := slices.IndexFunc(seen.Ways, func(way nextCommand) bool { return way.Need == "" && commandIn(way.Argv) == command })
 	if i < 0 {
 		g.t.Fatalf("inspect exits %d, and prints no %s that works: %+v", seen.Exit, command, seen.Ways)
 	}
-	answer := g.paste(seen.Ways[i].Argv)
+	answer := g.runCommand(seen.Ways[i].Argv)
 	if answer.Exit != 0 {
 		g.t.Fatalf("the preview of the line that inspect prints ends with %d %s", answer.Exit, answer.ReasonCode)
 	}
-	answer = g.paste(answer.Next.Argv)
+	answer = g.runCommand(answer.Next.Argv)
 	if answer.Exit != 0 || answer.Status != "done" {
 		g.t.Fatalf("%s: %s %s", command, answer.ReasonCode, answer.Sentence)
 	}
@@ -147,9 +147,9 @@ func (g *traveller) thereAndBack() {
 	g.t.Helper()
 	before := g.reads()
 	g.goes("cutover")
-	g.works("todo_made_there")
+	g.replayAndWork("todo_made_there")
 	if shown := g.asks("project"); shown.ReasonCode != "section_repeated" { // LoopX shows nothing in such a file either
-		if g.paste(shown.Next.Argv); g.reads() == before {
+		if g.runCommand(shown.Next.Argv); g.reads() == before {
 			g.t.Error("nothing is displayed")
 		}
 	}
@@ -161,7 +161,7 @@ func (g *traveller) thereAndBack() {
 	}
 	g.worksOnFiles("todo_made_there")
 	g.goes("cutover")
-	g.works("todo_made_later")
+	g.replayAndWork("todo_made_later")
 }
 
 // atWork opens the database for agents, until the function that it returns is called.
@@ -180,8 +180,8 @@ func (g *traveller) atWork() (leave func()) {
 	}
 }
 
-// works asks again for all that was ever done, and has an agent make a Todo, and take and give back each one made so.
-func (g *traveller) works(id string) {
+// replayAndWork asks again for all that was ever done, and has an agent make a Todo, and take and give back each one made so.
+func (g *traveller) replayAndWork(id string) {
 	g.t.Helper()
 	defer g.atWork()()
 	for i, e := range g.asked {
@@ -189,14 +189,14 @@ func (g *traveller) works(id string) {
 			g.t.Errorf("%s was answered with %s, and is with %s %v", e.OperationID, g.answered[i], again.ReceiptText, again.Refusal)
 		}
 	}
-	g.does(coordination.Command{Type: coordination.CreateTodo, TodoID: id, Set: canonical.Map{"role": []byte(`"agent"`), "text": []byte(`"Made there"`)}})
+	g.applyCommand(coordination.Command{Type: coordination.CreateTodo, TodoID: id, Set: canonical.Map{"role": []byte(`"agent"`), "text": []byte(`"Made there"`)}})
 	g.made = append(g.made, id)
 	for _, id := range g.made {
 		todo, err := g.agents.Look(g.t.Context(), id)
 		if err != nil {
 			g.t.Fatal(err)
 		}
-		lease := g.does(coordination.Command{Type: coordination.ClaimWork, TodoID: id, ExpectedRevision: &todo.Revision, Preconditions: canonical.Map{}, TTLSeconds: 60})
+		lease := g.applyCommand(coordination.Command{Type: coordination.ClaimWork, TodoID: id, ExpectedRevision: &todo.Revision, Preconditions: canonical.Map{}, TTLSeconds: 60})
 		if lease.LeaseID != "" && lease.LeaseEpoch <= g.epochs[id] {
 			g.t.Errorf("%s had a lease of epoch %d, and gets one of %d", id, g.epochs[id], lease.LeaseEpoch)
 		}
@@ -204,12 +204,12 @@ func (g *traveller) works(id string) {
 		if lease.TodoID == "" {
 			continue // an open gate of the Goal stood before it
 		}
-		g.does(coordination.Command{Type: coordination.ReleaseWork, TodoID: id, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
+		g.applyCommand(coordination.Command{Type: coordination.ReleaseWork, TodoID: id, LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
 	}
 }
 
-// does applies a command and remembers its receipt.
-func (g *traveller) does(c coordination.Command) coordination.Receipt {
+// applyCommand applies a command and remembers its receipt.
+func (g *traveller) applyCommand(c coordination.Command) coordination.Receipt {
 	g.t.Helper()
 	e := coordination.Envelope{OperationID: fmt.Sprintf("op-%d", len(g.asked)), GoalID: g.id, Command: c,
 		Actor: coordination.Actor{AgentID: "carol", DeviceID: "host-1"}}
@@ -239,11 +239,11 @@ func (g *traveller) worksOnFiles(leased string) {
 func TestRehearseAfterAWayBack_Slow(t *testing.T) {
 	g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 	g.goes("cutover")
-	g.works("todo_made_there")
+	g.replayAndWork("todo_made_there")
 	g.goes("rollback")
 	g.worksOnFiles("todo_made_there")
-	line := append([]string{"loopx-migrate", "--output=json"}, with(flags(g.world.root, g.id), "rehearse", "--arms=sqlite", "--operations=20")...)
-	if answer := g.paste(line); answer.Exit != 0 {
+	line := append([]string{"loopx-migrate", "--output=json"}, withArgs(goalFlags(g.world.root, g.id), "rehearse", "--arms=sqlite", "--operations=20")...)
+	if answer := g.runCommand(line); answer.Exit != 0 {
 		t.Errorf("%s: %s", answer.ReasonCode, answer.Sentence)
 	}
 }

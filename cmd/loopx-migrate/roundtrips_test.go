@@ -47,23 +47,23 @@ func TestManagedServer_Slow(t *testing.T) {
 				network.Trips.Load(), network.Connections.Load(), most, got.stderr)
 		}
 	}
-	g := with(flags(dir, "harbour-crane"), "--tenant=t1")
-	cutover := with(g, "cutover", "--to=postgres", "--accept=needs_service_runtime:t1", "--accept=rehearsal_missing:postgresql", "--owner=ops", "--reason=test")
-	counted("cutover", 100, ask(t, 0, with(cutover, limit...)...).Next.Argv[2:])
-	counted("status", 12, with(g, "status"))
+	g := withArgs(goalFlags(dir, "harbour-crane"), "--tenant=t1")
+	cutover := withArgs(g, "cutover", "--to=postgres", "--accept=needs_service_runtime:t1", "--accept=rehearsal_missing:postgresql", "--owner=ops", "--reason=test")
+	counted("cutover", 100, runJSON(t, 0, withArgs(cutover, limit...)...).Next.Argv[2:])
+	counted("status", 12, withArgs(g, "status"))
 	t.Setenv("PGPASSWORD", db.Password())
 	(&serverCase{Database: db, goal: "harbour-crane", operator: operator}).commitTo(t, "later")
 	t.Setenv("PGPASSWORD", "")
-	counted("status after a commit", 12, with(g, "status"))
+	counted("status after a commit", 12, withArgs(g, "status"))
 	const version = "COMMENT ON TABLE loopx_control_plane.loopx_migrate_fences IS "
 	db.Exec(t, version+"'loopx_migrate_objects_v2'")
 	for _, command := range []string{"status", "rollback"} {
-		if got := ask(t, 3, with(g, command)...); got.ReasonCode != "postgres_objects_newer" {
+		if got := runJSON(t, 3, withArgs(g, command)...); got.ReasonCode != "postgres_objects_newer" {
 			t.Errorf("%s after a newer installation: %s", command, got.ReasonCode)
 		}
 	}
 	db.Exec(t, version+"NULL")
-	counted("rollback", 100, ask(t, 0, with(g, "rollback")...).Next.Argv[2:])
+	counted("rollback", 100, runJSON(t, 0, withArgs(g, "rollback")...).Next.Argv[2:])
 
 	t.Setenv("LOOPX_MIGRATE_POSTGRES", db.URL(operator, 0)+"&sslmod=require")
 	if got := run(t, "--output=json", "pg", "doctor"); !strings.Contains(got.stdout, "parameter sslmod") {

@@ -34,11 +34,11 @@ func TestJargonPattern(t *testing.T) {
 }
 
 func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
-	program := described(newEnv("loopx-migrate", nil, nil).app())
-	plainWords(t, "--help", help(program, nil)+help(program, []string{flagsTopic}))
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
+	plainWords(t, "--help", helpText(program, nil)+helpText(program, []string{flagsTopic}))
 	for _, command := range program.Commands {
 		for _, sub := range append(command.Commands, cmdline.Command{}) {
-			plainWords(t, command.Name+" --help", help(program, strings.Fields(command.Name+" "+sub.Name)))
+			plainWords(t, command.Name+" --help", helpText(program, strings.Fields(command.Name+" "+sub.Name)))
 		}
 	}
 	for _, code := range reason.Codes() {
@@ -118,9 +118,9 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	for _, command := range []string{"status --details", "inspect --details", "manifest show", "manifest verify"} {
 		l.screen(command)
 	}
-	l.atTerminal("prune --confirm").on("Give up the rollback?", "\n").ends(3, "not_confirmed")
-	l.says(0, "prune", "a rollback needs it")
-	l.atTerminal("prune --confirm").on("Give up the rollback?", "y\n").on("now?", "y\n").ends(0, "can no longer be rolled back")
+	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "\n").expectExit(3, "not_confirmed")
+	l.expectOutput(0, "prune", "a rollback needs it")
+	l.atTerminal("prune --confirm").typeAfter("Give up the rollback?", "y\n").typeAfter("now?", "y\n").expectExit(0, "can no longer be rolled back")
 }
 
 func TestPgInstallShowsSQLOnlyWithDetails(t *testing.T) {
@@ -130,5 +130,5 @@ func TestPgInstallShowsSQLOnlyWithDetails(t *testing.T) {
 	if text := l.screen(command); strings.Count(text, "\n") > 20 || !regexp.MustCompile(`Runtime roles +agents`).MatchString(text) {
 		t.Errorf("the preview:\n%s", text)
 	}
-	l.says(0, command+" --details", "CREATE TABLE")
+	l.expectOutput(0, command+" --details", "CREATE TABLE")
 }

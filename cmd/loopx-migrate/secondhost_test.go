@@ -14,15 +14,15 @@ import (
 // A second host joins a Goal that another one brought to a server, and agents of both work on it. Whoever would
 // take it out of there is told of the second one first, and the second one afterwards who has it.
 func TestASecondHostJoins_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	second := slices.Clone(g)
 	second[0] = "--runtime-root=" + t.TempDir()
-	join := with(second, "adopt", "--to", s.as(s.operator))
-	if early := ask(t, 3, join...); early.ReasonCode != "nothing_to_adopt" {
+	join := withArgs(second, "adopt", "--to", s.urlForRole(s.operator))
+	if early := runJSON(t, 3, join...); early.ReasonCode != "nothing_to_adopt" {
 		t.Errorf("before anybody brought the Goal there: %s %s", early.ReasonCode, early.Sentence)
 	}
-	if own := ask(t, 3, with(g, "adopt", "--to", s.as(s.operator))...); own.ReasonCode != "goal_is_here" {
+	if own := runJSON(t, 3, withArgs(g, "adopt", "--to", s.urlForRole(s.operator))...); own.ReasonCode != "goal_is_here" {
 		t.Errorf("on a host that has the Goal in a journal: %s %s", own.ReasonCode, own.Sentence)
 	}
 	third := slices.Clone(g) // has the Goal in a journal
@@ -30,15 +30,15 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	if err := os.CopyFS(strings.TrimPrefix(third[0], "--runtime-root="), os.DirFS(filepath.Join(dir, "runtime"))); err != nil {
 		t.Fatal(err)
 	}
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	mistyped := func(host []string) []string { return slices.Replace(slices.Clone(host), 2, 3, "--tenant=t11") }
-	if got := ask(t, 3, with(mistyped(second), "adopt", "--to", s.as(s.operator))...); !strings.HasSuffix(got.Sentence, "there is one under t1") {
+	if got := runJSON(t, 3, withArgs(mistyped(second), "adopt", "--to", s.urlForRole(s.operator))...); !strings.HasSuffix(got.Sentence, "there is one under t1") {
 		t.Errorf("a mistyped tenant: %s", got.Sentence)
 	}
-	if got := run(t, with(mistyped(third), s.to("freeze", "t11")...)...); !strings.Contains(got.stdout, "has one of this name under t1") {
+	if got := run(t, withArgs(mistyped(third), s.moveArgs("freeze", "t11")...)...); !strings.Contains(got.stdout, "has one of this name under t1") {
 		t.Errorf("a mistyped tenant is not noticed: %s%s", got.stdout, got.stderr)
 	}
-	execute(t, 0, ask(t, 3, join...).Next.Argv[2:]...)
+	previewAndExecute(t, 0, runJSON(t, 3, join...).Next.Argv[2:]...)
 	place, err := authority.NewPlace(strings.TrimPrefix(second[0], "--runtime-root="), s.goal)
 	if err == nil {
 		err = os.Remove(place.WriterFence()) // as if it had died before that stood
@@ -46,11 +46,11 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(t, 0, ask(t, 3, join...).Next.Argv[2:]...)
+	previewAndExecute(t, 0, runJSON(t, 3, join...).Next.Argv[2:]...)
 	s.commitTo(t, "of-the-first")
 	s.commitTo(t, "of-the-second")
 	for begins, host := range map[string][]string{"live and settled on B": g, "live in a server, led from another root": second} {
-		if seen, exit := s.answered(t, with(host, "status")); exit != 0 || seen.Facts.Position != begins {
+		if seen, exit := s.runAnyExit(t, withArgs(host, "status")); exit != 0 || seen.Facts.Position != begins {
 			t.Errorf("status exits with %d at %q, want %q", exit, seen.Facts.Position, begins)
 		}
 	}
@@ -59,13 +59,13 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	if strings.Contains(joined+leads, "/") {
 		t.Errorf("the server knows paths: %s, %s", joined, leads)
 	}
-	for _, leaves := range [][]string{with(g, "rollback"), with(g, "cutover", "--to", "sqlite:"),
-		{"pg", "rotate-identity", "--postgres", s.as(pgtest.Admin)}} {
+	for _, leaves := range [][]string{withArgs(g, "rollback"), withArgs(g, "cutover", "--to", "sqlite:"),
+		{"pg", "rotate-identity", "--postgres", s.urlForRole(pgtest.Admin)}} {
 		if preview := run(t, leaves...); !strings.Contains(preview.stdout, joined) {
 			t.Errorf("%v does not name %s:\n%s%s", leaves, joined, preview.stdout, preview.stderr)
 		}
 	}
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 	s.leaves(t, g, second, leads)
 }
 
@@ -73,29 +73,29 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 // and adopt takes its selector away, until the Goal is in the server again.
 func (c *serverCase) leaves(t *testing.T, first, second []string, leads string) {
 	t.Helper()
-	gone, exit := c.answered(t, with(second, "status"))
+	gone, exit := c.runAnyExit(t, withArgs(second, "status"))
 	if exit != 6 || gone.Facts.Position != "taken out of the server from another root" || len(gone.Ways) != 2 || !strings.Contains(gone.Ways[0].Need, leads) {
 		t.Fatalf("after the rollback status of the second host exits with %d at %q, and leads to %+v", exit, gone.Facts.Position, gone.Ways)
 	}
 	const where = "went to the file store of the host that owns it"
 	for _, line := range [][]string{{"status"}, {"inspect"}, {"rollback"}, {"freeze", "--to", "sqlite:"}, {"resume"}, {"abort"}, {"adopt"}} {
-		said := run(t, with(second, line...)...)
+		said := run(t, withArgs(second, line...)...)
 		if words := strings.Join(strings.Fields(said.stdout+said.stderr), " "); said.exit == 0 || !strings.Contains(words, where) {
 			t.Errorf("%v does not say where the Goal is: exit %d\n%s%s", line, said.exit, said.stdout, said.stderr)
 		}
 	}
-	held := ask(t, 3, gone.Ways[1].Argv[2:]...)
-	execute(t, 0, held.Next.Argv[2:]...)
-	left, exit := c.answered(t, with(slices.Delete(slices.Clone(second), 2, 3), "status"))
+	held := runJSON(t, 3, gone.Ways[1].Argv[2:]...)
+	previewAndExecute(t, 0, held.Next.Argv[2:]...)
+	left, exit := c.runAnyExit(t, withArgs(slices.Delete(slices.Clone(second), 2, 3), "status"))
 	if exit != 6 || left.Facts.Position != "this host left a Goal that was taken out of its server" || len(left.Ways) != 2 {
 		t.Fatalf("having left, status exits with %d at %q, and leads to %+v", exit, left.Facts.Position, left.Ways)
 	}
 	if named := c.Text(t, "SELECT count(*) FROM loopx_control_plane.loopx_migrate_hosts"); named != "0" {
 		t.Errorf("the server still names %s host(s)", named)
 	}
-	c.promoted(t, first, "t1")
-	execute(t, 0, left.Ways[1].Argv[2:]...)
-	if again, exit := c.answered(t, with(second, "status")); exit != 0 {
+	c.migrateToServer(t, first, "t1")
+	previewAndExecute(t, 0, left.Ways[1].Argv[2:]...)
+	if again, exit := c.runAnyExit(t, withArgs(second, "status")); exit != 0 {
 		t.Errorf("having joined again, status exits with %d at %q", exit, again.Facts.Position)
 	}
 	c.commitTo(t, "after-it-came-back")

@@ -40,14 +40,14 @@ type serverSetup struct {
 
 // examineServer runs pg doctor's checks and tries the hook's login, once for all previews of a command.
 func (e *env) examineServer(ctx context.Context, url string) *serverSetup {
-	if known := e.installed.server; known != nil && known.url == url {
+	if known := e.cache.server; known != nil && known.url == url {
 		return known
 	}
 	s := &serverSetup{url: url}
 	if s.checks, s.err = pgstore.Doctor(ctx, pgstore.Server{DSN: url}, pgstore.DoctorOptions{Now: e.now}); s.err == nil {
 		s.login = e.tryHookLogin(ctx, pgurl.Effective(url))
 	}
-	e.installed.server = s
+	e.cache.server = s
 	return s
 }
 
@@ -77,10 +77,10 @@ func (s *serverSetup) notes() (notes []cutover.Note) {
 
 // hookLogin is the outcome of connecting as the hook's gateway will.
 type hookLogin struct {
-	url       string
-	fault     string // empty if it succeeded, or could not be tried
-	refused   bool   // the server refused the password
-	elsewhere bool   // it reached another database
+	url             string
+	fault           string // empty if it succeeded, or could not be tried
+	passwordRefused bool   // the server refused the password
+	otherDatabase   bool   // it reached another database
 }
 
 func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
@@ -102,28 +102,28 @@ func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
 	}
 	user := plain.User{Home: home}
 	login := hookLogin{url: user.Server(recorded)}
-	report, err := user.TryLogin(ctx, e.self, login.url)
+	report, err := user.TryLogin(ctx, e.executablePath, login.url)
 	if err != nil {
 		login.fault = "the attempt gave no result"
 		return login
 	}
-	login.fault, login.refused = report.Fault, report.PasswordRefused
+	login.fault, login.passwordRefused = report.Fault, report.PasswordRefused
 	if login.fault == "" && login.url != recorded {
 		own, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: recorded})
-		login.elsewhere = err == nil && own != report.Identity
+		login.otherDatabase = err == nil && own != report.Identity
 	}
 	return login
 }
 
-func (l hookLogin) works() bool { return l.fault == "" && !l.elsewhere }
+func (l hookLogin) succeeded() bool { return l.fault == "" && !l.otherDatabase }
 
 func (l hookLogin) notes() []cutover.Note {
 	switch prefix, _ := pgurl.PasswordLine(l.url); {
-	case l.refused:
+	case l.passwordRefused:
 		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix + "PASSWORD"}}
 	case l.fault != "":
 		return []cutover.Note{{Label: "Warning", Text: "the hook, which gets none of your environment, could not connect: " + l.fault}}
-	case l.elsewhere:
+	case l.otherDatabase:
 		return []cutover.Note{{Label: "Warning", Text: "the hook connects to another database for all Goals; change that with hook --postgres URL"}}
 	}
 	return nil
@@ -131,7 +131,7 @@ func (l hookLogin) notes() []cutover.Note {
 
 // recordedServer is the URL that the Goal of the flags has recorded, if agents reach it in PostgreSQL.
 func (e *env) recordedServer(g globals) string {
-	flow, err := e.flow(g)
+	flow, err := e.openFlow(g)
 	if err != nil {
 		return "" // the hook serves every Goal, and is also installed outside any project
 	}
@@ -174,9 +174,9 @@ func needsSetup(r *hold.Refusal) bool {
 	return r != nil && (r.Reason == reasonNoTenant || r.Reason == reasonNotInstalled || diagnosis.Of(r.Err).Condition == diagnosis.NoSchema)
 }
 
-// showMissing lists everything that a move still needs, when the first of it has stopped the preview.
+// showMissingPrerequisites lists everything that a move still needs, when the first of it has stopped the preview.
 // It returns the error to end with.
-func (e *env) showMissing(ctx context.Context, g globals, r cutover.Request, a *answer.Answer, err error) error {
+func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover.Request, a *answer.Answer, err error) error {
 	var notes []cutover.Note
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
 	accepted := func(code string) bool {

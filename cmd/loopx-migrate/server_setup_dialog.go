@@ -30,41 +30,41 @@ func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answ
 	if err := s.parent.examineServer(ctx, d.server).err; err != nil {
 		return nil, err
 	}
-	d.show(preview.Tables...)
+	d.printNewRows(preview.Tables...)
 	if preview.Refusal.Reason == reasonNoTenant {
 		if err := d.askTenant(ctx); err != nil {
 			return nil, err
 		}
-		s.given = append(slices.Clone(s.given), "--tenant="+d.tenant)
+		s.typedGlobals = append(slices.Clone(s.typedGlobals), "--tenant="+d.tenant)
 		if preview = s.run(ctx); !needsSetup(preview.Refusal) {
 			return preview, nil
 		}
 	}
-	install := s.with("pg", "install")
-	install.given = append(withoutFlags(s.given, "postgres"), "--postgres="+d.server)
+	install := s.withWords("pg", "install")
+	install.typedGlobals = append(withoutFlags(s.typedGlobals, "postgres"), "--postgres="+d.server)
 	sql := install.run(ctx)
 	if !canExecute(sql) {
 		return sql, nil
 	}
-	d.show(sql.Tables...)
-	d.say("To read the SQL first, or to name separate roles, answer no and run pg install yourself.")
-	if err := d.agree(ctx, wording.Question(sql.Command)); err != nil {
+	d.printNewRows(sql.Tables...)
+	d.printLine("To read the SQL first, or to name separate roles, answer no and run pg install yourself.")
+	if err := d.askForConfirmation(ctx, wording.Question(sql.Command)); err != nil {
 		return nil, err
 	}
-	if done := install.execute(ctx, sql); done.Refusal != nil {
+	if done := install.executePreview(ctx, sql); done.Refusal != nil {
 		return done, nil
 	}
 	d.noteEffect("The database was prepared.")
-	s.parent.installed.server = nil
+	s.parent.cache.server = nil
 	return s.run(ctx), nil
 }
 
 func (d *dialog) askTenant(ctx context.Context) error {
-	defer d.say("")
+	defer d.printLine("")
 	for question := "Tenant?"; ; question = "That is not a usable name. Tenant?" {
 		reply, typed, err := d.prompt.askText(ctx, question+" [Enter: "+suggestedTenant+"] ")
 		if !typed {
-			return cmp.Or(err, notConfirmed())
+			return cmp.Or(err, notConfirmedError())
 		}
 		if d.tenant = cmp.Or(reply, suggestedTenant); canonical.ValidID(d.tenant) && screen.Clean(d.tenant) == d.tenant {
 			return nil
@@ -72,8 +72,8 @@ func (d *dialog) askTenant(ctx context.Context) error {
 	}
 }
 
-// offerAgentAccessAfter makes the offers that a move, a join or the hook's installation has not made beforehand.
-func (d *dialog) offerAgentAccessAfter(ctx context.Context, c *cli.Context, g globals, s *subcommand, result *answer.Answer) {
+// offerHookAfterCommand makes the offers that a move, a join or the hook's installation has not made beforehand.
+func (d *dialog) offerHookAfterCommand(ctx context.Context, c *cli.Context, g globals, s *subcommand, result *answer.Answer) {
 	e := s.parent
 	switch name := c.Command.Name; {
 	case result.Status == answer.Done && (wording.Moves(name) || name == "adopt" && c.IsSet("to")):
@@ -87,7 +87,7 @@ func (d *dialog) offerAgentAccessAfter(ctx context.Context, c *cli.Context, g gl
 	}
 	if url := e.recordedServer(g); url != "" && hookIsInstalled(ctx, g.installation) {
 		if ready, err := d.offerHookWithPassword(ctx, s, url); err != nil {
-			d.say("The password was not stored: " + hold.FirstLine(err))
+			d.printLine("The password was not stored: " + hold.FirstLine(err))
 		} else if ready && c.Command.Name == "hook" {
 			result.Tables, result.Sentence = nil, "The hook is installed, and can connect."
 		}
@@ -97,19 +97,19 @@ func (d *dialog) offerAgentAccessAfter(ctx context.Context, c *cli.Context, g gl
 // offerHookWithPassword offers whichever of the hook and its line in ~/.pgpass is missing, in one question. It reports
 // whether plain LoopX can then connect to the server that a Goal records as url.
 func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url string) (ready bool, err error) {
-	e, hook := s.parent, s.with("hook")
-	hook.given = withoutFlags(s.given, "postgres") // the hook would use it for every Goal
+	e, hook := s.parent, s.withWords("hook")
+	hook.typedGlobals = withoutFlags(s.typedGlobals, "postgres") // the hook would use it for every Goal
 	files := hook.run(ctx)
 	if files.Refusal != nil {
-		d.say("The hook cannot be installed: " + files.Refusal.Sentence + ".")
+		d.printLine("The hook cannot be installed: " + files.Refusal.Sentence + ".")
 		return false, nil
 	}
 	d.offeredHook = true
 	login := e.tryHookLogin(ctx, url)
 	prefix, secret := pgurl.PasswordLine(login.url)
-	store := login.refused && secret != "" && canLogIn(ctx, login.url)
+	store := login.passwordRefused && secret != "" && canLogIn(ctx, login.url)
 	if !canExecute(files) && !store {
-		return login.works(), nil
+		return login.succeeded(), nil
 	}
 	table, question := screen.Pairs("Let the hook connect"), "Store the password now?"
 	if canExecute(files) {
@@ -118,8 +118,8 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 	if store {
 		table.Add("Password", "is added to ~/.pgpass, where your agents can read it, as "+prefix+"PASSWORD")
 	}
-	d.show(table)
-	defer d.say("")
+	d.printNewRows(table)
+	defer d.printLine("")
 	if yes, err := d.prompt.confirm(ctx, question); !yes {
 		return false, err
 	}
@@ -129,19 +129,19 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 			return false, err
 		}
 		d.noteEffect("The password was added to ~/.pgpass.")
-		login, e.installed.server = e.tryHookLogin(ctx, url), nil
+		login, e.cache.server = e.tryHookLogin(ctx, url), nil
 	}
 	if canExecute(files) {
-		if done := hook.execute(ctx, files); done.Refusal != nil {
-			d.say(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
+		if done := hook.executePreview(ctx, files); done.Refusal != nil {
+			d.printLine(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
 			return false, nil
 		}
 		d.noteEffect("The hook was installed.")
 	}
 	for _, note := range login.notes() {
-		d.say(note.Label + ": " + note.Text)
+		d.printLine(note.Label + ": " + note.Text)
 	}
-	return login.works(), nil
+	return login.succeeded(), nil
 }
 
 // canLogIn reports whether this process's password is that of the URL's role. PGPASSWORD may be another role's,

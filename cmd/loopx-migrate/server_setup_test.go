@@ -69,7 +69,7 @@ func TestAListWaitsOnceForItsServer(t *testing.T) {
 		return pgtest.NoSilence
 	}}
 	url := db.URL(pgtest.Admin, network.Start(t, db.Cluster))
-	run := func(url, command string) answered {
+	run := func(url, command string) processResult {
 		return runWith(t, l.environment("LOOPX_MIGRATE_POSTGRES="+url), strings.Fields(command)...)
 	}
 	for _, command := range []string{"pg install --yes", "cutover --all --to postgres --tenant shop --max-stall 5m --writers-stopped " +

@@ -18,14 +18,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// leadsOut follows the printed lines as operator.leadsOut does, on a Goal whose other store is in a
+// followAdvice follows the printed lines as operator.leadsOut does, on a Goal whose other store is in a
 // server: three that change something at most, beside the stops of a migration that goes on.
-func (c *serverCase) leadsOut(t *testing.T, g []string, begins string, meet func()) {
+func (c *serverCase) followAdvice(t *testing.T, g []string, begins string, meet func()) {
 	t.Helper()
 	var changes, positions []string
-	person, line := &operator{t: t, meet: meet}, with(g, "status")
+	person, line := &operator{t: t, meet: meet}, withArgs(g, "status")
 	for range 12 {
-		answer, exit := c.answered(t, line)
+		answer, exit := c.runAnyExit(t, line)
 		command := commandIn(append([]string{""}, line...))
 		if answer.Facts.Position != "" {
 			positions = append(positions, answer.Facts.Position)
@@ -38,7 +38,7 @@ func (c *serverCase) leadsOut(t *testing.T, g []string, begins string, meet func
 		case exit == 0 && command == "status" && !answer.goesOn():
 			line = nil
 		case exit == 0 && executed, answer.Next == nil:
-			line = with(g, "status")
+			line = withArgs(g, "status")
 		default:
 			line = person.chosen(answer)[2:]
 		}
@@ -51,8 +51,8 @@ func (c *serverCase) leadsOut(t *testing.T, g []string, begins string, meet func
 	}
 }
 
-// answered runs a line, whatever it ends with.
-func (c *serverCase) answered(t *testing.T, line []string) (answer object, exit int) {
+// runAnyExit runs a line, whatever it ends with.
+func (c *serverCase) runAnyExit(t *testing.T, line []string) (answer jsonResult, exit int) {
 	t.Helper()
 	got := run(t, append([]string{"--output=json"}, line...)...)
 	if err := json.Unmarshal([]byte(got.stdout), &answer); err != nil {
@@ -68,21 +68,21 @@ func (c *serverCase) answered(t *testing.T, line []string) (answer object, exit 
 // A second root that holds the same migration, on a copy of the whole disk, has promoted the Goal, and another
 // one took the lead since.
 func TestPositionOfAnothersGoalInAServer_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	execute(t, 0, with(g, s.to("freeze", "t1")...)...)
-	execute(t, 0, with(g, "import")...)
-	execute(t, 0, with(g, "compare")...)
+	previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
+	previewAndExecute(t, 0, withArgs(g, "import")...)
+	previewAndExecute(t, 0, withArgs(g, "compare")...)
 	second := filepath.Join(t.TempDir(), "runtime")
 	if err := os.CopyFS(second, os.DirFS(filepath.Join(dir, "runtime"))); err != nil {
 		t.Fatal(err)
 	}
 	fixture.SamePlace(t, second)
-	execute(t, 0, with(g[1:], "--runtime-root="+second, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
+	previewAndExecute(t, 0, withArgs(g[1:], "--runtime-root="+second, "promote", "--accept", "rehearsal_missing:postgresql", "--owner", "ops", "--reason", "it is a test")...)
 	s.Exec(t, "SELECT set_config('loopx_migrate.turning', 'yes', FALSE);"+
 		"UPDATE loopx_control_plane.loopx_migrate_fences SET lead = 'third', lead_name = 'third'")
 	s.commitTo(t, "theirs")
-	s.leadsOut(t, g, "the Goal at B's place is open and another's", nil)
+	s.followAdvice(t, g, "the Goal at B's place is open and another's", nil)
 	s.commitTo(t, "theirs-again")
 }
 
@@ -97,16 +97,16 @@ func TestPositionsOfAServer_Slow(t *testing.T) {
 		"the server refuses a right":    {false, "REVOKE SELECT ON loopx_control_plane.authority_heads FROM $", "GRANT SELECT ON loopx_control_plane.authority_heads TO $"},
 	} {
 		t.Run(begins, func(t *testing.T) {
-			s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+			s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 			g := s.flags(dir, "t1")
 			if c.promoted {
-				s.promoted(t, g, "t1")
+				s.migrateToServer(t, g, "t1")
 			} else {
-				execute(t, 0, with(g, s.to("freeze", "t1")...)...)
-				execute(t, 0, with(g, "import")...)
+				previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
+				previewAndExecute(t, 0, withArgs(g, "import")...)
 			}
 			s.Exec(t, strings.ReplaceAll(c.wrong, "$", s.operator))
-			s.leadsOut(t, g, begins, func() { s.Exec(t, strings.ReplaceAll(c.righted, "$", s.operator)) })
+			s.followAdvice(t, g, begins, func() { s.Exec(t, strings.ReplaceAll(c.righted, "$", s.operator)) })
 		})
 	}
 }
@@ -114,39 +114,39 @@ func TestPositionsOfAServer_Slow(t *testing.T) {
 // One runtime root leads a Goal in a server. A copy of it is told so and can become a root of its own,
 // and a Goal that nobody leads is adopted; agents work on it all the while.
 func TestPositionsOfWhoLeads_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	second := filepath.Join(t.TempDir(), "runtime")
 	if err := os.CopyFS(second, os.DirFS(filepath.Join(dir, "runtime"))); err != nil {
 		t.Fatal(err)
 	}
 	inCopy := slices.Clone(g)
 	inCopy[0] = "--runtime-root=" + second
-	seen, _ := s.answered(t, with(inCopy, "status"))
+	seen, _ := s.runAnyExit(t, withArgs(inCopy, "status"))
 	if seen.Facts.Position != "this runtime root is a copy" || len(seen.Ways) != 2 {
 		t.Fatalf("a copy stands at %q, with %d ways on", seen.Facts.Position, len(seen.Ways))
 	}
-	execute(t, 0, seen.Ways[1].Argv[2:]...)
-	s.leadsOut(t, inCopy, "live in a server, led from another root", nil)
+	previewAndExecute(t, 0, seen.Ways[1].Argv[2:]...)
+	s.followAdvice(t, inCopy, "live in a server, led from another root", nil)
 	s.commitTo(t, "meanwhile")
-	ask(t, 3, with(inCopy, "rollback")...)
+	runJSON(t, 3, withArgs(inCopy, "rollback")...)
 	s.Exec(t, "SELECT set_config('loopx_migrate.turning', 'yes', FALSE);"+
 		"UPDATE loopx_control_plane.loopx_migrate_fences SET lead = '', lead_name = '', epoch = 0, step = ''")
-	s.leadsOut(t, g, "live in a server, led by nobody", nil)
-	adopt := ask(t, 3, with(g, "rollback")...)
+	s.followAdvice(t, g, "live in a server, led by nobody", nil)
+	adopt := runJSON(t, 3, withArgs(g, "rollback")...)
 	if adopt.ReasonCode != "not_led" || adopt.Next == nil {
 		t.Fatalf("a Goal that nobody leads: %s %s", adopt.ReasonCode, adopt.Sentence)
 	}
-	held := ask(t, 3, adopt.Next.Argv[2:]...)
-	execute(t, 0, held.Next.Argv[2:]...)
-	execute(t, 0, with(g, "rollback")...)
+	held := runJSON(t, 3, adopt.Next.Argv[2:]...)
+	previewAndExecute(t, 0, held.Next.Argv[2:]...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 	before := fixture.TreeHash(t, second)
-	if gone, exit := s.answered(t, with(inCopy, "status")); exit == 0 || gone.Facts.Position != "taken out of the server from another root" {
+	if gone, exit := s.runAnyExit(t, withArgs(inCopy, "status")); exit == 0 || gone.Facts.Position != "taken out of the server from another root" {
 		t.Errorf("on the other host status says %q and exits with %d", gone.Facts.Position, exit)
 	}
 	for _, command := range []string{"resume", "abort", "rollback"} {
-		if got := ask(t, 3, with(inCopy, command)...); got.ReasonCode != "led_elsewhere" {
+		if got := runJSON(t, 3, withArgs(inCopy, command)...); got.ReasonCode != "led_elsewhere" {
 			t.Errorf("%s on the other host: %s %s", command, got.ReasonCode, got.Sentence)
 		}
 	}
@@ -156,9 +156,9 @@ func TestPositionsOfWhoLeads_Slow(t *testing.T) {
 // A standby took over that lacks the last commits. status remembers what it saw, says how many are missing
 // at least, and leads on; what was lost is not done again.
 func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
-	s.promoted(t, g, "t1")
+	s.migrateToServer(t, g, "t1")
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), s.goal)
 	if err != nil {
 		t.Fatal(err)
@@ -169,21 +169,21 @@ func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
 	s.commitTo(t, "kept")
 	todo := s.lease(t, "lost-1", 7)
 	s.commitTo(t, "lost-2")
-	ask(t, 0, with(g, "status")...)
+	runJSON(t, 0, withArgs(g, "status")...)
 	s.Exec(t, `DELETE FROM loopx_control_plane.authority_commits WHERE cursor > 3; DELETE FROM loopx_control_plane.loopx_migrate_seals WHERE cursor > 3;
 		UPDATE loopx_control_plane.authority_heads AS h SET cursor = 3, provider_revision = 3, updated_at = s.head_updated_at, head = c.projection
 		FROM loopx_control_plane.authority_commits AS c JOIN loopx_control_plane.loopx_migrate_seals AS s USING (goal_id, cursor) WHERE c.cursor = 3`)
-	seen := ask(t, 6, with(g, "status")...)
+	seen := runJSON(t, 6, withArgs(g, "status")...)
 	if seen.ReasonCode != "commits_missing" || !strings.Contains(seen.Sentence, "at least 2 are missing, after cursor 3") {
 		t.Errorf("%s: %s", seen.ReasonCode, seen.Sentence)
 	}
 	for _, leaves := range [][]string{{"rollback"}, {"freeze", "--to", "sqlite:"}} {
-		got := ask(t, 6, with(g, leaves...)...)
+		got := runJSON(t, 6, withArgs(g, leaves...)...)
 		if got.ReasonCode != "commits_missing" || !strings.Contains(got.Sentence, "at least 2 commits are missing in the server, after cursor 3") {
 			t.Errorf("%v: %s: %s", leaves, got.ReasonCode, got.Sentence)
 		}
 	}
-	s.leadsOut(t, g, "the server lacks commits that were seen", nil)
+	s.followAdvice(t, g, "the server lacks commits that were seen", nil)
 	for _, operation := range []string{"lost-1", "lost-2"} {
 		if err := s.offer(t, operation); err == nil {
 			t.Errorf("a retry of %s ran as if it were new", operation)
@@ -193,12 +193,12 @@ func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
 		t.Errorf("the next lease of %s gets epoch %d, and 7 was given out", todo, epoch+1)
 	}
 	s.commitTo(t, "after")
-	execute(t, 0, with(g, "rollback")...)
+	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 }
 
 // A database has twenty Goals of one host and gets another identity: one line makes the host go on with all.
 func TestOneLineAfterARotatedIdentity_Slow(t *testing.T) {
-	s, dir := onServer(t, "62-restored-database-incarnation", "pg-res")
+	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	server := pgstore.Server{DSN: s.DSN(pgtest.Admin)}
 	old, err := pgstore.InstalledIdentity(t.Context(), server)
 	if err != nil {
@@ -224,15 +224,15 @@ func TestOneLineAfterARotatedIdentity_Slow(t *testing.T) {
 	}
 	registry := filepath.Join(dir, "project", ".loopx", "all.json")
 	writeFile(t, registry, text)
-	host := []string{"--registry=" + registry, "--tenant=t1", "--postgres=" + s.as(s.operator)}
-	ask(t, 0, with(host, "goals")...)
+	host := []string{"--registry=" + registry, "--tenant=t1", "--postgres=" + s.urlForRole(s.operator)}
+	runJSON(t, 0, withArgs(host, "goals")...)
 	if err := pgstore.RotateIdentity(t.Context(), server, old, pgstore.NewIdentity()); err != nil {
 		t.Fatal(err)
 	}
-	ask(t, 6, with(host, "goals")...)
-	held := ask(t, 3, with(host, "adopt", "--all")...)
-	execute(t, 0, held.Next.Argv[2:]...)
-	ask(t, 0, with(host, "goals")...)
+	runJSON(t, 6, withArgs(host, "goals")...)
+	held := runJSON(t, 3, withArgs(host, "adopt", "--all")...)
+	previewAndExecute(t, 0, held.Next.Argv[2:]...)
+	runJSON(t, 0, withArgs(host, "goals")...)
 	s.commitTo(t, "second")
 }
 

@@ -43,7 +43,7 @@ func plannedMove(t *testing.T, move, source string) (dir string, g, line []strin
 	back := []string{"rollback"}
 	if source == "journal" {
 		dir = fixture.Case(t, "67-promote-gives-up-cleanly")
-		engage(t, dir, "cut-goal", 4)
+		makeJournalGoal(t, dir, "cut-goal", 4)
 		g = []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=cut-goal", "--loopx=none"}
 	} else {
 		dir = t.TempDir()
@@ -56,17 +56,17 @@ func plannedMove(t *testing.T, move, source string) (dir string, g, line []strin
 		back = append(back, "--accept=legacy_read_only_in_loopx_2_1", "--owner=ops", "--reason=a test")
 	}
 	if move == "rollback" {
-		execute(t, 0, with(g, words...)...)
+		previewAndExecute(t, 0, withArgs(g, words...)...)
 		words = back
 	}
-	return dir, g, ask(t, 0, with(g, words...)...).Next.Argv[1:]
+	return dir, g, runJSON(t, 0, withArgs(g, words...)...).Next.Argv[1:]
 }
 
 func interruptMove(t *testing.T, move, source string, n int) {
 	dir, g, line := plannedMove(t, move, source)
 	before := storeFiles(t, dir)
 	gate := filepath.Join(t.TempDir(), "gate")
-	cmd := exec.Command(faulty(t), line...)
+	cmd := exec.Command(faultInjectingProgram(t), line...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Env = &out, append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", n, gate))
 	if err := cmd.Start(); err != nil {
@@ -98,7 +98,7 @@ func interruptMove(t *testing.T, move, source string, n int) {
 		inSQLite = json.Unmarshal(text, &named) == nil && named.Provider == "sqlite"
 	}
 	moved := inSQLite == (move == "cutover")
-	unfinished := ask(t, 0, with(g, "status")...).Facts.State == "unfinished"
+	unfinished := runJSON(t, 0, withArgs(g, "status")...).Facts.State == "unfinished"
 	var truthful bool
 	switch said := got.Sentence; {
 	case got.Exit == 0, strings.HasSuffix(said, " is done"):
@@ -112,7 +112,7 @@ func interruptMove(t *testing.T, move, source string, n int) {
 	case strings.Contains(said, "nothing was changed"):
 		truthful = !moved && !unfinished && storeFiles(t, dir) == before
 	}
-	writes := source == "Markdown" && !inSQLite || run(t, with(g, "probe-writer")...).exit == 0
+	writes := source == "Markdown" && !inSQLite || run(t, withArgs(g, "probe-writer")...).exit == 0
 	if !truthful || writes != (got.Facts.Health.Answer == "yes") {
 		t.Errorf("effect %d: moved %v, unfinished %v, writable %v, but it says %q and %q", n, moved, unfinished, writes, got.Sentence, got.Facts.Health.Answer)
 	}

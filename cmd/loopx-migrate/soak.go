@@ -22,24 +22,24 @@ func (e *env) soakCommand() *cli.Command {
 	dir := &cli.StringFlag{Name: "dir", Value: "soak", Usage: "the soak's own folder, a `DIR`"}
 	other := &cli.StringFlag{Name: "other-program", Usage: "another version of this program, a `PATH`, to work on the Goal too"}
 	return &cli.Command{Name: "soak", Usage: "run a long endurance test with kills, full disks and restores", ArgsUsage: "start|resume|status|report", Subcommands: []*cli.Command{
-		{Name: "start", Usage: "begin a soak, or continue the one that the same command began", Action: e.action(e.soakStart), Flags: []cli.Flag{dir, other,
+		{Name: "start", Usage: "begin a soak, or continue the one that the same command began", Action: e.newAction(e.soakStart), Flags: []cli.Flag{dir, other,
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "the kind of store `sqlite|file|postgresql`"},
 			&cli.IntFlag{Name: "days", Value: 30, Usage: "how long"},
 			&cli.DurationFlag{Name: "pace", Usage: "the `TIME` from one operation to the next; 30s, and 10m in a file journal"},
 			&cli.IntFlag{Name: "accelerate", Value: 1, Usage: "TEST ONLY: let its clock run `N` times as fast"},
 			&cli.BoolFlag{Name: "print-unit", Usage: "print a unit for systemd that does it, and nothing else"}}},
-		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.action(e.soakResume)},
-		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.action(soaked(nil))},
-		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Usage: "also write a page for people, a `FILE`"}}, Action: e.action(soaked(e.stores))},
+		{Name: "resume", Usage: "continue a soak that was stopped", Flags: []cli.Flag{dir, other}, Action: e.newAction(e.soakResume)},
+		{Name: "status", Usage: "what day it is, what was done and what comes next", Flags: []cli.Flag{dir}, Action: e.newAction(soakReportAction(nil))},
+		{Name: "report", Usage: "count the ledger again, and read the whole store again", Flags: []cli.Flag{dir, &cli.StringFlag{Name: "page", Usage: "also write a page for people, a `FILE`"}}, Action: e.newAction(soakReportAction(e.stores))},
 	}}
 }
 
 func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if c.Bool("print-unit") {
-		unit, err := soak.Unit(slices.Concat([]string{e.self}, e.given, e.words))
+		unit, err := soak.Unit(slices.Concat([]string{e.executablePath}, e.typedGlobals, e.words))
 		return &answer.Answer{Status: answer.Done, Raw: []byte(unit)}, err
 	}
-	run, err := e.mintOperation()
+	run, err := e.newOperationID()
 	if err != nil {
 		return nil, err
 	}
@@ -54,16 +54,16 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	version, revision := build.Version()
 	r := soak.Runner{Dir: c.String("dir"), Stores: e.stores, Version: strings.TrimSpace(version + " " + revision), Now: e.now, Suspended: system.Suspended, Other: c.String("other-program"),
-		Worker: arms.Program{Command: []string{e.self, "--output=json", "soak-worker"}, Environment: childEnvironment()},
+		Worker: arms.Program{Command: []string{e.executablePath, "--output=json", "soak-worker"}, Environment: childEnvironment()},
 		Tell:   func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) }}
 	if err := r.Run(ctx); err != nil {
 		return nil, err
 	}
-	return soaked(e.stores)(ctx, c, g)
+	return soakReportAction(e.stores)(ctx, c, g)
 }
 
-// soaked says how a soak stands. With stores it reads the soak's store again.
-func soaked(stores side.Stores) func(context.Context, *cli.Context, globals) (*answer.Answer, error) {
+// soakReportAction says how a soak stands. With stores it reads the soak's store again.
+func soakReportAction(stores side.Stores) func(context.Context, *cli.Context, globals) (*answer.Answer, error) {
 	return func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 		r, err := soak.Look(ctx, c.String("dir"), stores)
 		if err != nil {
@@ -80,7 +80,7 @@ func soaked(stores side.Stores) func(context.Context, *cli.Context, globals) (*a
 }
 
 func (e *env) soakWorkerCommand() *cli.Command {
-	return &cli.Command{Name: "soak-worker", Hidden: true, Usage: "FOR THE SOAK ONLY: agents at work", Action: e.action(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+	return &cli.Command{Name: "soak-worker", Hidden: true, Usage: "FOR THE SOAK ONLY: agents at work", Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 		return &answer.Answer{Status: answer.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
 	})}
 }

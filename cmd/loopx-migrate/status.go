@@ -25,7 +25,7 @@ func (e *env) statusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"},
 			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "with --watch: look again after this `TIME`"},
 		},
-		Action: e.action(e.status),
+		Action: e.newAction(e.status),
 	}
 }
 
@@ -53,7 +53,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 
 // statusOnce prints the Goal's health, and ends with its error.
 func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
-	goal, err := e.open(g)
+	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}
@@ -76,14 +76,14 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		delete(a.Facts, "health")
 		return a, s.Health.Err()
 	}
-	e.lines().Lead(a, s.Next, s.Idle)
+	e.commandFormatter().Lead(a, s.Next, s.Idle)
 	place := goal.Flow.Place
 	seen := view.Seen{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
 	night := seen.Tonight(place.GoalID())
 	a.Night, a.Color = &night, g.color
 	a.Fact(append(night.Facts(e.now()), seen.Facts()...)...)
 	if s.Health.Live {
-		showTeam(a, place, e.now())
+		showServiceAndHosts(a, place, e.now())
 		if note := s.Health.Shared.LocalProse(); note != "" {
 			a.Night.Notes = append(a.Night.Notes, note)
 		}

@@ -16,7 +16,7 @@ func TestStatusAnswersForTheWriter_Slow(t *testing.T) {
 			t.Parallel()
 			o := operator{t: t, world: from.layOut(t), acknowledged: from.acknowledged}
 			done(&o)
-			untrue := o.paste(o.line("status")).Exit == 0 && o.world.writable() == ""
+			untrue := o.runCommand(o.line("status")).Exit == 0 && o.world.writable() == ""
 			if known := slices.Contains(notYetTrue, name); untrue != known {
 				t.Errorf("status answers 0 and nobody can write: %v, known: %v", untrue, known)
 			}

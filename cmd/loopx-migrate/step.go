@@ -27,9 +27,9 @@ func executeFlags() []cli.Flag {
 	}
 }
 
-// acceptFlags belong to commands that holds may stand against.
-func acceptFlags() []cli.Flag {
-	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, ownedFlags()...)
+// throughAndHoldFlags belong to commands that holds may stand against.
+func throughAndHoldFlags() []cli.Flag {
+	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, holdFlags()...)
 }
 
 // detailsFlag lists holds and findings one by one.
@@ -37,8 +37,8 @@ func detailsFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "details", Usage: "show every hold, step and identity"}
 }
 
-// ownedFlags accept holds.
-func ownedFlags() []cli.Flag {
+// holdFlags accept holds.
+func holdFlags() []cli.Flag {
 	return []cli.Flag{
 		detailsFlag(),
 		&cli.StringSliceFlag{Name: "accept", Usage: "accept the holds of a kind, `CODE`, or one by CODE:RECORD; repeatable"},
@@ -47,10 +47,10 @@ func ownedFlags() []cli.Flag {
 	}
 }
 
-// changing is action for a command that can change something: it reads the request first.
-func (e *env) changing(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
-	return e.action(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-		r, err := e.request(c)
+// newChangingAction is action for a command that can change something: it reads the request first.
+func (e *env) newChangingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
+	return e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+		r, err := e.parseRequest(c)
 		if err != nil {
 			return nil, err
 		}
@@ -58,23 +58,23 @@ func (e *env) changing(run func(context.Context, *cli.Context, globals, cutover.
 	})
 }
 
-// request reads and validates the flags of a command that can change something.
-func (e *env) request(c *cli.Context) (cutover.Request, error) {
+// parseRequest reads and validates the flags of a command that can change something.
+func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
 	r, err := request.Read(c.Command.Name, c)
-	if err = cmp.Or(pairedFlags(c), err); err == nil && r.OperationID == "" && !r.Execute {
-		r.OperationID, err = e.mintOperation()
+	if err = cmp.Or(checkFlagCombinations(c), err); err == nil && r.OperationID == "" && !r.Execute {
+		r.OperationID, err = e.newOperationID()
 	}
 	return r, cmp.Or(err, (&cutover.Flow{}).Validate(r))
 }
 
-// pairedFlags refuses a flag that would have no effect beside the others.
-func pairedFlags(c *cli.Context) error {
+// checkFlagCombinations refuses a flag that would have no effect beside the others.
+func checkFlagCombinations(c *cli.Context) error {
 	for _, name := range []string{"plan-digest", "through"} {
 		if c.String(name) != "" && !c.Bool("execute") {
 			return usage("flag_without_effect", "--%s goes with --execute only", name)
 		}
 	}
-	if c.Bool("all") && slices.Contains(takesAll, c.Command.Name) {
+	if c.Bool("all") && slices.Contains(commandsWithAll, c.Command.Name) {
 		return nil // the batch has checked the rest, and supplies the owner
 	}
 	accepting := len(c.StringSlice("accept")) > 0
@@ -82,7 +82,7 @@ func pairedFlags(c *cli.Context) error {
 		return usage(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
-		return unfilledPlaceholders()
+		return unfilledPlaceholdersError()
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
 		return usage("flag_without_effect", "--owner and --reason go with --accept only")
@@ -90,29 +90,29 @@ func pairedFlags(c *cli.Context) error {
 	return nil
 }
 
-// step previews or executes one command of the flow. The preview of a way to SQLite names a Node.js on
+// runMigrationCommand previews or executes one command of the flow. The preview of a way to SQLite names a Node.js on
 // which LoopX could not open the Goal afterwards.
-func (e *env) step(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	goal, err := e.open(g)
+func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}
 	if r.To, err = goal.ParseTarget(c.String("to")); err != nil {
 		return nil, err
 	}
-	if r.Demand.Qualified, err = qualify.Named(c.String("qualification"), goal.Flow.Place.Root(), environment()); err != nil {
+	if r.Demand.Qualified, err = qualify.Named(c.String("qualification"), goal.Flow.Place.Root(), buildEnvironment()); err != nil {
 		return nil, err
 	}
-	a, err := e.perform(ctx, g, r)
+	a, err := e.runRequest(ctx, g, r)
 	if err == nil && r.To.Kind == authority.KindSQLite && !r.Execute {
-		showUnableNode(ctx, a, goal.Flow.LoopX)
+		showIncompatibleNode(ctx, a, goal.Flow.LoopX)
 	}
 	return a, err
 }
 
-// perform runs a request through the API and words its result.
-func (e *env) perform(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	goal, err := e.open(g)
+// runRequest runs a request through the API and words its result.
+func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}
@@ -124,12 +124,12 @@ func (e *env) perform(ctx context.Context, g globals, r cutover.Request) (*answe
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
 	// A plain preview without a tenant is a usage error, which contacts no server.
-	if entersServer && result.Plan == nil && err != nil && needsSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.within != nil) {
-		err = e.showMissing(ctx, g, r, a, err)
+	if entersServer && result.Plan == nil && err != nil && needsSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.asSubcommand != nil) {
+		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}
 	return a, err
 }
 
 func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Answer {
-	return e.lines().Result(r, result, e.details)
+	return e.commandFormatter().Result(r, result, e.details)
 }

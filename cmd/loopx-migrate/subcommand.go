@@ -16,11 +16,11 @@ import (
 // subcommand is a command that --confirm or --all runs for the operator. It takes the same path as
 // a typed one, so what is executed is exactly the command that its preview would have printed.
 type subcommand struct {
-	parent *env
-	given  []string // global flags
-	words  []string
-	choice goals.Choice // the Goal; the first run completes it
-	set    *goals.Set   // the registry, if it need not be read again
+	parent       *env
+	typedGlobals []string // global flags
+	words        []string
+	choice       goals.Choice // the Goal; the first run completes it
+	set          *goals.Set   // the registry, if it need not be read again
 
 	// What a dialog has assumed and must still ask: a handoff mode, and the holds about running writers.
 	suggestedMode string
@@ -29,9 +29,9 @@ type subcommand struct {
 	wait time.Duration
 }
 
-// subcommand is the typed command without the named flags.
-func (e *env) subcommand(choice goals.Choice, flags ...string) *subcommand {
-	return &subcommand{parent: e, given: e.given, words: withoutFlags(e.words, flags...), choice: choice}
+// newSubcommand is the typed command without the named flags.
+func (e *env) newSubcommand(choice goals.Choice, flags ...string) *subcommand {
+	return &subcommand{parent: e, typedGlobals: e.typedGlobals, words: withoutFlags(e.words, flags...), choice: choice}
 }
 
 // withoutFlags removes flags from words in the form that package cmdline gives them.
@@ -43,13 +43,13 @@ func withoutFlags(words []string, names ...string) []string {
 	})
 }
 
-// with is another command on the same Goal.
-func (s *subcommand) with(words ...string) *subcommand {
-	return &subcommand{parent: s.parent, given: s.given, words: words, choice: s.choice, set: s.set}
+// withWords is another command on the same Goal.
+func (s *subcommand) withWords(words ...string) *subcommand {
+	return &subcommand{parent: s.parent, typedGlobals: s.typedGlobals, words: words, choice: s.choice, set: s.set}
 }
 
-// add adds the flags that the command lacks, and reports whether there were any.
-func (s *subcommand) add(flags ...string) (added bool) {
+// addFlags adds the flags that the command lacks, and reports whether there were any.
+func (s *subcommand) addFlags(flags ...string) (added bool) {
 	for _, flag := range flags {
 		if !slices.Contains(s.words, flag) {
 			end := slices.Index(append(slices.Clone(s.words), "--"), "--") // arguments follow it
@@ -62,32 +62,32 @@ func (s *subcommand) add(flags ...string) (added bool) {
 // run runs the command and prints nothing but its progress.
 func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	p := s.parent
-	e := newEnv(p.self, p.stdout, p.stderr)
+	e := newEnv(p.executablePath, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
-	e.progress, e.installed, e.within, e.base = p.progress, p.installed, s, p.base
-	if e.stores, e.opener = p.opener, p.opener; s.isListEntry() {
+	e.progress, e.cache, e.asSubcommand, e.displayRoot = p.progress, p.cache, s, p.displayRoot
+	if e.stores, e.opener = p.opener, p.opener; s.examinesOneOfMany() {
 		e.stores = p.stores
 	}
-	a := e.evaluate(ctx, slices.Concat(s.given, s.words))
+	a := e.parseAndRun(ctx, slices.Concat(s.typedGlobals, s.words))
 	e.progress.Done()
 	s.choice = cmp.Or(e.globals.Choice, s.choice)
 	return a
 }
 
-// isListEntry reports whether the command only looks at one of several Goals. Such commands share the connections of
+// examinesOneOfMany reports whether the command only looks at one of several Goals. Such commands share the connections of
 // their parent, so that a silent server is not waited for with each Goal.
-func (s *subcommand) isListEntry() bool {
+func (s *subcommand) examinesOneOfMany() bool {
 	return s != nil && s.set != nil && (s.words[0] == "status" || s.words[0] == "inspect")
 }
 
-// execute runs the command that a preview ends with.
-func (s *subcommand) execute(ctx context.Context, preview *answer.Answer) *answer.Answer {
-	next := s.with(slices.Clone(preview.Next)...)
+// executePreview runs the command that a preview ends with.
+func (s *subcommand) executePreview(ctx context.Context, preview *answer.Answer) *answer.Answer {
+	next := s.withWords(slices.Clone(preview.Next)...)
 	if slices.Contains(s.words, "--details") {
-		next.add("--details")
+		next.addFlags("--details")
 	}
 	if s.wait > 0 && len(withoutFlags(next.words, "wait")) == len(next.words) && preview.Command != cutover.CommandResume {
-		next.add("--wait=" + s.wait.String())
+		next.addFlags("--wait=" + s.wait.String())
 	}
 	return next.run(ctx)
 }

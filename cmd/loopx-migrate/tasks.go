@@ -13,13 +13,13 @@ const (
 	commandsTopic = "commands"
 )
 
-// help is the help of a command, or of the program.
-func help(program cmdline.Command, path []string) string {
+// helpText is the help of a command, or of the program.
+func helpText(program cmdline.Command, path []string) string {
 	switch {
 	case len(path) == 0:
-		return cmdline.Overview(program, everyday) + program.Name + " help " + commandsTopic + " lists all commands.\n"
+		return cmdline.Overview(program, commonTasks) + program.Name + " help " + commandsTopic + " lists all commands.\n"
 	case path[0] == commandsTopic:
-		return cmdline.Overview(program, tasks)
+		return cmdline.Overview(program, allTasks)
 	case path[0] == flagsTopic:
 		return cmdline.Flags(program, "These flags apply to every command. Each can be given a default, for example\n"+
 			"by LOOPX_MIGRATE_GOAL_ID=ID, or by goal-id = ID in one of these files:\n  "+strings.Join(config.Files(program.Name), "\n  "))
@@ -27,16 +27,16 @@ func help(program cmdline.Command, path []string) string {
 	return cmdline.Help(program, path)
 }
 
-// everyday are the commands that most users need.
-var everyday = []cmdline.Task{
+// commonTasks are the commands that most users need.
+var commonTasks = []cmdline.Task{
 	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
 	{Title: "Check and recover", Commands: []string{"status", "resume"}},
 	{Title: "Back up", Commands: []string{"export", "restore"}},
 	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook"}},
 }
 
-// tasks are all commands, by what somebody wants to do.
-var tasks = []cmdline.Task{
+// allTasks are all commands, by what somebody wants to do.
+var allTasks = []cmdline.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
 	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},

@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// showTeam adds the service and its hosts to the status of a serving host. The Goal's health has the warnings.
-func showTeam(a *answer.Answer, place authority.Place, now time.Time) {
+// showServiceAndHosts adds the service and its hosts to the status of a serving host. The Goal's health has the warnings.
+func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time) {
 	members, _ := gateway.Members(place) // the health names a file that cannot be read
 	var names []string
 	var facts []map[string]any
 	for _, m := range members {
 		if m.HasAccess() {
-			names, facts = append(names, m.Name+" ("+lastSeen(m, now)+")"), append(facts, memberFacts(m, now))
+			names, facts = append(names, m.Name+" ("+describeLastSeen(m, now)+")"), append(facts, memberFacts(m, now))
 		}
 	}
 	if names == nil {
@@ -30,7 +30,7 @@ func showTeam(a *answer.Answer, place authority.Place, now time.Time) {
 	a.Night.Notes = append(a.Night.Notes, screen.Clean(lead+"Hosts: "+strings.Join(names, ", ")+"."))
 }
 
-func lastSeen(m gateway.Member, now time.Time) string {
+func describeLastSeen(m gateway.Member, now time.Time) string {
 	switch {
 	case m.State(now) == gateway.StateInvited:
 		return "invited"

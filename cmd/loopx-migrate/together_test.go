@@ -17,14 +17,14 @@ func TestSameCommandHundredTimes_Slow(t *testing.T) {
 	times := fixture.Scale(10, 100)
 	dir := fixture.Copy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
-	line := ask(t, 0, with(g, "freeze", "--to", "sqlite:", "--operation-id", "op-one")...).Next.Argv[2:]
+	line := runJSON(t, 0, withArgs(g, "freeze", "--to", "sqlite:", "--operation-id", "op-one")...).Next.Argv[2:]
 	var group sync.WaitGroup
 	statuses := make([]map[string]int, 2)
 	for i := range statuses {
 		statuses[i] = map[string]int{}
 		group.Go(func() {
 			for range times {
-				statuses[i][ask(t, 0, line...).Status]++
+				statuses[i][runJSON(t, 0, line...).Status]++
 			}
 		})
 	}
@@ -33,7 +33,7 @@ func TestSameCommandHundredTimes_Slow(t *testing.T) {
 		t.Errorf("%v", statuses)
 	}
 	before := fixture.TreeHash(t, dir)
-	if got := ask(t, 0, line...); got.Status != "replayed" {
+	if got := runJSON(t, 0, line...); got.Status != "replayed" {
 		t.Errorf("status %s", got.Status)
 	}
 	other := append(append([]string{}, line...), "--execute")
@@ -42,7 +42,7 @@ func TestSameCommandHundredTimes_Slow(t *testing.T) {
 			other[i] = "230"
 		}
 	}
-	if got := ask(t, 5, other[:len(other)-1]...); got.ReasonCode != "operation_identity_mismatch" {
+	if got := runJSON(t, 5, other[:len(other)-1]...); got.ReasonCode != "operation_identity_mismatch" {
 		t.Errorf("other content: %s", got.ReasonCode)
 	}
 	fixture.Unchanged(t, dir, before)
@@ -55,9 +55,9 @@ func TestTwoOperators(t *testing.T) {
 	g := []string{"--output=json", "--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	lines := [][]string{}
 	for _, id := range []string{"op-a", "op-b"} {
-		lines = append(lines, ask(t, 0, with(g[1:], "freeze", "--to", "sqlite:", "--operation-id", id)...).Next.Argv[1:])
+		lines = append(lines, runJSON(t, 0, withArgs(g[1:], "freeze", "--to", "sqlite:", "--operation-id", id)...).Next.Argv[1:])
 	}
-	answers := make([]answered, len(lines))
+	answers := make([]processResult, len(lines))
 	var group sync.WaitGroup
 	for i, line := range lines {
 		group.Go(func() { answers[i] = run(t, line...) })
@@ -87,15 +87,15 @@ func TestForeignRuntimeRoot(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root := filepath.Join(dir, "runtime")
 	g := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
-	line := ask(t, 0, with(g, "freeze", "--to", "sqlite:")...).Next.Argv[2:]
+	line := runJSON(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...).Next.Argv[2:]
 	if err := os.Chown(root, 54321, 54321); err != nil {
 		t.Fatal(err)
 	}
-	ask(t, 3, line...)
+	runJSON(t, 3, line...)
 	before := fixture.TreeHash(t, dir)
-	ask(t, 0, with(g, "inspect")...)
+	runJSON(t, 0, withArgs(g, "inspect")...)
 	for range 3 {
-		if got := ask(t, 3, line...); got.ReasonCode != "permission_denied" {
+		if got := runJSON(t, 3, line...); got.ReasonCode != "permission_denied" {
 			t.Errorf("%s", got.ReasonCode)
 		}
 	}
@@ -111,7 +111,7 @@ func TestWatchStatus(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("loopx-migrate", with(g, "status", "--watch", "--every", "20ms")...)
+	cmd := exec.Command("loopx-migrate", withArgs(g, "status", "--watch", "--every", "20ms")...)
 	cmd.Stdout = output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestWatchStatus(t *testing.T) {
 		}
 	}
 	waitFor(t, says("LIVE on the journal"))
-	execute(t, 0, with(g, "freeze", "--to", "sqlite:")...)
+	previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...)
 	waitFor(t, says("FROZEN since"))
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)

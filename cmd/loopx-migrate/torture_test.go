@@ -88,8 +88,8 @@ func (s *starts) database(t *testing.T) *pgtest.Database {
 
 func newStarts(t *testing.T) *starts {
 	home := filepath.Join(t.TempDir(), "runtime")
-	layJournal(t, home, fixture.History(7, 4, 2, 20))
-	s := &starts{t: t, journal: (&operator{t: t, world: world{t: t, root: home}}).contents()}
+	createJournalGoal(t, home, fixture.History(7, 4, 2, 20))
+	s := &starts{t: t, journal: (&operator{t: t, world: observer{t: t, root: home}}).contents()}
 	s.left = leftovers(t)
 	return s
 }
@@ -152,11 +152,11 @@ func (s *starts) layOut(m *machine) {
 		m.say("begins with the leftover %s", l.name)
 		m.world, acked = l.layOut(m.t), l.acknowledged
 	case 2:
-		o := &site{t: m.t, world: world{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}}
-		layFiles(o)
+		o := &site{t: m.t, world: observer{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}}
+		createMarkdownFiles(o)
 		m.world, acked = o.world, o.acknowledged
 	default:
-		m.world = world{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}
+		m.world = observer{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}
 		for path, text := range s.journal {
 			writeFile(m.t, m.world.root+path, text)
 		}
@@ -195,7 +195,7 @@ func (m *machine) turn() {
 // leadOut follows the printed lines until a writer can write.
 func (m *machine) leadOut() {
 	o := operator{t: m.t, world: m.world, dress: m.dress, end: m.goesOn}
-	if end := o.leadsOut("status"); end != "" {
+	if end := o.followAdvice("status"); end != "" {
 		m.t.Errorf("the printed lines do not lead out: %s", end)
 	}
 }
@@ -255,7 +255,7 @@ func (m *machine) restore() {
 			writeFile(m.t, m.world.root+path, text)
 		}
 	}
-	m.world.buryLocks()
+	m.world.markLocksStale()
 	if m.disk != nil {
 		m.disk = newDisk(m.t, m.world.root)
 	}
@@ -275,8 +275,8 @@ func (m *machine) copyActs() {
 	m.world.root = copied
 	m.run("operator of the copy", func() {
 		command := []string{"abort", "rollback", "resume", "promote"}[m.rng.IntN(4)]
-		if next := m.paste(m.current, m.line(command)).Next; next != nil && commandIn(next.Argv) == command {
-			m.paste(m.current, next.Argv)
+		if next := m.runCommand(m.current, m.line(command)).Next; next != nil && commandIn(next.Argv) == command {
+			m.runCommand(m.current, next.Argv)
 		}
 	})
 	m.world.root, m.printed = root, nil
@@ -316,7 +316,7 @@ func (m *machine) operate(p *process, rng *rand.Rand) {
 		line = m.printed[len(m.printed)-1-rng.IntN(min(8, len(m.printed)))]
 	}
 	for range 4 {
-		answer := m.paste(p, line)
+		answer := m.runCommand(p, line)
 		if p.dead != nil || answer.Next == nil || rng.IntN(10) == 0 {
 			return
 		}
@@ -337,8 +337,8 @@ func isGlobal(word string) bool {
 	return slices.ContainsFunc([]string{"--output=", "--goal-id=", "--runtime-root=", "--lock-timeout=", "--state-file="}, func(flag string) bool { return strings.HasPrefix(word, flag) })
 }
 
-// paste runs a line, and remembers what it prints to be run next.
-func (m *machine) paste(p *process, line []string) (answer object) {
+// runCommand runs a line, and remembers what it prints to be run next.
+func (m *machine) runCommand(p *process, line []string) (answer jsonResult) {
 	var stdout, stderr strings.Builder
 	line = allFilledIn(line)
 	e := newEnv(line[0], &stdout, &stderr)

@@ -175,7 +175,7 @@ func (m *machine) leadOutOfDamage() {
 		}
 		m.goesOn(kind)
 	}
-	if end := o.leadsOut("adopt"); end != "" {
+	if end := o.followAdvice("adopt"); end != "" {
 		m.t.Errorf("the printed lines do not lead out: %s", end)
 	}
 }

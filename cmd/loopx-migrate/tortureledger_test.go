@@ -47,8 +47,8 @@ func (l *ledger) clone() ledger {
 // begins has to be told before a write is tried.
 func (l *ledger) begins(id string) { l.open[id], l.after[id] = true, len(l.acked) }
 
-// answered takes the answer down: known is false where the writer was told that nobody knows.
-func (l *ledger) answered(id string, done, known bool) {
+// recordAnswer takes the answer down: known is false where the writer was told that nobody knows.
+func (l *ledger) recordAnswer(id string, done, known bool) {
 	if known {
 		delete(l.open, id)
 	}
@@ -82,7 +82,7 @@ func (l *ledger) explains(history []string) error {
 // look checks the Goal as it stands now. It returns who accepts writes, and what that store holds.
 func (m *machine) look() (accepting string, history []string) {
 	m.t.Helper()
-	accepting = m.world.accepts()
+	accepting = m.world.acceptingStore()
 	if m.world.database != nil && accepting != "" && accepting != "postgresql" && len(m.world.rows()) > 0 && m.world.standing() == "open" {
 		m.t.Errorf("%s accepts writes, and the server does from other hosts", accepting)
 	}

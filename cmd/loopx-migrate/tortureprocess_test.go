@@ -20,7 +20,7 @@ const everyReal = 40
 // writer commits all the time. Its seed gives the same commands and moments, and the machine does the rest.
 func (s *starts) real(m *machine) {
 	faultio.Interpose(nil)
-	m.world = world{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}
+	m.world = observer{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}
 	for path, text := range s.journal {
 		writeFile(m.t, m.world.root+path, text)
 	}
@@ -37,7 +37,7 @@ func (s *starts) real(m *machine) {
 		}
 		running.Wait()
 		stop()
-		m.world.buryLocks()
+		m.world.markLocksStale()
 		if m.settle(); m.t.Failed() {
 			return
 		}
@@ -66,7 +66,7 @@ func (m *machine) keepWriting() (stop func()) {
 func (m *machine) spawn(command []string, fate string, moment time.Duration) {
 	line := m.line(command...)
 	preview, err := exec.Command(line[0], line[1:]...).Output()
-	var answer object
+	var answer jsonResult
 	if json.Unmarshal(preview, &answer) != nil {
 		m.t.Errorf("%v printed %q: %v", command, preview, err)
 		return

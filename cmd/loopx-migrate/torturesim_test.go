@@ -39,7 +39,7 @@ type machine struct {
 	printed    [][]string    // lines that were printed to be run
 	written    int
 	seed       uint64
-	world      world
+	world      observer
 	disk       *disk // nil where no power is cut
 	mishaps    []string
 	chance     int  // how often, in thousands, something happens at an effect that turns something; elsewhere it is a tenth
@@ -71,7 +71,7 @@ func (m *machine) run(name string, body func()) *process {
 		m.disk.layOut(m.t, m.cut)
 		m.cut = nil
 	}
-	m.world.buryLocks()
+	m.world.markLocksStale()
 	return p
 }
 
@@ -96,7 +96,7 @@ func (m *machine) start(p *process, body func()) {
 // ends lets one go on that waits, or the schedule.
 func (m *machine) ends(p *process) {
 	if p.dead != nil {
-		m.world.buryLocks()
+		m.world.markLocksStale()
 	}
 	if len(m.parked) == 0 {
 		m.idle <- struct{}{}
@@ -176,14 +176,14 @@ func (m *machine) perform(e faultio.Effect) error {
 // harm may break a process at an effect, or stop it there.
 func (m *machine) harm(p *process, e faultio.Effect) {
 	chance := 10 * m.chance
-	if !turns("  " + e.Kind + " " + e.Label) {
+	if !changesStoredState("  " + e.Kind + " " + e.Label) {
 		chance /= 10
 	}
-	if m.damages && turns("  "+e.Kind+" "+e.Label) && p.rng.IntN(12) == 0 && m.damage(p.rng) {
+	if m.damages && changesStoredState("  "+e.Kind+" "+e.Label) && p.rng.IntN(12) == 0 && m.damage(p.rng) {
 		m.writesNext = 4
 	}
 	// The next effects may publish the damaged store: a writer comes between each of them.
-	if m.writesNext > 0 && p.name != "writer" && len(m.parked) < mostStopped && turns("  "+e.Kind+" "+e.Label) {
+	if m.writesNext > 0 && p.name != "writer" && len(m.parked) < mostStopped && changesStoredState("  "+e.Kind+" "+e.Label) {
 		m.writesNext--
 		m.parked = append(m.parked, p)
 		m.start(m.newProcess("writer"), m.write)

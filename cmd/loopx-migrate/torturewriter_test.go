@@ -60,7 +60,7 @@ func (m *machine) write() {
 	}
 	m.say("%s: %s: %v", p.name, id, err)
 	unknown := p.dead != nil || errors.Is(err, authority.ErrAmbiguous) || errors.Is(err, atomicfile.ErrUnsettled) || err != nil && applied.Cursor > 0
-	m.answered(id, err == nil && p.dead == nil, !unknown)
+	m.recordAnswer(id, err == nil && p.dead == nil, !unknown)
 }
 
 // addTodo makes a Todo where LoopX would: in the state file under its lock while no writer fence stands, else in the

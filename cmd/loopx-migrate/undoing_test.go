@@ -14,10 +14,10 @@ import (
 // A cutover from the legacy files fails when the new journal is in LoopX's place, the disk does not let it out again, and
 // the command dies. The journal must not take writes: whoever goes on sets it aside.
 func TestAJournalThatCannotBeSetAsideStaysClosed(t *testing.T) {
-	s := &site{t: t, world: world{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
-	layFiles(s)
+	s := &site{t: t, world: observer{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
+	createMarkdownFiles(s)
 	o := operator{t: t, world: s.world, acknowledged: s.acknowledged}
-	line := o.paste(append(o.line("cutover"), "--to=file:", "--writers-stopped", "--max-stall=1m")).Next.Argv
+	line := o.runCommand(append(o.line("cutover"), "--to=file:", "--writers-stopped", "--max-stall=1m")).Next.Argv
 	journal, entered, dead := s.world.journal(), false, false
 	faultio.Interpose(func(e faultio.Effect) error {
 		dead = dead || entered && e.Kind == "remove" && strings.Contains(e.Label, "/legacy-writer-fence-")
@@ -34,13 +34,13 @@ func TestAJournalThatCannotBeSetAsideStaysClosed(t *testing.T) {
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	o.paste(line)
+	o.runCommand(line)
 	faultio.Interpose(nil)
-	if accepting := s.world.accepts(); !entered || accepting == "file" {
+	if accepting := s.world.acceptingStore(); !entered || accepting == "file" {
 		t.Fatalf("the journal was in its place: %v; and %q accepts writes", entered, accepting)
 	}
-	s.world.buryLocks()
-	if end := o.leadsOut("status"); end != "" {
+	s.world.markLocksStale()
+	if end := o.followAdvice("status"); end != "" {
 		t.Errorf("a dead end: %s", end)
 	}
 }

@@ -24,7 +24,7 @@ func endsWith(t *testing.T, exit int, reason string, change func(*env), words ..
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	change(e)
 	got := e.run(t.Context(), append([]string{"--output=json"}, words...))
-	var answer object
+	var answer jsonResult
 	if err := json.Unmarshal([]byte(stdout.String()), &answer); err != nil || got != exit || answer.ReasonCode != reason {
 		t.Fatalf("%v: exit %d, want %d %s: %v\n%.2000s%s", words, got, exit, reason, err, stdout.String(), stderr.String())
 	}
@@ -32,23 +32,23 @@ func endsWith(t *testing.T, exit int, reason string, change func(*env), words ..
 }
 
 func TestTestWriteWithoutAnAnswerUndoesTheFreeze(t *testing.T) {
-	g := flags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	mute := func(e *env) {
 		e.probe = func(context.Context, []string) ([]byte, error) { return []byte("Segmentation fault"), nil }
 	}
-	endsWith(t, 6, "probe_failed", mute, with(g, "freeze", "--to", "sqlite", "--yes")...)
-	ask(t, 0, with(g, "status")...)
+	endsWith(t, 6, "probe_failed", mute, withArgs(g, "freeze", "--to", "sqlite", "--yes")...)
+	runJSON(t, 0, withArgs(g, "status")...)
 }
 
 func TestGoalsFailsForAFrozenGoal(t *testing.T) {
-	g := flags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	ask(t, 0, with(g, "freeze", "--to", "sqlite", "--yes")...)
+	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	runJSON(t, 0, withArgs(g, "freeze", "--to", "sqlite", "--yes")...)
 	endsWith(t, 6, "goals_not_live", func(*env) {}, g[0], "goals")
 }
 
 func TestVerifyAgainstAnotherAnchor(t *testing.T) {
-	g := flags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	endsWith(t, 3, "anchor_differs", func(*env) {}, with(g, "verify", "--anchor", "3:"+strings.Repeat("ab", 32), "file:")...)
+	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	endsWith(t, 3, "anchor_differs", func(*env) {}, withArgs(g, "verify", "--anchor", "3:"+strings.Repeat("ab", 32), "file:")...)
 }
 
 func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
@@ -56,7 +56,7 @@ func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	endsWith(t, 4, "canary_violated", func(e *env) { e.self = idle }, "canary", "--store", "file")
+	endsWith(t, 4, "canary_violated", func(e *env) { e.executablePath = idle }, "canary", "--store", "file")
 }
 
 // No lease runs out, so nothing shows that a lost fence stops an agent.
@@ -65,7 +65,7 @@ func TestCanaryWhoseAgentsNeverSleep_Slow(t *testing.T) {
 	if err := os.WriteFile(steady, []byte("#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	endsWith(t, 4, "canary_insufficient", func(e *env) { e.self = steady }, "canary", "--store", "file", "--todos", "2")
+	endsWith(t, 4, "canary_insufficient", func(e *env) { e.executablePath = steady }, "canary", "--store", "file", "--todos", "2")
 }
 
 // forgetful is SQLite that acknowledges one operation without committing it.
@@ -92,8 +92,8 @@ func (s forgets) Commit(ctx context.Context, r authority.CommitRequest) (authori
 }
 
 func TestRehearsalOfAStoreThatForgets_Slow(t *testing.T) {
-	g := flags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
-	out := endsWith(t, 4, "rehearsal_failed", func(e *env) { e.stores = forgetful{e.stores} }, with(g, "rehearse", "--operations", "3", "--arms", "sqlite")...)
+	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
+	out := endsWith(t, 4, "rehearsal_failed", func(e *env) { e.stores = forgetful{e.stores} }, withArgs(g, "rehearse", "--operations", "3", "--arms", "sqlite")...)
 	var answer struct {
 		Facts struct{ Rehearsal evidence.Rehearsal }
 	}

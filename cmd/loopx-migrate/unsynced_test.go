@@ -24,10 +24,10 @@ import (
 func TestWhatADeadCommandDidIsSyncedFirst(t *testing.T) {
 	for _, next := range []string{"resume", "abort"} {
 		t.Run(next, func(t *testing.T) {
-			o := operator{t: t, world: world{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
-			layJournal(t, o.world.root, fixture.History(7, 4, 2, 20))
+			o := operator{t: t, world: observer{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
+			createJournalGoal(t, o.world.root, fixture.History(7, 4, 2, 20))
 			selector := filepath.Dir(o.world.selector())
-			freeze := o.paste(append(o.line("freeze"), "--to", "sqlite:")).Next.Argv
+			freeze := o.runCommand(append(o.line("freeze"), "--to", "sqlite:")).Next.Argv
 			defer faultio.Interpose(nil)
 			dead := false
 			faultio.Interpose(func(e faultio.Effect) error {
@@ -36,10 +36,10 @@ func TestWhatADeadCommandDidIsSyncedFirst(t *testing.T) {
 				}
 				return e.Do()
 			})
-			o.paste(freeze)
+			o.runCommand(freeze)
 			faultio.Interpose(nil)
-			o.world.buryLocks()
-			line := o.paste(o.line(next)).Next.Argv
+			o.world.markLocksStale()
+			line := o.runCommand(o.line(next)).Next.Argv
 			var effects []string
 			faultio.Interpose(func(e faultio.Effect) error {
 				if !strings.Contains(e.Label, ".lock") {
@@ -47,7 +47,7 @@ func TestWhatADeadCommandDidIsSyncedFirst(t *testing.T) {
 				}
 				return e.Do()
 			})
-			if answer := o.paste(line); answer.Exit != 0 || !dead {
+			if answer := o.runCommand(line); answer.Exit != 0 || !dead {
 				t.Fatalf("the selector was synced: %v; then %d %s", !dead, answer.Exit, answer.ReasonCode)
 			}
 			changed := slices.IndexFunc(effects, func(e string) bool { return strings.HasPrefix(e, "rename ") || strings.HasPrefix(e, "remove ") })
@@ -60,9 +60,9 @@ func TestWhatADeadCommandDidIsSyncedFirst(t *testing.T) {
 
 const deadOwner = `{"pid":4194305,"token":"00000000-0000-4000-8000-000000000000"}`
 
-// buryLocks lets the locks that a dead process left be those of a dead process: it was one of this test, which lives. A lock
+// markLocksStale lets the locks that a dead process left be those of a dead process: it was one of this test, which lives. A lock
 // that names nobody gets as old as it has to be.
-func (w world) buryLocks() {
+func (w observer) markLocksStale() {
 	err := filepath.WalkDir(w.root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !strings.Contains(entry.Name(), ".ts-effect.lock") {
 			return err

@@ -17,36 +17,36 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// person is an operating-system user without a name, as whom the program is really run.
-type person struct {
+// osUser is an operating-system user without a name, as whom the program is really run.
+type osUser struct {
 	uid    uint32
 	groups []uint32
 }
 
-func (p person) principal() string { return "os:#" + strconv.FormatUint(uint64(p.uid), 10) }
+func (p osUser) principal() string { return "os:#" + strconv.FormatUint(uint64(p.uid), 10) }
 
 // Users of the tests. Two share a group; the third belongs to nothing.
 const team = 54320
 
 var (
-	ada     = person{54321, []uint32{team}}
-	bob     = person{54322, []uint32{team}}
-	mallory = person{54323, nil}
+	ada     = osUser{54321, []uint32{team}}
+	bob     = osUser{54322, []uint32{team}}
+	mallory = osUser{54323, nil}
 )
 
-// house is a Goal that belongs to ada, and a copy of the program that anybody may run.
-type house struct {
+// multiUserGoal is a Goal that belongs to ada, and a copy of the program that anybody may run.
+type multiUserGoal struct {
 	*testing.T
 	dir, program string
 }
 
 // newHouse gives the Goal away with these modes for folders and files.
-func newHouse(t *testing.T, folders, files fs.FileMode) house {
+func newHouse(t *testing.T, folders, files fs.FileMode) multiUserGoal {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run as other users")
 	}
-	h := house{t, fixture.ShortCopy(t, "goal-file-v1"), filepath.Join(t.TempDir(), "loopx-migrate")}
+	h := multiUserGoal{t, fixture.ShortCopy(t, "goal-file-v1"), filepath.Join(t.TempDir(), "loopx-migrate")}
 	from, err := exec.LookPath("loopx-migrate")
 	if err != nil {
 		t.Fatal(err)
@@ -76,14 +76,14 @@ func newHouse(t *testing.T, folders, files fs.FileMode) house {
 	return h
 }
 
-// as runs the program as a user and demands the exit status. root runs as itself.
-func (h house) as(p person, exit int, args ...string) object {
+// runAs runs the program as a user and demands the exit status. root runs as itself.
+func (h multiUserGoal) runAs(p osUser, exit int, args ...string) jsonResult {
 	h.Helper()
-	return h.says(h.command(p, args...), exit)
+	return h.runExpectingExit(h.command(p, args...), exit)
 }
 
 // command is the program as a user runs it.
-func (h house) command(p person, args ...string) *exec.Cmd {
+func (h multiUserGoal) command(p osUser, args ...string) *exec.Cmd {
 	cmd := exec.Command(h.program, append([]string{"--output=json", "--runtime-root=" + filepath.Join(h.dir, "runtime"), "--goal-id=harbour-crane"}, args...)...)
 	cmd.Dir = "/"
 	// A user may call himself what he likes in his environment.
@@ -94,8 +94,8 @@ func (h house) command(p person, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// says runs a command and demands the exit status.
-func (h house) says(cmd *exec.Cmd, exit int) object {
+// runExpectingExit runs a command and demands the exit status.
+func (h multiUserGoal) runExpectingExit(cmd *exec.Cmd, exit int) jsonResult {
 	h.Helper()
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -103,26 +103,26 @@ func (h house) says(cmd *exec.Cmd, exit int) object {
 	if err := cmd.Run(); err != nil && !errors.As(err, &status) {
 		h.Fatal(err)
 	}
-	var o object
+	var o jsonResult
 	if err := json.Unmarshal(stdout.Bytes(), &o); err != nil || cmd.ProcessState.ExitCode() != exit {
 		h.Fatalf("%v: exit %d, want %d, %v\n%s%s", cmd.Args, cmd.ProcessState.ExitCode(), exit, err, &stdout, &stderr)
 	}
 	return o
 }
 
-// does previews a command as a user, runs the line that was printed, and returns it.
-func (h house) does(p person, args ...string) []string {
+// previewAndExecute previews a command as a user, runs the line that was printed, and returns it.
+func (h multiUserGoal) previewAndExecute(p osUser, args ...string) []string {
 	h.Helper()
-	line := h.as(p, 0, args...).Next.Argv[4:] // after the program and the flags of as
-	if got := h.as(p, 0, line...); got.Status != answer.Done {
+	line := h.runAs(p, 0, args...).Next.Argv[4:] // after the program and the flags of as
+	if got := h.runAs(p, 0, line...); got.Status != answer.Done {
 		h.Errorf("%v: %s", line, got.Status)
 	}
 	return line
 }
 
-func (h house) tree() fixture.Tree { return fixture.TreeHash(h.T, h.dir) }
+func (h multiUserGoal) tree() fixture.Tree { return fixture.TreeHash(h.T, h.dir) }
 
-func (h house) unchanged(before fixture.Tree) {
+func (h multiUserGoal) unchanged(before fixture.Tree) {
 	h.Helper()
 	if diff := before.Diff(h.tree()); len(diff) > 0 {
 		h.Errorf("changed: %v", diff)
@@ -133,51 +133,51 @@ func (h house) unchanged(before fixture.Tree) {
 // with one; and what he makes locks nobody out.
 func TestSecondUserWithAndWithoutGrant_Slow(t *testing.T) {
 	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
-	if got := h.as(bob, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
+	if got := h.runAs(bob, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
 		t.Errorf("a preview says %s", got.ReasonCode)
 	}
-	adas := h.as(ada, 0, "freeze", "--to", "sqlite:", "--operation-id", "op-shared").Next.Argv[4:]
-	h.as(bob, 3, adas...) // fresh under his name: the refusal is stored
+	adas := h.runAs(ada, 0, "freeze", "--to", "sqlite:", "--operation-id", "op-shared").Next.Argv[4:]
+	h.runAs(bob, 3, adas...) // fresh under his name: the refusal is stored
 	before := h.tree()
 	for range 3 {
-		if got := h.as(bob, 3, adas...); got.ReasonCode != "permission_denied" {
+		if got := h.runAs(bob, 3, adas...); got.ReasonCode != "permission_denied" {
 			t.Errorf("%s", got.ReasonCode)
 		}
 	}
-	h.as(mallory, 7, adas...) // cannot read the Goal at all
+	h.runAs(mallory, 7, adas...) // cannot read the Goal at all
 	h.unchanged(before)
 
-	h.does(ada, "grant", bob.principal())
-	if got := h.as(bob, 3, adas...); got.ReasonCode != "permission_denied" || !got.Facts.Replayed {
+	h.previewAndExecute(ada, "grant", bob.principal())
+	if got := h.runAs(bob, 3, adas...); got.ReasonCode != "permission_denied" || !got.Facts.Replayed {
 		t.Errorf("the refusal that was stored under his id: %s, replayed %v", got.ReasonCode, got.Facts.Replayed)
 	}
-	h.does(bob, "freeze", "--to", "sqlite:")
-	h.does(bob, "import")
-	h.does(bob, "compare")
-	promoted := h.does(bob, "promote")
-	first := h.as(bob, 0, promoted...)
+	h.previewAndExecute(bob, "freeze", "--to", "sqlite:")
+	h.previewAndExecute(bob, "import")
+	h.previewAndExecute(bob, "compare")
+	promoted := h.previewAndExecute(bob, "promote")
+	first := h.runAs(bob, 0, promoted...)
 
-	revoked := h.does(ada, "revoke", bob.principal())
+	revoked := h.previewAndExecute(ada, "revoke", bob.principal())
 	before = h.tree()
 	for range 3 {
-		if got := h.as(bob, 3, promoted...); got.ReasonCode != "permission_denied" || len(got.Facts.Result) != 0 || got.Facts.Replayed {
+		if got := h.runAs(bob, 3, promoted...); got.ReasonCode != "permission_denied" || len(got.Facts.Result) != 0 || got.Facts.Replayed {
 			t.Errorf("after the withdrawal: %+v", got)
 		}
 	}
 	h.unchanged(before)
-	h.as(ada, 0, revoked...)
+	h.runAs(ada, 0, revoked...)
 	h.unchanged(before)
-	h.does(ada, "grant", bob.principal())
-	again := h.as(bob, 0, promoted...)
+	h.previewAndExecute(ada, "grant", bob.principal())
+	again := h.runAs(bob, 0, promoted...)
 	if !again.Facts.Replayed || len(again.Facts.Result) == 0 || !equalJSON(again.Facts.Result, first.Facts.Result) {
 		t.Errorf("after the grant's return: %+v", again.Facts)
 	}
 
-	h.as(ada, 0, "verify", "sqlite:")
-	h.does(ada, "rollback") // writes into the database that bob made, and moves what he moved
-	h.as(ada, 0, "verify", "file:")
-	h.as(ada, 0, "manifest", "verify")
-	if got := h.as(ada, 0, "status"); got.Status != "rolled_back" {
+	h.runAs(ada, 0, "verify", "sqlite:")
+	h.previewAndExecute(ada, "rollback") // writes into the database that bob made, and moves what he moved
+	h.runAs(ada, 0, "verify", "file:")
+	h.runAs(ada, 0, "manifest", "verify")
+	if got := h.runAs(ada, 0, "status"); got.Status != "rolled_back" {
 		t.Errorf("status %s", got.Status)
 	}
 }
@@ -191,10 +191,10 @@ func equalJSON(a, b map[string]any) bool {
 // Grants that a user cannot read may hold his own: they are not said to lack it.
 func TestUnreadableGrantsAreSaid(t *testing.T) {
 	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
-	if got := h.as(bob, 3, "freeze", "--to", "sqlite:"); !strings.Contains(got.Facts.Holds[0].Detail, "holds no grant") {
+	if got := h.runAs(bob, 3, "freeze", "--to", "sqlite:"); !strings.Contains(got.Facts.Holds[0].Detail, "holds no grant") {
 		t.Errorf("without grants: %+v", got.Facts.Holds)
 	}
-	h.does(ada, "grant", bob.principal())
+	h.previewAndExecute(ada, "grant", bob.principal())
 	paths, err := filepath.Glob(filepath.Join(h.dir, "runtime", "authority-transition", "loopx-migrate", "*", "grants.json"))
 	if err != nil || len(paths) != 1 {
 		t.Fatal(paths, err)
@@ -202,7 +202,7 @@ func TestUnreadableGrantsAreSaid(t *testing.T) {
 	if err := os.Chmod(paths[0], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := h.as(bob, 3, "freeze", "--to", "sqlite:")
+	got := h.runAs(bob, 3, "freeze", "--to", "sqlite:")
 	said := got.Facts.Holds[0].Detail
 	if got.ReasonCode != "permission_denied" || strings.Contains(said, "holds no grant") || !strings.Contains(said, "cannot read the grants") {
 		t.Errorf("%s: %s", got.ReasonCode, said)
@@ -213,15 +213,15 @@ func TestUnreadableGrantsAreSaid(t *testing.T) {
 // who could not open it otherwise.
 func TestRootNeedsAGrantAndLeavesFilesToTheirOwner(t *testing.T) {
 	h := newHouse(t, 0o700, 0o600)
-	root := person{}
-	if got := h.as(root, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
+	root := osUser{}
+	if got := h.runAs(root, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
 		t.Errorf("a preview says %s", got.ReasonCode)
 	}
-	h.does(ada, "grant", "os:root")
-	h.does(root, "freeze", "--to", "sqlite:")
-	h.does(root, "import")
-	h.does(root, "compare")
-	h.does(root, "promote")
+	h.previewAndExecute(ada, "grant", "os:root")
+	h.previewAndExecute(root, "freeze", "--to", "sqlite:")
+	h.previewAndExecute(root, "import")
+	h.previewAndExecute(root, "compare")
+	h.previewAndExecute(root, "promote")
 	err := filepath.WalkDir(h.dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -238,9 +238,9 @@ func TestRootNeedsAGrantAndLeavesFilesToTheirOwner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.does(ada, "rollback")
-	h.as(ada, 0, "manifest", "verify")
-	if got := h.as(mallory, 7, "status"); got.ReasonCode == "" {
+	h.previewAndExecute(ada, "rollback")
+	h.runAs(ada, 0, "manifest", "verify")
+	if got := h.runAs(mallory, 7, "status"); got.ReasonCode == "" {
 		t.Error("a stranger reads a private Goal")
 	}
 }

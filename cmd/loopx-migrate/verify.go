@@ -26,7 +26,7 @@ func (e *env) verifyCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "anchor", Usage: "what an earlier verify printed as its anchor, `CURSOR:DIGEST`: the rows through that cursor must still be those"},
 		},
-		Action: e.action(e.verify),
+		Action: e.newAction(e.verify),
 	}
 }
 
@@ -34,10 +34,10 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if path, named := strings.CutPrefix(c.Args().First(), archiveScheme); named {
 		return e.verifyArchive(ctx, path, g.tenant)
 	}
-	if namesBackup(c.Args().First()) {
+	if isBackupPath(c.Args().First()) {
 		return e.verifyBackup(ctx, c)
 	}
-	ref, err := e.named(g, c.Args().First())
+	ref, err := e.resolveStoreURL(g, c.Args().First())
 	if err != nil {
 		return nil, err
 	}
@@ -45,11 +45,11 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	goal := &side.Goal{Stores: e.stores, Watch: e.watch()}
+	goal := &side.Goal{Stores: e.stores, Watch: e.progressCallback()}
 	lineage, err := goal.Reread(ctx, ref, nil, func(row authority.Row) error { held.Add(row); return nil })
 	if damage.Is(err) {
 		if home, failed := g.Home(); failed == nil && (ref.Tenant != "" || ref.Path == home.Place.Journal() || ref.Path == home.Place.Database()) {
-			suspect(&side.Goal{Folder: manifest.Open(home.Place)})
+			markPossiblyDamaged(&side.Goal{Folder: manifest.Open(home.Place)})
 		}
 	}
 	if err != nil {
@@ -71,5 +71,5 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// suspect makes status verify the Goal's stores from now on. Without a writable migration folder it cannot.
-func suspect(g *side.Goal) { _ = reconcile.Remember(g, true) }
+// markPossiblyDamaged makes status verify the Goal's stores from now on. Without a writable migration folder it cannot.
+func markPossiblyDamaged(g *side.Goal) { _ = reconcile.Remember(g, true) }

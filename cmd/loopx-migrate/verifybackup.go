@@ -20,9 +20,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
 
-// namesBackup tells the path of a backup from the URL of a store, and from the path of a store, for
+// isBackupPath tells the path of a backup from the URL of a store, and from the path of a store, for
 // which the usual refusal suggests the URL.
-func namesBackup(arg string) bool {
+func isBackupPath(arg string) bool {
 	scheme, _, _ := strings.Cut(arg, ":")
 	if _, store := storename.Parse(scheme); store {
 		return false
@@ -51,7 +51,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 		return nil, usage("flag_without_effect", "--anchor applies to a store, and not to a backup")
 	}
 	path := pathname.Expand(strings.TrimPrefix(c.Args().First(), backupScheme))
-	choices, warnings, err := backupsIn(ctx, path)
+	choices, warnings, err := findBackups(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -88,10 +88,10 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
 	if file := choices[0].File; choices[0].Path == path {
 		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver
-		a.Show(aboutBackup(file))
+		a.Show(backupFileTable(file))
 	} else {
 		a.Sentence = "Each Goal's newest backup was read in full, and holds. Earlier ones were not read. Nothing was changed."
-		a.Show(aboutFolder(rows, warnings))
+		a.Show(backupFolderTable(rows, warnings))
 	}
 	a.Fact("backup", facts, "goals", rows)
 	a.Show(backupTables(rows)...)
@@ -104,7 +104,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	return a, nil
 }
 
-func aboutFolder(rows []backupRow, warnings []string) screen.Table {
+func backupFolderTable(rows []backupRow, warnings []string) screen.Table {
 	t := screen.Table{Title: "NEWEST BACKUPS"}
 	for _, row := range rows {
 		t.Add(row.GoalID, row.File)
@@ -115,7 +115,7 @@ func aboutFolder(rows []backupRow, warnings []string) screen.Table {
 	return t
 }
 
-func aboutBackup(file *backup.File) screen.Table {
+func backupFileTable(file *backup.File) screen.Table {
 	kind := "a backup"
 	if file.Portable {
 		kind = "a portable archive, which has no prose, agents or run history"

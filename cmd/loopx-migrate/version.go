@@ -18,14 +18,14 @@ import (
 )
 
 func (e *env) versionCommand() *cli.Command {
-	return &cli.Command{Name: "version", Usage: "print the version and the supported formats", Action: e.action(e.version)}
+	return &cli.Command{Name: "version", Usage: "print the version and the supported formats", Action: e.newAction(e.version)}
 }
 
 // What this build reads and writes, and between which kinds of stores it moves a Goal.
 var (
 	formatsRead = []string{string(authority.FormatLegacy), string(authority.FormatFileV0), string(authority.FormatFileV1), string(authority.FormatSQLiteV2),
 		string(pgstore.FormatV0), string(pgstore.FormatV1), string(authority.FormatNoKV)}
-	migrates = []string{string(authority.KindLegacy), string(authority.KindFile), string(authority.KindSQLite), string(authority.KindPostgreSQL)}
+	migratableKinds = []string{string(authority.KindLegacy), string(authority.KindFile), string(authority.KindSQLite), string(authority.KindPostgreSQL)}
 )
 
 // version answers what this build is. A build whose SQLite LoopX would not admit is
@@ -38,13 +38,13 @@ func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Ans
 	a.Fact("version", version, "vcs_revision", revision, "go", runtime.Version(),
 		"platform", runtime.GOOS+"/"+runtime.GOARCH,
 		"sqlite", map[string]any{"version": linked.Version, "source_id": linked.SourceID, "admitted_by_loopx": admitted})
-	a.Fact("formats", map[string]any{"reads": formatsRead, "writes": formatsRead, "migrates": migrates,
+	a.Fact("formats", map[string]any{"reads": formatsRead, "writes": formatsRead, "migrates": migratableKinds,
 		"manifest": manifest.SchemaVersion, "plan": cutover.PlanSchema, "result": answer.Schema})
 	admittance := "LoopX admits it"
 	if !admitted {
 		admittance = "LoopX does not admit it"
 	}
 	a.Show(screen.Pairs("loopx-migrate "+version, "revision", revision, "go", runtime.Version()+" "+runtime.GOOS+"/"+runtime.GOARCH,
-		"sqlite", linked.Version+", "+admittance, "formats", strings.Join(formatsRead, ", "), "moves a Goal between", strings.Join(migrates, ", ")))
+		"sqlite", linked.Version+", "+admittance, "formats", strings.Join(formatsRead, ", "), "moves a Goal between", strings.Join(migratableKinds, ", ")))
 	return a, nil
 }

@@ -20,11 +20,11 @@ import (
 // A cutover that leaves the legacy files waits for the agents, says who has what, and goes on when
 // the last lease was released. One whose time is over changes nothing, and says how to wait again.
 func TestCutoverWaitsForLeases(t *testing.T) {
-	program := rehearser(t)
+	program := rehearsalProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
 	before := fixture.TreeHash(t, dir)
-	gaveUp := answeredBy(t, program, 3, slices.Concat(flags, []string{"--progress", "plain", "cutover", "--to", "sqlite:", "--writers-stopped", "--wait", "1ms"})...)
+	gaveUp := runProgramJSON(t, program, 3, slices.Concat(flags, []string{"--progress", "plain", "cutover", "--to", "sqlite:", "--writers-stopped", "--wait", "1ms"})...)
 	again := gaveUp.Next.Argv
 	if gaveUp.Reason != "lease_active" || !slices.Contains(again, "--wait") {
 		t.Fatalf("it gave up with %s, next %q", gaveUp.Reason, again)
@@ -65,15 +65,15 @@ func TestRollbackWaitsForLeases(t *testing.T) {
 	g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 	g.goes("cutover")
 	leave := g.atWork()
-	g.does(coordination.Command{Type: coordination.CreateTodo, TodoID: "todo_held", Set: canonical.Map{"role": []byte(`"agent"`), "text": []byte(`"Held"`)}})
+	g.applyCommand(coordination.Command{Type: coordination.CreateTodo, TodoID: "todo_held", Set: canonical.Map{"role": []byte(`"agent"`), "text": []byte(`"Held"`)}})
 	revision := int64(0)
-	lease := g.does(coordination.Command{Type: coordination.ClaimWork, TodoID: "todo_held", ExpectedRevision: &revision, Preconditions: canonical.Map{}, TTLSeconds: 86400})
+	lease := g.applyCommand(coordination.Command{Type: coordination.ClaimWork, TodoID: "todo_held", ExpectedRevision: &revision, Preconditions: canonical.Map{}, TTLSeconds: 86400})
 	leave()
 	g.edits("## Next Action\n", "## Next Action\n\nAsk the crane driver.\n") // prose goes on being written, and is kept
 
 	before := fixture.TreeHash(t, g.world.root)
-	line := append([]string{"loopx-migrate", "--output=json", "--progress=plain"}, with(flags(g.world.root, g.id), "rollback", "--wait=1ms")...)
-	gaveUp := g.paste(line)
+	line := append([]string{"loopx-migrate", "--output=json", "--progress=plain"}, withArgs(goalFlags(g.world.root, g.id), "rollback", "--wait=1ms")...)
+	gaveUp := g.runCommand(line)
 	if gaveUp.Exit != 3 || gaveUp.ReasonCode != hold.LeaseActive || !slices.Contains(gaveUp.Next.Argv, "--wait") {
 		t.Fatalf("it gave up with %d %s, next %q", gaveUp.Exit, gaveUp.ReasonCode, gaveUp.Next.Argv)
 	}
@@ -96,7 +96,7 @@ func TestRollbackWaitsForLeases(t *testing.T) {
 		t.Errorf("it does not say who has what: %q", lines.Text())
 	}
 	leave = g.atWork()
-	g.does(coordination.Command{Type: coordination.ReleaseWork, TodoID: "todo_held", LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
+	g.applyCommand(coordination.Command{Type: coordination.ReleaseWork, TodoID: "todo_held", LeaseID: lease.LeaseID, LeaseEpoch: lease.LeaseEpoch})
 	leave()
 	if _, err := io.Copy(io.Discard, said); err != nil {
 		t.Error(err)

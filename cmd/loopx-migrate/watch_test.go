@@ -22,7 +22,7 @@ func (u *until) Write(text []byte) (int, error) {
 // Ctrl-C is how a watch ends: with the exit status of what was seen last, and without another word.
 func TestWatchEndsAsItsLastLook(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
-	g := flags(dir, "harbour-crane")
+	g := goalFlags(dir, "harbour-crane")
 	for _, c := range []struct {
 		exit int
 		word string
@@ -30,12 +30,12 @@ func TestWatchEndsAsItsLastLook(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var complaint strings.Builder
 		seen := &until{stop: stop}
-		exit := newEnv("loopx-migrate", seen, &complaint).run(ctx, with(g, "status", "--watch"))
+		exit := newEnv("loopx-migrate", seen, &complaint).run(ctx, withArgs(g, "status", "--watch"))
 		if exit != c.exit || !strings.HasPrefix(seen.text.String(), c.word) || complaint.Len() != 0 {
 			t.Errorf("exit %d, %q, %q; want %d, %q", exit, seen.text.String(), complaint.String(), c.exit, c.word)
 		}
 		if exit == 0 {
-			execute(t, 0, with(g, "freeze", "--to", "sqlite:")...)
+			previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...)
 		}
 	}
 }

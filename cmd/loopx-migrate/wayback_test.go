@@ -22,7 +22,7 @@ func (s shortJournals) JournalLimit() int64 { return s.limit }
 // status warns while there is still a way back to a journal, and says what makes it longer.
 func TestStatusWarnsOfAFullJournal(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v0")
-	g := flags(dir, "harbour-crane")
+	g := goalFlags(dir, "harbour-crane")
 	journals, err := filepath.Glob(filepath.Join(dir, "runtime", "authority", "file-v0", "authority-store-*.json"))
 	if err != nil || len(journals) != 1 {
 		t.Fatal(journals, err)
@@ -31,12 +31,12 @@ func TestStatusWarnsOfAFullJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(t, 0, with(g, "cutover", "--to", "sqlite:")...)
+	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:")...)
 	for full, warns := range map[int64]bool{70: false, 80: true} {
 		var out, complaint bytes.Buffer
 		e := newEnv("loopx-migrate", &out, &complaint)
 		e.stores = shortJournals{e.stores, journal.Size() * 100 / full}
-		if exit := e.run(t.Context(), with(g, "status", "--details")); exit != 0 {
+		if exit := e.run(t.Context(), withArgs(g, "status", "--details")); exit != 0 {
 			t.Fatalf("exit %d: %s", exit, complaint.String())
 		}
 		if got := strings.Contains(out.String(), "--upgrade-journal"); got != warns || !strings.Contains(out.String(), "more commits") {

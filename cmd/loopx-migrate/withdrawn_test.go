@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 )
 
-// opened returns what waits until a process opens the file.
-func opened(t *testing.T, path string) (wait func()) {
+// waitForOpen returns what waits until a process opens the file.
+func waitForOpen(t *testing.T, path string) (wait func()) {
 	t.Helper()
 	watch, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	if err != nil {
@@ -34,28 +34,28 @@ func opened(t *testing.T, path string) (wait func()) {
 // holds the lock withdraws that grant: it is denied, and not one byte of the Goal changes.
 func TestGrantWithdrawnWhileACommandWaits(t *testing.T) {
 	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
-	faults := faulty(t)
-	root := person{}
-	h.does(ada, "grant", bob.principal())
-	h.does(ada, "grant", "os:root")
-	bobs := h.as(bob, 0, "freeze", "--to", "sqlite:").Next.Argv[4:]
-	withdraw := h.command(root, h.as(root, 0, "revoke", bob.principal()).Next.Argv[4:]...)
+	faults := faultInjectingProgram(t)
+	root := osUser{}
+	h.previewAndExecute(ada, "grant", bob.principal())
+	h.previewAndExecute(ada, "grant", "os:root")
+	bobs := h.runAs(bob, 0, "freeze", "--to", "sqlite:").Next.Argv[4:]
+	withdraw := h.command(root, h.runAs(root, 0, "revoke", bob.principal()).Next.Argv[4:]...)
 
 	// The withdrawal stands still before its sixth effect: it has the lock, and the grants are
 	// about to be replaced.
 	gate := filepath.Join(t.TempDir(), "gate")
 	withdraw.Path, withdraw.Env = faults, append(withdraw.Env, "LM_PAUSE=6:"+gate)
-	withdrawn := make(chan object, 1)
-	go func() { defer close(withdrawn); withdrawn <- h.says(withdraw, 0) }()
+	withdrawn := make(chan jsonResult, 1)
+	go func() { defer close(withdrawn); withdrawn <- h.runExpectingExit(withdraw, 0) }()
 	waitFor(t, func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
 	before := h.tree()
 	locks, err := filepath.Glob(filepath.Join(h.dir, "runtime", "authority-transition", "loopx-migrate", "*", "operator.lock*"))
 	if err != nil || len(locks) != 1 {
 		t.Fatal(locks, err)
 	}
-	waits := opened(t, locks[0])
-	denied := make(chan object, 1)
-	go func() { defer close(denied); denied <- h.as(bob, 3, bobs...) }()
+	waits := waitForOpen(t, locks[0])
+	denied := make(chan jsonResult, 1)
+	go func() { defer close(denied); denied <- h.runAs(bob, 3, bobs...) }()
 	waits() // he was asked for his grant, had it, and now asks for the lock
 	writeFile(t, gate, nil)
 	if got := <-withdrawn; got.Status != answer.Done {
@@ -69,10 +69,10 @@ func TestGrantWithdrawnWhileACommandWaits(t *testing.T) {
 			t.Errorf("changed: %s", line)
 		}
 	}
-	if got := h.as(ada, 0, "status"); got.Status != "none" {
+	if got := h.runAs(ada, 0, "status"); got.Status != "none" {
 		t.Errorf("status is %s", got.Status)
 	}
 	before = h.tree()
-	h.as(bob, 3, bobs...)
+	h.runAs(bob, 3, bobs...)
 	h.unchanged(before)
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// readers share no code with the stores and the import.
-func (e *env) readers() rehearsal.Readers {
+// independentReaders share no code with the stores and the import.
+func (e *env) independentReaders() rehearsal.Readers {
 	return rehearsal.Readers{Stores: e.stores, History: store.Opener{}.Witness}
 }
 
 // compareByWitness compares two stores with them, and lets them prove themselves on spoilt copies of both.
 func (e *env) compareByWitness(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
-	said, err := e.readers().Compare(ctx, left, right)
+	said, err := e.independentReaders().Compare(ctx, left, right)
 	if err != nil {
 		return nil, err
 	}

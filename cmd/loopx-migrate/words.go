@@ -16,25 +16,25 @@ import (
 // childEnvironment is this process's environment without anything that sets a global flag. A
 // child works on what its command line names, which may be a copy: the registry of this process's
 // Goal would lead it back or make it refuse.
-func childEnvironment() []string { return config.Child(os.Environ(), globalNames()) }
+func childEnvironment() []string { return config.Child(os.Environ(), globalFlagNames()) }
 
-func globalNames() (names []string) {
+func globalFlagNames() (names []string) {
 	for _, f := range globalFlags() {
 		names = append(names, f.Names()[0])
 	}
 	return names
 }
 
-// described is the command line as package cmdline reads it.
-func described(app *cli.App) cmdline.Command {
+// describeProgram is the command line as package cmdline reads it.
+func describeProgram(app *cli.App) cmdline.Command {
 	program := words.Describe(app, examples)
 	program.Commands = append(program.Commands, cmdline.Command{Name: flagsTopic, Summary: "what goes with every command", Hidden: true},
 		cmdline.Command{Name: commandsTopic, Summary: "all commands", Hidden: true})
 	return program
 }
 
-// settings are the global flags that the environment or a configuration file sets, and the line does not.
-func (e *env) settings(program cmdline.Command, given []string) (words []string, err error) {
+// configuredFlags are the global flags that the environment or a configuration file sets, and the line does not.
+func (e *env) configuredFlags(program cmdline.Command, given []string) (words []string, err error) {
 	typed := func(name string) (value string, typed bool) {
 		for _, word := range given {
 			if value, typed = strings.CutPrefix(word, "--"+name+"="); typed {
@@ -43,12 +43,12 @@ func (e *env) settings(program cmdline.Command, given []string) (words []string,
 		}
 		return "", false
 	}
-	set, err := config.Settings(config.Files(program.Name), e.getenv, globalNames(), typed)
+	set, err := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), typed)
 	if err != nil {
 		return nil, usage("config_refused", "the configuration is not used: %s", err)
 	}
 	// A configured password also serves a typed URL of the same server and role.
-	configured, _ := config.Settings(config.Files(program.Name), e.getenv, globalNames(), func(name string) (string, bool) {
+	configured, _ := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), func(name string) (string, bool) {
 		if name == "postgres" {
 			return "", false
 		}

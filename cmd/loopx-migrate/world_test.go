@@ -19,10 +19,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// world looks at a runtime root from outside. It shares no code with the flow, the
+// observer looks at a runtime root from outside. It shares no code with the flow, the
 // fence or the stores: LoopX's rule of who accepts a write is written down a second
 // time here, from docs/formats.md, and histories are read with encoding/json and SQL.
-type world struct {
+type observer struct {
 	t    testing.TB
 	root string
 	// database is the Goal's database on a server, nil when there is none.
@@ -39,20 +39,20 @@ var (
 	goalHash16 = goalHash[:16]
 )
 
-func (w world) journal() string {
+func (w observer) journal() string {
 	return filepath.Join(w.root, "authority", "file-v0", "authority-store-"+goalHash16+".json")
 }
 
-func (w world) sqlite() string {
+func (w observer) sqlite() string {
 	return filepath.Join(w.root, "authority", "sqlite-v0", "authority-"+goalHash+".sqlite")
 }
 
-func (w world) selector() string {
+func (w observer) selector() string {
 	return filepath.Join(w.root, "authority", "provider-"+goalHash+".json")
 }
 
-// accepts names the one store that a writer of LoopX would write to now, or "".
-func (w world) accepts() string {
+// acceptingStore names the one store that a writer of LoopX would write to now, or "".
+func (w observer) acceptingStore() string {
 	fence := filepath.Join(w.root, "authority-transition", "file-v0", "legacy-writer-fence-"+goalHash16+".json")
 	if _, err := os.Stat(fence); err != nil {
 		if w.files {
@@ -90,7 +90,7 @@ func (w world) accepts() string {
 }
 
 // folderIdentity is what the journals' folder says it is.
-func (w world) folderIdentity() string {
+func (w observer) folderIdentity() string {
 	text, err := os.ReadFile(filepath.Join(w.root, "authority", "file-v0", "store-identity"))
 	if err != nil {
 		return ""
@@ -99,12 +99,12 @@ func (w world) folderIdentity() string {
 }
 
 // standing is the state of the Goal's fence row; without one anybody writes.
-func (w world) standing() string {
+func (w observer) standing() string {
 	return w.database.Text(w.t, `select coalesce((select state from loopx_control_plane.loopx_migrate_fences where goal_id = $1), 'open')`, fixture.HistoryGoal)
 }
 
 // rows are the operation ids on the server, in cursor order.
-func (w world) rows() []string {
+func (w observer) rows() []string {
 	text := w.database.Text(w.t, `select coalesce(string_agg(operation_id, chr(10) order by cursor), '') from loopx_control_plane.authority_commits where goal_id = $1`, fixture.HistoryGoal)
 	if text == "" {
 		return nil
@@ -114,7 +114,7 @@ func (w world) rows() []string {
 
 // takesCommits reports whether the database is the one that was selected and no
 // trigger stands in the way of a commit.
-func (w world) takesCommits(identity string) bool {
+func (w observer) takesCommits(identity string) bool {
 	if info, err := os.Stat(w.sqlite()); err == nil && info.Size() == 0 {
 		return false
 	}
@@ -202,9 +202,9 @@ func databaseOperations(t testing.TB, path string) []string {
 
 // check fails unless every acknowledged operation is there once and nothing else is:
 // in the store that accepts writes, or, while nobody accepts any, in some store.
-func (w world) check(acknowledged []string) string {
+func (w observer) check(acknowledged []string) string {
 	w.t.Helper()
-	accepting := w.accepts()
+	accepting := w.acceptingStore()
 	if w.files {
 		w.checkFiles(accepting, acknowledged)
 		return accepting
@@ -224,14 +224,14 @@ func (w world) check(acknowledged []string) string {
 	return accepting
 }
 
-func (w world) holds(path string, acknowledged []string) {
+func (w observer) holds(path string, acknowledged []string) {
 	w.t.Helper()
 	if got := operations(w.t, path); !slices.Equal(got, acknowledged) {
 		w.t.Fatalf("%s accepts writes and holds %d operations, %d were acknowledged", filepath.Base(path), len(got), len(acknowledged))
 	}
 }
 
-func (w world) somewhere(acknowledged []string) {
+func (w observer) somewhere(acknowledged []string) {
 	w.t.Helper()
 	found := w.database != nil && slices.Equal(w.rows(), acknowledged)
 	err := filepath.WalkDir(w.root, func(path string, entry fs.DirEntry, err error) error {
@@ -249,8 +249,8 @@ func (w world) somewhere(acknowledged []string) {
 	}
 }
 
-// opened opens the store that accepts writes.
-func (w world) opened(kind string) side.History {
+// openStore opens the store that accepts writes.
+func (w observer) openStore(kind string) side.History {
 	w.t.Helper()
 	ref := side.Ref{Kind: authority.Kind(kind), Goal: fixture.HistoryGoal, Access: side.AccessWrite}
 	switch ref.Kind {

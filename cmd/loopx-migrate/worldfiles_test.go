@@ -15,9 +15,9 @@ import (
 
 // state is the legacy state file of a Goal that is in one; the project stands inside the
 // runtime root, so that a copy of that is a copy of all.
-func (w world) state() string { return filepath.Join(w.root, "project", "ACTIVE_GOAL_STATE.md") }
+func (w observer) state() string { return filepath.Join(w.root, "project", "ACTIVE_GOAL_STATE.md") }
 
-func (w world) leases() string {
+func (w observer) leases() string {
 	return filepath.Join(w.root, "goals", fixture.HistoryGoal, "task-leases")
 }
 
@@ -46,7 +46,7 @@ func proseOf(state string) string {
 // checkFiles is check for a Goal whose source are the legacy files: every acknowledged
 // Todo is in what accepts writes, or, while nobody does, in the files or some database;
 // and whatever happened, the prose is what it was, in a whole file.
-func (w world) checkFiles(accepting string, acknowledged []string) {
+func (w observer) checkFiles(accepting string, acknowledged []string) {
 	w.t.Helper()
 	state, err := os.ReadFile(w.state())
 	if err != nil || proseOf(string(state)) != w.prose {
@@ -79,7 +79,7 @@ func (w world) checkFiles(accepting string, acknowledged []string) {
 }
 
 // wholeLeases: no lease file is cut.
-func (w world) wholeLeases() {
+func (w observer) wholeLeases() {
 	w.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(w.leases(), "todo_*.json"))
 	if err != nil || len(paths) == 0 {
@@ -92,7 +92,7 @@ func (w world) wholeLeases() {
 	}
 }
 
-func (w world) anyDatabase(acknowledged []string) (found bool) {
+func (w observer) anyDatabase(acknowledged []string) (found bool) {
 	w.t.Helper()
 	found = w.database != nil && slices.Equal(w.todosOnServer(), acknowledged)
 	err := filepath.WalkDir(w.root, func(path string, entry fs.DirEntry, err error) error {
@@ -122,7 +122,7 @@ func todosIn(t testing.TB, path string) (ids []string) {
 }
 
 // todosOnServer are the ids in the head of the Goal on the server, sorted.
-func (w world) todosOnServer() []string {
+func (w observer) todosOnServer() []string {
 	w.t.Helper()
 	return todosInHead(w.t, w.database.Text(w.t, `select coalesce((select head::text from loopx_control_plane.authority_heads where goal_id = $1), '{}')`, fixture.HistoryGoal))
 }
@@ -162,7 +162,7 @@ func todosInHead(t testing.TB, projection string) (ids []string) {
 }
 
 // addTodo writes a Todo into the state file, as a writer of the files does.
-func (w world) addTodo(id string) {
+func (w observer) addTodo(id string) {
 	w.t.Helper()
 	text, err := os.ReadFile(w.state())
 	if err != nil {

@@ -46,8 +46,8 @@ type Flag struct {
 
 // Names of values that have a form: the URL of a store, and somebody who may hold a grant.
 const (
-	takesStore     = "STORE"
-	takesPrincipal = "PRINCIPAL"
+	storePlaceholder     = "STORE"
+	principalPlaceholder = "PRINCIPAL"
 )
 
 // Choices are the values that a name such as table|json allows, nil for any other name.
@@ -58,29 +58,29 @@ func Choices(value string) []string {
 	return strings.Split(value, "|")
 }
 
-// command finds one by its name.
-func (c *Command) command(name string) *Command {
+// findCommand finds one by its name.
+func (c *Command) findCommand(name string) *Command {
 	if i := slices.IndexFunc(c.Commands, func(c Command) bool { return c.Name == name }); i >= 0 {
 		return &c.Commands[i]
 	}
 	return nil
 }
 
-// flag finds one by its name.
-func (c *Command) flag(name string) *Flag {
+// findFlag finds one by its name.
+func (c *Command) findFlag(name string) *Flag {
 	if i := slices.IndexFunc(c.Flags, func(f Flag) bool { return f.Name == name }); i >= 0 {
 		return &c.Flags[i]
 	}
 	return nil
 }
 
-// anywhere finds a flag of any command, the program's own first.
-func (c *Command) anywhere(name string) *Flag {
-	if f := c.flag(name); f != nil {
+// findFlagRecursively finds a flag of any command, the program's own first.
+func (c *Command) findFlagRecursively(name string) *Flag {
+	if f := c.findFlag(name); f != nil {
 		return f
 	}
 	for i := range c.Commands {
-		if f := c.Commands[i].anywhere(name); f != nil {
+		if f := c.Commands[i].findFlagRecursively(name); f != nil {
 			return f
 		}
 	}

@@ -23,66 +23,66 @@ func Complete(program Command, words []string, values Values) []Candidate {
 	begun, before := words[len(words)-1], words[:len(words)-1]
 	c := completion{program: &program, command: &program, values: values}
 	for _, word := range before {
-		c.after(word)
+		c.consumeWord(word)
 	}
 	var all []Candidate
 	name, _, attached := strings.Cut(begun, "=")
 	switch {
-	case c.open != nil:
-		all = c.valuesOf(*c.open)
+	case c.pendingFlag != nil:
+		all = c.valueCandidates(*c.pendingFlag)
 		if len(all) == 1 && all[0].Word == Paths {
 			return all
 		}
 	case attached && strings.HasPrefix(name, "--"):
-		f := c.flag(strings.TrimPrefix(name, "--"))
+		f := c.findFlag(strings.TrimPrefix(name, "--"))
 		if f == nil {
 			return nil
 		}
-		for _, v := range c.valuesOf(*f) {
+		for _, v := range c.valueCandidates(*f) {
 			if v.Word == Paths {
 				return nil // shells complete a path behind = by themselves, or not at all
 			}
 			all = append(all, Candidate{name + "=" + v.Word, v.Meaning})
 		}
 	case strings.HasPrefix(begun, "-"):
-		all = c.flags()
+		all = c.flagCandidates()
 	default:
-		all = c.words()
+		all = c.wordCandidates()
 	}
-	return beginning(begun, all)
+	return filterByPrefix(begun, all)
 }
 
 // completion is where the words so far have led to.
 type completion struct {
 	program, command *Command
 	values           Values
-	open             *Flag // whose value comes next
+	pendingFlag      *Flag // whose value comes next
 	arguments        int
 }
 
-func (c *completion) after(word string) {
+func (c *completion) consumeWord(word string) {
 	switch {
-	case c.open != nil:
-		c.open = nil
+	case c.pendingFlag != nil:
+		c.pendingFlag = nil
 	case strings.HasPrefix(word, "--"):
-		if f := c.flag(strings.TrimPrefix(word, "--")); f != nil && f.Kind != Switch {
-			c.open = f
+		if f := c.findFlag(strings.TrimPrefix(word, "--")); f != nil && f.Kind != Switch {
+			c.pendingFlag = f
 		}
-	case c.command.command(word) != nil:
-		c.command = c.command.command(word)
+	case c.command.findCommand(word) != nil:
+		c.command = c.command.findCommand(word)
 	case word != "help":
 		c.arguments++
 	}
 }
 
-func (c *completion) flag(name string) *Flag {
-	if f := c.command.flag(name); f != nil {
+func (c *completion) findFlag(name string) *Flag {
+	if f := c.command.findFlag(name); f != nil {
 		return f
 	}
-	return c.program.flag(name)
+	return c.program.findFlag(name)
 }
 
-func (c *completion) flags() (all []Candidate) {
+func (c *completion) flagCandidates() (all []Candidate) {
 	for _, f := range c.command.Flags {
 		all = append(all, Candidate{"--" + f.Name, f.Summary})
 	}
@@ -94,48 +94,48 @@ func (c *completion) flags() (all []Candidate) {
 	return append(all, Candidate{"--help", "explain the command"})
 }
 
-// words are the commands that may follow, or the values of the next argument.
-func (c *completion) words() (all []Candidate) {
+// wordCandidates are the commands that may follow, or the values of the next argument.
+func (c *completion) wordCandidates() (all []Candidate) {
 	for _, command := range c.command.Commands {
 		if !command.Hidden {
 			all = append(all, Candidate{command.Name, command.Summary})
 		}
 	}
 	if wanted := strings.Fields(c.command.Arguments); all == nil && c.arguments < len(wanted) {
-		return c.valuesOf(Flag{Value: wanted[c.arguments]})
+		return c.valueCandidates(Flag{Value: wanted[c.arguments]})
 	}
 	return all
 }
 
-// stores are the beginnings of a store's URL.
-var stores = []Candidate{{"sqlite:", "LoopX's own SQLite database, or sqlite:FILE"}, {"file:", "LoopX's own journal, or file:DIR"},
+// storeCandidates are the beginnings of a store's URL.
+var storeCandidates = []Candidate{{"sqlite:", "LoopX's own SQLite database, or sqlite:FILE"}, {"file:", "LoopX's own journal, or file:DIR"},
 	{"postgres://", "a PostgreSQL server: postgres://HOST/DATABASE"}}
 
-// paths are the names of values that are files or folders.
-var paths = regexp.MustCompile(`^(FILE|DIR|PATH)$`)
+// pathPlaceholder are the names of values that are files or folders.
+var pathPlaceholder = regexp.MustCompile(`^(FILE|DIR|PATH)$`)
 
-func (c *completion) valuesOf(f Flag) (all []Candidate) {
+func (c *completion) valueCandidates(f Flag) (all []Candidate) {
 	for _, choice := range Choices(f.Value) {
 		all = append(all, Candidate{Word: choice})
 	}
 	switch {
 	case all != nil || f.Kind == Switch:
 		return all
-	case f.Value == takesStore:
-		return stores
-	case paths.MatchString(f.Value):
+	case f.Value == storePlaceholder:
+		return storeCandidates
+	case pathPlaceholder.MatchString(f.Value):
 		return []Candidate{{Word: Paths}}
 	}
 	return c.values(f.Name)
 }
 
-// plain matches a word that no shell reads anything into. Goal ids come from files, and what a
+// shellSafeWord matches a word that no shell reads anything into. Goal ids come from files, and what a
 // shell inserts is run when somebody presses return.
-var plain = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
+var shellSafeWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
 
-func beginning(begun string, all []Candidate) (fitting []Candidate) {
+func filterByPrefix(begun string, all []Candidate) (fitting []Candidate) {
 	for _, c := range all {
-		if strings.HasPrefix(c.Word, begun) && plain.MatchString(c.Word) {
+		if strings.HasPrefix(c.Word, begun) && shellSafeWord.MatchString(c.Word) {
 			c.Meaning = strings.Join(strings.Fields(c.Meaning), " ")
 			fitting = append(fitting, c)
 		}

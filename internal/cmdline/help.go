@@ -22,7 +22,7 @@ func Overview(program Command, tasks []Task) string {
 	b.WriteString(program.Summary + "\n" + program.Text + "\n")
 	for _, task := range tasks {
 		if task.Brief {
-			column(&b, "", 20, task.Title, strings.Join(task.Commands, ", "))
+			writeTwoColumns(&b, "", 20, task.Title, strings.Join(task.Commands, ", "))
 			continue
 		}
 		if task.Example == "" {
@@ -31,11 +31,11 @@ func Overview(program Command, tasks []Task) string {
 			fmt.Fprintf(&b, "\n%-19s %s %s\n", task.Title, program.Name, task.Example)
 		}
 		for _, name := range task.Commands {
-			column(&b, "  ", 14, name, program.command(name).Summary)
+			writeTwoColumns(&b, "  ", 14, name, program.findCommand(name).Summary)
 		}
 	}
 	b.WriteString("\nCOMMAND --help explains a command")
-	if program.command(flagsCommand) != nil {
+	if program.findCommand(flagsCommand) != nil {
 		b.WriteString(", flags lists what goes with every command")
 	}
 	b.WriteString(".\n")
@@ -46,7 +46,7 @@ func Overview(program Command, tasks []Task) string {
 func Flags(program Command, text string) string {
 	var b strings.Builder
 	b.WriteString(text + "\n\n")
-	flags(&b, program.Flags)
+	writeFlagList(&b, program.Flags)
 	return b.String()
 }
 
@@ -54,7 +54,7 @@ func Flags(program Command, text string) string {
 func Help(program Command, path []string) string {
 	command := &program
 	for _, name := range path {
-		command = command.command(name)
+		command = command.findCommand(name)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", screen.Wrap(strings.Join(path, " ")+": "+command.Summary, screen.Width))
@@ -67,19 +67,19 @@ func Help(program Command, path []string) string {
 	}
 	fmt.Fprintf(&b, "  usage    %s\n", usage)
 	if command.Example != "" {
-		b.WriteString(shortened("  example  "+program.Name+" "+command.Example) + "\n")
+		b.WriteString(wrapExample("  example  "+program.Name+" "+command.Example) + "\n")
 	}
 	if command.Text != "" {
-		fmt.Fprintf(&b, "\n%s\n", paragraphs(command.Text))
+		fmt.Fprintf(&b, "\n%s\n", wrapParagraphs(command.Text))
 	}
 	if len(command.Commands)+len(command.Flags) > 0 {
 		b.WriteByte('\n')
 	}
 	for _, sub := range command.Commands {
-		column(&b, "  ", 17, sub.Name, sub.Summary)
+		writeTwoColumns(&b, "  ", 17, sub.Name, sub.Summary)
 	}
-	flags(&b, command.Flags)
-	if program.command(flagsCommand) != nil {
+	writeFlagList(&b, command.Flags)
+	if program.findCommand(flagsCommand) != nil {
 		fmt.Fprintf(&b, "\n%s flags lists those that go with every command.\n", program.Name)
 	}
 	return b.String()
@@ -88,16 +88,16 @@ func Help(program Command, path []string) string {
 // flagsCommand explains the flags that go with every command, where a program has many.
 const flagsCommand = "flags"
 
-// shortened breaks a line that is too long for a screen before its last flag, as a shell reads it.
-func shortened(line string) string {
+// wrapExample breaks a line that is too long for a screen before its last flag, as a shell reads it.
+func wrapExample(line string) string {
 	if at := strings.LastIndex(line, " --"); len(line) > screen.Width && at > 0 {
 		return line[:at] + " \\\n             " + line[at:]
 	}
 	return line
 }
 
-// paragraphs wraps a text anew. A line that begins with a blank stays as it is.
-func paragraphs(text string) string {
+// wrapParagraphs wraps a text anew. A line that begins with a blank stays as it is.
+func wrapParagraphs(text string) string {
 	var wrapped []string
 	prose := ""
 	for _, line := range append(strings.Split(text, "\n"), " ") {
@@ -114,8 +114,8 @@ func paragraphs(text string) string {
 	return strings.TrimRight(strings.Join(wrapped, "\n"), " \n")
 }
 
-// flags lists flags. Those that a preview prints are only named: nobody types them.
-func flags(b *strings.Builder, all []Flag) {
+// writeFlagList lists flags. Those that a preview prints are only named: nobody types them.
+func writeFlagList(b *strings.Builder, all []Flag) {
 	var printed []string
 	for _, f := range all {
 		if f.Printed {
@@ -126,15 +126,15 @@ func flags(b *strings.Builder, all []Flag) {
 		if f.Default != "" {
 			summary += " (default " + f.Default + ")"
 		}
-		column(b, "  ", 22, strings.TrimSpace("--"+f.Name+" "+f.Value), strings.TrimSpace(summary))
+		writeTwoColumns(b, "  ", 22, strings.TrimSpace("--"+f.Name+" "+f.Value), strings.TrimSpace(summary))
 	}
 	if len(printed) > 0 {
 		b.WriteString("\n" + screen.Wrap("A preview prints the command that executes it, with "+strings.Join(printed, ", ")+".", screen.Width) + "\n")
 	}
 }
 
-// column writes a name and beside it a text, wrapped to the width of a screen.
-func column(b *strings.Builder, margin string, width int, name, text string) {
+// writeTwoColumns writes a name and beside it a text, wrapped to the width of a screen.
+func writeTwoColumns(b *strings.Builder, margin string, width int, name, text string) {
 	at := len(margin) + width
 	lines := strings.Split(screen.Wrap(text, screen.Width-at), "\n")
 	if len(name) >= width { // it takes a line, or the room of the text

@@ -14,9 +14,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
-// near is from when on two words are so alike that one may be a mistyped other: statsu and
+// similarityThreshold is from when on two words are so alike that one may be a mistyped other: statsu and
 // status, and not read and revoke.
-const near = 0.85
+const similarityThreshold = 0.85
 
 // Nearest is the name that a word was probably meant to be, "" when none is near.
 func Nearest(word string, names []string) string {
@@ -24,7 +24,7 @@ func Nearest(word string, names []string) string {
 	if begun := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, word) }); len(begun) == 1 && len(word) > 2 {
 		return begun[0]
 	}
-	best, found := near, ""
+	best, found := similarityThreshold, ""
 	for _, name := range names {
 		if strings.ReplaceAll(name, "-", "") == strings.NewReplacer("-", "", "_", "").Replace(word) {
 			return name
@@ -36,8 +36,8 @@ func Nearest(word string, names []string) string {
 	return found
 }
 
-// otherNames are what other tools call a command, or what people call what they want.
-var otherNames = map[string]string{
+// commandSynonyms are what other tools call a command, or what people call what they want.
+var commandSynonyms = map[string]string{
 	"migrate": "cutover", "move": "cutover", "switch": "cutover", "convert": "cutover", "start": "cutover", "run": "cutover", "plan": "cutover",
 	"undo": "rollback", "revert": "rollback", "back": "rollback", "restore": "rollback",
 	"list": "goals", "ls": "goals", "info": "status", "state": "status", "show": "status", "check": "inspect", "doctor": "inspect", "validate": "verify",
@@ -45,10 +45,10 @@ var otherNames = map[string]string{
 	"unfreeze": "abort", "test": "rehearse", "dry-run": "rehearse", "postgres": "pg", "log": "manifest show", "history": "manifest show",
 }
 
-// meantCommand is the command that a word was probably meant to be.
-func (c *Command) meantCommand(word string) string {
-	meant := otherNames[strings.ToLower(word)]
-	if first, _, _ := strings.Cut(meant, " "); c.command(first) != nil {
+// suggestCommand is the command that a word was probably meant to be.
+func (c *Command) suggestCommand(word string) string {
+	meant := commandSynonyms[strings.ToLower(word)]
+	if first, _, _ := strings.Cut(meant, " "); c.findCommand(first) != nil {
 		return meant
 	}
 	var names []string
@@ -60,31 +60,31 @@ func (c *Command) meantCommand(word string) string {
 	return Nearest(word, names)
 }
 
-// otherFlags are what other tools call a flag, and how it is written here.
-var otherFlags = map[string]string{
+// flagSynonyms are what other tools call a flag, and how it is written here.
+var flagSynonyms = map[string]string{
 	"json": "--output=json", "format": "--output", "o": "--output", "verbose": "--log-level=info", "debug": "--log-level=debug", "quiet": "--progress=none",
 	"no-color": "--color=never", "goal": "--goal-id", "id": "--goal-id", "g": "--goal-id", "root": "--runtime-root", "target": "--to", "source": "--from",
 	"digest": "--plan-digest", "plan": "--plan-digest", "server": "--postgres", "database": "--postgres", "dsn": "--postgres", "stall": "--max-stall", "v": "--version", "V": "--version", "?": "--help",
 }
 
-// needless are flags that other tools need, and why none is needed here.
-var needless = map[string]string{
+// unnecessaryFlags are flags that other tools need, and why none is needed here.
+var unnecessaryFlags = map[string]string{
 	"dry-run": "every command only previews by default", "n": "every command only previews by default",
 	"preview": "every command only previews by default",
 	"yes":     "run the command that the preview prints", "y": "run the command that the preview prints",
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
 }
 
-// sets reports whether a line sets one of these switches.
-func sets(words []string, names ...string) bool {
+// setsAnySwitch reports whether a line sets one of these switches.
+func setsAnySwitch(words []string, names ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool {
 		name, value, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		return strings.HasPrefix(word, "-") && value != "false" && slices.Contains(names, name)
 	})
 }
 
-// meantSwitch is the flag without a value that one with a value was meant to be, "" where that is not clear.
-func meantSwitch(name, value string) string {
+// suggestSwitch is the flag without a value that one with a value was meant to be, "" where that is not clear.
+func suggestSwitch(name, value string) string {
 	switch strings.ToLower(value) {
 	case "yes", "y", "on", "1", "true", "t":
 		return "--" + name
@@ -94,22 +94,22 @@ func meantSwitch(name, value string) string {
 	return ""
 }
 
-// noFlag refuses a flag that no command has.
-func (r *reader) noFlag(at int, name, value string, attached bool) *Error {
+// unknownFlagError refuses a flag that no command has.
+func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Error {
 	typed, _, _ := strings.Cut(r.typed[at], "=")
 	e := &Error{Reason: "unknown_flag", Sentence: "there is no flag " + typed}
-	if name == "y" && r.program.anywhere("yes") != nil {
+	if name == "y" && r.program.findFlagRecursively("yes") != nil {
 		e.Sentence += "; did you mean --yes?"
-		e.Meant = r.instead(at, "--yes")
+		e.Meant = r.replaceWord(at, "--yes")
 		return e
 	}
-	if why := needless[name]; why != "" {
+	if why := unnecessaryFlags[name]; why != "" {
 		e.Sentence += ": " + why
-		e.Meant = r.instead(at)
+		e.Meant = r.replaceWord(at)
 		return e
 	}
-	meant := otherFlags[name]
-	if f := r.nearFlag(name); f != "" {
+	meant := flagSynonyms[name]
+	if f := r.suggestFlag(name); f != "" {
 		meant = "--" + f
 	}
 	if meant == "" {
@@ -119,32 +119,32 @@ func (r *reader) noFlag(at int, name, value string, attached bool) *Error {
 	if attached && !strings.Contains(meant, "=") {
 		meant += "=" + value
 	}
-	e.Meant = r.instead(at, meant)
+	e.Meant = r.replaceWord(at, meant)
 	return e
 }
 
-// nearFlag looks for a flag first among those of the command.
-func (r *reader) nearFlag(name string) string {
+// suggestFlag looks for a flag first among those of the command.
+func (r *parser) suggestFlag(name string) string {
 	var own, all []string
 	for _, word := range r.typed { // the command may stand behind the flag
-		if c := r.program.command(word); c != nil {
-			own = append(own, namesOf(c.Flags)...)
+		if c := r.program.findCommand(word); c != nil {
+			own = append(own, flagNames(c.Flags)...)
 			for _, sub := range c.Commands {
-				own = append(own, namesOf(sub.Flags)...)
+				own = append(own, flagNames(sub.Flags)...)
 			}
 			break
 		}
 	}
 	for _, c := range r.program.Commands {
-		all = append(all, namesOf(c.Flags)...)
+		all = append(all, flagNames(c.Flags)...)
 	}
-	if meant := Nearest(name, append(own, append(namesOf(r.program.Flags), "help", "version")...)); meant != "" {
+	if meant := Nearest(name, append(own, append(flagNames(r.program.Flags), "help", "version")...)); meant != "" {
 		return meant
 	}
 	return Nearest(name, slices.Compact(slices.Sorted(slices.Values(all))))
 }
 
-func namesOf(flags []Flag) []string {
+func flagNames(flags []Flag) []string {
 	names := make([]string, len(flags))
 	for i, f := range flags {
 		names[i] = f.Name
@@ -152,34 +152,34 @@ func namesOf(flags []Flag) []string {
 	return names
 }
 
-// strangeFlag refuses a flag that other commands have and this one has not.
-func (r *reader) strangeFlag(command *Command, name string, at int) *Error {
+// misplacedFlagError refuses a flag that other commands have and this one has not.
+func (r *parser) misplacedFlagError(command *Command, name string, at int) *Error {
 	e := &Error{Reason: "unknown_flag", Sentence: fmt.Sprintf("%s has no flag --%s", command.Name, name)}
 	if name == "execute" || name == "confirm" || name == "yes" {
 		e.Sentence += ", since it changes nothing"
-		e.Meant = r.instead(at)
-	} else if meant := Nearest(name, namesOf(command.Flags)); meant != "" {
+		e.Meant = r.replaceWord(at)
+	} else if meant := Nearest(name, flagNames(command.Flags)); meant != "" {
 		e.Sentence += "; did you mean --" + meant + "?"
 		_, value, attached := strings.Cut(r.typed[at], "=")
-		e.Meant = r.instead(at, "--"+meant)
+		e.Meant = r.replaceWord(at, "--"+meant)
 		if attached {
-			e.Meant = r.instead(at, Flagged(meant, value))
+			e.Meant = r.replaceWord(at, Flagged(meant, value))
 		}
 	}
 	return e
 }
 
-// stray refuses an argument that the command does not take. Where it takes a value by a flag, that was meant.
-func (r *reader) stray(command *Command, value string, at int) *Error {
+// strayArgumentError refuses an argument that the command does not take. Where it takes a value by a flag, that was meant.
+func (r *parser) strayArgumentError(command *Command, value string, at int) *Error {
 	e := &Error{Reason: "stray_argument", Sentence: fmt.Sprintf("%s takes no argument %q", command.Name, value)}
 	if value == "help" {
-		e.Meant = r.instead(at, "--help")
-	} else if to := command.flag("to"); to != nil && to.Value == takesStore && !r.seen["to"] && storeLike.MatchString(value) {
+		e.Meant = r.replaceWord(at, "--help")
+	} else if to := command.findFlag("to"); to != nil && to.Value == storePlaceholder && !r.seen["to"] && storeLike.MatchString(value) {
 		e.Sentence += "; a target is named by --to"
-		e.Meant = r.instead(at, "--to", value)
+		e.Meant = r.replaceWord(at, "--to", value)
 	} else if !r.seen[goalFlag] && slices.ContainsFunc(r.values(goalFlag), func(c Candidate) bool { return c.Word == value }) {
 		e.Sentence += "; a Goal is named by --" + goalFlag
-		e.Meant = r.instead(at, "--"+goalFlag, value)
+		e.Meant = r.replaceWord(at, "--"+goalFlag, value)
 	}
 	return e
 }
@@ -202,16 +202,16 @@ func (f Flag) Check(value string) (wrong, meant string) {
 		}
 	case f.Kind == Time:
 		return checkTime(value)
-	case f.Value == takesStore:
+	case f.Value == storePlaceholder:
 		return checkStore(value)
-	case f.Value == takesPrincipal && !strings.Contains(value, ":"):
+	case f.Value == principalPlaceholder && !strings.Contains(value, ":"):
 		return "must say whose name it is: os:" + value + " is a user of this machine, role:" + value + " of the database", "os:" + value
 	}
 	return "", ""
 }
 
-// units are how people write those of a time, with what Go makes of them.
-var units = map[string]string{"": "s", "sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m", "hour": "h", "hours": "h", "hr": "h", "msec": "ms"}
+// timeUnits are how people write those of a time, with what Go makes of them.
+var timeUnits = map[string]string{"": "s", "sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m", "hour": "h", "hours": "h", "hr": "h", "msec": "ms"}
 
 var timeLike = regexp.MustCompile(`^([0-9.]+) *([a-z]*)$`)
 
@@ -224,7 +224,7 @@ func checkTime(value string) (wrong, meant string) {
 	if parts == nil {
 		return wrong, ""
 	}
-	meant = parts[1] + units[parts[2]]
+	meant = parts[1] + timeUnits[parts[2]]
 	if days, err := strconv.Atoi(parts[1]); err == nil && strings.HasPrefix(parts[2], "d") {
 		meant = strconv.Itoa(24*days) + "h"
 	}
@@ -260,10 +260,10 @@ func checkStore(value string) (wrong, meant string) {
 // HoldsPassword reports whether a word of a line has a password for a server, which no answer may repeat.
 var HoldsPassword = pgurl.MayHoldPassword
 
-func secret(words []string) bool { return slices.ContainsFunc(words, HoldsPassword) }
+func containsPassword(words []string) bool { return slices.ContainsFunc(words, HoldsPassword) }
 
-// masked replaces the words that may hold a password. A flag keeps its name.
-func masked(words []string) []string {
+// maskPasswords replaces the words that may hold a password. A flag keeps its name.
+func maskPasswords(words []string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
 		if !HoldsPassword(word) {

@@ -33,18 +33,18 @@ func (e *Error) Error() string { return e.Sentence + " (" + e.Reason + ")" }
 // Values lists the values of a flag that only the caller knows: Goal ids.
 type Values func(flag string) []Candidate
 
-// reader takes a line apart.
-type reader struct {
-	values         Values
-	program        *Command
-	typed          []string
-	globals, flags []string
-	arguments      []string
-	argumentsAt    []int // where each stands in typed
-	flagsAt        []int
-	path           []*Command
-	seen           map[string]bool
-	help, ended    bool
+// parser takes a line apart.
+type parser struct {
+	values           Values
+	program          *Command
+	typed            []string
+	globals, flags   []string
+	arguments        []string
+	argumentsAt      []int // where each stands in typed
+	flagsAt          []int
+	path             []*Command
+	seen             map[string]bool
+	help, flagsEnded bool
 }
 
 // Read reads a command line. Flags may stand anywhere in it. A word that does not belong is
@@ -54,12 +54,12 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 	if values == nil {
 		values = func(string) []Candidate { return nil }
 	}
-	line, refused := read(&program, typed, values)
+	line, refused := parse(&program, typed, values)
 	if refused == nil {
 		return line, nil
 	}
-	if secret(typed) { // a refusal quotes the word that is wrong
-		if _, again := read(&program, masked(typed), values); again != nil {
+	if containsPassword(typed) { // a refusal quotes the word that is wrong
+		if _, again := parse(&program, maskPasswords(typed), values); again != nil {
 			refused.Sentence = again.Sentence
 		} else {
 			refused.Sentence = "an argument that may hold a password is not valid here"
@@ -68,12 +68,12 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 	// One mistake may hide the next, and a line that would be refused again helps nobody.
 	meant := refused.Meant
 	for range 5 {
-		if meant == nil || secret(meant) {
+		if meant == nil || containsPassword(meant) {
 			break
 		}
-		_, again := read(&program, meant, values)
+		_, again := parse(&program, meant, values)
 		if again == nil {
-			if refused.Meant = meant; sets(typed, "dry-run", "n", "preview") && sets(meant, "execute", "yes", "confirm") {
+			if refused.Meant = meant; setsAnySwitch(typed, "dry-run", "n", "preview") && setsAnySwitch(meant, "execute", "yes", "confirm") {
 				refused.Meant = nil // whoever wanted to change nothing is not told to
 			}
 			return line, refused
@@ -84,75 +84,75 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 	return line, refused
 }
 
-func read(program *Command, typed []string, values Values) (Line, *Error) {
-	r := reader{program: program, typed: typed, values: values, seen: map[string]bool{}}
+func parse(program *Command, typed []string, values Values) (Line, *Error) {
+	r := parser{program: program, typed: typed, values: values, seen: map[string]bool{}}
 	for i := 0; i < len(typed); i++ {
-		if word := typed[i]; r.ended || len(word) < 2 || word[0] != '-' {
-			if err := r.word(i); err != nil {
+		if word := typed[i]; r.flagsEnded || len(word) < 2 || word[0] != '-' {
+			if err := r.parseWord(i); err != nil {
 				return Line{Globals: r.globals}, err
 			}
 			continue
 		}
-		used, err := r.flag(i)
+		used, err := r.parseFlag(i)
 		if err != nil {
 			return Line{Globals: r.globals}, err
 		}
 		i += used
 	}
-	if err := r.belongs(); err != nil {
+	if err := r.checkFlagsAndArguments(); err != nil {
 		return Line{Globals: r.globals}, err
 	}
-	return r.line(), nil
+	return r.buildLine(), nil
 }
 
-// instead is the line with other words in place of one.
-func (r *reader) instead(at int, words ...string) []string {
+// replaceWord is the line with other words in place of one.
+func (r *parser) replaceWord(at int, words ...string) []string {
 	return slices.Concat(r.typed[:at], words, r.typed[at+1:])
 }
 
-// takesCommand names arguments that are another program's command: its flags are not ours.
-const takesCommand = "COMMAND..."
+// commandPlaceholder names arguments that are another program's command: its flags are not ours.
+const commandPlaceholder = "COMMAND..."
 
-// word takes a command's name or an argument.
-func (r *reader) word(at int) *Error {
+// parseWord takes a command's name or an argument.
+func (r *parser) parseWord(at int) *Error {
 	word := r.typed[at]
 	within := r.program
 	if len(r.path) > 0 {
 		within = r.path[len(r.path)-1]
 	}
 	switch {
-	case word == "--" && within.Arguments != takesCommand:
+	case word == "--" && within.Arguments != commandPlaceholder:
 	case len(r.path) == 0 && word == "help":
 		r.help = true
 	case len(r.path) == 0 || len(within.Commands) > 0:
-		command := within.command(word)
+		command := within.findCommand(word)
 		if command == nil {
-			return r.noCommand(within, at)
+			return r.unknownCommandError(within, at)
 		}
 		r.path = append(r.path, command)
 	default:
-		r.ended = r.ended || within.Arguments == takesCommand
+		r.flagsEnded = r.flagsEnded || within.Arguments == commandPlaceholder
 		r.arguments, r.argumentsAt = append(r.arguments, word), append(r.argumentsAt, at)
 	}
 	return nil
 }
 
-func (r *reader) noCommand(within *Command, at int) *Error {
+func (r *parser) unknownCommandError(within *Command, at int) *Error {
 	e := &Error{Reason: "unknown_command", Sentence: fmt.Sprintf("there is no command %q", r.typed[at])}
 	if within != r.program {
 		e.Sentence = fmt.Sprintf("%s has no command %q", within.Name, r.typed[at])
 	}
-	if meant := within.meantCommand(r.typed[at]); meant != "" {
+	if meant := within.suggestCommand(r.typed[at]); meant != "" {
 		e.Sentence += "; did you mean " + meant + "?"
-		e.Meant = r.instead(at, strings.Fields(meant)...)
+		e.Meant = r.replaceWord(at, strings.Fields(meant)...)
 	}
 	return e
 }
 
-// flag takes one flag and says how many of the following words were its value.
-func (r *reader) flag(at int) (used int, refused *Error) {
+// parseFlag takes one flag and says how many of the following words were its value.
+func (r *parser) parseFlag(at int) (used int, refused *Error) {
 	if r.typed[at] == "--" {
-		r.ended = true
+		r.flagsEnded = true
 		return 0, nil
 	}
 	name, value, attached := strings.Cut(strings.TrimLeft(r.typed[at], "-"), "=")
@@ -160,20 +160,20 @@ func (r *reader) flag(at int) (used int, refused *Error) {
 		r.help = true
 		return 0, nil
 	}
-	if name == "version" && len(r.path) == 0 && r.program.command(name) != nil {
-		r.path = append(r.path, r.program.command(name))
+	if name == "version" && len(r.path) == 0 && r.program.findCommand(name) != nil {
+		r.path = append(r.path, r.program.findCommand(name))
 		return 0, nil
 	}
-	f := r.program.anywhere(name)
+	f := r.program.findFlagRecursively(name)
 	if f == nil {
-		return 0, r.noFlag(at, name, value, attached)
+		return 0, r.unknownFlagError(at, name, value, attached)
 	}
 	takes, rest := f.Kind != Switch, r.typed[at+1:]
 	switch {
 	case !takes && attached && value != "true" && value != "false":
 		e := &Error{Reason: "flag_value", Sentence: fmt.Sprintf("--%s takes no value", name)}
-		if meant := meantSwitch(name, value); meant != "" {
-			e.Meant = r.instead(at, meant)
+		if meant := suggestSwitch(name, value); meant != "" {
+			e.Meant = r.replaceWord(at, meant)
 		}
 		return 0, e
 	case takes && !attached && (len(rest) == 0 || strings.HasPrefix(rest[0], "--")):
@@ -188,29 +188,29 @@ func (r *reader) flag(at int) (used int, refused *Error) {
 	}
 	twice := r.seen[name]
 	r.seen[name] = true
-	if own := r.program.flag(name); own != nil {
+	if own := r.program.findFlag(name); own != nil {
 		if twice {
-			return 0, stoodBefore(name)
+			return 0, duplicateFlagError(name)
 		}
 		r.globals = append(r.globals, word)
-		return used, r.value(*own, value, at, used)
+		return used, r.checkFlagValue(*own, value, at, used)
 	}
 	r.flags, r.flagsAt = append(r.flags, word), append(r.flagsAt, at)
 	return used, nil
 }
 
-func stoodBefore(name string) *Error {
+func duplicateFlagError(name string) *Error {
 	return &Error{Reason: "flag_twice", Sentence: fmt.Sprintf("--%s is given twice", name)}
 }
 
-// value refuses a value that a flag cannot take.
-func (r *reader) value(f Flag, value string, at, used int) *Error {
+// checkFlagValue refuses a value that a flag cannot take.
+func (r *parser) checkFlagValue(f Flag, value string, at, used int) *Error {
 	wrong, meant := f.Check(value)
 	if wrong == "" {
 		return nil
 	}
 	e := &Error{Reason: "flag_value", Sentence: fmt.Sprintf("--%s is %q and %s", f.Name, value, wrong)}
-	if f.Value == takesStore {
+	if f.Value == storePlaceholder {
 		e.Reason = "store_url_invalid"
 	}
 	if meant != "" {
@@ -219,48 +219,48 @@ func (r *reader) value(f Flag, value string, at, used int) *Error {
 	return e
 }
 
-// belongs refuses flags and arguments that the command does not have.
-func (r *reader) belongs() *Error {
+// checkFlagsAndArguments refuses flags and arguments that the command does not have.
+func (r *parser) checkFlagsAndArguments() *Error {
 	if len(r.path) == 0 || r.help {
 		return nil
 	}
 	command, once := r.path[len(r.path)-1], map[string]bool{}
 	for i, word := range r.flags {
 		name, value, attached := strings.Cut(strings.TrimPrefix(word, "--"), "=")
-		f := command.flag(name)
+		f := command.findFlag(name)
 		switch {
 		case f == nil:
-			return r.strangeFlag(command, name, r.flagsAt[i])
+			return r.misplacedFlagError(command, name, r.flagsAt[i])
 		case once[name] && !f.Repeats:
-			return stoodBefore(name)
+			return duplicateFlagError(name)
 		}
 		once[name] = true
 		used := 0
 		if attached && r.typed[r.flagsAt[i]] == "--"+name {
 			used = 1
 		}
-		if listed := f.listed(value); listed != value {
+		if listed := f.normalizeStoreChoice(value); listed != value {
 			value, r.flags[i] = listed, Flagged(name, listed)
 		}
-		if err := r.value(*f, value, r.flagsAt[i], used); err != nil {
+		if err := r.checkFlagValue(*f, value, r.flagsAt[i], used); err != nil {
 			return err
 		}
 	}
 	if len(command.Commands) > 0 {
 		return &Error{Reason: "command_required", Sentence: command.Name + " needs one of its commands: " + command.Arguments}
 	}
-	return r.counted(command)
+	return r.checkArguments(command)
 }
 
-// counted refuses too many and too few arguments, and those that are not among the choices.
-func (r *reader) counted(command *Command) *Error {
+// checkArguments refuses too many and too few arguments, and those that are not among the choices.
+func (r *parser) checkArguments(command *Command) *Error {
 	wanted := strings.Fields(command.Arguments)
 	needed := slices.DeleteFunc(slices.Clone(wanted), func(name string) bool { return strings.HasPrefix(name, "[") })
 	if len(r.arguments) < len(needed) {
 		return &Error{Reason: "argument_missing", Sentence: command.Name + " needs " + command.Arguments}
 	}
 	if len(r.arguments) > len(wanted) && !strings.HasSuffix(command.Arguments, "...") {
-		return r.stray(command, r.arguments[len(wanted)], r.argumentsAt[len(wanted)])
+		return r.strayArgumentError(command, r.arguments[len(wanted)], r.argumentsAt[len(wanted)])
 	}
 	for i, value := range r.arguments {
 		name := wanted[min(i, len(wanted)-1)]
@@ -269,18 +269,18 @@ func (r *reader) counted(command *Command) *Error {
 			continue
 		}
 		e := &Error{Reason: "argument_invalid", Sentence: fmt.Sprintf("%q %s", value, wrong)}
-		if name == takesStore {
+		if name == storePlaceholder {
 			e.Reason = "store_url_invalid"
 		}
 		if meant != "" {
-			e.Meant = r.instead(r.argumentsAt[i], meant)
+			e.Meant = r.replaceWord(r.argumentsAt[i], meant)
 		}
 		return e
 	}
 	return nil
 }
 
-func (r *reader) line() Line {
+func (r *parser) buildLine() Line {
 	l := Line{Globals: r.globals, Help: r.help}
 	for _, command := range r.path {
 		l.Path = append(l.Path, command.Name)
@@ -292,8 +292,8 @@ func (r *reader) line() Line {
 	return l
 }
 
-// listed returns the choice of a flag that names the same kind of store as value, or else value.
-func (f Flag) listed(value string) string {
+// normalizeStoreChoice returns the choice of a flag that names the same kind of store as value, or else value.
+func (f Flag) normalizeStoreChoice(value string) string {
 	if kind, ok := storename.Parse(value); ok {
 		for _, choice := range Choices(f.Value) {
 			if other, _ := storename.Parse(choice); other == kind {

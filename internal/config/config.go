@@ -27,8 +27,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// limit is more than any such file needs, in bytes.
-const limit = 64 << 10
+// maxFileSize is more than any such file needs, in bytes.
+const maxFileSize = 64 << 10
 
 // Setting is one value and the file that it comes from.
 type Setting struct{ Value, File string }
@@ -64,7 +64,7 @@ func Read(files []string, known func(name string) bool) (map[string]Setting, err
 		if _, err := os.Lstat(path); errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
 			continue
 		}
-		text, err := contents(path)
+		text, err := readTrustedFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -75,13 +75,13 @@ func Read(files []string, known func(name string) bool) (map[string]Setting, err
 		if err := parse(path, text, known, own); err != nil {
 			return nil, err
 		}
-		forget(settings, func(flag string) bool { return own[flag].Value != "" })
+		dropOverriddenLocation(settings, func(flag string) bool { return own[flag].Value != "" })
 		maps.Copy(settings, own)
 	}
 	return settings, nil
 }
 
-func contents(path string) (string, error) {
+func readTrustedFile(path string) (string, error) {
 	file, err := system.Open(path)
 	if err != nil {
 		return "", err
@@ -91,18 +91,18 @@ func contents(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := trusted(path, info); err != nil {
+	if err := checkOwnerAndMode(path, info); err != nil {
 		return "", err
 	}
-	text, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if err == nil && len(text) > limit {
+	text, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if err == nil && len(text) > maxFileSize {
 		return "", &Error{path, "it is larger than 64 KiB"}
 	}
 	return string(text), err
 }
 
-// trusted refuses a file that somebody else than this user and root can change or replace.
-func trusted(path string, info fs.FileInfo) error {
+// checkOwnerAndMode refuses a file that somebody else than this user and root can change or replace.
+func checkOwnerAndMode(path string, info fs.FileInfo) error {
 	folder, err := os.Stat(filepath.Dir(path))
 	if err != nil {
 		return err

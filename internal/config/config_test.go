@@ -42,7 +42,7 @@ func TestRefused(t *testing.T) {
 		"line 2: \"execute\"":    write(t, "output = json\nexecute = true", 0o600),
 		"line 1: \"goal-id\"":    write(t, "goal-id", 0o600),
 		"is a directory":         t.TempDir(),
-		"larger than":            write(t, strings.Repeat("#\n", limit), 0o600),
+		"larger than":            write(t, strings.Repeat("#\n", maxFileSize), 0o600),
 		filepath.Dir(open) + " ": open,
 	} {
 		if _, err := Read([]string{path}, known); err == nil || !strings.Contains(err.Error(), want) {

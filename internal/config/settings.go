@@ -11,12 +11,12 @@ type Set struct {
 	From        string // what set it, for people
 }
 
-// prefix begins the environment variables of the program.
-const prefix = "LOOPX_MIGRATE_"
+// variablePrefix begins the environment variables of the program.
+const variablePrefix = "LOOPX_MIGRATE_"
 
 // Variable is the environment variable of a flag: LOOPX_MIGRATE_GOAL_ID for goal-id.
 func Variable(flag string) string {
-	return prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
 // Off keeps the files out, as the value of LOOPX_MIGRATE_CONFIG.
@@ -34,8 +34,8 @@ func Child(environment, flags []string) []string {
 	}), Variable("config")+"="+Off)
 }
 
-// forget drops what files say of another place or Goal than the one that is named with more weight.
-func forget(settings map[string]Setting, named func(flag string) bool) {
+// dropOverriddenLocation drops what files say of another place or Goal than the one that is named with more weight.
+func dropOverriddenLocation(settings map[string]Setting, named func(flag string) bool) {
 	if named("runtime-root") || named("registry") {
 		for _, flag := range []string{"runtime-root", "registry", "goal-id", "state-file"} {
 			delete(settings, flag)
@@ -60,7 +60,7 @@ func Settings(files []string, getenv func(string) string, flags []string, typed 
 		_, is := typed(flag)
 		return is || getenv(Variable(flag)) != ""
 	}
-	forget(file, named)
+	dropOverriddenLocation(file, named)
 	elsewhere := slices.ContainsFunc([]string{"runtime-root", "registry", "goal-id"}, func(flag string) bool {
 		value, is := typed(flag)
 		set := getenv(Variable(flag))

@@ -24,85 +24,85 @@ const (
 
 // fields are in the order in which they are spelled. A key is part of stored fingerprints, and must never change.
 var fields = []field{
-	principal, target, backup, versions, leftovers,
-	boolean("hand-over", "hand_over", only("export"), func(r *Request) *bool { return &r.HandOver }),
-	boolean("follow", "follow", only(imports), func(r *Request) *bool { return &r.Follow }),
-	limit("for", "", only(imports), func(r *Request) *time.Duration { return &r.For }),
-	boolean("writers-stopped", "writers_stopped", only(freeze, imports, promote, cutover, rollback), func(r *Request) *bool { return &r.WritersStopped }),
-	text("handoff-mode", "handoff_mode", only(freeze, imports, cutover, "restore"), func(r *Request) *string { return &r.HandoffMode }),
-	boolean("without-record", "without_record", only(position.CommandAbort), func(r *Request) *bool { return &r.WithoutRecord }),
-	boolean("upgrade-journal", "upgrade_journal", only(rollback), func(r *Request) *bool { return &r.UpgradeJournal }),
-	boolean("check-loopx", "", only("status"), func(r *Request) *bool { return &r.CheckLoopX }),
-	boolean("detach", "detach", only(adopt), func(r *Request) *bool { return &r.Detach }),
-	boolean("take-the-lead", "take_the_lead", only(adopt), func(r *Request) *bool { return &r.TakeLead }),
-	acceptances,
-	limit("max-stall", "max_stall", only(cutover, rollback), func(r *Request) *time.Duration { return &r.MaxStall }),
-	limit("wait", "", only(cutover, rollback), func(r *Request) *time.Duration { return &r.Wait }),
-	demand, parity,
-	text("store-identity", "store_identity", only(position.CommandUpgradeHead, "export"), func(r *Request) *authority.Identity { return &r.Store }),
-	through,
-	text("operation-id", "", nil, func(r *Request) *string { return &r.OperationID }),
-	text("plan-digest", "plan", nil, func(r *Request) *string { return &r.PlanDigest }),
-	boolean("execute", "", nil, func(r *Request) *bool { return &r.Execute }),
+	principalField, targetField, backupField, takeField, freeField,
+	boolField("hand-over", "hand_over", onlyFor("export"), func(r *Request) *bool { return &r.HandOver }),
+	boolField("follow", "follow", onlyFor(imports), func(r *Request) *bool { return &r.Follow }),
+	durationField("for", "", onlyFor(imports), func(r *Request) *time.Duration { return &r.For }),
+	boolField("writers-stopped", "writers_stopped", onlyFor(freeze, imports, promote, cutover, rollback), func(r *Request) *bool { return &r.WritersStopped }),
+	stringField("handoff-mode", "handoff_mode", onlyFor(freeze, imports, cutover, "restore"), func(r *Request) *string { return &r.HandoffMode }),
+	boolField("without-record", "without_record", onlyFor(position.CommandAbort), func(r *Request) *bool { return &r.WithoutRecord }),
+	boolField("upgrade-journal", "upgrade_journal", onlyFor(rollback), func(r *Request) *bool { return &r.UpgradeJournal }),
+	boolField("check-loopx", "", onlyFor("status"), func(r *Request) *bool { return &r.CheckLoopX }),
+	boolField("detach", "detach", onlyFor(adopt), func(r *Request) *bool { return &r.Detach }),
+	boolField("take-the-lead", "take_the_lead", onlyFor(adopt), func(r *Request) *bool { return &r.TakeLead }),
+	acceptField,
+	durationField("max-stall", "max_stall", onlyFor(cutover, rollback), func(r *Request) *time.Duration { return &r.MaxStall }),
+	durationField("wait", "", onlyFor(cutover, rollback), func(r *Request) *time.Duration { return &r.Wait }),
+	rehearsalField, parityField,
+	stringField("store-identity", "store_identity", onlyFor(position.CommandUpgradeHead, "export"), func(r *Request) *authority.Identity { return &r.Store }),
+	throughField,
+	stringField("operation-id", "", nil, func(r *Request) *string { return &r.OperationID }),
+	stringField("plan-digest", "plan", nil, func(r *Request) *string { return &r.PlanDigest }),
+	boolField("execute", "", nil, func(r *Request) *bool { return &r.Execute }),
 }
 
-var principal = field{flag: "PRINCIPAL", commands: only(position.CommandGrant, position.CommandRevoke),
-	spell: func(r Request) []string {
+var principalField = field{flag: "PRINCIPAL", commands: onlyFor(position.CommandGrant, position.CommandRevoke),
+	format: func(r Request) []string {
 		if r.Principal == "" {
 			return nil
 		}
 		return []string{r.Principal}
 	},
-	identify: func(r Request, arguments map[string]string) {
+	addToFingerprint: func(r Request, arguments map[string]string) {
 		if r.Principal != "" {
 			arguments["principal"] = r.Principal
 		}
 	}}
 
-var target = field{flag: "to",
-	spell: func(r Request) []string {
+var targetField = field{flag: "to",
+	format: func(r Request) []string {
 		url := r.To.Server
 		if r.To.Kind != "" && r.To.Kind != authority.KindPostgreSQL {
 			url = string(r.To.Kind) + ":" + r.To.Path
 		}
-		return append(flagged("to", url), flagged("tenant", r.To.Tenant)...)
+		return append(flagWithValue("to", url), flagWithValue("tenant", r.To.Tenant)...)
 	},
-	identify: func(r Request, arguments map[string]string) {
+	addToFingerprint: func(r Request, arguments map[string]string) {
 		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.Place(), r.To.Tenant
 	}}
 
-// backup is not in the fingerprint: the plan binds the file, which a retry may name by another path.
-var backup = field{flag: "FILE", commands: only("restore", "export"),
-	spell: func(r Request) []string {
+// backupField is not in the fingerprint: the plan binds the file, which a retry may name by another path.
+var backupField = field{flag: "FILE", commands: onlyFor("restore", "export"),
+	format: func(r Request) []string {
 		switch {
 		case r.Backup == "":
 			return nil
 		case r.Command == "restore":
 			return []string{r.Backup}
 		}
-		return flagged("to", "backup:"+r.Backup)
+		return flagWithValue("to", "backup:"+r.Backup)
 	}}
 
-// versions are not in the fingerprint: the plan binds what they choose.
-var versions = field{flag: "take", commands: only("restore"),
+// takeField are not in the fingerprint: the plan binds what they choose.
+var takeField = field{flag: "take", commands: onlyFor("restore"),
 	read: func(flags Flags, r *Request) error {
 		r.Take = flags.StringSlice("take")
 		return nil
 	},
-	spell: func(r Request) (line []string) {
+	format: func(r Request) (line []string) {
 		for _, choice := range r.Take {
 			line = append(line, "--take", choice)
 		}
 		return line
 	}}
 
-// leftovers are not in the fingerprint: the plan binds them.
-var leftovers = field{flag: "free", commands: only("prune"),
+// freeField are not in the fingerprint: the plan binds them.
+var freeField = field{flag: "free", commands: onlyFor("prune"),
 	read: func(flags Flags, r *Request) error {
 		r.Free = flags.StringSlice("free")
 		return nil
 	},
-	spell: func(r Request) (line []string) {
+	format: func(r Request) (line []string) {
 		for _, name := range r.Free {
 			line = append(line, "--free", name)
 		}
@@ -116,7 +116,7 @@ const (
 	ReasonToFill = "THE REASON"
 )
 
-var acceptances = field{flag: "accept",
+var acceptField = field{flag: "accept",
 	read: func(flags Flags, r *Request) error {
 		for _, text := range flags.StringSlice("accept") {
 			accepted, err := hold.ParseAccepted(text)
@@ -128,7 +128,7 @@ var acceptances = field{flag: "accept",
 		}
 		return nil
 	},
-	spell: func(r Request) (line []string) {
+	format: func(r Request) (line []string) {
 		for _, a := range r.Accept {
 			line = append(line, "--accept", hold.Spelled(a))
 		}
@@ -137,13 +137,13 @@ var acceptances = field{flag: "accept",
 		}
 		return line
 	},
-	identify: func(r Request, arguments map[string]string) {
+	addToFingerprint: func(r Request, arguments map[string]string) {
 		for _, a := range r.Accept {
 			arguments["accept "+a.Hold+":"+a.Record] = a.Owner + ": " + a.Reason
 		}
 	}}
 
-var demand = field{flag: "rehearsal", commands: only(promote, cutover),
+var rehearsalField = field{flag: "rehearsal", commands: onlyFor(promote, cutover),
 	read: func(flags Flags, r *Request) error {
 		r.Demand = hold.Demand{File: flags.String("rehearsal"), Required: flags.Bool("require-rehearsal"), MaxAge: flags.Duration("rehearsal-max-age")}
 		if r.Demand.MaxAge > 0 && r.Demand.File == "" {
@@ -151,10 +151,10 @@ var demand = field{flag: "rehearsal", commands: only(promote, cutover),
 		}
 		return nil
 	},
-	spell:    func(r Request) []string { return r.Demand.Line() },
-	identify: func(r Request, arguments map[string]string) { maps.Copy(arguments, r.Demand.Arguments()) }}
+	format:           func(r Request) []string { return r.Demand.Line() },
+	addToFingerprint: func(r Request, arguments map[string]string) { maps.Copy(arguments, r.Demand.Arguments()) }}
 
-var parity = field{flag: "page", commands: only(imports, compare, promote, cutover, rollback),
+var parityField = field{flag: "page", commands: onlyFor(imports, compare, promote, cutover, rollback),
 	read: func(flags Flags, r *Request) error {
 		r.Parity.MinimumOperations, r.Parity.RequireEventKinds = flags.Uint64("minimum-operations"), flags.StringSlice("require-event-kind")
 		if !flags.IsSet("page") {
@@ -165,9 +165,9 @@ var parity = field{flag: "page", commands: only(imports, compare, promote, cutov
 		}
 		return nil
 	},
-	spell: func(r Request) (line []string) {
+	format: func(r Request) (line []string) {
 		if n := r.Parity.MinimumOperations; n != 0 {
-			line = flagged("minimum-operations", strconv.FormatUint(n, 10))
+			line = flagWithValue("minimum-operations", strconv.FormatUint(n, 10))
 		}
 		for _, size := range r.Parity.PageSizes {
 			line = append(line, "--page", strconv.Itoa(size))
@@ -177,14 +177,14 @@ var parity = field{flag: "page", commands: only(imports, compare, promote, cutov
 		}
 		return line
 	},
-	identify: func(r Request, arguments map[string]string) {
+	addToFingerprint: func(r Request, arguments map[string]string) {
 		o := r.Parity
 		if arguments["parity"] = ""; o.MinimumOperations != 0 || len(o.RequireEventKinds)+len(o.PageSizes) > 0 {
 			arguments["parity"] = fmt.Sprintf("%d %q %v", o.MinimumOperations, o.RequireEventKinds, o.PageSizes)
 		}
 	}}
 
-var through = field{flag: "through",
+var throughField = field{flag: "through",
 	read: func(flags Flags, r *Request) (err error) {
 		if text := flags.String("through"); text != "" {
 			if r.Through, err = authority.ParseCursor(text); err != nil {
@@ -193,12 +193,12 @@ var through = field{flag: "through",
 		}
 		return nil
 	},
-	spell: func(r Request) []string {
+	format: func(r Request) []string {
 		if r.Through == 0 {
 			return nil
 		}
-		return flagged("through", r.Through.String())
+		return flagWithValue("through", r.Through.String())
 	},
-	identify: func(r Request, arguments map[string]string) {
+	addToFingerprint: func(r Request, arguments map[string]string) {
 		arguments["through"] = strconv.FormatUint(uint64(r.Through), 10)
 	}}

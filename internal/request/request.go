@@ -28,11 +28,11 @@ type Flags interface {
 
 // field is one row. read and identify may be nil.
 type field struct {
-	flag     string
-	commands []string // those that it affects; nil for all
-	read     func(Flags, *Request) error
-	spell    func(Request) []string // nil if the field is not set
-	identify func(r Request, arguments map[string]string)
+	flag             string
+	commands         []string // those that it affects; nil for all
+	read             func(Flags, *Request) error
+	format           func(Request) []string // nil if the field is not set
+	addToFingerprint func(r Request, arguments map[string]string)
 }
 
 // Read fills a request from flags. The target, the principal and the files that flags name depend
@@ -57,7 +57,7 @@ func Spell(r Request) []string {
 	}
 	line := []string{r.Command}
 	for _, f := range fields {
-		line = append(line, f.spell(r)...)
+		line = append(line, f.format(r)...)
 	}
 	return line
 }
@@ -66,8 +66,8 @@ func Spell(r Request) []string {
 func Arguments(r Request) map[string]string {
 	arguments := map[string]string{}
 	for _, f := range fields {
-		if f.identify != nil {
-			f.identify(r, arguments)
+		if f.addToFingerprint != nil {
+			f.addToFingerprint(r, arguments)
 		}
 	}
 	return arguments
@@ -76,57 +76,57 @@ func Arguments(r Request) map[string]string {
 // Ignored names the flags of the fields that are set and have no effect on the request's command.
 func Ignored(r Request) (flags []string) {
 	for _, f := range fields {
-		if f.commands != nil && !slices.Contains(f.commands, r.Command) && f.spell(r) != nil {
+		if f.commands != nil && !slices.Contains(f.commands, r.Command) && f.format(r) != nil {
 			flags = append(flags, f.flag)
 		}
 	}
 	return flags
 }
 
-func only(commands ...string) []string { return commands }
+func onlyFor(commands ...string) []string { return commands }
 
-// flagged is a flag with its value, or nil for an empty value.
-func flagged(flag, value string) []string {
+// flagWithValue is a flag with its value, or nil for an empty value.
+func flagWithValue(flag, value string) []string {
 	if value == "" {
 		return nil
 	}
 	return []string{"--" + flag, value}
 }
 
-// simple is a field with one flag. It enters the fingerprint under key if it is set, unless key is empty.
-func simple[T comparable](flag, key string, commands []string, at func(*Request) *T, read func(Flags) (T, error), spell func(T) []string) field {
+// singleFlagField is a field with one flag. It enters the fingerprint under key if it is set, unless key is empty.
+func singleFlagField[T comparable](flag, key string, commands []string, at func(*Request) *T, read func(Flags) (T, error), spell func(T) []string) field {
 	var unset T
 	return field{flag: flag, commands: commands,
 		read: func(flags Flags, r *Request) (err error) {
 			*at(r), err = read(flags)
 			return err
 		},
-		spell: func(r Request) []string {
+		format: func(r Request) []string {
 			if *at(&r) == unset {
 				return nil
 			}
 			return spell(*at(&r))
 		},
-		identify: func(r Request, arguments map[string]string) {
+		addToFingerprint: func(r Request, arguments map[string]string) {
 			if key != "" && *at(&r) != unset {
 				arguments[key] = fmt.Sprint(*at(&r))
 			}
 		}}
 }
 
-func boolean(flag, key string, commands []string, at func(*Request) *bool) field {
-	return simple(flag, key, commands, at, func(flags Flags) (bool, error) { return flags.Bool(flag), nil },
+func boolField(flag, key string, commands []string, at func(*Request) *bool) field {
+	return singleFlagField(flag, key, commands, at, func(flags Flags) (bool, error) { return flags.Bool(flag), nil },
 		func(bool) []string { return []string{"--" + flag} })
 }
 
-func text[T ~string](flag, key string, commands []string, at func(*Request) *T) field {
-	return simple(flag, key, commands, at, func(flags Flags) (T, error) { return T(flags.String(flag)), nil },
-		func(value T) []string { return flagged(flag, string(value)) })
+func stringField[T ~string](flag, key string, commands []string, at func(*Request) *T) field {
+	return singleFlagField(flag, key, commands, at, func(flags Flags) (T, error) { return T(flags.String(flag)), nil },
+		func(value T) []string { return flagWithValue(flag, string(value)) })
 }
 
-// limit is a positive duration. A preview ignores the flag's default, and says what is needed.
-func limit(flag, key string, commands []string, at func(*Request) *time.Duration) field {
-	return simple(flag, key, commands, at, func(flags Flags) (time.Duration, error) {
+// durationField is a positive duration. A preview ignores the flag's default, and says what is needed.
+func durationField(flag, key string, commands []string, at func(*Request) *time.Duration) field {
+	return singleFlagField(flag, key, commands, at, func(flags Flags) (time.Duration, error) {
 		switch {
 		case flags.IsSet(flag) && flags.Duration(flag) <= 0:
 			return 0, hold.Refuse(hold.KindUsage, "flag_value", "--%s must be greater than zero", flag)
@@ -134,5 +134,5 @@ func limit(flag, key string, commands []string, at func(*Request) *time.Duration
 			return 0, nil
 		}
 		return flags.Duration(flag), nil
-	}, func(value time.Duration) []string { return flagged(flag, screen.Flag(value)) })
+	}, func(value time.Duration) []string { return flagWithValue(flag, screen.Flag(value)) })
 }

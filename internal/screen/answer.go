@@ -24,10 +24,10 @@ func Tables(out *bytes.Buffer, tables []Table, fancy, color bool) error {
 
 // Prose prepares a text for a stream. A terminal gets lines of at most Width columns. A pipe or a log
 // gets each paragraph on one line, where it can be searched.
-func Prose(to io.Writer, text string) string { return prose(text, "", Terminal(to)) }
+func Prose(to io.Writer, text string) string { return formatProse(text, "", Terminal(to)) }
 
-// prose indents each line. Text of several lines is laid out already, and may hold commands.
-func prose(text, indent string, wrap bool) string {
+// formatProse indents each line. Text of several lines is laid out already, and may hold commands.
+func formatProse(text, indent string, wrap bool) string {
 	if wrap && !strings.Contains(text, "\n") {
 		return indent + strings.ReplaceAll(Wrap(text, Width-len(indent)), "\n", "\n"+indent)
 	}
@@ -55,15 +55,15 @@ type Problem struct {
 
 // Text renders the problem. Commands come last and are never wrapped.
 func (p Problem) Text(color bool) string {
-	text := prose(Coded(p.Action+": "+p.Cause, p.Code), "", p.Wrap) + "\n"
+	text := formatProse(Coded(p.Action+": "+p.Cause, p.Code), "", p.Wrap) + "\n"
 	if rest, ok := strings.CutPrefix(text, p.Action); ok {
 		text = Paint(Red, p.Action, color) + rest
 	}
 	for _, detail := range p.Details {
-		text += prose(detail, "  ", p.Wrap) + "\n"
+		text += formatProse(detail, "  ", p.Wrap) + "\n"
 	}
 	if p.State != "" {
-		text += prose(p.State, "", p.Wrap) + "\n"
+		text += formatProse(p.State, "", p.Wrap) + "\n"
 	}
 	if len(p.Next) > 0 {
 		text += "\nnext:\n  " + strings.Join(p.Next, "\n  ") + "\n"

@@ -12,7 +12,7 @@ import (
 // reading: each such character is spelled as Go spells it, like \x1b or \u202e, and so is a line feed.
 // Whatever comes from a file, a database or a server passes it before it is shown.
 func Clean(text string) string {
-	if strings.IndexFunc(text, unsafe) < 0 && utf8.ValidString(text) {
+	if strings.IndexFunc(text, isUnsafeRune) < 0 && utf8.ValidString(text) {
 		return text
 	}
 	var b strings.Builder
@@ -21,7 +21,7 @@ func Clean(text string) string {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, text[0])
-		case !unsafe(r):
+		case !isUnsafeRune(r):
 			b.WriteString(text[:size])
 		case r == '\n':
 			b.WriteString(`\n`)
@@ -54,7 +54,7 @@ func CleanLines(text, indent string) string {
 func CleanJSON(text []byte) []byte {
 	var b strings.Builder
 	for _, r := range string(text) {
-		if r != '\n' && unsafe(r) {
+		if r != '\n' && isUnsafeRune(r) {
 			for _, unit := range utf16.AppendRune(nil, r) {
 				fmt.Fprintf(&b, `\u%04x`, unit)
 			}
@@ -65,9 +65,9 @@ func CleanJSON(text []byte) []byte {
 	return []byte(b.String())
 }
 
-// unsafe reports whether a terminal may do something else with a character than show it. The two
+// isUnsafeRune reports whether a terminal may do something else with a character than show it. The two
 // joiners are needed by scripts and by emoji, and only join.
-func unsafe(r rune) bool {
+func isUnsafeRune(r rune) bool {
 	const nonJoiner, joiner = 0x200c, 0x200d
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
 }

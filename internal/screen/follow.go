@@ -9,7 +9,7 @@ import (
 // Follower shows a screen that changes: in place on a terminal, and elsewhere only the lines that are new.
 type Follower struct {
 	out    io.Writer
-	stands *Redraw // nil where nothing can be drawn again
+	redraw *Redraw // nil where nothing can be drawn again
 	last   []string
 }
 
@@ -17,18 +17,18 @@ type Follower struct {
 func Follow(out io.Writer) *Follower {
 	f := &Follower{out: out}
 	if Redraws(out) {
-		f.stands = NewRedraw(out)
+		f.redraw = NewRedraw(out)
 	}
 	return f
 }
 
 // Clock reports whether a clock can count on the screen. Elsewhere each of its steps would be a new line.
-func (f *Follower) Clock() bool { return f.stands != nil }
+func (f *Follower) Clock() bool { return f.redraw != nil }
 
 // Show brings the screen up to date.
 func (f *Follower) Show(lines []string) error {
-	if f.stands != nil {
-		return f.stands.Draw(lines)
+	if f.redraw != nil {
+		return f.redraw.Draw(lines)
 	}
 	fresh := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(f.last, line) })
 	f.last = lines
@@ -41,8 +41,8 @@ func (f *Follower) Show(lines []string) error {
 
 // End leaves the screen as it stands, and the terminal as it was.
 func (f *Follower) End() error {
-	if f.stands == nil {
+	if f.redraw == nil {
 		return nil
 	}
-	return f.stands.Leave()
+	return f.redraw.Leave()
 }

@@ -33,29 +33,29 @@ type Sign struct {
 
 // What a sign of life has to reach before it is shown, and how often it is.
 const (
-	short    = 400 * time.Millisecond // work that is over by then shows nothing on a terminal
-	quiet    = 3 * time.Second        // and in a pipe
-	often    = 200 * time.Millisecond
-	seldom   = 5 * time.Second
-	telling  = 2 * time.Second // before, a rate says nothing
-	fraction = 50              // and before one part in this many is done
+	terminalDelay          = 400 * time.Millisecond // work that is over by then shows nothing on a terminal
+	pipeDelay              = 3 * time.Second        // and in a pipe
+	redrawInterval         = 200 * time.Millisecond
+	pipeInterval           = 5 * time.Second
+	minTimeForEstimate     = 2 * time.Second // before, a rate says nothing
+	minFractionForEstimate = 50              // and before one part in this many is done
 )
 
 // Meter shows signs of life of long work. It also shows them while none come, since somebody waits.
 type Meter struct {
-	mu     sync.Mutex
-	out    io.Writer
-	now    func() time.Time
-	mode   string
-	line   *Redraw
-	sign   Sign
-	began  time.Time // the first sign of life
-	act    time.Time // the first one of this act
-	first  uint64    // rows that were done then
-	spoke  time.Time
-	ticker *time.Ticker
-	stop   chan struct{}
-	muted  bool
+	mu                  sync.Mutex
+	out                 io.Writer
+	now                 func() time.Time
+	mode                string
+	line                *Redraw
+	sign                Sign
+	began               time.Time // the first sign of life
+	activityBegan       time.Time // the first one of this act
+	doneAtActivityStart uint64    // rows that were done then
+	lastShown           time.Time
+	ticker              *time.Ticker
+	stop                chan struct{}
+	muted               bool
 }
 
 // NewMeter shows no sign of life until Mode says how.
@@ -94,26 +94,26 @@ func (m *Meter) Watch(s Sign) {
 	}
 	now := m.now()
 	if m.began.IsZero() {
-		m.began, m.spoke = now, now
-		m.tick()
+		m.began, m.lastShown = now, now
+		m.startTicker()
 	}
 	if s.Step != m.sign.Step || s.Act != m.sign.Act || s.Onto != m.sign.Onto || s.Done < m.sign.Done {
-		m.act, m.first = now, s.Done
+		m.activityBegan, m.doneAtActivityStart = now, s.Done
 	}
 	m.sign = s
-	m.show(now)
+	m.showIfDue(now)
 }
 
-// tick shows what is known also while no sign comes.
-func (m *Meter) tick() {
-	m.ticker, m.stop = time.NewTicker(often), make(chan struct{})
+// startTicker shows what is known also while no sign comes.
+func (m *Meter) startTicker() {
+	m.ticker, m.stop = time.NewTicker(redrawInterval), make(chan struct{})
 	go func(ticks <-chan time.Time, stop <-chan struct{}) {
 		for {
 			select {
 			case <-ticks:
 				m.mu.Lock()
 				if m.ticker != nil {
-					m.show(m.now())
+					m.showIfDue(m.now())
 				}
 				m.mu.Unlock()
 			case <-stop:
@@ -123,22 +123,22 @@ func (m *Meter) tick() {
 	}(m.ticker.C, m.stop)
 }
 
-// show draws or prints, if it is time. Progress that cannot be shown must not stop the work.
-func (m *Meter) show(now time.Time) {
+// showIfDue draws or prints, if it is time. Progress that cannot be shown must not stop the work.
+func (m *Meter) showIfDue(now time.Time) {
 	switch {
-	case m.mode == ShowLine && now.Sub(m.began) >= short && now.Sub(m.spoke) >= often:
-		m.spoke = now
+	case m.mode == ShowLine && now.Sub(m.began) >= terminalDelay && now.Sub(m.lastShown) >= redrawInterval:
+		m.lastShown = now
 		width, _ := m.line.size()
-		_ = m.line.Draw([]string{clipped(m.text(now), width-1)})
-	case m.mode == ShowPlain && now.Sub(m.began) >= quiet && (m.spoke.Equal(m.began) || now.Sub(m.spoke) >= seldom):
-		m.spoke = now
-		_, _ = io.WriteString(m.out, m.text(now)+"\n")
+		_ = m.line.Draw([]string{truncateToWidth(m.formatProgress(now), width-1)})
+	case m.mode == ShowPlain && now.Sub(m.began) >= pipeDelay && (m.lastShown.Equal(m.began) || now.Sub(m.lastShown) >= pipeInterval):
+		m.lastShown = now
+		_, _ = io.WriteString(m.out, m.formatProgress(now)+"\n")
 	}
 }
 
-// text is what is known of the work: no rate and no time left before they mean something.
-func (m *Meter) text(now time.Time) string {
-	s, took := m.sign, now.Sub(m.act)
+// formatProgress is what is known of the work: no rate and no time left before they mean something.
+func (m *Meter) formatProgress(now time.Time) string {
+	s, took := m.sign, now.Sub(m.activityBegan)
 	what := strings.TrimSpace(s.Step + " " + s.Act)
 	switch {
 	case s.Total > 0:
@@ -153,14 +153,14 @@ func (m *Meter) text(now time.Time) string {
 	switch {
 	case s.Total > 0 && s.Done < s.Total && s.Done > 0:
 		parts = append(parts, fmt.Sprintf("%d %%", s.Done*100/s.Total))
-		if done := s.Done - m.first; took >= telling && done > s.Total/fraction {
+		if done := s.Done - m.doneAtActivityStart; took >= minTimeForEstimate && done > s.Total/minFractionForEstimate {
 			left := time.Duration(float64(took) * float64(s.Total-s.Done) / float64(done)).Round(time.Second)
 			if left > 90*time.Second {
 				left = left.Round(time.Minute)
 			}
 			parts = append(parts, "about "+Span(max(left, time.Second))+" left")
 		}
-	case took >= telling && !s.Lasts:
+	case took >= minTimeForEstimate && !s.Lasts:
 		parts = append(parts, "for "+Span(took))
 	}
 	if s.State != "" {
@@ -213,12 +213,12 @@ func (m *Meter) Done() {
 	_ = m.line.Clear() // see show
 }
 
-// clipped is the beginning of a text that fits.
-func clipped(text string, width int) string {
-	if printed(text) <= width || width <= 0 {
+// truncateToWidth is the beginning of a text that fits.
+func truncateToWidth(text string, width int) string {
+	if displayWidth(text) <= width || width <= 0 {
 		return text
 	}
-	return fitting(text, width)
+	return prefixOfWidth(text, width)
 }
 
 // Thousands is a number with a comma before each three digits.
@@ -230,8 +230,8 @@ func Thousands(n uint64) string {
 	return text
 }
 
-// fitting is the beginning of a text that is at most limit wide, and at least one rune.
-func fitting(text string, limit int) string {
+// prefixOfWidth is the beginning of a text that is at most limit wide, and at least one rune.
+func prefixOfWidth(text string, limit int) string {
 	end := 0
 	for end < len(text) {
 		_, size := utf8.DecodeRuneInString(text[end:])

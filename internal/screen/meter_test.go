@@ -13,7 +13,7 @@ func clocked(out io.Writer, mode string) (*Meter, *time.Time) {
 	now := time.Date(2026, 9, 1, 12, 0, 0, 0, time.UTC)
 	m := NewMeter(out, func() time.Time { return now })
 	m.Mode(mode)
-	m.began, m.spoke = now, now
+	m.began, m.lastShown = now, now
 	return m, &now
 }
 
@@ -51,8 +51,8 @@ func TestMeterSaysWhatItKnows(t *testing.T) {
 		"comparing 900 rows  for 1 min  Goal is LIVE": {Sign{Act: "comparing", Rows: "rows", Done: 900, Total: 900, State: "Goal is LIVE"}, 65 * time.Second},
 	} {
 		m, now := clocked(io.Discard, ShowPlain)
-		m.sign, m.act = c.sign, *now
-		if got := m.text(now.Add(c.took)); got != want {
+		m.sign, m.activityBegan = c.sign, *now
+		if got := m.formatProgress(now.Add(c.took)); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

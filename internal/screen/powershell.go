@@ -13,11 +13,11 @@ var powerShellPlain = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^((--)?[A-Za-z_\\/]|\.+[\\/])[A-Za-z0-9_+=:./\\-]*$|^-[A-Za-z]+$|^[1-9][0-9]{0,8}$`)
 })
 
-// powerShell quotes a command for PowerShell.
-func powerShell(argv []string) string {
+// quotePowerShellCommand quotes a command for PowerShell.
+func quotePowerShellCommand(argv []string) string {
 	quoted := make([]string, len(argv))
 	for i, word := range argv {
-		quoted[i] = powerShellWord(word)
+		quoted[i] = quotePowerShellWord(word)
 	}
 	if len(argv) > 0 && quoted[0] != argv[0] {
 		quoted[0] = "& " + quoted[0] // a quoted first word is otherwise only a string
@@ -25,7 +25,7 @@ func powerShell(argv []string) string {
 	return strings.Join(quoted, " ")
 }
 
-func powerShellWord(word string) string {
+func quotePowerShellWord(word string) string {
 	if powerShellPlain().MatchString(word) {
 		return word
 	}
@@ -33,7 +33,7 @@ func powerShellWord(word string) string {
 	open, end := "'", "'"
 	for _, r := range word {
 		switch {
-		case unsafe(r) || r < ' ':
+		case isUnsafeRune(r) || r < ' ':
 			fmt.Fprintf(&b, "'+[char]::ConvertFromUtf32(%d)+'", r)
 			open, end = "('", "')"
 		case strings.ContainsRune("'‘’‚‛", r): // typographic quotes end a string too

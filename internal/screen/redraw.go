@@ -41,18 +41,18 @@ func NewRedraw(out io.Writer) *Redraw {
 func (r *Redraw) Draw(lines []string) error {
 	width, height := r.size()
 	var b strings.Builder
-	r.back(&b, width)
+	r.moveCursorToStart(&b, width)
 	r.lines = nil
 	for used := 0; len(r.lines) < len(lines); {
 		line := lines[len(r.lines)]
-		if used += rows(line, width); used >= height && len(r.lines) > 0 {
+		if used += terminalRows(line, width); used >= height && len(r.lines) > 0 {
 			break
 		}
 		if len(r.lines) > 0 {
 			b.WriteString("\r\n")
 		}
 		b.WriteString(line)
-		if n := printed(line); n == 0 || n%width != 0 { // at the right margin it would erase the last letter
+		if n := displayWidth(line); n == 0 || n%width != 0 { // at the right margin it would erase the last letter
 			b.WriteString("\x1b[K")
 		}
 		r.lines = append(r.lines, line)
@@ -69,7 +69,7 @@ func (r *Redraw) Clear() error {
 	}
 	var b strings.Builder
 	width, _ := r.size()
-	r.back(&b, width)
+	r.moveCursorToStart(&b, width)
 	r.lines = nil
 	_, err := io.WriteString(r.out, b.String()+"\x1b[J")
 	return err
@@ -88,11 +88,11 @@ func (r *Redraw) Leave() error {
 	return err
 }
 
-// back goes to the beginning of what stands there.
-func (r *Redraw) back(b *strings.Builder, width int) {
+// moveCursorToStart goes to the beginning of what stands there.
+func (r *Redraw) moveCursorToStart(b *strings.Builder, width int) {
 	up := -1
 	for _, line := range r.lines {
-		up += rows(line, width)
+		up += terminalRows(line, width)
 	}
 	b.WriteByte('\r')
 	if up > 0 {
@@ -100,8 +100,8 @@ func (r *Redraw) back(b *strings.Builder, width int) {
 	}
 }
 
-// rows is how many rows of a terminal a line takes.
-func rows(line string, width int) int { return max(1, (printed(line)+width-1)/width) }
+// terminalRows is how many rows of a terminal a line takes.
+func terminalRows(line string, width int) int { return max(1, (displayWidth(line)+width-1)/width) }
 
-// printed is how wide a line is; codes of colours take no room.
-func printed(line string) int { return twwidth.Width(line) }
+// displayWidth is how wide a line is; codes of colours take no room.
+func displayWidth(line string) int { return twwidth.Width(line) }

@@ -10,19 +10,19 @@ import (
 // Shell quotes words for a POSIX shell, or on Windows for PowerShell.
 func Shell(argv []string) string {
 	if runtime.GOOS == "windows" {
-		return powerShell(argv)
+		return quotePowerShellCommand(argv)
 	}
 	quoted := make([]string, len(argv))
 	for i, word := range argv {
-		quoted[i] = shellWord(word)
+		quoted[i] = quoteShellWord(word)
 	}
 	return strings.Join(quoted, " ")
 }
 
-const shellPlain = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_@%+=:,./-"
+const shellSafeCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_@%+=:,./-"
 
-func shellWord(word string) string {
-	if word != "" && strings.Trim(word, shellPlain) == "" {
+func quoteShellWord(word string) string {
+	if word != "" && strings.Trim(word, shellSafeCharacters) == "" {
 		return word
 	}
 	// $(...) takes line feeds off the end, so these stand behind it.
@@ -39,7 +39,7 @@ func printfFormat(text string) string {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {
-		case r == utf8.RuneError && size == 1 || unsafe(r) || strings.ContainsRune(`'\%`, r) || r == '-' && b.Len() == 0: // it would be taken for an option
+		case r == utf8.RuneError && size == 1 || isUnsafeRune(r) || strings.ContainsRune(`'\%`, r) || r == '-' && b.Len() == 0: // it would be taken for an option
 			for _, c := range []byte(text[:size]) {
 				fmt.Fprintf(&b, `\%03o`, c)
 			}

@@ -59,18 +59,18 @@ const Width = 80
 // pipe, so that a pipe can be searched line by line.
 func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	const indent, gap, rule = 2, 2, 3
-	head, rows, ruled, fits := b.Head, b.ordered(), false, true
+	head, rows, ruled, fits := b.Head, b.sortedCleanRows(), false, true
 	switch {
 	case !fancy, b.Commands:
 	case b.Head == nil:
-		head, rows, _ = fit(nil, rows, indent, gap)
+		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap)
 	default: // rules give way before words do
-		if head, rows, ruled = fit(b.Head, rows, 1, rule); !ruled {
-			head, rows, fits = fit(b.Head, b.ordered(), -gap, gap)
+		if head, rows, ruled = wrapCellsToFit(b.Head, rows, 1, rule); !ruled {
+			head, rows, fits = wrapCellsToFit(b.Head, b.sortedCleanRows(), -gap, gap)
 		}
 	}
 	if !fits {
-		return b.expanded(out)
+		return b.renderExpanded(out)
 	}
 	rendition := tw.Rendition{Borders: tw.BorderNone, Settings: tw.Settings{Separators: tw.SeparatorsNone, Lines: tw.LinesNone}}
 	if ruled {
@@ -107,8 +107,8 @@ func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	return nil
 }
 
-// ordered returns the rows with failing ones first, in words that a terminal only shows.
-func (b Table) ordered() [][]string {
+// sortedCleanRows returns the rows with failing ones first, in words that a terminal only shows.
+func (b Table) sortedCleanRows() [][]string {
 	var failing, fine [][]string
 	for _, r := range b.Rows {
 		cells := make([]string, len(r.Cells))
@@ -124,9 +124,9 @@ func (b Table) ordered() [][]string {
 	return append(failing, fine...)
 }
 
-// fit wraps cells at spaces so that the table is at most Width wide; the widest column gives way first.
+// wrapCellsToFit wraps cells at spaces so that the table is at most Width wide; the widest column gives way first.
 // The table adds whole columns once, and each for every cell. fit reports false if the longest words alone are too wide.
-func fit(head []string, rows [][]string, whole, each int) ([]string, [][]string, bool) {
+func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, [][]string, bool) {
 	var widths, least []int
 	for _, cells := range append([][]string{head}, rows...) {
 		for column, cell := range cells {
@@ -170,9 +170,9 @@ func fit(head []string, rows [][]string, whole, each int) ([]string, [][]string,
 	return wrapped(head), rows, total <= Width
 }
 
-// expanded prints each row as pairs of heading and cell, as psql does with \x.
-func (b Table) expanded(out *bytes.Buffer) error {
-	for i, cells := range b.ordered() {
+// renderExpanded prints each row as pairs of heading and cell, as psql does with \x.
+func (b Table) renderExpanded(out *bytes.Buffer) error {
+	for i, cells := range b.sortedCleanRows() {
 		if i > 0 {
 			out.WriteByte('\n')
 		}

@@ -48,20 +48,20 @@ const (
 	perHistoryByte  = 100 * time.Nanosecond // where a rollback reads the history behind the fence
 )
 
-func estimate(p cutover.Plan) time.Duration {
+func estimateDowntime(p cutover.Plan) time.Duration {
 	perByte := perHeadByte
 	if p.Source.Kind == authority.KindLegacy {
 		perByte = perMarkdownByte
 	}
 	total := max(switchTime, switchTime/2+p.Summary.Flushes) + time.Duration(p.Summary.HeadBytes)*perByte
-	if p.Command == cutover.CommandRollback && !copiesAhead(p.Source.Kind) {
+	if p.Command == cutover.CommandRollback && !supportsPreCopy(p.Source.Kind) {
 		total += time.Duration(p.Summary.Bytes) * perHistoryByte
 	}
 	return total.Round(10 * time.Millisecond)
 }
 
-// copiesAhead reports whether a rollback can fill this kind of store while agents work.
-func copiesAhead(kind authority.Kind) bool {
+// supportsPreCopy reports whether a rollback can fill this kind of store while agents work.
+func supportsPreCopy(kind authority.Kind) bool {
 	return kind == authority.KindFile || kind == authority.KindSQLite
 }
 
@@ -79,7 +79,7 @@ func Downtime(p cutover.Plan) string {
 	case p.Command == cutover.CommandImport:
 		return "the Goal stays frozen"
 	}
-	text := "about " + screen.Duration(estimate(p))
+	text := "about " + screen.Duration(estimateDowntime(p))
 	if p.Source.Tenant != "" || p.Target.Tenant != "" {
 		text += " plus network latency"
 	}

@@ -12,24 +12,24 @@ import (
 
 // Describe is the command line of an app. Examples are lines by the path of their command.
 func Describe(app *cli.App, examples map[string]string) cmdline.Command {
-	program := cmdline.Command{Name: app.Name, Summary: app.Usage, Text: app.Description, Flags: describedFlags(app.Flags)}
+	program := cmdline.Command{Name: app.Name, Summary: app.Usage, Text: app.Description, Flags: describeFlags(app.Flags)}
 	for _, c := range app.Commands {
-		program.Commands = append(program.Commands, describedCommand(c, "", examples))
+		program.Commands = append(program.Commands, describeCommand(c, "", examples))
 	}
 	return program
 }
 
-func describedCommand(c *cli.Command, parent string, examples map[string]string) cmdline.Command {
+func describeCommand(c *cli.Command, parent string, examples map[string]string) cmdline.Command {
 	path := strings.TrimSpace(parent + " " + c.Name)
 	command := cmdline.Command{Name: c.Name, Summary: c.Usage, Text: c.Description, Example: examples[path],
-		Arguments: c.ArgsUsage, Flags: describedFlags(c.Flags), Hidden: c.Hidden}
+		Arguments: c.ArgsUsage, Flags: describeFlags(c.Flags), Hidden: c.Hidden}
 	for _, sub := range c.Subcommands {
-		command.Commands = append(command.Commands, describedCommand(sub, path, examples))
+		command.Commands = append(command.Commands, describeCommand(sub, path, examples))
 	}
 	return command
 }
 
-func describedFlags(flags []cli.Flag) (all []cmdline.Flag) {
+func describeFlags(flags []cli.Flag) (all []cmdline.Flag) {
 	for _, f := range flags {
 		doc := f.(cli.DocGenerationFlag)
 		before, quoted, _ := strings.Cut(doc.GetUsage(), "`")
