@@ -127,7 +127,7 @@ func (a *Answer) Refuse(err error) {
 	}
 }
 
-// extractPostgresMessage is PostgreSQL's own error message, if there is one. Unlike a connection
+// extractPostgresMessage returns PostgreSQL's own error message, or "" if err has none. Unlike a connection
 // error, it names no host or path.
 func extractPostgresMessage(err error) string {
 	type serverError interface {

@@ -187,7 +187,7 @@ func causeMessages(err error) []string {
 	if !is || store.Error() != err.Error() {
 		return []string{err.Error()}
 	}
-	if cause := diagnosis.Of(err); cause.What != "" { // the cause and its remedy have places of their own
+	if cause := diagnosis.Of(err); cause.What != "" { // the cause and its remedy are printed separately
 		return []string{strings.ReplaceAll(store.Err.Error(), ": "+cause.Error(), "")}
 	}
 	return append([]string{store.Detail}, causeMessages(store.Err)...)

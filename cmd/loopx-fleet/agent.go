@@ -79,14 +79,17 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	return s, err
 }
 
-// passwordInFlagError refuses a password in a flag.
+// passwordInFlagError returns the error for a flag that contains a password, which other processes could
+// read.
 func passwordInFlagError(flag string) error {
 	return hold.Refuse(hold.KindUsage, "password_on_command_line",
 		"%s holds a password, and every process of the host would see it: use PGPASSFILE, a service file or PGPASSWORD", flag)
 }
 
-// parseRegistries reads NAME=FILE. The files are made absolute, since lines are run again by later agents. One that is away, as
-// on a disk that comes late after a reboot, does not keep the Goals of the others frozen.
+// parseRegistries parses the values of --registry, each NAME=FILE. It makes the paths absolute, because a
+// later agent may repeat this agent's commands. An unreadable registry, such as one on a disk that is mounted
+// late after a reboot, is an error only if all are unreadable, so that it does not keep the other registries'
+// Goals frozen.
 func parseRegistries(given []string) (map[string]string, error) {
 	files, found, away := map[string]string{}, map[string]fs.FileInfo{}, []error{}
 	for _, text := range given {
@@ -118,7 +121,8 @@ func parseRegistries(given []string) (map[string]string, error) {
 	return files, nil
 }
 
-// findMigrateProgram finds loopx-migrate: the one that was named, else that beside this program, else on PATH.
+// findMigrateProgram returns the absolute path of loopx-migrate: the named one, or else the one beside this
+// program, or else the one on PATH.
 func findMigrateProgram(named string) (string, error) {
 	const name = "loopx-migrate"
 	candidates := []string{named}
@@ -151,7 +155,7 @@ func (e *env) versionCommand() *cli.Command {
 	}}
 }
 
-// version is that of this build.
+// version returns the version of this build.
 func version() string {
 	number, _ := build.Version()
 	return number

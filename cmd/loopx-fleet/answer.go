@@ -13,25 +13,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// answer is what a command has to say, for people and for programs.
+// answer is the output of a command, both as text and as JSON.
 type answer struct {
 	command   string
-	text      string         // printed as it is, instead of all else
-	facts     map[string]any // for programs
+	text      string         // printed verbatim in place of all other output
+	facts     map[string]any // for JSON output
 	headlines []string       // lines before the tables
-	tables    []screen.Table // for people
+	tables    []screen.Table // for text output
 	sentence  string
-	next      [][]string // commands that lead on, without the program's name
+	next      [][]string // the next commands, without the program's name
 }
 
-// addNextCommand adds a command that leads on.
+// addNextCommand adds a command that the answer advises to run next. It ignores an empty command.
 func (a *answer) addNextCommand(words ...string) {
 	if len(words) > 0 {
 		a.next = append(a.next, words)
 	}
 }
 
-// addFact adds one for programs.
+// addFact adds a named value to the JSON output.
 func (a *answer) addFact(name string, value any) {
 	if a.facts == nil {
 		a.facts = map[string]any{}
@@ -39,7 +39,7 @@ func (a *answer) addFact(name string, value any) {
 	a.facts[name] = value
 }
 
-// printAnswer writes the answer once and returns the exit status.
+// printAnswer prints the answer and err, if any, and returns the exit status.
 func (e *env) printAnswer(err error, asJSON bool) int {
 	a, status, exit := e.answer, "done", 0
 	var refusal *hold.Refusal
@@ -83,7 +83,8 @@ func (e *env) writeJSON(out *bytes.Buffer, status string, exit int, refusal *hol
 	return err
 }
 
-// writeText writes tables, sentence and the lines that lead on; what went wrong goes to stderr.
+// writeText writes the answer as text to out. If the command failed, the error and the next commands go to
+// complaint.
 func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
 	for _, line := range e.answer.headlines {
 		fmt.Fprintln(out, screen.Clean(line))
@@ -112,7 +113,7 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 	return nil
 }
 
-// formatNextCommands are the commands that lead on, as they can be pasted here.
+// formatNextCommands returns the next commands in a form that can be pasted into a shell.
 func (e *env) formatNextCommands() []string {
 	lines := make([]string, len(e.answer.next))
 	for i, words := range e.answer.next {

@@ -15,11 +15,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// env is one run of the program.
+// env holds the streams and the output of one run of the program.
 type env struct {
-	program        string // as it was called
+	program        string // the program's name, as it was invoked
 	stdout, stderr io.Writer
-	typedGlobals   []string // as they were typed, for lines that lead on
+	typedGlobals   []string // the global flags as typed; printed commands repeat them
 	answer         *answer
 }
 
@@ -35,7 +35,7 @@ func (e *env) newApp() *cli.App {
 		},
 		Commands:    e.commands(),
 		HideVersion: true, HideHelp: true,
-		Writer: e.stdout, ErrWriter: io.Discard, // errors are printed once, by print
+		Writer: e.stdout, ErrWriter: io.Discard, // errors are printed once, by printAnswer
 		Action: func(*cli.Context) error {
 			return hold.Refuse(hold.KindUsage, "command_required", "no command was given; see loopx-fleet --help")
 		},
@@ -44,7 +44,7 @@ func (e *env) newApp() *cli.App {
 	}
 }
 
-// commands in the order in which people meet them.
+// commands returns all commands, roughly in the order in which an operator needs them.
 func (e *env) commands() []*cli.Command {
 	return hideBuiltinHelp([]*cli.Command{
 		e.demoCommand(), e.installCommand(), e.hostCommand(),
@@ -55,7 +55,7 @@ func (e *env) commands() []*cli.Command {
 	})
 }
 
-// hideBuiltinHelp keeps the library from taking a plan or host named h or help for its own command.
+// hideBuiltinHelp stops the library from treating a plan or host named h or help as its help command.
 func hideBuiltinHelp(commands []*cli.Command) []*cli.Command {
 	for _, c := range commands {
 		c.HideHelp = true
@@ -64,7 +64,7 @@ func hideBuiltinHelp(commands []*cli.Command) []*cli.Command {
 	return commands
 }
 
-// tasks are the commands by what somebody wants to do.
+// tasks groups the commands by purpose, for the help.
 var tasks = []cmdline.Task{
 	{Title: "Set up", Example: "install", Commands: []string{"install", "host"}},
 	{Title: "On each host", Example: "agent --registry NAME=FILE --state-dir DIR", Commands: []string{"agent"}},
@@ -75,7 +75,7 @@ var tasks = []cmdline.Task{
 	{Title: "This program", Commands: []string{"demo", "version"}, Brief: true},
 }
 
-// run reads the line, runs its command and prints the answer. It returns the exit status.
+// run parses the arguments, runs the command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
 	app := e.newApp()
 	program := words.Describe(app, nil)
@@ -89,20 +89,20 @@ func (e *env) run(ctx context.Context, args []string) int {
 	case line.Help:
 		e.answer.text = cmdline.Help(program, line.Path)
 	case slices.ContainsFunc(line.Globals, cmdline.HoldsPassword):
-		e.typedGlobals = nil // no line that leads on repeats it
+		e.typedGlobals = nil // so that no printed command repeats the password
 		err = passwordInFlagError("--database")
 	default:
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Globals, line.Words))
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		err = hold.Refuse(hold.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)
-		e.typedGlobals = nil // what was meant has them
+		e.typedGlobals = nil // the corrected command already includes them
 		e.answer.addNextCommand(mistaken.Meant...)
 	}
 	return e.printAnswer(err, words.WantsJSON(args, nil))
 }
 
-// withLedger runs a command on the fleet's database.
+// withLedger wraps a command that needs the fleet's database, which it opens and closes.
 func (e *env) withLedger(run func(context.Context, *cli.Context, *ledger.Ledger) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		e.answer.command = strings.TrimPrefix(c.Command.HelpName, c.App.Name+" ") // "host list"
@@ -112,7 +112,7 @@ func (e *env) withLedger(run func(context.Context, *cli.Context, *ledger.Ledger)
 		}
 		defer l.Close()
 		err = run(c.Context, c, l)
-		if err != nil && hold.AsRefusal(err).Reason == "plan_unknown" { // it shows those that there are
+		if err != nil && hold.AsRefusal(err).Reason == "plan_unknown" { // status lists the existing plans
 			e.answer.next = [][]string{{"status"}}
 		}
 		return err

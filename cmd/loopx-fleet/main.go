@@ -1,6 +1,6 @@
-// Loopx-fleet moves many Goals on many hosts, in waves. Each host has an agent, which runs
-// loopx-migrate there; a PostgreSQL database has what is asked for and how far it is. The work is done
-// by the packages under fleet; this one reads the command line and prints answers.
+// Command loopx-fleet migrates many Goals on many hosts, in waves. An agent on each host runs loopx-migrate
+// there, and a PostgreSQL database stores the plans and their progress. The packages under fleet do the work;
+// this package parses the command line and prints the results.
 package main
 
 import (
@@ -10,11 +10,11 @@ import (
 	"syscall"
 )
 
-// main is the only place that exits, so that every deferred release runs.
+// main is the only place that exits, so that all deferred clean-up runs first.
 func main() { os.Exit(runProgram()) }
 
-// runProgram runs the command line of this process. The first Ctrl-C lets what runs come to a safe
-// point, a second one kills.
+// runProgram runs the command in os.Args and returns the exit status. The first Ctrl-C stops the command at a
+// safe point, and a second one kills the process.
 func runProgram() int {
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

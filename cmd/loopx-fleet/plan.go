@@ -48,7 +48,7 @@ func (e *env) planCommand() *cli.Command {
 	}
 }
 
-// chosen are the flags that choose Goals, limited those that say how they move.
+// selectionFlags choose the Goals of a plan. limitFlags set the conditions under which they move.
 var (
 	selectionFlags = []string{"host", "registry", "authority", "state", "goal"}
 	limitFlags     = []string{"max-stall", "soak", "hours", "waves", "rehearse", "second-person", "writers-stopped", "handoff-mode"}
@@ -75,7 +75,7 @@ func (e *env) plan(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 	return e.showPlan(ctx, l, name)
 }
 
-// applyLimitFlags are those of before, with what the flags say.
+// applyLimitFlags returns l with the values of those limit flags that were given.
 func applyLimitFlags(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
 	if c.IsSet("max-stall") {
 		l.Stall = c.Duration("max-stall")
@@ -150,7 +150,7 @@ func parseGoalKey(text string) (fleet.Key, error) {
 	return key, nil
 }
 
-// showPlan prints what the agents found.
+// showPlan shows a plan and the results of the agents' previews.
 func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error {
 	p, found, err := control.Look(ctx, l, name)
 	if err != nil {
@@ -207,7 +207,7 @@ func (e *env) showPlan(ctx context.Context, l *ledger.Ledger, name string) error
 	return nil
 }
 
-// suggestNextSteps says what can be done with a plan, and prints the lines for it.
+// suggestNextSteps adds to the answer what the plan is waiting for, and the commands to run next.
 func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 	waiting := found.States[fleet.Waiting]
 	switch {
@@ -241,7 +241,7 @@ func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 	}
 }
 
-// suggestHoldRemedies prints the lines after which fewer Goals are held.
+// suggestHoldRemedies adds the commands that resolve, accept or skip the holds of a plan's Goals.
 func (e *env) suggestHoldRemedies(p fleet.Plan, holds []fleet.HoldCount) {
 	change, accept := []string{"plan", p.Name}, []string{"accept", p.Name}
 	draft := p.Phase == fleet.Draft

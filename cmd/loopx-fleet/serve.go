@@ -74,7 +74,7 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	stop()
 	leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	if server.Shutdown(leave) != nil { // somebody is slow, who cannot keep the program from ending
+	if server.Shutdown(leave) != nil { // a slow client must not keep the program from exiting
 		err = errors.Join(err, server.Close())
 	}
 	if served := <-ended; !errors.Is(served, http.ErrServerClosed) {
@@ -84,7 +84,7 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	return err
 }
 
-// loadTLSConfig reads what TLS needs, nil without files.
+// loadTLSConfig loads the certificate and its key. It returns nil if neither file is given.
 func loadTLSConfig(cert, key string) (*tls.Config, error) {
 	if cert == "" && key == "" {
 		return nil, nil

@@ -28,7 +28,7 @@ func planDigestFlag() cli.Flag {
 	return &cli.StringFlag{Name: "plan-digest", Usage: "the same as --digest, a `DIGEST`"}
 }
 
-// readDigestFlag is the digest under either of its names.
+// readDigestFlag returns the value of --digest or of its alias --plan-digest.
 func readDigestFlag(c *cli.Context) (string, error) {
 	if c.IsSet("digest") && c.IsSet("plan-digest") {
 		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --plan-digest are the same flag: give one of them")
@@ -36,7 +36,7 @@ func readDigestFlag(c *cli.Context) (string, error) {
 	return cmp.Or(c.String("digest"), c.String("plan-digest")), nil
 }
 
-// digestToExecute is the digest of what is to be executed, "" for a preview.
+// digestToExecute returns the digest that was given with --execute, or "" for a preview.
 func digestToExecute(c *cli.Context) (string, error) {
 	digest, err := readDigestFlag(c)
 	if err != nil {
@@ -89,7 +89,8 @@ func (e *env) start(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	return nil
 }
 
-// adviseAfterRefusedStart prints the lines after which a plan can start that was refused.
+// adviseAfterRefusedStart adds the commands that make a plan ready to start, and returns the error refused
+// unchanged.
 func (e *env) adviseAfterRefusedStart(ctx context.Context, l *ledger.Ledger, name string, refused error) error {
 	if hold.AsRefusal(refused).Kind == hold.KindUsage {
 		return refused
@@ -112,7 +113,7 @@ func waveTable(lots []fleet.Lot) screen.Table {
 		if len(w.First) < w.Goals {
 			first += ", …"
 		}
-		size := "" // legacy files have none
+		size := "" // Markdown files have no recorded size
 		if w.Bytes > 0 {
 			size = screen.Size(w.Bytes)
 		}
@@ -121,7 +122,7 @@ func waveTable(lots []fleet.Lot) screen.Table {
 	return table
 }
 
-// newPhaseChangeCommand is a command that gives a whole plan another phase.
+// newPhaseChangeCommand returns a command that changes the phase of a whole plan, such as pause.
 func (e *env) newPhaseChangeCommand(name, usage, text, sentence string, turn func(context.Context, *ledger.Ledger, string) error) *cli.Command {
 	return &cli.Command{Name: name, Usage: usage, ArgsUsage: "PLAN", Description: text,
 		Action: e.withLedger(func(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {

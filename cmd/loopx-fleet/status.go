@@ -40,7 +40,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 	return e.watchStatus(ctx, l, plan)
 }
 
-// watchStatus keeps the screen up to date, and ends as its last look did.
+// watchStatus keeps the status screen up to date until Ctrl-C, and returns the result of the last check.
 func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) error {
 	follower := screen.Follow(e.stdout)
 	err := e.statusOnce(ctx, l, plan)
@@ -65,14 +65,14 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 		*e.answer = answer{command: "status"}
 		if next := e.statusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
 			err = next
-		} else if *e.answer = last; ctx.Err() == nil { // the database may come back
+		} else if *e.answer = last; ctx.Err() == nil { // keep the last screen: the database may become reachable again
 			e.answer.sentence = "The last look failed: " + hold.AsRefusal(next).Sentence + "."
 		}
 	}
 	return err
 }
 
-// statusOnce looks at the fleet and makes the answer.
+// statusOnce reads the state of the fleet and fills in the answer.
 func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) error {
 	s, err := l.Snapshot(ctx, plan)
 	if err != nil {
@@ -108,7 +108,7 @@ func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) err
 	return board.Alarm(s)
 }
 
-// goalsCommandFor is the command that lists some Goals.
+// goalsCommandFor returns the goals command that lists the Goals of a filter's plan and state.
 func goalsCommandFor(f fleet.Filter) []string {
 	words := []string{"goals"}
 	if f.Plan != "" {
@@ -120,7 +120,7 @@ func goalsCommandFor(f fleet.Filter) []string {
 	return words
 }
 
-// planTable has a row for each plan, or for each wave.
+// planTable returns a table with a row for each plan or, if waves is set, for each wave.
 func planTable(s fleet.Snapshot, waves bool) screen.Table {
 	table := screen.Table{Head: []string{"plan", "phase", "Goals", "progress"}}
 	for _, p := range s.Plans {

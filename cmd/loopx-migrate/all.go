@@ -19,24 +19,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// commandsWithAll are the commands that --all repeats for each Goal. adopt has one plan for all of them.
+// commandsWithAll lists the commands that --all repeats for each Goal. adopt is not among them: it makes one
+// plan for all Goals.
 var commandsWithAll = []string{cutover.CommandCutover, cutover.CommandRollback, "status", "inspect", "prune", migrate.Export, migrate.Restore}
 
 func allFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "all", Usage: "every Goal of this machine, or of the registry that --registry names"}
 }
 
-// goalRow is one Goal in the answer of --all.
+// goalRow is the status and result of one Goal in a command with --all.
 type goalRow struct {
 	Goal       string         `json:"goal_id"`
 	Status     string         `json:"status"`
 	Reason     string         `json:"reason_code,omitempty"`
 	Sentence   string         `json:"sentence,omitempty"`
 	MigratedAt time.Time      `json:"migrated_at,omitzero"`
-	Facts      map[string]any `json:"facts,omitempty"` // as the command gives them for one Goal
+	Facts      map[string]any `json:"facts,omitempty"` // the JSON facts of the command for this Goal alone
 
 	command *subcommand
-	answer  *answer.Answer // of its latest run
+	answer  *answer.Answer // the output of the command's latest run
 	store   authority.Kind // the authority before the command
 }
 
@@ -47,7 +48,7 @@ func (r *goalRow) recordResult(status string, a *answer.Answer) {
 	}
 }
 
-// commandForGoal is a command for this Goal only, which works in any directory.
+// commandForGoal prefixes a command with the flags that select this Goal, so that it works in any directory.
 func (r *goalRow) commandForGoal(words ...string) []string {
 	s := r.command
 	if s.choice.Registry != "" && len(withoutFlags(s.typedGlobals, "registry")) == len(s.typedGlobals) {
@@ -90,7 +91,8 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	return e.examineAllGoals(ctx, e.newGoalRows(set))
 }
 
-// newGoalRows gives each Goal of a set the typed command, without the flags that are decided for each.
+// newGoalRows creates a row for each Goal of a set. Its command is the typed one, without the flags that are
+// decided separately for each Goal.
 func (e *env) newGoalRows(set *goals.Set) []*goalRow {
 	rows := make([]*goalRow, len(set.IDs))
 	for i, id := range set.IDs {
@@ -101,7 +103,7 @@ func (e *env) newGoalRows(set *goals.Set) []*goalRow {
 	return rows
 }
 
-// examineAllGoals runs status or inspect for each Goal, and ends with the highest exit status.
+// examineAllGoals runs status or inspect for each Goal. If any fail, it returns the highest exit status.
 func (e *env) examineAllGoals(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
 	var failing, stopped []*goalRow
 	for _, row := range rows {
@@ -175,8 +177,8 @@ func showInspections(a *answer.Answer, rows []*goalRow) {
 	a.Show(table, problems.table("Needs attention"))
 }
 
-// commandForBlockedGoals is the command for the first of the Goals that agents cannot work on. It is one
-// cutover for all of them if that would move no other Goal.
+// commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If all such
+// Goals need a cutover, and cutover --all would move no other Goal, it returns that command instead.
 func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	first := stopped[0]
 	migrates := func(r *goalRow) bool {
@@ -184,7 +186,7 @@ func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	}
 	if len(stopped) == 1 || !migrates(first) || slices.ContainsFunc(all, func(r *goalRow) bool { return !migrates(r) && r.store != authority.KindSQLite }) {
 		if goal, err := migrate.Open(e.optionsWithLocation(e.globals)); err == nil && goal.Found == first.command.choice {
-			return first.answer.Next // it means that Goal as it is
+			return first.answer.Next // the command selects that Goal without further flags
 		}
 		return first.commandForGoal(first.answer.Next...)
 	}
@@ -195,7 +197,7 @@ func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	return next
 }
 
-// healthOf is the health that an answer reports, or the zero value.
+// healthOf returns the health that an answer reports, or the zero value.
 func healthOf(a *answer.Answer) cutover.Health {
 	health, _ := a.Facts["health"].(cutover.Health)
 	return health

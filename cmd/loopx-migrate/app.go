@@ -21,7 +21,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// newApp is the whole command line. Arguments come to it in the order that package cmdline gives them.
+// newApp defines all commands and flags. The app expects arguments in the order in which package cmdline
+// returns them.
 func (e *env) newApp() *cli.App {
 	return &cli.App{
 		Name:  "loopx-migrate",
@@ -32,17 +33,17 @@ func (e *env) newApp() *cli.App {
 		Commands:    e.commands(),
 		HideVersion: true, HideHelp: true,
 		Writer:    e.stdout,
-		ErrWriter: io.Discard, // errors are printed once, by deliver
+		ErrWriter: io.Discard, // errors are printed once, by deliverAnswer
 		Action:    e.newAction(e.overview),
 		// The library would call os.Exit here, before deferred unlocks have run.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) },
 
-		DisableSliceFlagSeparator: true, // a comma belongs to a record, a path or a role
+		DisableSliceFlagSeparator: true, // record ids, paths and roles may contain commas
 	}
 }
 
-// commands in the order an operator meets them.
+// commands returns all commands, roughly in the order in which an operator needs them.
 func (e *env) commands() []*cli.Command {
 	all := []*cli.Command{
 		e.demoCommand(), e.inspectCommand(), e.freezeCommand(), e.importCommand(), e.compareCommand(), e.promoteCommand(),
@@ -53,7 +54,7 @@ func (e *env) commands() []*cli.Command {
 		e.explainCommand(), e.versionCommand(), e.completionCommand(), e.manCommand(), e.probeWriterCommand(), e.canaryAgentCommand(), e.qualifyWriterCommand(), e.soakWorkerCommand(),
 	}
 	for _, command := range all {
-		command.HideHelp = true // the library would take an argument "help" for its own command
+		command.HideHelp = true // or the library would treat an argument "help" as its help command
 		for _, sub := range command.Subcommands {
 			sub.HideHelp = true
 		}
@@ -62,8 +63,8 @@ func (e *env) commands() []*cli.Command {
 	return all
 }
 
-// newAction runs a command under its time limit and keeps its answer. A command may
-// answer and fail: then both are printed.
+// newAction wraps a command: it reads the global flags, applies --timeout, and stores the command's output in
+// e.answer. A command may return both an answer and an error, and both are then printed.
 func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		g, err := readGlobals(c)
@@ -108,7 +109,8 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 	}
 }
 
-// dispatch runs a command for all Goals, as a dialog, or plainly.
+// dispatch runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling
+// plain.
 func (e *env) dispatch(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
 	switch {
 	case c.Bool("all") && slices.Contains(commandsWithAll, commandPath(c)):
@@ -131,7 +133,7 @@ func (e *env) dispatch(ctx context.Context, c *cli.Context, g globals, plain fun
 	return a, err
 }
 
-// newReadOnlyAction is action for a command that only looks at the Goal of the flags.
+// newReadOnlyAction is newAction for a command that only reads the selected Goal.
 func (e *env) newReadOnlyAction(run func(context.Context, *cutover.Flow) (*answer.Answer, error)) cli.ActionFunc {
 	return e.newAction(func(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
 		flow, err := e.openFlow(g)
@@ -142,7 +144,7 @@ func (e *env) newReadOnlyAction(run func(context.Context, *cutover.Flow) (*answe
 	})
 }
 
-// commandPath is the command as it is typed: "manifest verify".
+// commandPath returns the full name of a command, such as "manifest verify".
 func commandPath(c *cli.Context) string {
 	name := c.Command.Name
 	for _, parent := range c.Lineage()[1:] {
@@ -153,7 +155,8 @@ func commandPath(c *cli.Context) string {
 	return name
 }
 
-// globalFlags may stand anywhere on the line. Each has an environment variable (see settings).
+// globalFlags returns the flags that every command takes, at any position. Each can also be set by an
+// environment variable; see configuredFlags.
 func globalFlags() []cli.Flag {
 	text := func(name, value, meaning string) cli.Flag {
 		return &cli.StringFlag{Name: name, Value: value, Usage: meaning}
@@ -180,7 +183,7 @@ func globalFlags() []cli.Flag {
 	}
 }
 
-// usage is the refusal of a command line that makes no sense.
+// usage returns the error for an invalid command line.
 func usage(reason, format string, args ...any) error {
 	return hold.Refuse(hold.KindUsage, reason, format, args...)
 }

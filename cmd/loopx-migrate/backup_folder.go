@@ -11,7 +11,7 @@ import (
 )
 
 // findBackups returns the backup of each Goal in a file, or in a folder that export --all has written.
-// warnings name what in a folder is passed over.
+// warnings describe the files of a folder that are ignored.
 func findBackups(ctx context.Context, path string) (choices []backup.Choice, warnings []string, err error) {
 	if !backup.IsCollection(path) {
 		file, err := backup.Open(ctx, path)
@@ -32,7 +32,8 @@ func findBackups(ctx context.Context, path string) (choices []backup.Choice, war
 	return choices, warnings, err
 }
 
-// describeLaterHandOver says why the newest backup in a folder is not restored unasked, or is "".
+// describeLaterHandOver explains why a Goal's newest backup in a folder is not restored automatically: a
+// later file is a hand-over. It returns "" if there is no such file.
 func describeLaterHandOver(c backup.Choice) string {
 	if c.HandOver == "" {
 		return ""
@@ -40,7 +41,8 @@ func describeLaterHandOver(c backup.Choice) string {
 	return "its newest file is a hand-over, so it may be live on another machine; only if it is not, restore " + c.HandOver
 }
 
-// findNewestBackup chooses the file for one Goal in a folder. id may be empty if the folder has only one.
+// findNewestBackup returns the path of a Goal's newest backup in a folder. id may be empty if the folder has
+// backups of only one Goal.
 func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 	choices, _, err := backup.Newest(ctx, folder)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 var toSQLite = []string{"cutover", "--to", "sqlite:", "--max-stall", "1m"}
 
-// between are crossings between the stores that the journal is not the source of. The Goal
+// between are scenarios between the stores that the journal is not the source of. The Goal
 // gets there by a cutover, and commits of its own before each way back.
 var between = []crashScenario{
 	{name: "promote-sqlite-server", server: true, sampled: true, setup: [][]string{toSQLite, toServer("freeze"), {"import"}, {"compare"}},

@@ -58,11 +58,12 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// canarySetup makes an arm ready.
+// canarySetup prepares one store for a canary run.
 type canarySetup = func(context.Context) (arms.Arm, error)
 
-// canarySetups are the Goals to work on: the one that was named, if it is marked, else
-// disposable copies of a real one.
+// canarySetups returns a setup for each Goal to test. If the flags select a Goal, that is the only one, and
+// it must be marked as a canary. Otherwise they are disposable copies of the demo Goal, one for each kind of
+// store.
 func (e *env) canarySetups(stores string, g globals) []canarySetup {
 	if g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != "" {
 		return []canarySetup{func(ctx context.Context) (arms.Arm, error) {
@@ -86,7 +87,7 @@ func (e *env) canarySetups(stores string, g globals) []canarySetup {
 	return begins
 }
 
-// runCanaryOnStore prepares an arm, sets two agents on it and judges them.
+// runCanaryOnStore prepares a store, lets two agents compete in it, and checks the result.
 func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int, keep bool) (arm arms.Arm, report canary.Report, err error) {
 	if arm, err = begin(ctx); err != nil {
 		return arm, report, err
@@ -119,6 +120,7 @@ func (e *env) canaryAgentCommand() *cli.Command {
 		Action: e.newAction(e.canaryAgent)}
 }
 
+// canaryAgent runs one agent of the canary in this process. Its instructions come on standard input.
 func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 	var errand arms.Errand
 	if err := json.NewDecoder(c.App.Reader).Decode(&errand); err != nil {

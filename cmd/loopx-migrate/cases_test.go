@@ -49,7 +49,7 @@ type jsonResult struct {
 	Ways []nextCommand `json:"ways"`
 }
 
-// nextCommand is a line that an answer says to run next.
+// nextCommand is a command that the JSON output advises to run next.
 type nextCommand struct {
 	Argv []string `json:"argv"`
 	Need string   `json:"need"`

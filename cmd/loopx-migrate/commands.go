@@ -49,12 +49,12 @@ func (e *env) freezeCommand() *cli.Command {
 	}
 }
 
-// writersStoppedFlag is the operator's word where no fence reaches.
+// writersStoppedFlag lets the operator confirm that writers which ignore the fence have been stopped.
 func writersStoppedFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "writers-stopped", Usage: "you have stopped all writers that ignore the fence: old LoopX releases, editors and scripts"}
 }
 
-// handoffModeFlag says how agents hand work over in a store, where the files have a mode that no store takes.
+// handoffModeFlag chooses the handoff mode for Markdown files whose current mode no other store supports.
 func handoffModeFlag() cli.Flag {
 	return &cli.StringFlag{Name: "handoff-mode", Usage: "for Markdown files: how agents hand work over from then on `soft_claim|hard_lease|auto`"}
 }
@@ -105,7 +105,7 @@ func rehearsalFlags() []cli.Flag {
 	}
 }
 
-// waitFlag is for the commands that may meet leases which cannot go with the Goal.
+// waitFlag is for commands that can be blocked by active leases, which cannot be moved with the Goal.
 func waitFlag() cli.Flag {
 	return &cli.DurationFlag{Name: "wait", Usage: "for Markdown files: wait for leases to end, at most this `TIME`"}
 }

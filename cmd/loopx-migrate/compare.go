@@ -46,7 +46,8 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	return e.compareStores(ctx, c, g, r.Parity)
 }
 
-// compareStores compares two stores by URL, with the stores' own readers or the witness.
+// compareStores compares two stores given by URL. It uses the store drivers or, with --witness, independent
+// readers.
 func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, options cutover.ParityOptions) (*answer.Answer, error) {
 	left, err := e.resolveStoreURL(g, c.String("left"))
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// completionArgument is how the scripts of completion call the program.
+// completionArgument is the first argument with which the shell completion scripts call the program.
 const completionArgument = "__complete"
 
 func (e *env) completionCommand() *cli.Command {
@@ -28,7 +28,7 @@ func (e *env) completionCommand() *cli.Command {
 	}
 }
 
-// printCompletions prints how the last of the words can go on. It opens no store.
+// printCompletions prints the possible completions of the last word. It opens no store.
 func (e *env) printCompletions(program cmdline.Command, words []string) error {
 	for _, c := range cmdline.Complete(program, words, e.goalIDSuggestions(program, words)) {
 		if _, err := fmt.Fprintln(e.stdout, strings.TrimRight(c.Word+"\t"+c.Meaning, "\t")); err != nil {

@@ -25,15 +25,15 @@ import (
 type dialog struct {
 	out    io.Writer
 	color  string
-	prompt *prompt // nil where nothing is asked
-	// ownerAndReasonFlags is --owner and --reason for the holds that are accepted.
+	prompt *prompt // nil if no questions are asked, as with --yes
+	// ownerAndReasonFlags are the --owner and --reason flags for accepted holds.
 	ownerAndReasonFlags []string
 	wait                time.Duration   // --wait
-	effect              string          // what offered commands have changed
-	shownRows           map[string]bool // rows that a repeated preview leaves out
+	effect              string          // what the dialog's extra commands, such as pg install, have changed
+	shownRows           map[string]bool // table rows already printed, which a repeated preview omits
 
 	server      string // the URL of the PostgreSQL server that a move goes to
-	tenant      string // the answer to that question
+	tenant      string // the tenant that the operator entered
 	offeredHook bool
 }
 
@@ -96,7 +96,8 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 
 func (d *dialog) noteEffect(sentence string) { d.effect = strings.TrimSpace(d.effect + " " + sentence) }
 
-// effectIfRefused is what a dialog has changed if it ends before its own command is executed.
+// effectIfRefused describes what the dialog has changed, for when it ends before its main command is
+// executed.
 func (d *dialog) effectIfRefused() string {
 	if d.effect == "" {
 		return ""
@@ -104,7 +105,8 @@ func (d *dialog) effectIfRefused() string {
 	return d.effect + " No Goal was changed."
 }
 
-// confirmAndExecute takes a command from its first preview to its result.
+// confirmAndExecute takes a command from its first preview to its result: it resolves holds, asks for
+// confirmation, waits for leases if necessary, and executes the plan.
 func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
 	for agreed := false; ; agreed = true {
 		var err error
@@ -116,7 +118,7 @@ func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *
 			return preview, nil
 		}
 		if leases != nil {
-			preview.Tables = preview.Tables[:1] // the question names them
+			preview.Tables = preview.Tables[:1] // omit the holds: the question lists the leases
 		}
 		d.printNewRows(preview.Tables...)
 		if hosts, ok := preview.Facts["hosts"].([]string); ok {
@@ -137,8 +139,8 @@ func (d *dialog) confirmAndExecute(ctx context.Context, s *subcommand, preview *
 	}
 }
 
-// resolveHolds asks about the handoff mode and each kind of hold, and returns the preview with those
-// answers, or the answer of an offered rehearsal that failed.
+// resolveHolds asks about the handoff mode and each kind of hold, and returns a new preview that includes the
+// replies. If it offered a rehearsal and that failed, it returns the rehearsal's answer instead.
 func (d *dialog) resolveHolds(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
 	for d.prompt != nil && (canExecute(preview) || canResolveInteractively(holdsOf(preview))) {
 		groups, before := acceptableHoldGroups(holdsOf(preview)), slices.Clone(s.words)
@@ -183,7 +185,8 @@ func (d *dialog) resolveHoldGroup(ctx context.Context, s *subcommand, preview *a
 	return nil, nil
 }
 
-// askForConfirmation asks the last question. --yes has answered it.
+// askForConfirmation asks a yes-or-no question, and returns an error unless the reply is yes. With --yes it
+// asks nothing.
 func (d *dialog) askForConfirmation(ctx context.Context, question string) error {
 	if d.prompt == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// showConsequences adds to the preview or result of a move what it changes for the user.
+// showConsequences adds notes to the preview or result of a move that say what it changes for the user.
 func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
 	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortenPath}
 	at := len(a.Tables) - 1
@@ -27,7 +27,7 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	case p == nil && result.Status == answer.Done && result.Facts["outage_ms"] != "":
 		snap, err := flow.Folder.Load()
 		if err != nil || snap.Manifest == nil {
-			return // the verdict reports it
+			return // the Goal's health reports this error
 		}
 		move.From, move.To = snap.Manifest.Source.Kind, result.Authority()
 		if move.Rollback = result.Phase == manifest.PhaseRolledBack; move.Rollback {
@@ -49,7 +49,8 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
 }
 
-// shortenPath writes a path below the home directory as a shell reads it.
+// shortenPath abbreviates a path for display: relative to the demo's folder, or with ~ for the home
+// directory.
 func (e *env) shortenPath(path string) string {
 	const separator = string(filepath.Separator)
 	if rest, below := strings.CutPrefix(path, e.displayRoot+separator); below && e.displayRoot != "" {

@@ -10,7 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
-// serveCommands runs the commands of a fleet agent. Each reads its Goal and looks up LoopX anew.
+// serveCommands runs the commands that a fleet agent sends on in. Each command reads its Goal and looks up
+// LoopX again.
 func (e *env) serveCommands(ctx context.Context, in io.Reader) int {
 	ctx, endLoopX := check.Share(ctx)
 	coprocess.Serve(ctx, in, e.stdout, func(args []string) coprocess.Result {

@@ -157,7 +157,8 @@ func (s *site) truth() reply {
 	return r
 }
 
-// crashScenario is one command in one situation, and where the Goal has to end.
+// crashScenario is a command to interrupt, the state in which it starts, and the store in which the Goal must
+// end.
 type crashScenario struct {
 	name   string
 	server bool       // a database server is one side
@@ -166,7 +167,7 @@ type crashScenario struct {
 	run    []string
 	ends   string // who accepts writes after it, and after every recovery of it
 	undo   string // who accepts writes after abort, where abort can be asked for
-	// sampled crossings are broken where the state of a store, a selector or the record
+	// sampled scenarios are broken where the state of a store, a selector or the record
 	// changes; between these effects nothing differs that other pages do not show.
 	sampled bool
 	grow    string // the store that takes commits before the command
@@ -221,7 +222,7 @@ func toServer(command string, more ...string) []string {
 	return append([]string{command, "--to", "postgres", "--accept", "needs_service_runtime:harbour", "--owner", "ops", "--reason", "it is there"}, more...)
 }
 
-// prepareScenario makes the folder a crossing starts from, once; runs work on copies.
+// prepareScenario makes the folder a scenario starts from, once; runs work on copies.
 func prepareScenario(t *testing.T, c crashScenario) *site {
 	home := filepath.Join(t.TempDir(), "runtime")
 	if c.files {
@@ -243,7 +244,7 @@ func createJournalGoal(t *testing.T, home string, history iter.Seq[fixture.Step]
 	writeFile(t, path, []byte(fence))
 }
 
-// prepare leads a Goal to where the crossing starts from.
+// prepare leads a Goal to where the scenario starts from.
 func (c crashScenario) prepare(s *site) *site {
 	s.t.Helper()
 	if c.server {

@@ -76,7 +76,8 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	return a, errors.Join(err, faultio.RemoveAll(dir))
 }
 
-// runDemoForJSON is the demo for programs: the step commands on a journal, with their released facts.
+// runDemoForJSON is the demo for --output json. It migrates a journal step by step, and reports the same JSON
+// facts as earlier releases.
 func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
 	s, err := e.newDemoStory(disposableGoalGlobals(dir, "demo", e.globals))
 	if err != nil {
@@ -89,13 +90,14 @@ func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, se
 	return s.Tell(ctx)
 }
 
-// disposableGoalGlobals are the globals for a disposable Goal. Who made it owns it.
+// disposableGoalGlobals returns the global flags for a disposable Goal in dir, which the current user owns.
 func disposableGoalGlobals(dir, actor string, g globals) globals {
 	return globals{Choice: goals.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: demo.Goal}, actor: actor, progress: "none",
 		output: g.output, color: g.color, lockTimeout: g.lockTimeout, principalName: manifest.Principal()}
 }
 
-// newDemoStory is the demo's, about the Goal of the globals. Nobody hears it yet.
+// newDemoStory returns the demo's script for the Goal that g selects. Its Hear callback discards the output
+// until the caller replaces it.
 func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 	home, err := g.Choice.Home()
 	if err != nil {

@@ -26,7 +26,8 @@ func demoRegistryPath(dir string) string {
 	return filepath.Join(dir, "project", ".loopx", "registry.json")
 }
 
-// demoUser takes the suggested handoff mode and says yes to everything else.
+// demoUser simulates the operator's input: it accepts the suggested handoff mode and answers yes to all other
+// questions.
 type demoUser struct{ screen *bytes.Buffer }
 
 func (o demoUser) Read(p []byte) (int, error) {
@@ -86,7 +87,8 @@ func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, 
 	return err
 }
 
-// runDemoCommand runs a command as --confirm does, with its dialog on one screen and its result on another.
+// runDemoCommand runs a command as --confirm does. It writes the dialog to questions and the outcome to
+// result.
 func (e *env) runDemoCommand(ctx context.Context, s *subcommand, questions *bytes.Buffer, result io.Writer) error {
 	d := &dialog{out: questions, prompt: newPrompt(demoUser{questions}, questions), shownRows: map[string]bool{},
 		ownerAndReasonFlags: []string{"--owner=demo", "--reason=the Goal is disposable"}}

@@ -25,49 +25,51 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// env is what a command gets from outside: streams, clock, random numbers, stores,
-// who runs it. Nothing else in this package touches the process.
+// env holds the state of one command and its dependencies: streams, clock, random numbers, stores and
+// environment variables. Tests replace them.
 type env struct {
-	program        []string // how it was invoked, to begin the lines it prints
-	executablePath string   // the executable, for the probe's process
+	program        []string // the program as it was invoked; printed commands begin with it
+	executablePath string   // used to start child processes, such as the test writer
 	stdout         io.Writer
 	stderr         io.Writer
 	now            func() time.Time
 	random         io.Reader
 	stores         side.Stores
-	opener         store.Opener // beneath stores; a subcommand shares what it has proved
+	opener         store.Opener // underlies stores; subcommands share its record of what was verified
 	getenv         func(name string) string
-	// probe runs the writer that a fence is tried with; nil starts a process.
+	// probe runs the test writer that a fence must refuse. If it is nil, a child process is started.
 	probe func(ctx context.Context, command []string) ([]byte, error)
 
-	// terminal is where answers are typed, nil if there is no terminal.
+	// terminal is the input from which replies to questions are read; nil if there is no terminal.
 	terminal io.Reader
 	cache    *sharedCache
 	// registryFrom names the variable or file that set --registry, if one did.
 	registryFrom string
-	// goal is the Goal of the flags, once it was opened.
+	// goal is the selected Goal; nil until openGoal has opened it.
 	goal *migrate.Goal
 	// displayRoot is the folder that paths are shown relative to, in a demo.
 	displayRoot string
-	// asSubcommand is set for a command that another one runs.
+	// asSubcommand is set if another command runs this one, and nil if the operator typed it.
 	asSubcommand *subcommand
 
-	// typedGlobals are the global flags as they were typed, to be repeated in printed lines.
+	// typedGlobals are the global flags as they were typed. Printed commands repeat them.
 	typedGlobals []string
-	// words are the command, its flags and arguments as they were read, globals its global flags.
+	// words are the command with its flags and arguments, as parsed. globals are the values of the global
+	// flags.
 	words   []string
 	globals globals
-	details bool // every hold and finding is listed, and not one row a kind
-	// progress shows the signs of life of this command.
+	details bool // --details: list every hold and finding, not one row for each kind
+	// progress displays the progress of this command.
 	progress *screen.Meter
-	// answer is what the command that ran has to say.
+	// answer is the output of the command, once it has run.
 	answer *answer.Answer
-	// overdue is closed when the command goes on long after its --timeout.
+	// overdue is closed if the command is still running when the grace period after --timeout ends.
 	overdue chan struct{}
-	// finishedBy says who answers: the command, or whoever ends it when it is overdue.
+	// finishedBy records who prints the final output: the command itself, or runWithHardTimeout once the
+	// command is overdue.
 	finishedBy atomic.Int32
-	outputMode string // how the answer is printed
-	// grace is how long it has after its --timeout to stop at a safe point.
+	outputMode string // outputTable or outputJSON
+	// grace is how long the command may take after --timeout to stop at a safe point.
 	grace time.Duration
 }
 
@@ -78,7 +80,8 @@ func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 		terminal: terminalInput(stderr), cache: &sharedCache{}, getenv: os.Getenv, overdue: make(chan struct{}), grace: 5 * time.Second}
 }
 
-// terminalInput is standard input, if both it and the stream for questions are terminals.
+// terminalInput returns standard input if both it and the stream for questions are terminals, and nil
+// otherwise.
 func terminalInput(questions io.Writer) io.Reader {
 	if screen.Terminal(questions) && screen.Terminal(os.Stdin) {
 		return os.Stdin
@@ -86,12 +89,12 @@ func terminalInput(questions io.Writer) io.Reader {
 	return nil
 }
 
-// goRunCommand is how a program that `go run` made is called again: it is gone when it ends.
+// goRunCommand invokes the program again after `go run`, whose temporary executable is deleted when it exits.
 var goRunCommand = []string{"go", "run", "./cmd/loopx-migrate"}
 
-// invocationPrefix is the beginning of a line that can be pasted.
+// invocationPrefix returns the words with which a printed command must begin to run this program.
 func invocationPrefix(arg0 string) []string {
-	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && (strings.Contains(path, "/exe/") || strings.Contains(path, "-d/")) { // linked anew, or cached
+	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && (strings.Contains(path, "/exe/") || strings.Contains(path, "-d/")) { // built by go run, or in its cache
 		return goRunCommand
 	}
 	return []string{arg0}
@@ -117,14 +120,15 @@ func (e *env) newOperationID() (string, error) {
 	return "op-" + hex.EncodeToString(b[:]), err
 }
 
-// Values of env.ends.
+// Values of env.finishedBy.
 const (
 	finishedByCommand int32 = iota + 1
 	finishedByTimeout
 )
 
-// runWithHardTimeout is run that ends even where something waits for what never comes, like a disk that is
-// away. The process has to end then: every step survives that, and the kernel gives back its locks.
+// runWithHardTimeout calls run, but returns after --timeout and the grace period even if the command hangs,
+// for example on an unreachable disk. The process must then exit. That is safe: every step survives a crash,
+// and the kernel releases the locks.
 func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 	done := make(chan int, 1)
 	go func() { done <- e.run(ctx, args) }()
@@ -134,9 +138,9 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 	case <-e.overdue:
 	}
 	if !e.finishedBy.CompareAndSwap(0, finishedByTimeout) {
-		return <-done // it is just printing its answer
+		return <-done // the command has finished and is printing its answer
 	}
-	late := newEnv(e.program[0], e.stdout, e.stderr) // the other one is still in use
+	late := newEnv(e.program[0], e.stdout, e.stderr) // the hung command still uses e
 	late.program, late.typedGlobals, late.words = e.program, e.typedGlobals, e.words
 	kind := hold.KindUnreachable
 	if len(withoutFlags(e.words, "execute", "confirm", "yes")) < len(e.words) {
@@ -146,20 +150,20 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.outputMode)
 }
 
-// run reads the line, runs its command and prints the answer. It returns the exit status.
+// run parses the arguments, runs the command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
 	if len(args) > 0 && args[0] == completionArgument {
-		_ = e.printCompletions(describeProgram(e.newApp()), args[1:]) // a shell that asks is told nothing rather than an error
+		_ = e.printCompletions(describeProgram(e.newApp()), args[1:]) // shell completion must not print errors
 		return 0
 	}
 	a := e.parseAndRun(ctx, args)
 	if !e.finishedBy.CompareAndSwap(0, finishedByCommand) && e.finishedBy.Load() == finishedByTimeout {
-		select {} // it was answered for, and the process ends
+		select {} // the timeout was already reported, and the process is exiting
 	}
 	return e.deliverAnswer(a, e.outputMode)
 }
 
-// parseAndRun runs a command and returns its answer, which may be a refusal.
+// parseAndRun parses the arguments, runs the command, and returns its answer, which may describe a failure.
 func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	app := e.newApp()
 	program := describeProgram(app)
@@ -201,8 +205,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	return e.answer
 }
 
-// deliverAnswer prints an answer and returns the exit status: the answer's own, or 1 if
-// it could not be printed. A reader that went away is no trouble.
+// deliverAnswer prints an answer and returns its exit status. If a successful answer cannot be printed, the
+// status is 1. A closed pipe does not count as a failure.
 func (e *env) deliverAnswer(a *answer.Answer, mode string) int {
 	err := e.printAnswer(a, mode)
 	if err == nil || answer.IsBrokenPipe(err) {
@@ -219,7 +223,7 @@ func (e *env) deliverAnswer(a *answer.Answer, mode string) int {
 	return a.Exit()
 }
 
-// printAnswer writes an answer once.
+// printAnswer prints an answer as text or JSON, unless the command has already displayed it.
 func (e *env) printAnswer(a *answer.Answer, mode string) error {
 	e.progress.Done()
 	switch {
@@ -235,7 +239,7 @@ func (e *env) printer() answer.Printer {
 	return answer.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.commandFormatter()}
 }
 
-// commandFormatter writes those that lead on from this one.
+// commandFormatter returns the formatter for the next commands that this command advises.
 func (e *env) commandFormatter() answer.Lines {
 	g := e.globals
 	return answer.Lines{Program: e.program, Globals: e.typedGlobals, Words: e.words, Goal: g.GoalID, Tenant: g.tenant,

@@ -63,7 +63,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// buildEnvironment is where this program runs.
+// buildEnvironment describes this build and the machine that it runs on, for evidence.
 func buildEnvironment() evidence.Environment {
 	here := build.Environment()
 	here.SQLite = sqlitestore.Version().Version

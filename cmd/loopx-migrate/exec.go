@@ -32,7 +32,7 @@ func (e *env) execCommand() *cli.Command {
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "use the gateway service at this `PATH` instead of starting one"}},
 		Action: e.newAction(e.exec),
 
-		HideHelp: true, // or a command named help or h would be the library's
+		HideHelp: true, // or the library would intercept a command named help or h
 	}
 }
 
@@ -56,7 +56,8 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	}
 	program := g.loopx
 	if strings.TrimSuffix(filepath.Base(launch.Path), ".exe") != "loopx" {
-		// A shell or an agent runs LoopX without another exec, which would report what was undone.
+		// A shell or an agent runs LoopX without another exec that could report undone changes, so report
+		// them here.
 		launch.Config.OnUndo = func(line string) { _, _ = fmt.Fprintln(e.stderr, line) }
 	} else if program != loopx.None {
 		program = launch.Path
@@ -66,7 +67,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	}
 	if set, err := goals.Open(g.Choice, e.readSurroundings); err == nil && set.Root != "" {
 		launch.Config.Follow = set.Root
-		e.applyOwnerDecisions(ctx, set.Root, set.IDs...) // a sleeping service must not delay the commands of other projects
+		e.applyOwnerDecisions(ctx, set.Root, set.IDs...) // only this project's Goals: a suspended serving host must not delay other projects
 	}
 	status, err := launch.Exec()
 	if err != nil {
@@ -75,13 +76,15 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
 }
 
+// applyOwnerDecisions brings the local files of joined Goals up to date with their owner's decisions, and
+// prints any warnings.
 func (e *env) applyOwnerDecisions(ctx context.Context, root string, ids ...string) {
 	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
 		e.warnAlways(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
 	}
 }
 
-// warnAlways also writes to standard error where JSON was asked for, since no later command repeats the line.
+// warnAlways prints a warning to standard error even with --output json, because no later command repeats it.
 func (e *env) warnAlways(line string) {
 	if e.outputMode == outputJSON {
 		_, _ = fmt.Fprintln(e.stderr, screen.Clean(line))
@@ -90,7 +93,8 @@ func (e *env) warnAlways(line string) {
 	}
 }
 
-// defaultRoot is the runtime root that LoopX would use here, if there is one. The command may name another.
+// defaultRoot returns the runtime root that LoopX would use here, or "" if there is none. The program that
+// exec runs may name a different one.
 func (e *env) defaultRoot(g globals) string {
 	set, err := goals.Open(g.Choice, e.readSurroundings)
 	if err != nil {
@@ -103,8 +107,8 @@ func (e *env) isGlobalFlagTyped(flag string) bool {
 	return slices.ContainsFunc(e.typedGlobals, func(word string) bool { return strings.HasPrefix(word, "--"+flag+"=") })
 }
 
-// checkHook refuses a named LoopX that the hook does not fit. It only warns of the one on PATH,
-// since agents may use another.
+// checkHook returns an error if the hook is incompatible with the given LoopX. If none is given, it checks
+// the LoopX on PATH and only warns, because agents may use a different one.
 func (e *env) checkHook(program string) error {
 	if program != "" {
 		return gateway.CheckLoopX(program)
@@ -115,7 +119,7 @@ func (e *env) checkHook(program string) error {
 	return nil
 }
 
-// execGatewayCommand is also run by the installed hooks of earlier releases, so its arguments are kept.
+// execGatewayCommand is also run by hooks that earlier releases installed, so its arguments must not change.
 func (e *env) execGatewayCommand() *cli.Command {
 	return &cli.Command{
 		Name: "exec-gateway", Hidden: true, Usage: "internal: the gateway that exec or an installed hook starts", ArgsUsage: "PID",
@@ -123,13 +127,13 @@ func (e *env) execGatewayCommand() *cli.Command {
 			done, config := &answer.Answer{Status: answer.Done, Shown: true}, gateway.Config{Stores: e.stores, Server: g.postgres}
 			switch c.Args().First() {
 			case "follow":
-				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // as below; a Goal that is stopped starts no gateway
+				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // also here, since a blocked Goal never reaches "serve"
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
 				return reportLogin(ctx, g.postgres)
 			case "serve":
-				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // the files of another release speak the same protocol
+				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
 			}
 			parent, err := strconv.Atoi(c.Args().First())

@@ -8,7 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// failureAnswer turns an error into an answer, keeping what the command had to say.
+// failureAnswer adds an error and a next command to the answer a, which may be nil. It keeps the output that
+// the command has already produced.
 func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.Answer {
 	if a == nil {
 		a = &answer.Answer{Command: findCommandName(e, args)}
@@ -31,7 +32,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	return a
 }
 
-// findCommandName names the command of a line that could not be run.
+// findCommandName returns the first argument that names a command, for a command line that could not be run.
 func findCommandName(e *env, args []string) string {
 	for _, arg := range args {
 		if command := e.newApp().Command(arg); command != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// archiveScheme names an archive where a store's URL is asked for.
+// archiveScheme is the prefix that names an archive in place of a store's URL.
 const archiveScheme = "archive:"
 
 func (e *env) exportCommand() *cli.Command {
@@ -76,7 +76,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	}
 	result, err := flow.ExportArchive(ctx, r, from, path)
 	a := e.resultAnswer(r, result)
-	if len(a.Ways) > 0 { // as they were typed
+	if len(a.Ways) > 0 { // the printed command names the stores as they were typed
 		named := []string{"--to", archiveScheme + path}
 		if url := c.String("from"); url != "" {
 			named = append([]string{"--from", url}, named...)
@@ -93,12 +93,12 @@ func isStoreURL(to string) bool {
 	scheme, _, found := strings.Cut(to, ":")
 	if _, named := storename.Parse(to); named && !found {
 		info, err := os.Stat(to)
-		return err != nil || !info.IsDir() // a folder of that name takes an archive
+		return err != nil || !info.IsDir() // an existing folder of that name receives an archive
 	}
 	return found && scheme != "archive" && !strings.ContainsAny(scheme, "/.")
 }
 
-// resolveExportSource is the store a URL names, or the authority.
+// resolveExportSource returns the store that url names, or the Goal's authority if url is empty.
 func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (side.Ref, error) {
 	if url != "" {
 		return e.resolveStoreURL(g, url)
@@ -121,8 +121,8 @@ func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (s
 	return e.resolveStoreURL(g, string(status.Verdict.Kind)+":")
 }
 
-// archivePath is the file an archive goes to. In a folder it is named after the Goal
-// and the cursor it goes through.
+// archivePath returns the file to write an archive to. If to is a folder, the file is named after the Goal
+// and its last cursor.
 func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to string) (string, error) {
 	path, named := strings.CutPrefix(to, archiveScheme)
 	path, err := filepath.Abs(path)
@@ -140,7 +140,7 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 	return filepath.Join(path, from.Goal+"-"+head.Cursor.String()+".archive.jsonl"), nil
 }
 
-// verifyArchive proves an archive, which names its Goal itself.
+// verifyArchive verifies an archive. No Goal need be selected, because the archive names its own.
 func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer.Answer, err error) {
 	archive, err := export.OpenArchive(path)
 	if err != nil {

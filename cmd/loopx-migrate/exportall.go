@@ -71,7 +71,8 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	return a, firstBackupError(a, rows)
 }
 
-// findGoalsToBackUp has a row for each Goal, and a blocked one for each registry or store whose Goals cannot be told.
+// findGoalsToBackUp returns a row for each Goal, and a blocked row for each registry or store whose Goals
+// cannot be listed.
 func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 	around, err := e.readSurroundings()
 	if err != nil {
@@ -96,7 +97,8 @@ func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 	return rows, err
 }
 
-// previewBackups previews each Goal, and returns a table of what is left out, if anything is.
+// previewBackups previews the backup of each Goal. If the backups omit anything, it returns a table of the
+// omissions.
 func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error) {
 	omitted := screen.Table{Title: "LEFT OUT"}
 	for _, row := range rows {
@@ -134,7 +136,7 @@ func backupsTable(rows []*goalRow) screen.Table {
 			t.Add(row.Goal, result["file"])
 		case goalReady:
 			t.Add(row.Goal, "ready")
-		case goalFailed: // it says whether a file was written
+		case goalFailed: // the effect says whether a file was written
 			t.Mark(true, row.Goal, strings.TrimSpace(view.Sentence(row.Sentence)+" "+row.answer.Effect))
 		default:
 			t.Mark(row.Status != goalSkipped, row.Goal, "none: "+row.Sentence)

@@ -23,7 +23,8 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	if r.Backup = pathname.Expand(file); namesStdout(file) {
 		r.Backup = backup.Stdio
 	}
-	// Creating the folder could put the backup on the disk below a drive that is not mounted.
+	// Do not create the folder: if a drive is not mounted, the backup would go to the disk below its mount
+	// point.
 	if file != "" && os.IsPathSeparator(file[len(file)-1]) && !pathname.Exists(r.Backup) {
 		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file)
 	}

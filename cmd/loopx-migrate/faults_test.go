@@ -14,13 +14,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// faultInjectingProgram is the program with its fault seam.
+// faultInjectingProgram returns the path of the program built with fault injection.
 func faultInjectingProgram(t *testing.T) string {
 	t.Helper()
 	return fixture.Program(t, "loopx-migrate", "faultinject")
 }
 
-// runWithFaults runs the program with an environment for its fault seam.
+// runWithFaults runs that program with environment variables that select the faults.
 func runWithFaults(t *testing.T, environment []string, args ...string) processResult {
 	t.Helper()
 	cmd := exec.Command(faultInjectingProgram(t), args...)

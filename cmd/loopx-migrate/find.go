@@ -25,7 +25,8 @@ func (e *env) readSurroundings() (fence.Surroundings, error) {
 	return fence.Surroundings{Registry: e.getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
 }
 
-// defaultToEnclosingProject completes a choice that names no place with the project around the working directory.
+// defaultToEnclosingProject selects the registry of the project that contains the working directory, unless c
+// or LOOPX_REGISTRY already names a location.
 func (e *env) defaultToEnclosingProject(c goals.Choice) goals.Choice {
 	if around, err := e.readSurroundings(); err == nil && c.Registry == "" && c.RuntimeRoot == "" && around.Registry == "" {
 		c.Registry = registry.Enclosing(around.Folder)
@@ -33,11 +34,11 @@ func (e *env) defaultToEnclosingProject(c goals.Choice) goals.Choice {
 	return c
 }
 
-// maxGoalsInRefusal is how many Goals a refusal looks at: goals shows all of them.
+// maxGoalsInRefusal limits how many Goals refuseAmbiguousGoal examines. The goals command lists all of them.
 const maxGoalsInRefusal = 10
 
-// refuseAmbiguousGoal refuses a line that could mean any of several Goals. It shows them, and the line for the first
-// ones, and chooses none.
+// refuseAmbiguousGoal refuses a command that could apply to several Goals. It lists them and suggests the
+// command for each of the first few, but never chooses one.
 func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
 	set, err := goals.Open(several.Choice, e.readSurroundings)
 	if err != nil {
@@ -61,7 +62,8 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	return a, usage(goals.GoalOpen, "%s", sentence)
 }
 
-// suggestSimilarGoal is the same line for the Goal whose id is most like one that is not there; nil where none is.
+// suggestSimilarGoal returns the typed command with the unknown Goal id replaced by the most similar existing
+// one, or nil if none is similar. alone reports that next includes the global flags.
 func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 	set, err := goals.Open(e.globals.Choice, e.readSurroundings)
 	if err != nil {
@@ -75,8 +77,9 @@ func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 	return slices.Concat(given, []string{"--goal-id=" + meant}, e.words), true
 }
 
-// goalIDSuggestions lists the Goals of the place that a line names, or else of the one that LoopX would take: they
-// may stand behind --goal-id. Where they cannot be read there are none.
+// goalIDSuggestions returns a function that lists the possible values of --goal-id: the Goals of the registry
+// or runtime root that the arguments name, or else of LoopX's default. The list is empty if they cannot be
+// read.
 func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.Values {
 	return func(flag string) (ids []cmdline.Candidate) {
 		set, err := e.configuredFlags(program, nil)
@@ -100,7 +103,7 @@ func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.
 	}
 }
 
-// parseLocationFlags reads where a line says that its Goals are, although the line may not be whole.
+// parseLocationFlags extracts --registry and --runtime-root from a command line that may be incomplete.
 func parseLocationFlags(words []string) (c goals.Choice) {
 	for i, word := range words {
 		name, value, attached := strings.Cut(word, "=")

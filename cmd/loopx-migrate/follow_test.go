@@ -151,7 +151,7 @@ type steady struct {
 	text  string // of the selector that the store is from
 }
 
-// startWriting begins; the function that it returns ends it.
+// startWriting starts the writer, and returns a function that stops it.
 func (s *steady) startWriting(t *testing.T, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

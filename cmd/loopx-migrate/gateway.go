@@ -75,7 +75,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if c.Bool("print-unit") {
 		return e.gatewayUnit(c, g, served.Root)
 	}
-	e.progress.Mute() // a signal is the normal end
+	e.progress.Mute() // a signal is the normal way to stop the gateway, so print no warning
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
 	if err := serveGateway(ctx, c, gateway.Config{Stores: e.stores, Server: g.postgres, Root: served.Root, Users: users, Log: log}); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 		defer func() { _ = local.Close() }() // Serve has closed it, unless the port was unusable
 		where = append([]any{"socket", socket}, where...)
 		servers = append(servers, func() error { return gateway.Serve(ctx, local, config) })
-	case c.IsSet("listen") && !c.IsSet("socket"): // nobody asked for it
+	case c.IsSet("listen") && !c.IsSet("socket"): // the socket was not requested explicitly
 		config.Log.Warn("serving other hosts only", "reason", hold.AsRefusal(err).Sentence)
 	default:
 		return err
@@ -144,8 +144,8 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 	return errors.Join(failures...)
 }
 
-// storesForGoal opens the stores of a Goal. Commands that only read its current state also work on a
-// host where only a gateway has the database credential or the token.
+// storesForGoal returns the store drivers for a Goal. Commands that only read its current state fall back to
+// a gateway, so that they work on a host where only the gateway has the database credential or the token.
 func (e *env) storesForGoal(place authority.Place) side.Stores {
 	stores := gateway.Linked(e.stores, place)
 	if len(e.words) > 0 && slices.Contains([]string{"status", "goals", "project"}, e.words[0]) {

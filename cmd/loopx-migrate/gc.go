@@ -7,10 +7,10 @@ import (
 	"runtime/metrics"
 )
 
-// tuneGC sets what the user has not.
+// tuneGC configures the garbage collector, except where GOMEMLIMIT or GOGC is set.
 func tuneGC() {
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(1 << 30) // a state file of 100 MB needs that much, and twice as much without
+		debug.SetMemoryLimit(1 << 30) // a 100 MB state file needs this much, and twice as much without a limit
 	}
 	if os.Getenv("GOGC") == "" {
 		adjustGCPercent(struct{}{})
@@ -18,7 +18,8 @@ func tuneGC() {
 }
 
 // adjustGCPercent lets a small heap grow by a fixed amount between collections. Histories are streamed, so
-// little stays live, and the default would collect after every few megabytes. A large heap doubles as usual.
+// little memory stays live, and the default setting would collect after every few megabytes. A large heap
+// doubles as usual.
 func adjustGCPercent(struct{}) {
 	const headroom, smallestHeap = 24 << 20, 4 << 20
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

@@ -35,19 +35,19 @@ const (
 // globals are the values of the global flags.
 type globals struct {
 	goals.Choice
-	checkLoopX                         bool       // of status
+	checkLoopX                         bool       // status --check-loopx
 	set                                *goals.Set // the registry, if it has been read
 	open                               func() (*migrate.Goal, error)
 	installation                       *loopx.Installation
 	actor, loopx                       string
 	postgres, tenant, nokvConfig       string
 	output, color, progress, principal string
-	principalName                      string // the principal itself
+	principalName                      string // the user or role that --principal resolves to
 	logLevel                           slog.Level
 	timeout, lockTimeout               time.Duration
 }
 
-// Home is where the Goal lives. It opens the Goal.
+// Home opens the selected Goal and returns its location.
 func (g globals) Home() (goals.Home, error) {
 	goal, err := g.open()
 	if err != nil {
@@ -56,8 +56,8 @@ func (g globals) Home() (goals.Home, error) {
 	return goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}, nil
 }
 
-// readGlobals checks everything that can be checked without looking at a file. The
-// Goal id comes first: one that is not a path segment must not name any file.
+// readGlobals reads the global flags, and validates them as far as it can without reading a file. In
+// particular, a Goal id that is not a single path segment is refused before it is used in any path.
 func readGlobals(c *cli.Context) (globals, error) {
 	g := globals{
 		Choice: goals.Choice{RuntimeRoot: c.String("runtime-root"), GoalID: c.String("goal-id"), Registry: c.String("registry"), StateFile: c.String("state-file"), LoopX: c.String("loopx") != ""},
@@ -96,8 +96,8 @@ func readGlobals(c *cli.Context) (globals, error) {
 	return g, g.logLevel.UnmarshalText([]byte(c.String("log-level")))
 }
 
-// resolvePrincipal is the principal: the operating-system user, or the role that the database server
-// has authenticated this process as.
+// resolvePrincipal returns who runs the command: the operating-system user or, with --principal role, the
+// role that the database server authenticates.
 func (e *env) resolvePrincipal(ctx context.Context, g globals) (string, error) {
 	if g.principal != principalRole {
 		return manifest.Principal(), nil
@@ -106,13 +106,13 @@ func (e *env) resolvePrincipal(ctx context.Context, g globals) (string, error) {
 	return manifest.RolePrincipal(role), err
 }
 
-// standaloneFlow is a flow for stores that are named by URL, which no migration stands behind.
+// standaloneFlow returns an engine for commands on stores that are given by URL, outside any migration.
 func (e *env) standaloneFlow() *cutover.Flow {
 	return &cutover.Flow{Stores: e.stores, Clock: e.now, Watch: e.progressCallback()}
 }
 
-// testWriters are the writers whose try has to fail: LoopX itself where it was named,
-// else this program's model of one, in a process of its own.
+// testWriters returns the writers that a freeze must refuse: LoopX itself if --loopx names it, and otherwise
+// this program's simulation of a LoopX writer, in a child process.
 func (e *env) testWriters(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
 		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
@@ -128,11 +128,12 @@ func (e *env) testWriters(g globals, h goals.Home) cutover.Probes {
 	}
 }
 
-// loopxProbe is a test write by LoopX.
+// loopxProbe is a test writer that runs LoopX itself.
 type loopxProbe struct {
 	fence.CommandProbe
 	model fence.CommandProbe
 }
 
-// Model is its substitute in a move that makes LoopX wait.
+// Model returns the simulated writer. It replaces LoopX in a move during which LoopX would wait instead of
+// being refused.
 func (p loopxProbe) Model() fence.Prober { return p.model }

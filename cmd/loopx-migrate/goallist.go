@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// showGoals lists Goals, and explains below the list whatever needs attention, first what stops agents.
+// showGoals lists Goals, followed by their problems. Problems that stop agents come first.
 func showGoals(a *answer.Answer, found []goals.State) {
 	var stopping, other findings
 	for _, one := range found {
@@ -35,7 +35,7 @@ func showGoals(a *answer.Answer, found []goals.State) {
 	}
 }
 
-// summarizeGoalHealth is the verdict on a list.
+// summarizeGoalHealth says on how many of the Goals agents can work.
 func summarizeGoalHealth(found []goals.State) string {
 	count := map[string]int{}
 	for _, one := range found {
@@ -48,13 +48,13 @@ func summarizeGoalHealth(found []goals.State) string {
 	return verdict + "."
 }
 
-// findings are sentences about Goals, one for each reason code.
+// findings groups the problems of several Goals by reason code.
 type findings []finding
 
 type finding struct {
 	code, sentence string
 	goals          []string
-	varies         bool // the other Goals have other sentences
+	varies         bool // the sentence applies only to the first Goal
 }
 
 func (f *findings) add(goal, code, sentence string) {

@@ -49,7 +49,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 	return a, first.Health.Err()
 }
 
-// examineGoals examines some Goals of a set.
+// examineGoals returns the state of each Goal in ids, which belong to set.
 func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
 	return goals.Look(ctx, ids, func(id string) (*cutover.Flow, error) {
 		flow, err := e.flowOpener(g, set)(id)
@@ -60,7 +60,7 @@ func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids [
 	})
 }
 
-// flowOpener opens the Goals of a set by their ids.
+// flowOpener returns a function that opens the engine for a Goal of set, given its id.
 func (e *env) flowOpener(g globals, set *goals.Set) goals.Flows {
 	return func(id string) (*cutover.Flow, error) {
 		home, err := set.Home(id)

@@ -62,8 +62,8 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 	return e.runRequest(ctx, g, r)
 }
 
-// resolveGrantPrincipal reads whose grant is meant. To take one back it is enough that it stands:
-// the host may have forgotten that user.
+// resolveGrantPrincipal parses the argument of grant or revoke. revoke also accepts any principal that
+// currently holds a grant, because that user may no longer exist on the host.
 func resolveGrantPrincipal(command, text string, flow *cutover.Flow) (string, error) {
 	principal, err := manifest.ParsePrincipal(text)
 	if err == nil || command != cutover.CommandRevoke || hold.AsRefusal(err).Kind == hold.KindUsage {
@@ -94,7 +94,7 @@ func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, err
 	return a, showHosts(a, flow)
 }
 
-// showHosts adds the hosts that were invited to the service, and the end of their trail.
+// showHosts adds the hosts that were invited to the service, and the latest events of its audit trail.
 func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	const shownEvents = 10
 	members, err := gateway.Members(flow.Place)
@@ -136,7 +136,8 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	return nil
 }
 
-// summarizeAgents lists the agents of a host's invitation, and the newest of those that it has registered.
+// summarizeAgents lists the agents named in a host's invitation, and the newest agents that the host has
+// registered.
 func summarizeAgents(invited, registered []string) string {
 	const shown = 3
 	hidden := max(0, len(registered)-shown)
@@ -147,8 +148,9 @@ func summarizeAgents(invited, registered []string) string {
 	return text
 }
 
-// checkGrant asks for a grant on the Goal where the flags name one with its runtime root.
-// Where they name only stores by URL, the file system and the database server decide.
+// checkGrant requires a grant on the Goal if the flags name a Goal together with its registry or runtime
+// root. If they name only stores by URL, the permissions of the file system and the database server apply
+// instead.
 func (e *env) checkGrant(ctx context.Context, g globals, r cutover.Request) error {
 	if g.Choice = e.globals.Choice; g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
 		return nil

@@ -18,8 +18,8 @@ import (
 
 const hookRemedy = " Run `loopx-migrate hook --confirm`, or run all of LoopX under `loopx-migrate exec`."
 
-// hookState returns the state of the hook for a Goal that has just become shared, with a text for people.
-// Both are empty for a local Goal, and where there is no LoopX to install it into.
+// hookState returns the state of the hook for a Goal that has just become shared, and a description for
+// people. Both are empty for a local Goal, or if no LoopX is installed.
 func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
 	if selected := fence.ReadSelector(flow.Place).Selection; selected == nil || selected.Provider != authority.KindPostgreSQL {
 		return "", ""
@@ -34,7 +34,7 @@ func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
 	}
 	asking := *flow
 	asking.LoopX = flow.LoopX.With(loopx.DryRunEachGoal)
-	s, _ := asking.Status(ctx) // with an error, the answer is "unknown" and says why
+	s, _ := asking.Status(ctx) // after an error, the health is "unknown" and gives the reason
 	switch reach := s.Health.Shared.Reach; {
 	case s.Health.Answer != "yes":
 		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See `loopx-migrate status`."
@@ -44,8 +44,9 @@ func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
 	return plain.Installed, "The hook was not tried on this Goal; `loopx-migrate status` does that."
 }
 
-// offerHook asks whether to install the hook for a Goal that has just become shared, if ask is not
-// nil. It returns the resulting state. Only this question and the command hook install it, never a --yes.
+// offerHook asks whether to install the hook for a Goal that has just become shared, unless ask is nil. It
+// returns the hook's resulting state. The hook is installed only after a question or by the hook command,
+// never by another command's --yes.
 func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask *prompt) (state, text string) {
 	if state, text = hookState(ctx, flow); ask == nil || state == "" || state == plain.Installed {
 		return state, text
@@ -67,7 +68,7 @@ func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask 
 	return hookState(ctx, flow)
 }
 
-// terminalPrompt is nil without a terminal.
+// terminalPrompt returns a prompt on the terminal, or nil if there is no terminal.
 func (e *env) terminalPrompt() *prompt {
 	if e.terminal == nil {
 		return nil
@@ -75,11 +76,12 @@ func (e *env) terminalPrompt() *prompt {
 	return newPrompt(e.terminal, e.stderr)
 }
 
-// offerHookAfterMove adds the outcome of the offer to the result of a move that has ended in PostgreSQL.
+// offerHookAfterMove offers to install the hook after a move to PostgreSQL, and adds the hook's state to the
+// result.
 func (e *env) offerHookAfterMove(ctx context.Context, g globals, d *dialog, result *answer.Answer) {
 	flow, err := e.openFlow(g)
 	if err != nil {
-		return // the result names the command hook too
+		return // the result already mentions the hook command
 	}
 	if state, text := e.offerHook(ctx, g, flow, d.prompt); state != "" {
 		result.Fact("hook", state)
@@ -87,7 +89,7 @@ func (e *env) offerHookAfterMove(ctx context.Context, g globals, d *dialog, resu
 		if d.prompt == nil {
 			return
 		}
-		if s, _ := flow.Status(ctx); s.Health.Answer == "no" { // by a hook that was installed after the move
+		if s, _ := flow.Status(ctx); s.Health.Answer == "no" { // found through the hook that was just installed
 			result.Fact("health", s.Health)
 		}
 	}

@@ -21,7 +21,7 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	}
 	p, err := g.installation.Find(ctx)
 	switch {
-	case remove: // also when LoopX is gone
+	case remove: // works even if LoopX was uninstalled
 		return plain.User{Home: home}.PlanRemoval(p), "Remove the hook", ctx.Err()
 	case err != nil:
 		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err))
@@ -29,10 +29,10 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s; name the agents' LoopX with --loopx", p.Missing)
 	}
 	postgres := ""
-	if e.isGlobalFlagTyped("postgres") { // a URL from elsewhere may have a password
+	if e.isGlobalFlagTyped("postgres") { // a URL from the environment or a file may contain a password
 		postgres = pgurl.Effective(g.postgres)
 	}
-	// A package manager's link outlasts an upgrade, and the file behind it may not.
+	// Prefer a package manager's symbolic link: it survives an upgrade, and its target may not.
 	program := e.executablePath
 	if linked, err := exec.LookPath("loopx-migrate"); err == nil && filepath.IsAbs(linked) && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
 		program = linked

@@ -70,7 +70,7 @@ func (e *env) copyStandalone(ctx context.Context, g globals, r cutover.Request, 
 	flow := e.standaloneFlow()
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
-	if a.Status == answer.Preview && a.Next != nil { // as they were typed: no path that nobody gave
+	if a.Status == answer.Preview && a.Next != nil { // repeat --from as typed, so that no resolved path is printed
 		a.Name([]string{"--from", from})
 	} else if err == nil {
 		a.Next = []string{cutover.CommandCompare, "--left", from, "--right", to}
@@ -81,7 +81,8 @@ func (e *env) copyStandalone(ctx context.Context, g globals, r cutover.Request, 
 	return a, err
 }
 
-// refuseCopyToPostgres refuses a copy into a database server, with the lines that suit the Goal, where one is known.
+// refuseCopyToPostgres refuses a standalone copy into PostgreSQL. If a Goal is selected, the advice fits its
+// current state.
 func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to string) (*answer.Answer, error) {
 	flow, err := e.openFlow(g)
 	if err != nil {
@@ -93,13 +94,13 @@ func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to stri
 	}
 	journal := flow.Place.Journal()
 	if taken, err := side.Exists(flow.Place.StoreIdentity()); taken || err != nil {
-		journal = "" // a folder with an identity takes no other one
+		journal = "" // a folder that has a store identity cannot take a journal with another
 	}
 	return answer.NotIntoServer(from, to, status.Verdict, journal)
 }
 
-// resolveStoreURL is the store a URL names, for the Goal of the flags. A runtime root is only
-// needed where LoopX's own place is meant.
+// resolveStoreURL returns the selected Goal's store at a URL. A runtime root is needed only if the URL means
+// LoopX's default location, or if no Goal id was given.
 func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
@@ -120,7 +121,7 @@ func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 		}
 	}
 	ref, err := at.Ref(g.GoalID, place)
-	if ref.Server != "" || ref.Workbench != "" { // a file has none, whatever was given for the other store
+	if ref.Server != "" || ref.Workbench != "" { // only servers have tenants; --tenant may be meant for the other store
 		ref.Tenant = g.tenant
 	}
 	if ref.Kind == authority.KindNoKV {

@@ -25,9 +25,9 @@ func (e *env) inspectCommand() *cli.Command {
 	}
 }
 
-// inspect changes nothing. It exits with 0 if nothing stands against the line that it prints, 3
-// with the first hold or defect, and 6 when no store is the authority or
-// the fence of a migration is gone.
+// inspect verifies the Goal's stores and changes nothing. It exits with 0 if nothing blocks the next command
+// that it prints, with 3 for a hold or a defect, and with 6 if no store is the authority or a migration's
+// fence is missing.
 func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	there, err := side.Exists(flow.Place.Database())
 	local := startLocalProgramLookup(ctx, flow.LoopX, there && err == nil || e.outputMode == outputJSON) // JSON always has local_node
@@ -39,7 +39,7 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration. Nothing was changed."}
 	if refused == nil && seen.Verdict.Kind == authority.KindLegacy && seen.Legacy == nil {
 		a.Sentence = "The files before any store are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
-		seen.Next = nil // each line needs them
+		seen.Next = nil // every next command needs the location of the files
 	}
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))
 	a.Fact("writer_fence", map[string]any{"state": seen.Observation.WriterFence.State, "fence_id": seen.Observation.WriterFence.ID,
@@ -78,7 +78,8 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	return a, refused
 }
 
-// storeInspectionTables shows each store. Without --details, that is its contents and whatever is wrong with it.
+// storeInspectionTables returns a table for each store. Without --details, it shows only the contents and any
+// defects.
 func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Table) {
 	shown := func(t screen.Table, details ...string) screen.Table {
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return !e.details && slices.Contains(details, row.Cells[0]) })
@@ -97,8 +98,8 @@ func (e *env) storeInspectionTables(seen cutover.Inspection) (tables []screen.Ta
 	return tables
 }
 
-// checkNextStepPossible is the refusal that an inspection ends with, nil when nothing stands against the next
-// step: what makes the Goal unfit before a hold.
+// checkNextStepPossible returns the error with which inspect fails, or nil if nothing blocks the next step. A
+// defect of the Goal takes precedence over holds.
 func checkNextStepPossible(ctx context.Context, flow *cutover.Flow, seen *cutover.Inspection) error {
 	if err := view.Unfit(*seen); err != nil {
 		return err

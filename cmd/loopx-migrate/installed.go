@@ -10,15 +10,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// sharedCache is shared by the commands of --all and --confirm, so that they ask each program only once.
+// sharedCache is shared by the subcommands of --all and --confirm, so that LoopX and the server are examined
+// only once.
 type sharedCache struct {
 	loopx         *loopx.Installation
-	server        *serverSetup // of the move's target, if it has been examined
-	locationShown bool         // the user was told which Goal or registry is meant
+	server        *serverSetup // the target server; nil until it has been examined
+	locationShown bool         // the user has been told which Goal or registry is used
 }
 
-// startLocalProgramLookup asks for a project's LoopX, and its Node.js if that matters, while the caller does
-// something else. It returns what waits for the result.
+// startLocalProgramLookup looks up a project's LoopX in the background, and also its Node.js if node is set.
+// It returns a function that waits for the result.
 func startLocalProgramLookup(ctx context.Context, i *loopx.Installation, node bool) func() []programs.Program {
 	ask := sync.OnceValue(func() (found []programs.Program) {
 		if p, _ := i.Find(ctx); p.Release != "" { // the plan reports a --loopx that does not exist
@@ -33,7 +34,7 @@ func startLocalProgramLookup(ctx context.Context, i *loopx.Installation, node bo
 	return ask
 }
 
-// findLocalNode is the Node.js that LoopX takes, or nothing.
+// findLocalNode returns the Node.js that LoopX uses, or nil if there is none.
 func findLocalNode(ctx context.Context, i *loopx.Installation) []programs.Program {
 	node := i.Node(ctx)
 	if node.Version == "" {
@@ -46,8 +47,8 @@ func findLocalNode(ctx context.Context, i *loopx.Installation) []programs.Progra
 	return []programs.Program{p}
 }
 
-// showIncompatibleNode adds a Node.js that cannot open SQLite to a preview. The plan has a hold for it
-// only where a LoopX was found. --loopx none ignores both.
+// showIncompatibleNode adds a warning to a preview if the installed Node.js cannot open SQLite. The plan has
+// a hold for this only if a LoopX was found. --loopx none disables both the warning and the hold.
 func showIncompatibleNode(ctx context.Context, a *answer.Answer, i *loopx.Installation) {
 	if i.Program == loopx.None {
 		return

@@ -14,12 +14,12 @@ import (
 
 const (
 	maxPastedBytes = 1 << 20
-	// pastePause is the silence after which a paste is taken to be over.
+	// pastePause is how long the input must be idle before a paste counts as finished.
 	pastePause = 500 * time.Millisecond
 )
 
-// readInvitation reads standard input. An argument would show in ps and in the shell's history.
-// If the invitation is optional, empty input gives the zero value.
+// readInvitation reads an invitation from standard input, because an argument would be visible in ps and in
+// the shell's history. If the invitation is optional, empty input gives the zero value.
 func (e *env) readInvitation(ctx context.Context, optional bool) (gateway.Invitation, error) {
 	if e.terminal == nil {
 		return readPastedInvitation(ctx, os.Stdin, optional, nil)
@@ -44,8 +44,9 @@ func (e *env) readInvitation(ctx context.Context, optional bool) (gateway.Invita
 	return readPastedInvitation(ctx, chunkReader{pasting, typed}, optional, func() { say("\r\nThe invitation is not complete. Paste the rest, or press Ctrl-C: ") })
 }
 
-// readPastedInvitation reads until the text holds a whole invitation. incomplete is nil unless in is a
-// terminal. There it reads to the end of the paste, since the shell would run whatever is left.
+// readPastedInvitation reads until the text contains a complete invitation. incomplete is set only if in is a
+// terminal, and is called when a paste ends too early. From a terminal it reads to the end of the paste,
+// because the shell would execute any input that is left.
 func readPastedInvitation(ctx context.Context, in io.Reader, optional bool, incomplete func()) (gateway.Invitation, error) {
 	const ctrlC, ctrlD = 3, 4
 	reading, stop := context.WithCancel(ctx)
@@ -80,7 +81,8 @@ func readPastedInvitation(ctx context.Context, in io.Reader, optional bool, inco
 	}
 }
 
-// readChunks closes its channel at the end of the input.
+// readChunks reads in the background and sends each chunk on the returned channel, which it closes at the end
+// of the input.
 func readChunks(ctx context.Context, in io.Reader) <-chan []byte {
 	chunks := make(chan []byte)
 	go func() {
@@ -101,7 +103,8 @@ func readChunks(ctx context.Context, in io.Reader) <-chan []byte {
 	return chunks
 }
 
-// chunkReader reads a terminal's chunks until ctx ends. Each fits the buffer of a paste, and a line that of a prompt.
+// chunkReader reads the chunks from readChunks until ctx ends. Read assumes that a chunk fits into p, which
+// holds for a paste and for a line typed at a prompt.
 type chunkReader struct {
 	ctx    context.Context
 	chunks <-chan []byte
@@ -118,8 +121,9 @@ func (r chunkReader) Read(p []byte) (int, error) {
 	return 0, io.EOF
 }
 
-// rejectInvitationArgument cuts the arguments off at an invitation, which a shell may have split into
-// several, so that no message repeats it.
+// rejectInvitationArgument returns an error if the arguments contain an invitation. It also drops all
+// arguments from there on, since a shell may have split the invitation, so that no message repeats the
+// secret.
 func rejectInvitationArgument(args []string) ([]string, error) {
 	for i, arg := range args {
 		if gateway.MentionsInvitation(arg) {

@@ -71,13 +71,14 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	return ladderAnswer(all, with, private, c.Bool("allow-unverified"), c.Bool("allow-pending"))
 }
 
-// newLadder is a ladder for this program.
+// newLadder sets up the self-test, which the ladder command runs against this program.
 func (e *env) newLadder(loopx string) (*ladder.Ladder, error) {
 	return ladder.New(ladder.Ladder{Program: e.runInProcess, Path: e.executablePath, Environment: childEnvironment(), LoopX: loopx,
 		Stores: e.stores, Operation: e.newOperationID, Fill: strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable")})
 }
 
-// runInProcess runs a command line as a process would that has these variables of this program, and no others.
+// runInProcess runs a command in this process, as if its only environment variables were those in
+// environment. Configuration files are ignored unless environment says otherwise.
 func (e *env) runInProcess(ctx context.Context, environment, args []string, stdout, stderr io.Writer) int {
 	own := newEnv("loopx-migrate", stdout, stderr)
 	own.program, own.executablePath, own.now, own.random = e.program, e.executablePath, e.now, e.random
@@ -95,7 +96,8 @@ func (e *env) runInProcess(ctx context.Context, environment, args []string, stdo
 	return own.run(ctx, args)
 }
 
-// ladderAnswer is the answer. What would be printed is searched like evidence: no flag relaxes that.
+// ladderAnswer builds the answer from the self-test's results. Like evidence, they are first scanned for
+// private data, and no flag disables that.
 func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private evidence.Private, allowUnverified, allowPending bool) (*answer.Answer, error) {
 	text, err := json.Marshal([]any{all, with})
 	if err != nil {

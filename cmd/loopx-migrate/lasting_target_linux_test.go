@@ -137,7 +137,7 @@ func serverCrossings() (found []crashScenario) {
 	return found
 }
 
-// eachTurningEffect runs try at each effect of a crossing that changes a store, the selector or the manifest. A short
+// eachTurningEffect runs try at each effect of a scenario that changes a store, the selector or the manifest. A short
 // run takes every stride-th of all the cases that share the counter.
 func eachTurningEffect(t *testing.T, c crashScenario, faults []string, counter *int, stride int, try func(m *faultedMove, fault string, effect int)) {
 	t.Run(c.name, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestLastingFaultsOfAServerThatIsGone(t *testing.T) {
 }
 
 // keepOnlyWhatSurvived shortens the list of acknowledged commits to those of the authority. Only the commits that
-// the crossing made in the lost store may be missing, and only if a loss was accepted.
+// the scenario made in the lost store may be missing, and only if a loss was accepted.
 func (m *faultedMove) keepOnlyWhatSurvived(typed []string) {
 	m.t.Helper()
 	if kind := m.world.writable(); strings.Contains(strings.Join(typed, " "), "--accept") && m.crashScenario.run[0] == "rollback" {

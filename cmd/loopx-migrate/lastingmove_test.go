@@ -24,7 +24,7 @@ var wholeMoves = []crashScenario{
 	{name: "cutover-server-sqlite", server: true, setup: [][]string{toServer("cutover", "--max-stall", "1m")}, run: toSQLite, ends: "sqlite", undo: "postgresql"},
 }
 
-// sampledMoves are the crossings of a short run.
+// sampledMoves are the scenarios of a short run.
 var sampledMoves = []string{"cutover", "rollback", "files-cutover", "files-cutover-journal", "files-rollback", "cutover-server", "freeze", "promote", "abort"}
 
 // From each effect of a move on, a fault lasts through the undo and the printed commands. The Goal must take
@@ -207,7 +207,7 @@ func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
 	}
 }
 
-// traceOf lists the effects of a crossing without a fault.
+// traceOf lists the effects of a scenario without a fault.
 func traceOf(t *testing.T, c crashScenario, from *site) []string {
 	t.Helper()
 	m := newFaultedMove(t, c, from)
@@ -228,7 +228,7 @@ func prepareSmallScenario(t *testing.T, c crashScenario) *site {
 	return c.prepare(s)
 }
 
-// faultedMove is one crossing on its own copy of a Goal.
+// faultedMove is one scenario on its own copy of a Goal.
 type faultedMove struct {
 	*site
 	crashScenario
@@ -291,7 +291,7 @@ func (m *faultedMove) finish() {
 	m.repeatMove()
 }
 
-// wholeMove returns the one command that does what the user of a crossing came for, and the store that it ends in.
+// wholeMove returns the one command that does what the user of a scenario came for, and the store that it ends in.
 func (c crashScenario) wholeMove() (command []string, ends string) {
 	if c.run[0] == "cutover" || c.run[0] == "rollback" {
 		return c.run, c.ends

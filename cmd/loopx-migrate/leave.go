@@ -36,8 +36,8 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	return a, err
 }
 
-// findGoalToLeave also finds a Goal that no registry lists any more, because the same command has
-// removed it. What the flags select now may then be another Goal, or none.
+// findGoalToLeave opens the Goal that leave applies to. It also finds a Goal that an earlier run of the same
+// command has removed from the registry, since the flags may now select another Goal, or none.
 func (e *env) findGoalToLeave(g globals, r cutover.Request) (*cutover.Flow, error) {
 	at := func(place authority.Place) *cutover.Flow {
 		return e.configureGoal(g, migrate.At(goals.Home{Place: place}, g.options())).Flow

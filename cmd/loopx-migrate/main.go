@@ -1,6 +1,6 @@
-// Loopx-migrate moves a LoopX Goal's authority from one store to another, by steps
-// that are previewed, executed and proved one by one. What it does is in package
-// cutover; this package parses the command line, opens stores and prints answers.
+// Command loopx-migrate moves a LoopX Goal from one store to another, in steps that are previewed, executed
+// and verified. Package cutover does the work; this package parses the command line, opens the stores and
+// prints the results.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 // main is the only place that exits, so that every deferred unlock runs.
 func main() { os.Exit(runProgram()) }
 
-// runProgram runs the command line of this process.
+// runProgram runs the command in os.Args and returns the exit status.
 func runProgram() int {
 	if trial.Serve(os.Args[1:], os.Stdout) {
 		return 0

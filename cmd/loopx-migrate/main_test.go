@@ -379,7 +379,7 @@ func normal() int {
 	return 0
 }
 
-// processResult is what one run of the program answered.
+// processResult is the output and exit status of one run of the program.
 type processResult struct {
 	stdout, stderr string
 	exit           int

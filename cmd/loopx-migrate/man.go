@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 )
 
-// manCommand is for those who pack the program; people get the page with their installation.
+// manCommand prints the manual page. It is hidden, because only packagers need it.
 func (e *env) manCommand() *cli.Command {
 	return &cli.Command{Name: "man", Usage: "print the manual page", Hidden: true, Action: e.newAction(e.man)}
 }

@@ -30,7 +30,7 @@ func (e *env) manifestCommand() *cli.Command {
 	}
 }
 
-// loadManifest loads the manifest of the Goal; one is needed.
+// loadManifest loads the Goal's manifest, and returns an error if there is none.
 func loadManifest(flow *cutover.Flow) (*manifest.Manifest, error) {
 	snap, err := flow.Folder.Load()
 	if err != nil {
@@ -54,7 +54,8 @@ func (e *env) manifestShow(_ context.Context, flow *cutover.Flow) (*answer.Answe
 	return a, nil
 }
 
-// manifestVerify exits with 3 when a side no longer holds what was bound.
+// manifestVerify verifies the manifest against its stores. It exits with 3 if a store no longer has the
+// history that the manifest records.
 func (e *env) manifestVerify(ctx context.Context, flow *cutover.Flow) (*answer.Answer, error) {
 	proof, err := flow.Goal().ProveRecord(ctx)
 	if err != nil {

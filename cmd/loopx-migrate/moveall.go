@@ -30,7 +30,8 @@ const (
 	goalFailed  = "failed"
 )
 
-// What the screen calls a blocked Goal that only needs an answer, or time. JSON says "blocked".
+// Statuses that text output shows for a blocked Goal that only needs a confirmation, or must wait for leases.
+// JSON output reports both as "blocked".
 const (
 	goalUnconfirmed = "unconfirmed"
 	goalWaiting     = "waiting for leases"
@@ -153,10 +154,10 @@ func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
 	return b, cmp.Or(err, (&cutover.Flow{Actor: g.actor}).Validate(b.request))
 }
 
-// dateLayout is how the table shows a migration's date, in local time. --since reads it too.
+// dateLayout is the format of a migration's date in the table, in local time. --since accepts it too.
 const dateLayout = "2006-01-02 15:04"
 
-// parseSince reads a date, a date and a time, or an age.
+// parseSince parses the value of --since: a date, a date and a time, or an age.
 func parseSince(text string, now time.Time) (time.Time, error) {
 	if age, err := time.ParseDuration(text); err == nil && age > 0 {
 		return now.Add(-age), nil
@@ -172,8 +173,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, usage("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
 }
 
-// needsPreview reports whether there is something to preview for a Goal. An interrupted move of the
-// requested kind is resumed.
+// needsPreview reports whether a Goal needs a preview, and otherwise marks its row as skipped. If the same
+// move was interrupted earlier, it changes the row's command to resume.
 func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	flow, err := b.openFlow(row)
 	if err != nil {
@@ -212,8 +213,8 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	return false
 }
 
-// previewRow plans a Goal's move. A typed flag is passed on only to a Goal whose holds call for it:
-// --handoff-mode must not change a Goal that has chosen its mode.
+// previewRow previews one Goal's command. A typed flag is passed on only if the Goal's holds require it:
+// --handoff-mode must not change a Goal that has already chosen its mode.
 func (b *batch) previewRow(ctx context.Context, row *goalRow) {
 	preview := row.command.run(ctx)
 	for row.command.addFlags(b.typedFlagsForHolds(holdsOf(preview))...) {
@@ -224,7 +225,7 @@ func (b *batch) previewRow(ctx context.Context, row *goalRow) {
 	}
 }
 
-// typedFlagsForHolds are the typed flags that clear some of these holds.
+// typedFlagsForHolds returns those of the typed flags that resolve any of the holds.
 func (b *batch) typedFlagsForHolds(holds []hold.Hold) (flags []string) {
 	for _, h := range holds {
 		accepts := func(a manifest.Accepted) bool { return a.Hold == h.Code && (a.Record == "" || a.Record == h.Record) }
@@ -246,9 +247,9 @@ func (b *batch) rowsShownAs(status string) []*goalRow {
 	return slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.shownStatus() != status })
 }
 
-// updatePlanWithJournalIdentity puts the identity that the journals have by now into a confirmed plan. All journals
-// of a runtime root share one, which the first move creates. The execution checks the rest of the plan,
-// and reports whatever fails here.
+// updatePlanWithJournalIdentity inserts the journals' current store identity into a confirmed plan, and
+// updates its digest. All journals of a runtime root share one identity, which the batch's first move
+// creates. Errors are ignored here, because the execution checks the whole plan and reports them.
 func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	plan, confirmed := planOf(r.answer), slices.Index(r.answer.Next, "--plan-digest")+1
 	home, err := r.command.set.Home(r.Goal)
@@ -265,7 +266,7 @@ func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	}
 }
 
-// addStatusCounts says how many Goals have each status.
+// addStatusCounts adds to the answer how many Goals have each status.
 func (b *batch) addStatusCounts(a *answer.Answer) {
 	counts, parts := map[string]int{}, []string{}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
@@ -292,7 +293,8 @@ func (b *batch) summarize(a *answer.Answer) error {
 	return b.blockedGoalsError(a)
 }
 
-// blockedGoalsError is the error for the Goals that did not move, or nil.
+// blockedGoalsError returns the error for the Goals that are blocked, or nil if there are none. It also sets
+// the next command.
 func (b *batch) blockedGoalsError(a *answer.Answer) error {
 	if blocked := b.rowsShownAs(goalBlocked); len(blocked) > 0 {
 		first := blocked[0]
@@ -319,9 +321,10 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s %s", need, screen.Count(len(rest), "Goal"))
 }
 
-// commandResolvingHolds is the typed command with the flags that answer the holds of some Goals. --confirm asks instead.
+// commandResolvingHolds returns the typed command plus the flags that resolve the holds of rows. With
+// --confirm it adds none, because that command asks instead.
 func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
-	command := subcommand{words: withoutFlags(b.words, "yes")} // a program that follows it only previews
+	command := subcommand{words: withoutFlags(b.words, "yes")} // a script that runs the advised command must only get a preview
 	for _, row := range rows {
 		for _, h := range holdsOf(row.answer) {
 			switch {
@@ -345,7 +348,8 @@ func (b *batch) commandResolvingHolds(rows []*goalRow) (way answer.Way) {
 	return way
 }
 
-// stoppedBatchError words the error of the Goal at which the batch stopped.
+// stoppedBatchError returns the error of the Goal at which the batch stopped, and adds its effect and the
+// next command to the answer.
 func (b *batch) stoppedBatchError(a *answer.Answer) error {
 	row, refusal := b.stoppedAt, *b.stoppedAt.answer.Refusal
 	a.Goal, a.Next = row.Goal, row.commandForGoal("status")

@@ -15,7 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 )
 
-// prepareServerForAll asks once for the tenant and for pg install. It returns the answer of an installation that failed.
+// prepareServerForAll asks for the tenant and offers pg install, once for all Goals. If the installation
+// fails, it returns that command's answer.
 func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer, err error) {
 	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.answer != nil && needsSetup(r.answer.Refusal) })
 	if i < 0 || b.prompt == nil || b.server == "" {
@@ -34,7 +35,8 @@ func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer,
 	return nil, b.previewAll(ctx)
 }
 
-// showOverviewAndAsk shows the table and asks its questions. Rows that the answers change are shown again.
+// showOverviewAndAsk shows the overview and asks about the holds. It then shows the rows that the replies
+// have changed.
 func (b *batch) showOverviewAndAsk(ctx context.Context) error {
 	b.printNewRows(b.overviewTables()...)
 	err := b.askHolds(ctx)
@@ -44,7 +46,8 @@ func (b *batch) showOverviewAndAsk(ctx context.Context) error {
 	return err
 }
 
-// askHolds asks once for the handoff mode and for each kind of hold. A no leaves the Goals that have the hold where they are.
+// askHolds asks once for the handoff mode and once for each kind of hold. If the operator declines a hold,
+// the Goals that have it stay blocked.
 func (b *batch) askHolds(ctx context.Context) error {
 	if b.prompt == nil {
 		return nil
@@ -87,7 +90,8 @@ func (b *batch) askMode(ctx context.Context) error {
 	return nil
 }
 
-// nextQuestion returns a kind of hold that was not asked about, and the Goals that an answer helps.
+// nextQuestion returns the next kind of hold that has not been asked about, and the Goals that accepting it
+// would help.
 func (b *batch) nextQuestion(asked map[string]bool) (group hold.Group, rows []*goalRow) {
 	for _, row := range b.rowsWithStatus(goalBlocked) {
 		holds := holdsOf(row.answer)
@@ -107,7 +111,7 @@ func (r *goalRow) holdsWithCode(code string) hold.Group {
 	return hold.Group{Code: code, Holds: slices.DeleteFunc(holdsOf(r.answer), func(h hold.Hold) bool { return h.Code != code })}
 }
 
-// rowsWaitingForLeases are the Goals that only running leases block. They move after the others.
+// rowsWaitingForLeases returns the Goals that only active leases block. They are moved after the others.
 func (b *batch) rowsWaitingForLeases() []*goalRow {
 	return slices.DeleteFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return b.leasesToWaitFor(r.answer) == nil })
 }
@@ -116,7 +120,7 @@ func (b *batch) movableRows() []*goalRow {
 	return slices.Concat(b.rowsWithStatus(goalReady), b.rowsWaitingForLeases())
 }
 
-// confirmBatch asks the last question for the Goals that will move.
+// confirmBatch asks for the final confirmation of the Goals that will move.
 func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -146,7 +150,7 @@ func joinGoalIDs(rows []*goalRow) string {
 	return strings.Join(ids, ", ")
 }
 
-// goalsTable has one row for each Goal.
+// goalsTable lists each Goal with its store and what the batch will do with it.
 func (b *batch) goalsTable() screen.Table {
 	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
 	back := b.request.Command == cutover.CommandRollback
@@ -190,12 +194,13 @@ func (b *batch) describePlan(r *goalRow) string {
 	return text
 }
 
-// overviewTables is the preview of the batch.
+// overviewTables returns the preview of the whole batch.
 func (b *batch) overviewTables() []screen.Table {
 	return []screen.Table{b.goalsTable(), b.holdsTable(), b.notesTable(slices.Concat(b.rowsWithStatus(goalReady), b.rowsShownAs(goalWaiting), b.rowsShownAs(goalUnconfirmed)))}
 }
 
-// holdsTable says why Goals are not ready, once for each kind of hold. It leaves out what a question will say.
+// holdsTable says why Goals are not ready, with one row for each kind of hold. It omits holds that a question
+// will explain.
 func (b *batch) holdsTable() screen.Table {
 	var found findings
 	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
@@ -206,7 +211,7 @@ func (b *batch) holdsTable() screen.Table {
 		for _, group := range hold.ByKind(holds) {
 			switch {
 			case b.prompt != nil && (canResolveInteractively(holds) || canResolveInteractively(group.Holds)):
-			case group.Code == hold.LeaseActive: // its detail needs the Todo
+			case group.Code == hold.LeaseActive: // the hold's own text makes no sense without the Todo's id
 				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 			default:
 				found.add(row.Goal, group.Code, wording.Hold(group))
@@ -220,7 +225,8 @@ func (b *batch) holdsTable() screen.Table {
 	return t
 }
 
-// notesTable are the notes of single previews or results, each once. One that not all Goals share names its Goals.
+// notesTable merges the notes of the Goals' previews or results. A note that applies to only some Goals names
+// them.
 func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 	var order []cutover.Note
 	concerned := map[cutover.Note][]*goalRow{}

@@ -16,20 +16,21 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// runningMove is a Goal's command, which runs in a goroutine of its own.
+// runningMove is one Goal's move, which runs in its own goroutine.
 type runningMove struct {
 	row      *goalRow
 	label    string
-	checking chan struct{} // the move is over, and only a routine check with LoopX remains
+	checking chan struct{} // closed when the move is over and only a routine LoopX check remains
 	done     chan struct{}
-	answer   *answer.Answer // once done is closed
+	answer   *answer.Answer // valid once done is closed
 }
 
-// executeMoves moves the Goals in order, one at a time, and begins none after a failure. An interrupted
+// executeMoves moves the Goals in order, one at a time, and starts no move after a failure. An interrupted
 // move comes first, because its Goal may be frozen.
 //
-// A check with LoopX takes longer than a small move. Once an installation has passed one, the next
-// moves therefore begin beside its checks. The window bounds how many can follow a Goal whose check will fail.
+// A check with LoopX takes longer than a small move. So once a LoopX installation has passed one check,
+// further moves start while its checks are still running. window limits how many Goals can be moved after one
+// whose check will fail.
 func (b *batch) executeMoves(ctx context.Context, ready []*goalRow) {
 	rank := map[string]int{cutover.CommandResume: -1}
 	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.answer.Command] - rank[y.answer.Command] })
@@ -80,7 +81,7 @@ func (m *runningMove) failed() bool {
 	}
 }
 
-// finishOldestMove waits for the oldest command, reports it, and returns the others.
+// finishOldestMove waits for the oldest running move, reports its result, and returns the remaining moves.
 func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*runningMove {
 	m := open[0]
 	<-m.done
@@ -89,19 +90,19 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 	switch {
 	case a.Refusal == nil, stopped && a.Facts["result"] != nil: // only its check was stopped
 		row.recordResult(goalMoved, a)
-	case stopped && a.Effect != "" && healthOf(a).Live && b.newStoreIsLive(ctx, row): // the same command verifies it
+	case stopped && a.Effect != "" && healthOf(a).Live && b.newStoreIsLive(ctx, row): // repeating the command verifies the move
 		row.recordResult(goalMoved, a)
 	case stopped && a.Effect == "":
 		row.recordResult(goalReady, a)
 	default:
 		row.recordResult(goalFailed, a)
 	}
-	row.command.parent.progress.Done() // a later command may be drawing
+	row.command.parent.progress.Done() // a later move may be displaying its progress
 	if a.Refusal == nil {
 		b.printLine(m.label + " " + a.Sentence + " " + view.Sentence(healthOf(a).Summary))
 		return open[1:]
 	}
-	// The command ends with one error. Any other gets a line.
+	// The batch returns only the most urgent error. Any other is printed here.
 	if b.stoppedAt == nil || row.failureUrgency() > b.stoppedAt.failureUrgency() {
 		row, b.stoppedAt = b.stoppedAt, row
 	}
@@ -111,7 +112,7 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 	return open[1:]
 }
 
-// newStoreIsLive reports whether the store that a Goal's plan leads to is the authority and takes writes.
+// newStoreIsLive reports whether the store that a Goal's plan moves it to is the authority and takes writes.
 func (b *batch) newStoreIsLive(ctx context.Context, row *goalRow) bool {
 	flow, err := b.openFlow(row)
 	if err != nil {
@@ -122,7 +123,7 @@ func (b *batch) newStoreIsLive(ctx context.Context, row *goalRow) bool {
 	return err == nil && s.Position.Live() && s.Verdict.Kind == to
 }
 
-// failureUrgency ranks Goals that ended with an error: first one that may be frozen, last one that was not touched.
+// failureUrgency ranks a Goal whose move failed: highest if it may be frozen, lowest if it was not changed.
 func (r *goalRow) failureUrgency() int {
 	switch {
 	case r.Status == goalReady:

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// openGoal returns the Goal that the flags mean. It is looked up on first use, since some commands need none.
+// openGoal returns the Goal that the flags select. The Goal is looked up on first use, since some commands
+// need none.
 func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 	if e.goal != nil {
 		return e.goal, nil
@@ -44,7 +45,7 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 	return e.goal, nil
 }
 
-// openGoalSet is open for a command on all Goals of a registry.
+// openGoalSet returns all Goals of the registry or runtime root that the flags select.
 func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 	set, err := goals.Open(g.Choice, e.readSurroundings)
 	if project := e.defaultToEnclosingProject(g.Choice); err != nil && project != g.Choice {
@@ -60,7 +61,8 @@ func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 	return set, nil
 }
 
-// translateMissingGoalError keeps the command line's released reason codes for a Goal that is nowhere to be found.
+// translateMissingGoalError converts the API's error for a Goal that cannot be located to the reason code
+// that the command line has always reported for it.
 func translateMissingGoalError(c goals.Choice, err error) error {
 	if hold.AsRefusal(err).Reason == goals.RootOpen && c.Registry == "" && (c.GoalID == "" || c.LoopX) {
 		_, err = c.Home()
@@ -68,7 +70,8 @@ func translateMissingGoalError(c goals.Choice, err error) error {
 	return err
 }
 
-// printGoalLocation tells where the Goal was found, unless the flags or the working directory make that obvious.
+// printGoalLocation says where the Goal was found, unless the flags or the working directory make that
+// obvious.
 func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
 	around, err := e.readSurroundings()
 	if err != nil || g.output == outputJSON || e.cache.locationShown || g.GoalID != "" || g.Registry != "" || g.RuntimeRoot != "" {
@@ -84,10 +87,10 @@ func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
 		said = "Using the Goal " + found.GoalID + " of " + place + "."
 	}
 	e.cache.locationShown = true
-	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, screen.Clean(said))) // the command goes on whoever listens
+	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, screen.Clean(said))) // a closed stderr must not stop the command
 }
 
-// openFlow is the engine of the Goal that the flags mean.
+// openFlow returns the engine for the Goal that the flags select.
 func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
@@ -96,7 +99,8 @@ func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 	return goal.Flow, nil
 }
 
-// disposableFlow is the engine of a disposable copy, on which no agent works.
+// disposableFlow returns the engine for a disposable copy of a Goal. No agent works on it, so LoopX does not
+// check it.
 func (e *env) disposableFlow(g globals, h goals.Home) *cutover.Flow {
 	flow := e.configureGoal(g, migrate.At(h, g.options())).Flow
 	flow.LoopX = nil
@@ -107,19 +111,21 @@ func (g globals) options() migrate.Options {
 	return migrate.Options{Postgres: g.postgres, Tenant: g.tenant, Actor: g.actor, LockTimeout: g.lockTimeout}
 }
 
-// optionsWithLocation are the options with what the flags and the environment say of the Goal's place.
+// optionsWithLocation returns the API options, including the Goal's location as the flags and the environment
+// give it.
 func (e *env) optionsWithLocation(g globals) migrate.Options {
 	o := g.options()
 	o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile = g.GoalID, g.Registry, g.RuntimeRoot, g.StateFile
-	if around, err := e.readSurroundings(); err == nil { // else the API reports it, if a default is needed
+	if around, err := e.readSurroundings(); err == nil { // otherwise the API reports the error, if it needs a default
 		o.Surroundings = &around
 	}
 	return o
 }
 
-// configureGoal gives a Goal what the commands of this process share, and its progress display.
+// configureGoal connects a Goal's engine to this process's store drivers, test writers, clock, LoopX and
+// progress display.
 func (e *env) configureGoal(g globals, goal *migrate.Goal) *migrate.Goal {
-	e.progress.Mode(g.progress) // on a copy of a demo there is none
+	e.progress.Mode(g.progress) // "none" for the demo's disposable Goal
 	flow := goal.Flow
 	h := goals.Home{Place: flow.Place, Registration: flow.Registration}
 	g.GoalID = h.Place.GoalID()

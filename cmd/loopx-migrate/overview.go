@@ -12,9 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// overview is the program without a command: status --all for the enclosing project, or else the machine.
+// overview runs if no command is given. It is status --all for the enclosing project, or else for the whole
+// machine.
 func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
-	if g.output == outputJSON { // in a program, a missing command is a mistake
+	if g.output == outputJSON { // in a script, a missing command is a mistake
 		return nil, usage("command_required", "no command was given; see loopx-migrate --help")
 	}
 	g.GoalID, g.StateFile = "", ""

@@ -49,17 +49,17 @@ func (e *env) pgCommand() *cli.Command {
 
 func sqlFlag() cli.Flag { return &cli.BoolFlag{Name: "details", Usage: "show the SQL"} }
 
-// bindings are the values of a flag that stands once for each.
+// bindings collects the values of the repeatable flags --bind and --unbind.
 type bindings []pgstore.Binding
 
-// Set takes one more. One without a tenant is refused with the plan.
+// Set adds a binding. A binding without a tenant is refused later, when the plan is made.
 func (b *bindings) Set(text string) error {
 	role, tenant, _ := strings.Cut(text, "=")
 	*b = append(*b, pgstore.Binding{Role: role, Tenant: tenant})
 	return nil
 }
 
-// String is the default that the help shows: none.
+// String returns "", so that the help shows no default.
 func (b *bindings) String() string { return "" }
 
 func bindingsOf(c *cli.Context, name string) []pgstore.Binding {
@@ -70,7 +70,7 @@ func bindingsOf(c *cli.Context, name string) []pgstore.Binding {
 	return *given
 }
 
-// pgServer is the server of the flags.
+// pgServer returns the server that --postgres names, or a usage error.
 func pgServer(g globals) (pgstore.Server, error) {
 	if g.postgres == "" {
 		return pgstore.Server{}, usage("server_required", "which server? give --postgres postgres://HOST/DATABASE, without a password")
@@ -104,7 +104,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	}, describeInstallation(options)...)
 }
 
-// describeInstallation describes an installation, as labels and texts.
+// describeInstallation summarizes what pg install will do, as alternating labels and texts.
 func describeInstallation(o pgstore.InstallOptions) []string {
 	list := func(all []pgstore.Binding) string {
 		var texts []string
@@ -124,7 +124,8 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 	return about
 }
 
-// previewOrExecuteSQL previews SQL, described by labels and texts, or runs it when it is the SQL that was previewed.
+// previewOrExecuteSQL previews an SQL plan or, with --execute and the preview's digest, calls run. again is
+// the command that the preview prints, and about summarizes the plan as alternating labels and texts.
 func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again []string, run func() error, about ...string) (*answer.Answer, error) {
 	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+urlWithoutRole(e.globals.postgres))).String()
 	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
@@ -153,7 +154,8 @@ func (e *env) previewOrExecuteSQL(r cutover.Request, plan pgstore.Plan, again []
 	return a, nil
 }
 
-// urlWithoutRole is the URL of a server without the role: a preview may be executed by somebody else, and not elsewhere.
+// urlWithoutRole removes the role from a server's URL. The plan digest covers the result, so another role may
+// execute a preview, but not on another database.
 func urlWithoutRole(server string) string {
 	at, err := pgurl.Parse(server)
 	if err != nil {

@@ -19,8 +19,9 @@ func (e *env) probeWriterCommand() *cli.Command {
 	}
 }
 
-// testWriteLocation reads no registry when the Goal is named in full, as a move names it. The probe runs behind
-// the fence, and must not fail on a file that the preview had no reason to read.
+// testWriteLocation returns the Goal's location for the test writer. It reads no registry if the runtime root
+// and the Goal id are both given, as they are during a move. The test writer runs while the Goal is frozen,
+// and must not fail on a file that the preview had no reason to read.
 func testWriteLocation(g globals) (authority.Place, error) {
 	if filepath.IsAbs(g.RuntimeRoot) && g.GoalID != "" {
 		return authority.NewPlace(g.RuntimeRoot, g.GoalID)

@@ -12,16 +12,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// commandsWithStepProgress are the commands that begin with a Goal that is live or frozen, and leave it so.
+// commandsWithStepProgress lists the commands whose progress line also says whether the Goal is live or
+// frozen.
 var commandsWithStepProgress = []string{cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote, cutover.CommandCutover, cutover.CommandRollback}
 
-// progressCallback shows the signs of life of work that is on no Goal, or on a copy.
+// progressCallback returns a callback that displays the progress of work on a standalone store or a
+// disposable copy.
 func (e *env) progressCallback() func(side.Progress) {
 	var p view.Progress
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }
 
-// goalProgressCallback shows those of this command on the Goal that lives at a place.
+// goalProgressCallback returns a callback that displays this command's progress on the Goal at place.
 func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 	p := view.Progress{Rows: e.knownCommitCount(place)}
 	if slices.Contains(e.words, "--execute") && slices.Contains(commandsWithStepProgress, e.words[0]) {
@@ -30,17 +32,18 @@ func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
 	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
 }
 
-// knownCommitCount is how many rows the Goal has at least, as the line or the record says, and 0 where neither does.
+// knownCommitCount returns a lower bound for the number of the Goal's commits, from --through or the
+// manifest. It returns 0 if neither gives one.
 func (e *env) knownCommitCount(place authority.Place) uint64 {
 	for _, word := range e.words {
 		if text, is := strings.CutPrefix(word, "--through="); is {
-			through, _ := authority.ParseCursor(text) // the command refuses it
+			through, _ := authority.ParseCursor(text) // the command itself reports an invalid cursor
 			return uint64(through)
 		}
 	}
 	snap, err := manifest.Open(place).Load()
 	if err != nil || snap.Manifest == nil {
-		return 0 // the command says what is wrong
+		return 0 // the command itself reports the error
 	}
 	return uint64(max(snap.Manifest.Source.Cursor, snap.Manifest.Target.Cursor))
 }

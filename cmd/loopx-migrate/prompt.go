@@ -17,7 +17,8 @@ type prompt struct {
 	out io.Writer
 }
 
-// newPrompt returns a prompt. It must not be used again after a context has ended a question.
+// newPrompt returns a prompt. It must not be used again after the context of one of its questions was
+// cancelled.
 func newPrompt(in io.Reader, out io.Writer) *prompt { return &prompt{bufio.NewReader(in), out} }
 
 // confirm asks a question whose default answer is no.
@@ -34,8 +35,8 @@ func (p *prompt) confirm(ctx context.Context, question string) (bool, error) {
 	}
 }
 
-// choose asks for one of the choices, by name or by its number from 1. Enter chooses suggested,
-// and the end of the input nothing.
+// choose asks for one of the choices, by name or by its number, counted from 1. Enter selects suggested. At
+// the end of the input it returns "".
 func (p *prompt) choose(ctx context.Context, question, suggested string, choices ...string) (string, error) {
 	for {
 		reply, typed, err := p.ask(ctx, fmt.Sprintf("%s [1-%d, Enter: %s] ", question, len(choices), suggested))

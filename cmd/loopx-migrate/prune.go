@@ -88,7 +88,7 @@ func (ls leftoverList) freeFlags() (flags []string) {
 	return flags
 }
 
-// formatSize is empty for no leftover.
+// formatSize formats the total size, or returns "" for an empty list.
 func (ls leftoverList) formatSize() string {
 	if len(ls) == 0 {
 		return ""
@@ -96,8 +96,9 @@ func (ls leftoverList) formatSize() string {
 	return screen.Size(ls.totalBytes())
 }
 
-// leftoverGroups are leftovers that can go, those that only a rollback needs, and those that have to stay.
-// Giving up the rollback to the Markdown originals frees nothing, so it is never suggested.
+// leftoverGroups sorts leftovers into those that can be removed (free), those that only a rollback needs
+// (rollback, and originals for Markdown files), and those that must stay (kept). Giving up a rollback to
+// Markdown files frees no space, so it is never suggested.
 type leftoverGroups struct{ free, rollback, originals, kept leftoverList }
 
 func isMarkdown(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "frozen/") }

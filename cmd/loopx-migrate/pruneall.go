@@ -15,17 +15,18 @@ import (
 
 const rollbackGivenUp = "rollback_given_up"
 
-// pruneBatch is prune without --free: it removes all that can go, of one Goal or of many.
+// pruneBatch is prune without --free. It removes every leftover that is not needed, for one Goal or for many.
 type pruneBatch struct {
 	*dialog
 	rows  []*goalRow
 	found map[*goalRow]leftoverGroups
 	total leftoverGroups
-	// accepted gives up every rollback, and agreed those that the question named.
+	// accepted says that --accept gave up every rollback. agreed says that the operator gave up those that
+	// the question listed.
 	accepted, agreed bool
 }
 
-// pruneOne is prune without a name, with --confirm or an accepted hold.
+// pruneOne runs prune for one Goal without --free, but with --confirm or an accepted hold.
 func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	row := &goalRow{command: e.newSubcommand(g.Choice, "confirm", "yes", "accept", "owner", "reason")}
 	return e.pruneAll(ctx, c, g, []*goalRow{row})
@@ -81,7 +82,7 @@ func (e *env) newPruneBatch(c *cli.Context, g globals, rows []*goalRow) (s *prun
 	return s, err
 }
 
-// listLeftovers asks each Goal for its leftovers. One that fails hides no other.
+// listLeftovers collects the leftovers of each Goal. A failure for one Goal does not stop the others.
 func (s *pruneBatch) listLeftovers(ctx context.Context) error {
 	var every []beside.Leftover
 	for _, row := range s.rows {
@@ -125,7 +126,8 @@ func (s *pruneBatch) table() screen.Table {
 	return t
 }
 
-// confirm asks about the rollbacks once. A no still frees the rest.
+// confirm asks once whether to give up the rollbacks, and then for the final confirmation. If the operator
+// keeps the rollbacks, the other leftovers are still removed.
 func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	if s.prompt == nil {
 		return nil
@@ -151,7 +153,7 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	return s.askForConfirmation(ctx, "Remove "+chosen.formatSize()+" now?")
 }
 
-// execute prunes the Goals one by one, each by its own preview, and says what was freed.
+// execute previews and prunes the Goals one by one, and returns a sentence that says what was freed.
 func (s *pruneBatch) execute(ctx context.Context) string {
 	var freed leftoverList
 	final := 0
@@ -183,7 +185,7 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 	return text
 }
 
-// firstError is the error of the first Goal that could not be examined or pruned.
+// firstError returns the error of the first Goal that could not be examined or pruned.
 func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
 	i := slices.IndexFunc(s.rows, func(row *goalRow) bool { return row.Status == goalBlocked || row.Status == goalFailed })
 	if a.Effect = a.Sentence; i < 0 {

@@ -19,13 +19,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// longestLease is LoopX's limit for one lease, and how long a dialog waits without --wait.
+// longestLease is LoopX's maximum duration of a lease. A dialog waits this long if --wait is not given.
 const longestLease = 24 * time.Hour
 
 var handoffModes = []string{"soft_claim", "hard_lease"}
 
-// canResolveInteractively reports whether answers can clear all these holds. Those about lost commits or ownership
-// need a typed --accept, so that a habitual "y" cannot give up data.
+// canResolveInteractively reports whether a dialog can resolve all of the holds. Holds about lost commits or
+// ownership need a typed --accept, so that a habitual "y" cannot give up data.
 func canResolveInteractively(holds []hold.Hold) bool {
 	running := slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == hold.LeaseActive })
 	return len(holds) > 0 && !slices.ContainsFunc(holds, func(h hold.Hold) bool {
@@ -36,19 +36,20 @@ func canResolveInteractively(holds []hold.Hold) bool {
 	})
 }
 
-// acceptableHoldGroups are the kinds of hold that are each accepted by a question of their own.
+// acceptableHoldGroups returns the kinds of hold that can be accepted, in the order in which the dialog asks
+// about them.
 func acceptableHoldGroups(holds []hold.Hold) []hold.Group {
 	groups := slices.DeleteFunc(hold.ByKind(holds), func(g hold.Group) bool { return !g.Holds[0].Acceptable })
 	if i := slices.IndexFunc(groups, func(g hold.Group) bool { return g.Code == holdNeedsHook }); i >= 0 {
-		hook := groups[i] // nothing is installed for a move that an earlier answer ends
+		hook := groups[i] // ask last, so that a declined move installs no hook
 		groups = append(slices.Delete(groups, i, i+1), hook)
 	}
 	return groups
 }
 
-// previewWithAssumedAnswers repeats a preview as if the suggested handoff mode had been chosen and writers were
-// stopped, so that the operator sees the whole plan before any question. The subcommand keeps
-// what is still to be asked: nothing is executed before agreeToMove.
+// previewWithAssumedAnswers repeats a preview as if the suggested handoff mode had been chosen and writers
+// were stopped, so that the operator sees the whole plan before any question. The subcommand records which
+// questions remain, and nothing is executed before confirmMove has asked them.
 func (d *dialog) previewWithAssumedAnswers(ctx context.Context, s *subcommand, preview *answer.Answer) *answer.Answer {
 	if d.prompt == nil || !canResolveInteractively(holdsOf(preview)) {
 		return preview
@@ -95,7 +96,8 @@ func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error 
 	return nil
 }
 
-// askToAcceptHolds asks whether to accept one kind of hold. A hook that can connect answers the one about plain LoopX.
+// askToAcceptHolds asks whether to accept one kind of hold. For the hold that LoopX needs the hook, it first
+// offers to install the hook, and asks nothing more if the hook can connect.
 func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold.Group) (bool, error) {
 	if group.Code == holdNeedsHook && d.server != "" {
 		if ready, err := d.offerHookWithPassword(ctx, s, pgurl.Effective(d.server)); ready || err != nil {
@@ -107,8 +109,8 @@ func (d *dialog) askToAcceptHolds(ctx context.Context, s *subcommand, group hold
 	return d.prompt.confirm(ctx, "Accept this hold?")
 }
 
-// acceptanceFlags are the flags that accept holds. They name each record, so that one which appeared
-// while the question was open is not accepted unseen.
+// acceptanceFlags returns the flags that accept a group of holds. They name each affected record, so that a
+// hold which appeared while the question was open is not accepted unseen.
 func (d *dialog) acceptanceFlags(group hold.Group) (flags []string) {
 	if group.Code == hold.WritersRunning {
 		return []string{"--writers-stopped"}
@@ -119,8 +121,8 @@ func (d *dialog) acceptanceFlags(group hold.Group) (flags []string) {
 	return append(flags, d.ownerAndReasonFlags...)
 }
 
-// confirmMove asks the last question, together with the attestation that was assumed and the offer
-// to wait for leases.
+// confirmMove asks for the final confirmation. The same question confirms that old writers are stopped, if
+// the preview assumed that, and offers to wait for leases.
 func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold.Hold, commands ...*subcommand) error {
 	var first, old []string
 	attest := false
@@ -164,7 +166,8 @@ func (d *dialog) postponeWait(s *subcommand) {
 	}
 }
 
-// leasesToWaitFor returns the running leases of a preview that nothing else blocks, if its command can wait.
+// leasesToWaitFor returns a preview's active leases if nothing else blocks it and its command can wait, and
+// nil otherwise.
 func (d *dialog) leasesToWaitFor(preview *answer.Answer) []hold.Hold {
 	holds := holdsOf(preview)
 	if d.prompt == nil || preview.Command != cutover.CommandCutover && preview.Command != cutover.CommandRollback ||
@@ -174,7 +177,8 @@ func (d *dialog) leasesToWaitFor(preview *answer.Answer) []hold.Hold {
 	return slices.DeleteFunc(holds, func(h hold.Hold) bool { return h.Code != hold.LeaseActive })
 }
 
-// previewAfterLeasesEnd previews a command once its leases have ended, or the time to wait has.
+// previewAfterLeasesEnd waits until the leases have ended or the waiting time is over, and then previews the
+// command again.
 func (d *dialog) previewAfterLeasesEnd(ctx context.Context, s *subcommand) *answer.Answer {
 	return s.withWords(append(slices.Clone(s.words), "--wait="+cmp.Or(d.wait, longestLease).String())...).run(ctx)
 }

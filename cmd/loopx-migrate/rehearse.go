@@ -70,7 +70,8 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	return e.rehearsalAnswer(report, c.String("out"), kept, g.postgres)
 }
 
-// rehearsalAnswer writes the result and words it. server is the PostgreSQL server of the real migration, if one was named.
+// rehearsalAnswer saves a rehearsal's report to out and builds the answer. server is the PostgreSQL server of
+// the real migration, if one was named.
 func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server string) (*answer.Answer, error) {
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
@@ -102,7 +103,8 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
 }
 
-// cutoverAfterRehearsal is the migration that a rehearsal stands for. Of several targets it takes the last: PostgreSQL, else SQLite.
+// cutoverAfterRehearsal returns the cutover command that a passed rehearsal has tested. Of several targets it
+// chooses the last: PostgreSQL, or else SQLite.
 func cutoverAfterRehearsal(report *evidence.Rehearsal, out, server string) answer.Way {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
 	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
@@ -118,7 +120,8 @@ func cutoverAfterRehearsal(report *evidence.Rehearsal, out, server string) answe
 	return way
 }
 
-// rehearsalConfig reads the flags. stop takes back what was started for it.
+// rehearsalConfig builds the rehearsal's configuration from the flags. stop shuts down any server that was
+// started for it.
 func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (config rehearsal.Config, stop func() error, err error) {
 	stop = func() error { return nil }
 	h, err := g.Home()
@@ -134,7 +137,7 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	}
 	if s := fence.ReadSelector(h.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
 		if slices.Equal(config.Arms, []authority.Kind{s.Provider}) {
-			config.Arms = append(config.Arms, authority.KindSQLite) // one arm has to be migrated
+			config.Arms = append(config.Arms, authority.KindSQLite) // at least one store must differ from the source
 		}
 		config.SourceServer, config.Arms = g.postgres, append(config.Arms, s.Provider)
 	}
@@ -167,7 +170,7 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	}
 	own := g
 	own.Choice, own.loopx, own.actor, own.postgres, own.tenant = goals.Choice{RuntimeRoot: own.RuntimeRoot, GoalID: own.GoalID}, "", "rehearsal", "", ""
-	own.principalName = manifest.Principal() // whoever makes the copies owns them
+	own.principalName = manifest.Principal() // the current user owns the copies
 	if config.Server != nil {
 		own.postgres, own.tenant = config.Server.URL, config.Server.Tenant
 	}
@@ -179,8 +182,8 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	return config, stop, err
 }
 
-// withoutUnusableJournal drops the journal from the default arms if that release could not open a new one,
-// unless no other arm would be migrated.
+// withoutUnusableJournal removes the journal from the default stores if the given LoopX release could not
+// open a new journal. It keeps the journal if no other store would be left to migrate to.
 func withoutUnusableJournal(arms []authority.Kind, release loopx.Release, place authority.Place) []authority.Kind {
 	journal := loopx.Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Selected: true}
 	if s := fence.ReadSelector(place).Selection; release == "" || release.Problem(journal) == nil || s != nil && s.Provider == authority.KindSQLite {
@@ -189,7 +192,8 @@ func withoutUnusableJournal(arms []authority.Kind, release loopx.Release, place 
 	return slices.DeleteFunc(arms, func(kind authority.Kind) bool { return kind == authority.KindFile })
 }
 
-// rehearsalLoopX is the LoopX that works on the copies, nil for none. One that was named has to work.
+// rehearsalLoopX returns the LoopX to run on the copies, or nil for none. If --loopx names one, it is
+// returned even if it was not found, so that the rehearsal fails.
 func rehearsalLoopX(ctx context.Context, i *loopx.Installation, registry string) (*rehearsal.Program, error) {
 	if i.SkipCheck || i.Program == loopx.None || registry == "" {
 		return nil, nil
@@ -200,8 +204,8 @@ func rehearsalLoopX(ctx context.Context, i *loopx.Installation, registry string)
 	return &rehearsal.Program{Path: cmp.Or(i.Program, "loopx"), Registry: registry, Patience: i.Timeout}, nil
 }
 
-// resolveWorkDir is the folder to make the copies in, as an absolute path: the copies name
-// their places by it, and the programs that work on them need not start where this one did.
+// resolveWorkDir returns the folder in which the copies are made. The path is absolute, because the copies
+// record it, and the programs that work on them may start in another directory.
 func resolveWorkDir(c *cli.Context) (string, error) {
 	if named := c.String("work-dir"); named != "" {
 		return filepath.Abs(named)
@@ -209,7 +213,7 @@ func resolveWorkDir(c *cli.Context) (string, error) {
 	return filepath.Abs(os.TempDir())
 }
 
-// parseArms reads --arms. NoKV is named with its workbench, as a store is.
+// parseArms parses --arms. NoKV is given as nokv:WORKBENCH, as in a store's URL.
 func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
 	for name := range strings.SplitSeq(text, ",") {
 		if at, err := store.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
@@ -231,7 +235,8 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 	return arms, nokv, nil
 }
 
-// chooseWorkload chooses the workload. A file is read at once, so that a bad one is refused first.
+// chooseWorkload returns the workload that the flags select. A workload file is read at once, so that an
+// invalid one is refused before the rehearsal starts.
 func chooseWorkload(c *cli.Context, now func() time.Time) (rehearsal.Source, error) {
 	named, n := c.String("workload"), c.Int("operations")
 	if n < 1 {

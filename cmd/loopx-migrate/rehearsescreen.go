@@ -14,8 +14,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// rehearsalSummary is a rehearsal on one screen, however many arms, checks and holds it has. With details
-// it has every cause of a failure.
+// rehearsalSummary summarizes a rehearsal on one screen, however many arms, checks and holds it has. With
+// details it lists every cause of a failure.
 func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	var t screen.Table
 	add := func(label, text string) { t.Rows = append(t.Rows, screen.Pairs("", label, text).Rows...) }
@@ -57,7 +57,8 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	return t
 }
 
-// summarizePassedChecks counts the checks that passed, by whose code they ran.
+// summarizePassedChecks counts the checks that passed, and how many of them ran LoopX's commands or its store
+// code.
 func summarizePassedChecks(r *evidence.Rehearsal) string {
 	var passed, commands, storeCode int
 	for _, v := range r.Verdicts {

@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// postgresServers are those of PostgreSQL.
+// postgresServers lets a rehearsal identify a PostgreSQL server, and start a private one.
 var postgresServers = rehearsal.Servers{
 	Locate: func(ctx context.Context, url string) (rehearsal.Whereabouts, error) {
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
@@ -32,8 +32,9 @@ var postgresServers = rehearsal.Servers{
 	},
 }
 
-// protectProduction tells the guard what no copy may be: what --production names, the server of
-// the global flags, and the one that an earlier migration of this goal remembered.
+// protectProduction tells the guard which locations no copy may use: the Goal's registry, those that
+// --production names, the server of --postgres, and the server that an earlier migration of this Goal
+// recorded.
 func protectProduction(ctx context.Context, c *cli.Context, g globals, h goals.Home, guard *rehearsal.Guard) error {
 	if h.Registration.Path != "" {
 		guard.Paths = append(guard.Paths, h.Registration.Path)
@@ -55,13 +56,13 @@ func protectProduction(ctx context.Context, c *cli.Context, g globals, h goals.H
 		named = append(named, at.Server)
 	}
 	host, err := manifest.Open(h.Place).LoadHost()
-	if err != nil || c.String("server") == "" { // a private server is nobody's production
+	if err != nil || c.String("server") == "" { // a private server cannot be a production server
 		return err
 	}
 	return postgresServers.Forbid(ctx, guard, append(named, host.Postgres))
 }
 
-// chooseRehearsalServer finds a server for the postgresql arm.
+// chooseRehearsalServer sets the server for the PostgreSQL arm: the given one, or else a new private server.
 func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.Config) (stop func() error, err error) {
 	stop = func() error { return nil }
 	wanted := slices.Contains(config.Arms, authority.KindPostgreSQL)

@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
 
-// backupScheme names a backup where a store's URL is asked for.
+// backupScheme is the prefix that names a backup in place of a store's URL.
 const backupScheme = "backup:"
 
 func (e *env) restoreCommand() *cli.Command {
@@ -64,11 +64,12 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	return a, err
 }
 
-// factTakeOthers is the command that reverses a restore's choices between versions.
+// factTakeOthers is the name of the JSON fact with the command that restores the versions which this restore
+// did not choose.
 const factTakeOthers = "take_other_versions"
 
 func (e *env) takeOtherVersionsCommand(file, id string, take []string) []string {
-	file, _ = backup.Abs(file) // the restore has resolved it
+	file, _ = backup.Abs(file) // cannot fail: the restore has resolved the same path
 	lines := e.commandFormatter()
 	lines.Globals = append(withoutFlags(lines.Globals, "goal-id"), "--goal-id="+id)
 	return lines.Line(lines.Spell(cutover.Request{Command: migrate.Restore, Backup: file, Take: take}))
@@ -78,7 +79,8 @@ func backupArgument(c *cli.Context) string {
 	return pathname.Expand(strings.TrimPrefix(strings.TrimPrefix(c.Args().First(), backupScheme), archiveScheme))
 }
 
-// confirmProject asks before a restore makes a project of a folder that shows no sign of one.
+// confirmProject asks for confirmation before a restore uses a folder that does not look like the Goal's
+// project.
 func (d *dialog) confirmProject(ctx context.Context, preview *answer.Answer) error {
 	if !transfer.NewProject(planOf(preview)) {
 		return nil

@@ -21,15 +21,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// restoreBatch restores each Goal of a backup whose project is under this user's home folder. Like a
-// batch of moves it stores nothing of its own, so the same command continues after an interruption.
+// restoreBatch restores each Goal of a backup whose project is under this user's home folder. Like a batch of
+// moves, it stores nothing of its own, so the same command continues after an interruption.
 type restoreBatch struct {
 	*batch
 	program        []string
 	projects       map[*goalRow]transfer.Project
-	withoutProject []*goalRow // their projects were not found
+	withoutProject []*goalRow // Goals whose project folder was not found
 	remarks        screen.Table
-	followUpLines  []string // commands and their comments
+	followUpLines  []string // commands to run afterwards, each below a comment
 }
 
 func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
@@ -58,7 +58,7 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	if err := r.askHolds(ctx); err != nil {
 		return nil, err
 	}
-	r.printNewRows(r.previewTables()...) // what the answers have changed
+	r.printNewRows(r.previewTables()...) // prints only the rows that the replies have changed
 	if ready := r.rowsWithStatus(goalReady); len(ready) > 0 {
 		if err := r.askForConfirmation(ctx, "Restore "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
 			return a, err
@@ -109,7 +109,7 @@ func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*
 	return r, nil
 }
 
-// addGoal gives a row its project, or the reason why it is not previewed.
+// addGoal adds a Goal's row and looks for its project. If the Goal cannot be previewed, the row says why.
 func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) {
 	if r.rows = append(r.rows, row); choice.HandOver != "" {
 		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
@@ -131,7 +131,7 @@ func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) 
 	row.Facts, r.withoutProject = map[string]any{"argv": r.singleRestoreCommand(row)}, append(r.withoutProject, row)
 }
 
-// previewGoal skips a Goal that is here already.
+// previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
 func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 	if r.previewRow(ctx, row); row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
 		row.Status, row.Sentence = goalSkipped, "it"+strings.TrimPrefix(row.Sentence, "Goal "+row.Goal)
@@ -139,7 +139,8 @@ func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
 	}
 }
 
-// addFollowUpCommands keeps the command that takes a Goal's other versions, or that its agents still need.
+// addFollowUpCommands records the commands to advise after a Goal's restore: one that takes the other
+// versions of its parts, or one that connects it to its server.
 func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
 	if argv, differs := a.Facts[factTakeOthers].([]string); differs {
 		r.followUpLines = append(r.followUpLines, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
@@ -152,7 +153,7 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
 	}
 }
 
-// singleRestoreCommand restores one Goal with a dialog of its own.
+// singleRestoreCommand returns the command that restores only this Goal, with --confirm.
 func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
 	s := row.command
 	return slices.Concat(r.program, s.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirm(withoutFlags(s.words, "accept", "owner", "reason")))
@@ -160,7 +161,8 @@ func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
 
 func withConfirm(words []string) []string { return slices.Insert(slices.Clone(words), 1, "--confirm") }
 
-// previewTables are those of the Goals, with the commands and differences that a person must see.
+// previewTables returns the first table of each Goal's preview. It has the validation commands and
+// differences that the operator must see.
 func (r *restoreBatch) previewTables() (tables []screen.Table) {
 	for _, row := range slices.Concat(r.rowsWithStatus(goalReady), r.rowsWithStatus(goalBlocked)) {
 		tables = append(tables, row.answer.Tables[:min(1, len(row.answer.Tables))]...)
@@ -179,7 +181,8 @@ func (r *restoreBatch) table() screen.Table {
 	return t
 }
 
-// execute goes on after a failure, since the Goals do not depend on each other.
+// execute restores the Goals in order. It continues after a failure, since the Goals do not depend on each
+// other.
 func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 	for i, row := range ready {
 		if ctx.Err() != nil {
@@ -202,7 +205,8 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 	}
 }
 
-// summarize counts the Goals, lists the command for each one that is left, and returns the first error.
+// summarize counts the Goals, prints a command for each Goal that was not restored, and returns the first
+// error.
 func (r *restoreBatch) summarize(a *answer.Answer) error {
 	r.addStatusCounts(a)
 	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))

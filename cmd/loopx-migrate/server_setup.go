@@ -30,7 +30,7 @@ const (
 	holdNeedsHook      = "needs_service_runtime"
 )
 
-// serverSetup is what a move into PostgreSQL depends on besides the Goal.
+// serverSetup is the result of examining the PostgreSQL server that a Goal is to move to.
 type serverSetup struct {
 	url    string
 	checks pgstore.Checkup
@@ -55,7 +55,7 @@ func (s *serverSetup) lacksSchema() bool { return slices.ContainsFunc(s.checks, 
 
 func fixedByInstall(c pgstore.Check) bool { return !c.OK && strings.Contains(c.Fix, "pg install") }
 
-// notes name what is wrong with the server, or with the way in which agents will reach it.
+// notes describes the problems of the server, and of the hook's connection to it.
 func (s *serverSetup) notes() (notes []cutover.Note) {
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
 	if s.err != nil {
@@ -75,7 +75,7 @@ func (s *serverSetup) notes() (notes []cutover.Note) {
 	return append(notes, s.login.notes()...)
 }
 
-// hookLogin is the outcome of connecting as the hook's gateway will.
+// hookLogin is the result of a trial connection with the settings that the hook's gateway will use.
 type hookLogin struct {
 	url             string
 	fault           string // empty if it succeeded, or could not be tried
@@ -83,6 +83,8 @@ type hookLogin struct {
 	otherDatabase   bool   // it reached another database
 }
 
+// reportLogin connects to a server and prints the result as JSON. It runs in the child process that
+// tryHookLogin starts.
 func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
 	var report plain.Login
 	var err error
@@ -93,8 +95,8 @@ func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
 	return &answer.Answer{Status: answer.Done, Raw: text}, err
 }
 
-// tryHookLogin connects as the hook will, also before it is installed.
-// recorded is the Goal's own URL, which one that was given to the hook overrides.
+// tryHookLogin connects to the server as the hook will, even if the hook is not installed yet. recorded is
+// the Goal's own URL; a URL that was given to the hook overrides it.
 func (e *env) tryHookLogin(ctx context.Context, recorded string) hookLogin {
 	home, err := os.UserHomeDir()
 	if err != nil || runtime.GOOS == "windows" {
@@ -129,7 +131,8 @@ func (l hookLogin) notes() []cutover.Note {
 	return nil
 }
 
-// recordedServer is the URL that the Goal of the flags has recorded, if agents reach it in PostgreSQL.
+// recordedServer returns the server URL that the selected Goal has recorded, or "" unless agents reach the
+// Goal directly in PostgreSQL.
 func (e *env) recordedServer(g globals) string {
 	flow, err := e.openFlow(g)
 	if err != nil {
@@ -143,7 +146,7 @@ func (e *env) recordedServer(g globals) string {
 	return host.Postgres
 }
 
-// showHookLogin adds to an answer what keeps the hook from connecting for the Goal of the flags.
+// showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
 func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
 	if url := e.recordedServer(g); url != "" {
 		showNotes(a, "", e.tryHookLogin(ctx, url).notes())
@@ -162,20 +165,21 @@ func showNotes(a *answer.Answer, title string, notes []cutover.Note) {
 	a.Show(t)
 }
 
-// hookIsInstalled reports whether the user's LoopX has the hook, as far as files tell.
+// hookIsInstalled reports whether the hook's files are installed for the user's LoopX. It does not test that
+// the hook loads.
 func hookIsInstalled(ctx context.Context, installation *loopx.Installation) bool {
 	home, err := os.UserHomeDir()
 	p, notFound := installation.Find(ctx)
 	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
 }
 
-// needsSetup reports whether a preview failed for want of a tenant or of pg install.
+// needsSetup reports whether a preview failed because no tenant was given or pg install has not been run.
 func needsSetup(r *hold.Refusal) bool {
 	return r != nil && (r.Reason == reasonNoTenant || r.Reason == reasonNotInstalled || diagnosis.Of(r.Err).Condition == diagnosis.NoSchema)
 }
 
-// showMissingPrerequisites lists everything that a move still needs, when the first of it has stopped the preview.
-// It returns the error to end with.
+// showMissingPrerequisites lists all that a move to PostgreSQL still needs, after the first missing item has
+// stopped the preview. It returns the command's error.
 func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover.Request, a *answer.Answer, err error) error {
 	var notes []cutover.Note
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }

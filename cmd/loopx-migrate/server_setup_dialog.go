@@ -21,8 +21,8 @@ import (
 
 const suggestedTenant = "default"
 
-// prepareServer asks for the tenant and offers pg install, if a preview of a move to d.server failed for want of
-// them. It returns the preview to continue with.
+// prepareServer asks for the tenant and offers pg install, if the preview of a move to d.server failed
+// because either was missing. It returns the preview to continue with.
 func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
 	if d.prompt == nil || d.server == "" || !needsSetup(preview.Refusal) {
 		return preview, nil
@@ -72,7 +72,8 @@ func (d *dialog) askTenant(ctx context.Context) error {
 	}
 }
 
-// offerHookAfterCommand makes the offers that a move, a join or the hook's installation has not made beforehand.
+// offerHookAfterCommand offers to install the hook and to store its password, after a move, adopt --to or the
+// hook command. It does not offer the hook a second time.
 func (d *dialog) offerHookAfterCommand(ctx context.Context, c *cli.Context, g globals, s *subcommand, result *answer.Answer) {
 	e := s.parent
 	switch name := c.Command.Name; {
@@ -94,8 +95,9 @@ func (d *dialog) offerHookAfterCommand(ctx context.Context, c *cli.Context, g gl
 	}
 }
 
-// offerHookWithPassword offers whichever of the hook and its line in ~/.pgpass is missing, in one question. It reports
-// whether plain LoopX can then connect to the server that a Goal records as url.
+// offerHookWithPassword offers, in one question, to install the hook and to add its password to ~/.pgpass, as
+// far as they are missing. It reports whether LoopX can then connect, without exec, to the server that a Goal
+// records as url.
 func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url string) (ready bool, err error) {
 	e, hook := s.parent, s.withWords("hook")
 	hook.typedGlobals = withoutFlags(s.typedGlobals, "postgres") // the hook would use it for every Goal
@@ -124,7 +126,7 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 		return false, err
 	}
 	if store {
-		home, _ := os.UserHomeDir() // the login was tried with it
+		home, _ := os.UserHomeDir() // cannot fail: tryHookLogin has used it
 		if err := (plain.User{Home: home}).StorePassword(prefix, secret); err != nil {
 			return false, err
 		}
@@ -144,8 +146,8 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 	return login.succeeded(), nil
 }
 
-// canLogIn reports whether this process's password is that of the URL's role. PGPASSWORD may be another role's,
-// which agents must not read.
+// canLogIn reports whether this process's password is valid for the URL's role. PGPASSWORD may belong to
+// another role, and agents must not get that password.
 func canLogIn(ctx context.Context, url string) bool {
 	_, err := pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url})
 	return err == nil

@@ -18,7 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// followAdvice follows the printed lines as operator.leadsOut does, on a Goal whose other store is in a
+// followAdvice follows the printed lines as operator.followAdvice does, on a Goal whose other store is in a
 // server: three that change something at most, beside the stops of a migration that goes on.
 func (c *serverCase) followAdvice(t *testing.T, g []string, begins string, meet func()) {
 	t.Helper()

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// watchSignals returns a context that ends at Ctrl-C, SIGTERM or a closed terminal, so that a terminal
-// cannot leave a Goal frozen. Only a second Ctrl-C or SIGTERM kills. Ctrl-Z is refused while busy
-// reports true. It lasts as long as the process.
+// watchSignals returns a context that is cancelled by Ctrl-C, SIGTERM or a closed terminal, so that none of
+// them leaves a Goal frozen. Only a second Ctrl-C or SIGTERM kills the process. Ctrl-Z is ignored while busy
+// reports true. The handlers stay installed until the process exits.
 //
 // Windows delivers a closed console, a logoff and a shutdown as SIGTERM.
 func watchSignals(busy func() bool, warn func(string)) (context.Context, context.CancelFunc) {
@@ -17,8 +17,8 @@ func watchSignals(busy func() bool, warn func(string)) (context.Context, context
 	ctx, cancel := context.WithCancel(context.Background())
 	asked, closed := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(asked, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup starts it
-		// Never stopped: the shell and the kernel each send one when a terminal closes.
+	if !signal.Ignored(syscall.SIGHUP) { // nohup starts the program with SIGHUP ignored
+		// This handler is never removed: both the shell and the kernel send SIGHUP when a terminal closes.
 		signal.Notify(closed, syscall.SIGHUP)
 	}
 	go func() {

@@ -8,13 +8,14 @@ import (
 	"syscall"
 )
 
-// guardSuspension handles Ctrl-Z. A suspended process could not enforce its stall limit.
+// guardSuspension ignores Ctrl-Z while busy reports true, because a suspended process could not enforce its
+// stall limit.
 func guardSuspension(busy func() bool, warn func(string)) {
 	asked := make(chan os.Signal, 1)
 	signal.Notify(asked, syscall.SIGTSTP)
 	go func() {
 		for range asked {
-			// A process may always signal itself and its own group.
+			// Kill cannot fail here: a process may always signal itself and its own group.
 			if !busy() {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 				continue

@@ -34,7 +34,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		if c.IsSet("every") {
 			return nil, usage("flag_without_effect", "--every goes with --watch only")
 		}
-		if g.set == nil { // a list of Goals stays cheap
+		if g.set == nil { // skip LoopX's dry run when listing many Goals, to stay fast
 			g.installation = g.installation.With(loopx.DryRunEachGoal)
 		}
 		return e.statusOnce(ctx, g)
@@ -51,7 +51,8 @@ func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return e.watchStatus(ctx, g, c.Duration("every"))
 }
 
-// statusOnce prints the Goal's health, and ends with its error.
+// statusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
+// any.
 func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
@@ -62,7 +63,7 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 		examine = goal.Check
 	}
 	s, err := examine(ctx)
-	if s.Health.Joined && g.installation.DryRuns == loopx.DryRunEachGoal { // it has installed the owner's decisions
+	if s.Health.Joined && g.installation.DryRuns == loopx.DryRunEachGoal { // the dry run has applied the owner's decisions
 		for _, line := range gateway.TakeNotices(ctx, goal.Flow.Place) {
 			e.warnAlways(line)
 		}
@@ -94,9 +95,10 @@ func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error)
 	return a, s.Health.Err()
 }
 
-// watchStatus keeps the screen up to date until Ctrl-C, and ends as the last look did. In a pipe it has no clock.
+// watchStatus keeps the status screen up to date until Ctrl-C, and returns the result of the last check. In a
+// pipe it omits the elapsed time.
 func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (*answer.Answer, error) {
-	e.progress.Mute() // Ctrl-C is how it ends
+	e.progress.Mute() // Ctrl-C is the normal way to stop, so print no warning
 	follower, clock := screen.Follow(e.stdout), time.NewTicker(time.Second)
 	defer clock.Stop()
 	a, err := e.statusOnce(ctx, g)

@@ -16,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
-// executeFlags belong to every command that can change something.
+// executeFlags returns the flags of every command that can change something.
 func executeFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "confirm", Usage: "show the preview, ask for what is missing, then execute it"},
@@ -27,17 +27,17 @@ func executeFlags() []cli.Flag {
 	}
 }
 
-// throughAndHoldFlags belong to commands that holds may stand against.
+// throughAndHoldFlags returns --through and the flags that accept holds.
 func throughAndHoldFlags() []cli.Flag {
 	return append([]cli.Flag{&cli.StringFlag{Name: "through", Usage: "with --execute over a live source: the `CURSOR` that the preview pinned"}}, holdFlags()...)
 }
 
-// detailsFlag lists holds and findings one by one.
+// detailsFlag returns --details, which lists each hold and finding separately.
 func detailsFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "details", Usage: "show every hold, step and identity"}
 }
 
-// holdFlags accept holds.
+// holdFlags returns the flags that show and accept holds.
 func holdFlags() []cli.Flag {
 	return []cli.Flag{
 		detailsFlag(),
@@ -47,7 +47,8 @@ func holdFlags() []cli.Flag {
 	}
 }
 
-// newChangingAction is action for a command that can change something: it reads the request first.
+// newChangingAction is newAction for a command that can change something. It first parses the flags into a
+// request.
 func (e *env) newChangingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
 	return e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 		r, err := e.parseRequest(c)
@@ -67,7 +68,7 @@ func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
 	return r, cmp.Or(err, (&cutover.Flow{}).Validate(r))
 }
 
-// checkFlagCombinations refuses a flag that would have no effect beside the others.
+// checkFlagCombinations refuses a flag that is incomplete or has no effect without another flag.
 func checkFlagCombinations(c *cli.Context) error {
 	for _, name := range []string{"plan-digest", "through"} {
 		if c.String(name) != "" && !c.Bool("execute") {
@@ -90,8 +91,8 @@ func checkFlagCombinations(c *cli.Context) error {
 	return nil
 }
 
-// runMigrationCommand previews or executes one command of the flow. The preview of a way to SQLite names a Node.js on
-// which LoopX could not open the Goal afterwards.
+// runMigrationCommand previews or executes a migration command. The preview of a move to SQLite warns if
+// LoopX could not open the Goal afterwards with the installed Node.js.
 func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
@@ -110,7 +111,7 @@ func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals
 	return a, err
 }
 
-// runRequest runs a request through the API and words its result.
+// runRequest runs a request through the Go API and builds the answer from its result.
 func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {

@@ -13,28 +13,30 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// subcommand is a command that --confirm or --all runs for the operator. It takes the same path as
-// a typed one, so what is executed is exactly the command that its preview would have printed.
+// subcommand is a command that --confirm or --all runs for the operator. It goes through the same code as a
+// typed command, so what is executed is exactly the command that its preview would have printed.
 type subcommand struct {
 	parent       *env
 	typedGlobals []string // global flags
 	words        []string
-	choice       goals.Choice // the Goal; the first run completes it
+	choice       goals.Choice // selects the Goal; the first run fills in the defaults
 	set          *goals.Set   // the registry, if it need not be read again
 
-	// What a dialog has assumed and must still ask: a handoff mode, and the holds about running writers.
+	// What the preview has assumed and the dialog must still ask about: a handoff mode, and the codes of the
+	// holds about running writers.
 	suggestedMode string
 	unattested    []string
-	// wait is a --wait that previews leave out.
+	// wait is the value of --wait, which is omitted from previews and added to the execution.
 	wait time.Duration
 }
 
-// newSubcommand is the typed command without the named flags.
+// newSubcommand returns the typed command as a subcommand, without the named flags.
 func (e *env) newSubcommand(choice goals.Choice, flags ...string) *subcommand {
 	return &subcommand{parent: e, typedGlobals: e.typedGlobals, words: withoutFlags(e.words, flags...), choice: choice}
 }
 
-// withoutFlags removes flags from words in the form that package cmdline gives them.
+// withoutFlags returns words without the named flags. Each flag must be one word, as package cmdline returns
+// it.
 func withoutFlags(words []string, names ...string) []string {
 	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
 		flag, _, _ := strings.Cut(word, "=")
@@ -43,7 +45,7 @@ func withoutFlags(words []string, names ...string) []string {
 	})
 }
 
-// withWords is another command on the same Goal.
+// withWords returns a different command for the same Goal, with the same global flags.
 func (s *subcommand) withWords(words ...string) *subcommand {
 	return &subcommand{parent: s.parent, typedGlobals: s.typedGlobals, words: words, choice: s.choice, set: s.set}
 }
@@ -52,7 +54,7 @@ func (s *subcommand) withWords(words ...string) *subcommand {
 func (s *subcommand) addFlags(flags ...string) (added bool) {
 	for _, flag := range flags {
 		if !slices.Contains(s.words, flag) {
-			end := slices.Index(append(slices.Clone(s.words), "--"), "--") // arguments follow it
+			end := slices.Index(append(slices.Clone(s.words), "--"), "--") // flags must come before the "--" that precedes the arguments
 			s.words, added = slices.Insert(s.words, end, flag), true
 		}
 	}
@@ -74,13 +76,13 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	return a
 }
 
-// examinesOneOfMany reports whether the command only looks at one of several Goals. Such commands share the connections of
-// their parent, so that a silent server is not waited for with each Goal.
+// examinesOneOfMany reports whether the command is status or inspect for one of several Goals. Such commands
+// share their parent's connections, so that an unresponsive server delays the list only once.
 func (s *subcommand) examinesOneOfMany() bool {
 	return s != nil && s.set != nil && (s.words[0] == "status" || s.words[0] == "inspect")
 }
 
-// executePreview runs the command that a preview ends with.
+// executePreview runs the --execute command that a preview has advised.
 func (s *subcommand) executePreview(ctx context.Context, preview *answer.Answer) *answer.Answer {
 	next := s.withWords(slices.Clone(preview.Next)...)
 	if slices.Contains(s.words, "--details") {

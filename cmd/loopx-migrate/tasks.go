@@ -7,13 +7,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/config"
 )
 
-// The topics of help that are no commands. Each can also be typed alone.
+// Help topics that are not commands. Each can also be typed without "help".
 const (
 	flagsTopic    = "flags"
 	commandsTopic = "commands"
 )
 
-// helpText is the help of a command, or of the program.
+// helpText returns the help for the command or topic at path, or for the program if path is empty.
 func helpText(program cmdline.Command, path []string) string {
 	switch {
 	case len(path) == 0:
@@ -35,7 +35,7 @@ var commonTasks = []cmdline.Task{
 	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook"}},
 }
 
-// allTasks are all commands, by what somebody wants to do.
+// allTasks groups all commands by purpose.
 var allTasks = []cmdline.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
 	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
@@ -47,7 +47,7 @@ var allTasks = []cmdline.Task{
 	{Title: "This program", Commands: []string{"demo", "ladder", "canary", "soak", "version", "completion"}},
 }
 
-// examples are one real line for each command.
+// examples has a valid example of each command, for its help.
 var examples = map[string]string{
 	"cutover":            "cutover --to sqlite --confirm",
 	"rollback":           "rollback --confirm",

@@ -12,7 +12,7 @@ import (
 
 // showServiceAndHosts adds the service and its hosts to the status of a serving host. The Goal's health has the warnings.
 func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time) {
-	members, _ := gateway.Members(place) // the health names a file that cannot be read
+	members, _ := gateway.Members(place) // the Goal's health reports an unreadable file
 	var names []string
 	var facts []map[string]any
 	for _, m := range members {

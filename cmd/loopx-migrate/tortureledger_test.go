@@ -47,7 +47,8 @@ func (l *ledger) clone() ledger {
 // begins has to be told before a write is tried.
 func (l *ledger) begins(id string) { l.open[id], l.after[id] = true, len(l.acked) }
 
-// recordAnswer takes the answer down: known is false where the writer was told that nobody knows.
+// recordAnswer records the result of a commit. known is false if the writer was told that the outcome is
+// unknown.
 func (l *ledger) recordAnswer(id string, done, known bool) {
 	if known {
 		delete(l.open, id)

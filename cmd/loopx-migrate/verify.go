@@ -71,5 +71,6 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	return a, nil
 }
 
-// markPossiblyDamaged makes status verify the Goal's stores from now on. Without a writable migration folder it cannot.
+// markPossiblyDamaged makes status verify the Goal's stores from now on. It does nothing if the migration
+// folder is not writable.
 func markPossiblyDamaged(g *side.Goal) { _ = reconcile.Remember(g, true) }

@@ -20,8 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 )
 
-// isBackupPath tells the path of a backup from the URL of a store, and from the path of a store, for
-// which the usual refusal suggests the URL.
+// isBackupPath reports whether arg is the path of a backup, rather than a store's URL or path. For a store's
+// path, the usual error suggests the URL.
 func isBackupPath(arg string) bool {
 	scheme, _, _ := strings.Cut(arg, ":")
 	if _, store := storename.Parse(scheme); store {
@@ -40,7 +40,7 @@ func isBackupPath(arg string) bool {
 // backupRow is one Goal of a backup, and the reason why it cannot be restored, if there is one.
 type backupRow struct {
 	transfer.VerifiedGoal
-	File     string `json:"file,omitempty"` // in a folder of backups
+	File     string `json:"file,omitempty"` // set only for a folder of backups
 	Reason   string `json:"reason,omitempty"`
 	Sentence string `json:"sentence,omitempty"`
 }
@@ -75,7 +75,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 		}
 		if err != nil {
 			refusal := hold.AsRefusal(err)
-			if refusal.Kind != hold.KindRefused || refusal.Reason == "no_space" { // it says nothing about the backup
+			if refusal.Kind != hold.KindRefused || refusal.Reason == "no_space" { // this error does not mean that the backup is bad
 				return nil, err
 			}
 			row.Reason, row.Sentence, failed = refusal.Reason, refusal.Sentence, append(failed, refusal)

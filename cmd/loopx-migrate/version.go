@@ -28,8 +28,8 @@ var (
 	migratableKinds = []string{string(authority.KindLegacy), string(authority.KindFile), string(authority.KindSQLite), string(authority.KindPostgreSQL)}
 )
 
-// version answers what this build is. A build whose SQLite LoopX would not admit is
-// refused by its own test and says so here.
+// version describes this build, including whether LoopX accepts the SQLite version that is linked in. A test
+// fails for a build whose SQLite it does not accept.
 func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Answer, error) {
 	linked := sqlitestore.Version()
 	version, revision := build.Version()

@@ -10,12 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
-// independentReaders share no code with the stores and the import.
+// independentReaders returns the readers of --witness, which share no code with the store drivers or the
+// import.
 func (e *env) independentReaders() rehearsal.Readers {
 	return rehearsal.Readers{Stores: e.stores, History: store.Opener{}.Witness}
 }
 
-// compareByWitness compares two stores with them, and lets them prove themselves on spoilt copies of both.
+// compareByWitness compares two stores with the independent readers. It also checks that the readers detect
+// differences planted in copies of both stores.
 func (e *env) compareByWitness(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
 	said, err := e.independentReaders().Compare(ctx, left, right)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 )
 
-// childEnvironment is this process's environment without anything that sets a global flag. A
-// child works on what its command line names, which may be a copy: the registry of this process's
-// Goal would lead it back or make it refuse.
+// childEnvironment returns this process's environment without the variables that set global flags. A child
+// process must work on what its arguments name, which may be a copy; an inherited registry would redirect it
+// to the real Goal, or make it fail.
 func childEnvironment() []string { return config.Child(os.Environ(), globalFlagNames()) }
 
 func globalFlagNames() (names []string) {
@@ -25,7 +25,7 @@ func globalFlagNames() (names []string) {
 	return names
 }
 
-// describeProgram is the command line as package cmdline reads it.
+// describeProgram converts the app to the description that package cmdline needs, and adds the help topics.
 func describeProgram(app *cli.App) cmdline.Command {
 	program := words.Describe(app, examples)
 	program.Commands = append(program.Commands, cmdline.Command{Name: flagsTopic, Summary: "what goes with every command", Hidden: true},
@@ -33,7 +33,8 @@ func describeProgram(app *cli.App) cmdline.Command {
 	return program
 }
 
-// configuredFlags are the global flags that the environment or a configuration file sets, and the line does not.
+// configuredFlags returns the global flags that the environment or a configuration file sets, except those
+// that were typed.
 func (e *env) configuredFlags(program cmdline.Command, given []string) (words []string, err error) {
 	typed := func(name string) (value string, typed bool) {
 		for _, word := range given {
@@ -47,7 +48,8 @@ func (e *env) configuredFlags(program cmdline.Command, given []string) (words []
 	if err != nil {
 		return nil, usage("config_refused", "the configuration is not used: %s", err)
 	}
-	// A configured password also serves a typed URL of the same server and role.
+	// Register a configured password even if --postgres was typed: it also applies to a typed URL with the
+	// same server and role.
 	configured, _ := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), func(name string) (string, bool) {
 		if name == "postgres" {
 			return "", false

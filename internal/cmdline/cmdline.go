@@ -1,6 +1,5 @@
-// Package cmdline reads the words of a command line: what each of them is, what a mistyped
-// one was meant to be, how a half typed one can go on, and what is said about each command.
-// It knows commands only as they are described to it, and runs none.
+// Package cmdline parses command lines, suggests corrections for mistyped words, completes partial words for
+// shells, and formats help. It works from a description of the commands, and runs none of them.
 package cmdline
 
 import (
@@ -8,21 +7,21 @@ import (
 	"strings"
 )
 
-// Command is a command, or at the root the whole program.
+// Command describes a command. The root Command describes the whole program.
 type Command struct {
 	Name    string
 	Summary string // one line
-	Text    string // what else is to be known, a few lines
-	Example string // a line that can be run, without the program's name
-	// Arguments names what stands behind the command, one word each: STORE, or bash|zsh|fish. One in
-	// brackets, such as [PLAN], can be left out, and so can those behind it. CODE... at the end stands for one or more.
+	Text    string // a longer description of a few lines
+	Example string // a valid command, without the program's name
+	// Arguments has one placeholder for each positional argument, such as STORE or bash|zsh|fish. An argument
+	// in brackets, such as [PLAN], is optional, as are all after it. A final CODE... means one or more.
 	Arguments string
-	Flags     []Flag // at the root those that go with every command
+	Flags     []Flag // in the root Command, the global flags
 	Commands  []Command
 	Hidden    bool
 }
 
-// Kind is what a flag takes.
+// Kind is the type of a flag's value.
 type Kind int
 
 // The kinds of flags.
@@ -37,20 +36,20 @@ const (
 type Flag struct {
 	Name    string
 	Kind    Kind
-	Value   string // names the value: FILE, STORE, or the choices as table|json
+	Value   string // the value's placeholder: FILE, STORE, or choices such as table|json
 	Summary string
 	Default string
-	Repeats bool // it may stand more than once
-	Printed bool // it comes with the line that a preview prints
+	Repeats bool // the flag may be given more than once
+	Printed bool // the flag is not typed, but copied from the command that a preview prints
 }
 
-// Names of values that have a form: the URL of a store, and somebody who may hold a grant.
+// Placeholders whose values are validated: the URL of a store, and a user or role that may hold a grant.
 const (
 	storePlaceholder     = "STORE"
 	principalPlaceholder = "PRINCIPAL"
 )
 
-// Choices are the values that a name such as table|json allows, nil for any other name.
+// Choices returns the values that a placeholder such as table|json allows, or nil for any other placeholder.
 func Choices(value string) []string {
 	if !strings.Contains(value, "|") || value != strings.ToLower(value) {
 		return nil
@@ -58,7 +57,7 @@ func Choices(value string) []string {
 	return strings.Split(value, "|")
 }
 
-// findCommand finds one by its name.
+// findCommand returns the subcommand with the given name, or nil.
 func (c *Command) findCommand(name string) *Command {
 	if i := slices.IndexFunc(c.Commands, func(c Command) bool { return c.Name == name }); i >= 0 {
 		return &c.Commands[i]
@@ -66,7 +65,7 @@ func (c *Command) findCommand(name string) *Command {
 	return nil
 }
 
-// findFlag finds one by its name.
+// findFlag returns the command's own flag with the given name, or nil.
 func (c *Command) findFlag(name string) *Flag {
 	if i := slices.IndexFunc(c.Flags, func(f Flag) bool { return f.Name == name }); i >= 0 {
 		return &c.Flags[i]
@@ -74,7 +73,8 @@ func (c *Command) findFlag(name string) *Flag {
 	return nil
 }
 
-// findFlagRecursively finds a flag of any command, the program's own first.
+// findFlagRecursively returns the named flag of c or, failing that, of any subcommand. It returns nil if
+// there is none.
 func (c *Command) findFlagRecursively(name string) *Flag {
 	if f := c.findFlag(name); f != nil {
 		return f
@@ -87,5 +87,5 @@ func (c *Command) findFlagRecursively(name string) *Flag {
 	return nil
 }
 
-// Flagged writes a flag with its value as one word.
+// Flagged formats a flag and its value as one word: --name=value.
 func Flagged(name, value string) string { return "--" + name + "=" + value }

@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// Candidate is one way to go on with a word.
+// Candidate is one possible completion of a word, with its description.
 type Candidate struct {
 	Word    string
 	Meaning string
 }
 
-// Paths is the one candidate where a file or folder is wanted: the shell knows them better.
+// Paths is returned as the only candidate if a file or folder is expected. The shell then completes the path
+// itself.
 const Paths = ":files"
 
-// Complete lists how the last of the words can go on.
+// Complete returns the possible completions of the last of the words.
 func Complete(program Command, words []string, values Values) []Candidate {
 	if len(words) == 0 {
 		words = []string{""}
@@ -40,7 +41,7 @@ func Complete(program Command, words []string, values Values) []Candidate {
 		}
 		for _, v := range c.valueCandidates(*f) {
 			if v.Word == Paths {
-				return nil // shells complete a path behind = by themselves, or not at all
+				return nil // shells complete a path after = by themselves, or not at all
 			}
 			all = append(all, Candidate{name + "=" + v.Word, v.Meaning})
 		}
@@ -52,11 +53,11 @@ func Complete(program Command, words []string, values Values) []Candidate {
 	return filterByPrefix(begun, all)
 }
 
-// completion is where the words so far have led to.
+// completion is the parser state after the words that precede the one being completed.
 type completion struct {
 	program, command *Command
 	values           Values
-	pendingFlag      *Flag // whose value comes next
+	pendingFlag      *Flag // the flag whose value is the next word, if any
 	arguments        int
 }
 
@@ -94,7 +95,7 @@ func (c *completion) flagCandidates() (all []Candidate) {
 	return append(all, Candidate{"--help", "explain the command"})
 }
 
-// wordCandidates are the commands that may follow, or the values of the next argument.
+// wordCandidates returns the subcommands that may follow, or else the values of the next argument.
 func (c *completion) wordCandidates() (all []Candidate) {
 	for _, command := range c.command.Commands {
 		if !command.Hidden {
@@ -107,11 +108,11 @@ func (c *completion) wordCandidates() (all []Candidate) {
 	return all
 }
 
-// storeCandidates are the beginnings of a store's URL.
+// storeCandidates are the prefixes with which a store's URL can begin.
 var storeCandidates = []Candidate{{"sqlite:", "LoopX's own SQLite database, or sqlite:FILE"}, {"file:", "LoopX's own journal, or file:DIR"},
 	{"postgres://", "a PostgreSQL server: postgres://HOST/DATABASE"}}
 
-// pathPlaceholder are the names of values that are files or folders.
+// pathPlaceholder matches the placeholders of values that are files or folders.
 var pathPlaceholder = regexp.MustCompile(`^(FILE|DIR|PATH)$`)
 
 func (c *completion) valueCandidates(f Flag) (all []Candidate) {
@@ -129,8 +130,8 @@ func (c *completion) valueCandidates(f Flag) (all []Candidate) {
 	return c.values(f.Name)
 }
 
-// shellSafeWord matches a word that no shell reads anything into. Goal ids come from files, and what a
-// shell inserts is run when somebody presses return.
+// shellSafeWord matches a word that has no special meaning to any shell. Only such words are offered, because
+// Goal ids come from files, and the shell executes what it inserts once the user presses Enter.
 var shellSafeWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
 
 func filterByPrefix(begun string, all []Candidate) (fitting []Candidate) {
@@ -146,12 +147,11 @@ func filterByPrefix(begun string, all []Candidate) (fitting []Candidate) {
 //go:embed complete.bash complete.zsh complete.fish
 var scripts embed.FS
 
-// Shells are those that Script is for.
+// Shells lists the shells that Script supports.
 const Shells = "bash|zsh|fish"
 
-// Script is the text by which a shell asks the program how a line can go on. The program is
-// called with the word __complete and the words so far, and prints a candidate a line, its
-// meaning behind a tab.
+// Script returns the completion script for a shell. The script calls the program with __complete and the
+// words typed so far. The program prints one candidate on each line, followed by a tab and its description.
 func Script(shell string) (string, error) {
 	text, err := scripts.ReadFile("complete." + shell)
 	return string(text), err

@@ -7,16 +7,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// Task groups commands by what somebody wants to do.
+// Task is a group of commands with a common purpose, for the help.
 type Task struct {
 	Title string
-	// Commands are names. Those of a Brief task are listed without their summaries.
+	// Commands are the names of the commands. If Brief is set, they are listed without their summaries.
 	Commands []string
 	Brief    bool
 	Example  string // without the program's name
 }
 
-// Overview is the help of the whole program: its tasks and their commands.
+// Overview returns the help of the whole program: its commands, grouped by task.
 func Overview(program Command, tasks []Task) string {
 	var b strings.Builder
 	b.WriteString(program.Summary + "\n" + program.Text + "\n")
@@ -42,7 +42,7 @@ func Overview(program Command, tasks []Task) string {
 	return b.String()
 }
 
-// Flags is the help of the flags that go with every command, below a text about them.
+// Flags returns text, followed by the help of the global flags.
 func Flags(program Command, text string) string {
 	var b strings.Builder
 	b.WriteString(text + "\n\n")
@@ -50,7 +50,7 @@ func Flags(program Command, text string) string {
 	return b.String()
 }
 
-// Help is the help of one command.
+// Help returns the help of the command at path.
 func Help(program Command, path []string) string {
 	command := &program
 	for _, name := range path {
@@ -85,10 +85,11 @@ func Help(program Command, path []string) string {
 	return b.String()
 }
 
-// flagsCommand explains the flags that go with every command, where a program has many.
+// flagsCommand is the help topic that lists the global flags, in a program that has many.
 const flagsCommand = "flags"
 
-// wrapExample breaks a line that is too long for a screen before its last flag, as a shell reads it.
+// wrapExample breaks an example that is wider than the screen before its last flag, with a backslash for the
+// shell.
 func wrapExample(line string) string {
 	if at := strings.LastIndex(line, " --"); len(line) > screen.Width && at > 0 {
 		return line[:at] + " \\\n             " + line[at:]
@@ -96,7 +97,7 @@ func wrapExample(line string) string {
 	return line
 }
 
-// wrapParagraphs wraps a text anew. A line that begins with a blank stays as it is.
+// wrapParagraphs wraps text to the width of the screen. A line that begins with a space is left unchanged.
 func wrapParagraphs(text string) string {
 	var wrapped []string
 	prose := ""
@@ -114,7 +115,8 @@ func wrapParagraphs(text string) string {
 	return strings.TrimRight(strings.Join(wrapped, "\n"), " \n")
 }
 
-// writeFlagList lists flags. Those that a preview prints are only named: nobody types them.
+// writeFlagList writes the help of each flag. Flags that a preview prints are only named, because nobody
+// types them.
 func writeFlagList(b *strings.Builder, all []Flag) {
 	var printed []string
 	for _, f := range all {
@@ -133,11 +135,11 @@ func writeFlagList(b *strings.Builder, all []Flag) {
 	}
 }
 
-// writeTwoColumns writes a name and beside it a text, wrapped to the width of a screen.
+// writeTwoColumns writes a name and, beside it, a text that is wrapped to the width of the screen.
 func writeTwoColumns(b *strings.Builder, margin string, width int, name, text string) {
 	at := len(margin) + width
 	lines := strings.Split(screen.Wrap(text, screen.Width-at), "\n")
-	if len(name) >= width { // it takes a line, or the room of the text
+	if len(name) >= width { // a long name pushes the text to the right, or onto the next line
 		if len(name)+2+len(lines[0]) <= screen.Width-len(margin) && len(lines) == 1 {
 			fmt.Fprintf(b, "%s%s  %s\n", margin, name, lines[0])
 			return

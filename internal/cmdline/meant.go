@@ -14,11 +14,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
-// similarityThreshold is from when on two words are so alike that one may be a mistyped other: statsu and
-// status, and not read and revoke.
+// similarityThreshold is the Jaro-Winkler similarity from which one word counts as a typo of another.
+// "statsu" and "status" reach it; "read" and "revoke" do not.
 const similarityThreshold = 0.85
 
-// Nearest is the name that a word was probably meant to be, "" when none is near.
+// Nearest returns the name that a mistyped word was probably meant to be, or "" if none is similar enough.
 func Nearest(word string, names []string) string {
 	word = strings.ToLower(word)
 	if begun := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, word) }); len(begun) == 1 && len(word) > 2 {
@@ -36,7 +36,7 @@ func Nearest(word string, names []string) string {
 	return found
 }
 
-// commandSynonyms are what other tools call a command, or what people call what they want.
+// commandSynonyms maps words that other tools use, or that people may guess, to the commands of this program.
 var commandSynonyms = map[string]string{
 	"migrate": "cutover", "move": "cutover", "switch": "cutover", "convert": "cutover", "start": "cutover", "run": "cutover", "plan": "cutover",
 	"undo": "rollback", "revert": "rollback", "back": "rollback", "restore": "rollback",
@@ -45,7 +45,7 @@ var commandSynonyms = map[string]string{
 	"unfreeze": "abort", "test": "rehearse", "dry-run": "rehearse", "postgres": "pg", "log": "manifest show", "history": "manifest show",
 }
 
-// suggestCommand is the command that a word was probably meant to be.
+// suggestCommand returns the command that a word was probably meant to be, or "".
 func (c *Command) suggestCommand(word string) string {
 	meant := commandSynonyms[strings.ToLower(word)]
 	if first, _, _ := strings.Cut(meant, " "); c.findCommand(first) != nil {
@@ -60,14 +60,14 @@ func (c *Command) suggestCommand(word string) string {
 	return Nearest(word, names)
 }
 
-// flagSynonyms are what other tools call a flag, and how it is written here.
+// flagSynonyms maps the flags of other tools to the flags of this program.
 var flagSynonyms = map[string]string{
 	"json": "--output=json", "format": "--output", "o": "--output", "verbose": "--log-level=info", "debug": "--log-level=debug", "quiet": "--progress=none",
 	"no-color": "--color=never", "goal": "--goal-id", "id": "--goal-id", "g": "--goal-id", "root": "--runtime-root", "target": "--to", "source": "--from",
 	"digest": "--plan-digest", "plan": "--plan-digest", "server": "--postgres", "database": "--postgres", "dsn": "--postgres", "stall": "--max-stall", "v": "--version", "V": "--version", "?": "--help",
 }
 
-// unnecessaryFlags are flags that other tools need, and why none is needed here.
+// unnecessaryFlags maps flags of other tools to the reason why this program does not need them.
 var unnecessaryFlags = map[string]string{
 	"dry-run": "every command only previews by default", "n": "every command only previews by default",
 	"preview": "every command only previews by default",
@@ -75,7 +75,7 @@ var unnecessaryFlags = map[string]string{
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
 }
 
-// setsAnySwitch reports whether a line sets one of these switches.
+// setsAnySwitch reports whether the words turn on any of the named boolean flags.
 func setsAnySwitch(words []string, names ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool {
 		name, value, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
@@ -83,7 +83,8 @@ func setsAnySwitch(words []string, names ...string) bool {
 	})
 }
 
-// suggestSwitch is the flag without a value that one with a value was meant to be, "" where that is not clear.
+// suggestSwitch corrects a boolean flag that was given a value such as "yes" or "off". It returns "" if the
+// meaning of the value is unclear.
 func suggestSwitch(name, value string) string {
 	switch strings.ToLower(value) {
 	case "yes", "y", "on", "1", "true", "t":
@@ -94,7 +95,7 @@ func suggestSwitch(name, value string) string {
 	return ""
 }
 
-// unknownFlagError refuses a flag that no command has.
+// unknownFlagError returns the error for a flag that no command has, with a correction if there is one.
 func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Error {
 	typed, _, _ := strings.Cut(r.typed[at], "=")
 	e := &Error{Reason: "unknown_flag", Sentence: "there is no flag " + typed}
@@ -123,10 +124,11 @@ func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Er
 	return e
 }
 
-// suggestFlag looks for a flag first among those of the command.
+// suggestFlag returns the flag that is most similar to name, or "". It prefers the typed command's flags and
+// the global ones.
 func (r *parser) suggestFlag(name string) string {
 	var own, all []string
-	for _, word := range r.typed { // the command may stand behind the flag
+	for _, word := range r.typed { // the command may come after the flag
 		if c := r.program.findCommand(word); c != nil {
 			own = append(own, flagNames(c.Flags)...)
 			for _, sub := range c.Commands {
@@ -152,7 +154,7 @@ func flagNames(flags []Flag) []string {
 	return names
 }
 
-// misplacedFlagError refuses a flag that other commands have and this one has not.
+// misplacedFlagError returns the error for a flag that only other commands have.
 func (r *parser) misplacedFlagError(command *Command, name string, at int) *Error {
 	e := &Error{Reason: "unknown_flag", Sentence: fmt.Sprintf("%s has no flag --%s", command.Name, name)}
 	if name == "execute" || name == "confirm" || name == "yes" {
@@ -169,7 +171,8 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 	return e
 }
 
-// strayArgumentError refuses an argument that the command does not take. Where it takes a value by a flag, that was meant.
+// strayArgumentError returns the error for an argument that the command does not take. If the argument looks
+// like a store or a Goal id, it suggests --to or --goal-id.
 func (r *parser) strayArgumentError(command *Command, value string, at int) *Error {
 	e := &Error{Reason: "stray_argument", Sentence: fmt.Sprintf("%s takes no argument %q", command.Name, value)}
 	if value == "help" {
@@ -184,13 +187,14 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 	return e
 }
 
-// goalFlag names what a command works on. People write it behind the command.
+// goalFlag is the flag that selects a Goal. People often omit it and give the id as an argument.
 const goalFlag = "goal-id"
 
-// storeLike matches a store's URL, and a kind alone.
+// storeLike matches a store's URL, or just the name of a kind of store.
 var storeLike = regexp.MustCompile(`(?i)^(sqlite|file|nokv|postgres|postgresql)(:|$)`)
 
-// Check says what is wrong with a value, "" when nothing is, and what it was probably meant to be.
+// Check validates a value for the flag. wrong describes the problem, and is "" for a valid value. meant is
+// the probable correction, if there is one.
 func (f Flag) Check(value string) (wrong, meant string) {
 	choices := Choices(f.Value)
 	switch {
@@ -210,7 +214,7 @@ func (f Flag) Check(value string) (wrong, meant string) {
 	return "", ""
 }
 
-// timeUnits are how people write those of a time, with what Go makes of them.
+// timeUnits maps common spellings of time units to those that time.ParseDuration accepts.
 var timeUnits = map[string]string{"": "s", "sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m", "hour": "h", "hours": "h", "hr": "h", "msec": "ms"}
 
 var timeLike = regexp.MustCompile(`^([0-9.]+) *([a-z]*)$`)
@@ -234,7 +238,8 @@ func checkTime(value string) (wrong, meant string) {
 	return wrong, meant
 }
 
-// checkStore finds the URL that a name of a kind or a path was meant to be. What else can be wrong with one says who opens it.
+// checkStore detects a store that was given by a wrong name or a bare path, and suggests its URL. Other
+// mistakes are reported when the store is opened.
 func checkStore(value string) (wrong, meant string) {
 	if _, named := storename.Parse(value); named {
 		return "", ""
@@ -257,7 +262,7 @@ func checkStore(value string) (wrong, meant string) {
 	return "", ""
 }
 
-// HoldsPassword reports whether a word of a line has a password for a server, which no answer may repeat.
+// HoldsPassword reports whether an argument may contain a server's password, which must never be printed.
 var HoldsPassword = pgurl.MayHoldPassword
 
 func containsPassword(words []string) bool { return slices.ContainsFunc(words, HoldsPassword) }

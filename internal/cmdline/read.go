@@ -8,48 +8,49 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 )
 
-// Line is a command line that was read.
+// Line is a parsed command line.
 type Line struct {
-	// Globals are the program's own flags as they were typed, each one word.
+	// Globals are the global flags that were typed, each as one word.
 	Globals []string
 	// Words are the command with its subcommand, its flags and then its arguments.
 	Words []string
-	// Help is set where help was asked for. Then Path is the command that it is about, nil for the program.
+	// Help is set if help was requested. Path then names the command that it is about, and is nil for the
+	// program.
 	Help bool
 	Path []string
 }
 
-// Error refuses a line that makes no sense.
+// Error describes an invalid command line.
 type Error struct {
-	Reason   string // stable, snake case
+	Reason   string // a stable reason code in snake case
 	Sentence string
-	// Meant is the whole line as it was probably meant, nil where that is not clear.
+	// Meant is the corrected command line, or nil if there is no clear correction.
 	Meant []string
 }
 
-// Error is the sentence with its reason.
+// Error returns the sentence, followed by the reason code.
 func (e *Error) Error() string { return e.Sentence + " (" + e.Reason + ")" }
 
-// Values lists the values of a flag that only the caller knows: Goal ids.
+// Values returns the possible values of a flag that only the caller knows, such as Goal ids.
 type Values func(flag string) []Candidate
 
-// parser takes a line apart.
+// parser holds the state of parsing one command line.
 type parser struct {
 	values           Values
 	program          *Command
 	typed            []string
 	globals, flags   []string
 	arguments        []string
-	argumentsAt      []int // where each stands in typed
+	argumentsAt      []int // the index of each argument in typed
 	flagsAt          []int
 	path             []*Command
 	seen             map[string]bool
 	help, flagsEnded bool
 }
 
-// Read reads a command line. Flags may stand anywhere in it. A word that does not belong is
-// refused by name: a parser that stops at the first argument would silently drop every flag
-// behind it (promote my-goal --execute).
+// Read parses a command line. Flags may appear at any position. An unexpected word is an error that names it:
+// a parser that stopped at the first argument would silently drop every flag after it, as in "promote my-goal
+// --execute".
 func Read(program Command, typed []string, values Values) (Line, error) {
 	if values == nil {
 		values = func(string) []Candidate { return nil }
@@ -58,14 +59,14 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 	if refused == nil {
 		return line, nil
 	}
-	if containsPassword(typed) { // a refusal quotes the word that is wrong
+	if containsPassword(typed) { // an error message quotes the invalid word
 		if _, again := parse(&program, maskPasswords(typed), values); again != nil {
 			refused.Sentence = again.Sentence
 		} else {
 			refused.Sentence = "an argument that may hold a password is not valid here"
 		}
 	}
-	// One mistake may hide the next, and a line that would be refused again helps nobody.
+	// One mistake may hide another. Correct repeatedly, and suggest only a command line that is valid.
 	meant := refused.Meant
 	for range 5 {
 		if meant == nil || containsPassword(meant) {
@@ -74,7 +75,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		_, again := parse(&program, meant, values)
 		if again == nil {
 			if refused.Meant = meant; setsAnySwitch(typed, "dry-run", "n", "preview") && setsAnySwitch(meant, "execute", "yes", "confirm") {
-				refused.Meant = nil // whoever wanted to change nothing is not told to
+				refused.Meant = nil // never suggest executing to a user who asked for a dry run
 			}
 			return line, refused
 		}
@@ -105,15 +106,16 @@ func parse(program *Command, typed []string, values Values) (Line, *Error) {
 	return r.buildLine(), nil
 }
 
-// replaceWord is the line with other words in place of one.
+// replaceWord returns the typed command line with the word at index at replaced by words.
 func (r *parser) replaceWord(at int, words ...string) []string {
 	return slices.Concat(r.typed[:at], words, r.typed[at+1:])
 }
 
-// commandPlaceholder names arguments that are another program's command: its flags are not ours.
+// commandPlaceholder stands for arguments that are another program's command line, whose flags must not be
+// parsed.
 const commandPlaceholder = "COMMAND..."
 
-// parseWord takes a command's name or an argument.
+// parseWord parses the word at index at as a command's name or a positional argument.
 func (r *parser) parseWord(at int) *Error {
 	word := r.typed[at]
 	within := r.program
@@ -149,7 +151,7 @@ func (r *parser) unknownCommandError(within *Command, at int) *Error {
 	return e
 }
 
-// parseFlag takes one flag and says how many of the following words were its value.
+// parseFlag parses the flag at index at, and returns how many of the following words were its value.
 func (r *parser) parseFlag(at int) (used int, refused *Error) {
 	if r.typed[at] == "--" {
 		r.flagsEnded = true
@@ -203,7 +205,7 @@ func duplicateFlagError(name string) *Error {
 	return &Error{Reason: "flag_twice", Sentence: fmt.Sprintf("--%s is given twice", name)}
 }
 
-// checkFlagValue refuses a value that a flag cannot take.
+// checkFlagValue returns an error if a flag's value is invalid.
 func (r *parser) checkFlagValue(f Flag, value string, at, used int) *Error {
 	wrong, meant := f.Check(value)
 	if wrong == "" {
@@ -219,7 +221,7 @@ func (r *parser) checkFlagValue(f Flag, value string, at, used int) *Error {
 	return e
 }
 
-// checkFlagsAndArguments refuses flags and arguments that the command does not have.
+// checkFlagsAndArguments returns an error for any flag or argument that the command does not accept.
 func (r *parser) checkFlagsAndArguments() *Error {
 	if len(r.path) == 0 || r.help {
 		return nil
@@ -252,7 +254,7 @@ func (r *parser) checkFlagsAndArguments() *Error {
 	return r.checkArguments(command)
 }
 
-// checkArguments refuses too many and too few arguments, and those that are not among the choices.
+// checkArguments returns an error for too many or too few positional arguments, or for an invalid one.
 func (r *parser) checkArguments(command *Command) *Error {
 	wanted := strings.Fields(command.Arguments)
 	needed := slices.DeleteFunc(slices.Clone(wanted), func(name string) bool { return strings.HasPrefix(name, "[") })
@@ -292,7 +294,8 @@ func (r *parser) buildLine() Line {
 	return l
 }
 
-// normalizeStoreChoice returns the choice of a flag that names the same kind of store as value, or else value.
+// normalizeStoreChoice returns the flag's choice that names the same kind of store as value, such as
+// postgresql for postgres. If there is none, it returns value.
 func (f Flag) normalizeStoreChoice(value string) string {
 	if kind, ok := storename.Parse(value); ok {
 		for _, choice := range Choices(f.Value) {

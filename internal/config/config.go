@@ -1,12 +1,12 @@
-// Package config reads what somebody has set once for every command line: a file of the user
-// and one of the machine, each with the flags that go with every command.
+// Package config reads the defaults of the global flags from environment variables and from two configuration
+// files, the machine's and the user's.
 //
 //	# ~/.config/loopx-migrate/config
 //	registry = /srv/harbour/.loopx/registry.json
 //	lock-timeout = 1m
 //
-// No file of the folder where a command runs is ever read: whoever can write there could
-// lead a migration to another store.
+// No file in the working directory is ever read: anyone who can write there could redirect a migration to
+// another store.
 package config
 
 import (
@@ -27,19 +27,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// maxFileSize is more than any such file needs, in bytes.
+// maxFileSize is the size limit of a configuration file, in bytes.
 const maxFileSize = 64 << 10
 
 // Setting is one value and the file that it comes from.
 type Setting struct{ Value, File string }
 
-// Error refuses a file.
+// Error says why a configuration file cannot be used.
 type Error struct{ File, Detail string }
 
 // Error names the file and what is wrong with it.
 func (e *Error) Error() string { return e.File + ": " + e.Detail }
 
-// Files are the paths that are read for a program, the machine's first.
+// Files returns the paths of a program's configuration files, the machine's first.
 func Files(program string) []string {
 	system := "/etc"
 	if runtime.GOOS == "windows" {
@@ -55,8 +55,8 @@ func Files(program string) []string {
 	return files
 }
 
-// Read reads files that may be missing. What a later one sets holds. A name that is not among
-// the known ones, and a file that somebody else can write, are refused.
+// Read reads configuration files, and skips missing ones. A later file overrides an earlier one. It refuses
+// an unknown setting, and a file that another user can write.
 func Read(files []string, known func(name string) bool) (map[string]Setting, error) {
 	settings := map[string]Setting{}
 	for _, path := range files {
@@ -101,7 +101,7 @@ func readTrustedFile(path string) (string, error) {
 	return string(text), err
 }
 
-// checkOwnerAndMode refuses a file that somebody else than this user and root can change or replace.
+// checkOwnerAndMode refuses a file that anyone other than this user and root can change or replace.
 func checkOwnerAndMode(path string, info fs.FileInfo) error {
 	folder, err := os.Stat(filepath.Dir(path))
 	if err != nil {
@@ -115,7 +115,7 @@ func checkOwnerAndMode(path string, info fs.FileInfo) error {
 		switch {
 		case system.Foreign(one.name, one.info):
 			return &Error{path, fmt.Sprintf("%s belongs to another user, who could send your commands to another store", one.name)}
-		case !known: // the system says nothing of modes
+		case !known: // this platform has no Unix permission bits
 		case one.info.Mode().Perm()&0o022 != 0:
 			return &Error{path, fmt.Sprintf("others can write %s and could send your commands to another store: chmod go-w %s", one.name, one.name)}
 		}
@@ -143,7 +143,7 @@ func parse(path, text string, known func(string) bool, settings map[string]Setti
 			return &Error{path, fmt.Sprintf("line %d: the value of %s has no closing quote, or text after it", n, name)}
 		}
 		if slices.Contains(pathFlags, name) {
-			value = pathname.Expand(value) // no shell does it here
+			value = pathname.Expand(value) // expand ~, which no shell does in this file
 		}
 		if value != "" {
 			settings[name] = Setting{value, path}
@@ -154,8 +154,8 @@ func parse(path, text string, known func(string) bool, settings map[string]Setti
 
 var pathFlags = []string{"registry", "runtime-root", "state-file", "loopx", "nokv-config"}
 
-// unquote removes quotes around a value and a comment after it. A backslash is literal, for
-// Windows paths. A comment's # stands between blanks, so that "ops #2" stays a value.
+// unquote removes quotes around a value and a comment after it. A backslash is literal, for Windows paths. A
+// # starts a comment only between spaces, so that "ops #2" stays a value.
 func unquote(value string) (text string, ok bool) {
 	if value != "" && (value[0] == '"' || value[0] == '\'') {
 		text, rest, closed := strings.Cut(value[1:], value[:1])

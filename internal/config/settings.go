@@ -5,24 +5,25 @@ import (
 	"strings"
 )
 
-// Set is a flag that was set without standing in the line.
+// Set is a flag whose value comes from the environment or a configuration file.
 type Set struct {
 	Flag, Value string
-	From        string // what set it, for people
+	From        string // the variable or file that set it, for error messages
 }
 
-// variablePrefix begins the environment variables of the program.
+// variablePrefix begins the name of each of the program's environment variables.
 const variablePrefix = "LOOPX_MIGRATE_"
 
-// Variable is the environment variable of a flag: LOOPX_MIGRATE_GOAL_ID for goal-id.
+// Variable returns the name of a flag's environment variable: LOOPX_MIGRATE_GOAL_ID for goal-id.
 func Variable(flag string) string {
 	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// Off keeps the files out, as the value of LOOPX_MIGRATE_CONFIG.
+// Off is the value of LOOPX_MIGRATE_CONFIG that disables the configuration files.
 const Off = "off"
 
-// Child is an environment without anything that sets a flag.
+// Child returns an environment for a child process, without the variables of the given flags and with
+// configuration files disabled.
 func Child(environment, flags []string) []string {
 	set := []string{Variable("config")}
 	for _, flag := range flags {
@@ -34,7 +35,8 @@ func Child(environment, flags []string) []string {
 	}), Variable("config")+"="+Off)
 }
 
-// dropOverriddenLocation drops what files say of another place or Goal than the one that is named with more weight.
+// dropOverriddenLocation deletes settings that may describe a different Goal, if a source with higher
+// precedence names a runtime root, a registry or a Goal. named reports whether that source sets a flag.
 func dropOverriddenLocation(settings map[string]Setting, named func(flag string) bool) {
 	if named("runtime-root") || named("registry") {
 		for _, flag := range []string{"runtime-root", "registry", "goal-id", "state-file"} {
@@ -46,8 +48,8 @@ func dropOverriddenLocation(settings map[string]Setting, named func(flag string)
 	}
 }
 
-// Settings are the flags that the environment sets, or else a file, and the line does not. An empty
-// variable is none.
+// Settings returns the flags that were not typed but are set by the environment or, failing that, by a file.
+// An empty variable counts as unset.
 func Settings(files []string, getenv func(string) string, flags []string, typed func(flag string) (value string, is bool)) ([]Set, error) {
 	if getenv(Variable("config")) == Off {
 		files = nil
@@ -68,7 +70,7 @@ func Settings(files []string, getenv func(string) string, flags []string, typed 
 	})
 	var all []Set
 	for _, flag := range flags {
-		if flag == "state-file" && elsewhere { // that of the environment belongs to the Goal there
+		if flag == "state-file" && elsewhere { // the environment's state file belongs to the environment's Goal
 			continue
 		}
 		s := Set{flag, getenv(Variable(flag)), Variable(flag)}

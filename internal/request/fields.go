@@ -22,7 +22,8 @@ const (
 	adopt    = position.CommandAdopt
 )
 
-// fields are in the order in which they are spelled. A key is part of stored fingerprints, and must never change.
+// fields lists the fields in the order in which their flags are printed. The fingerprint keys are part of
+// stored fingerprints, and must never change.
 var fields = []field{
 	principalField, targetField, backupField, takeField, freeField,
 	boolField("hand-over", "hand_over", onlyFor("export"), func(r *Request) *bool { return &r.HandOver }),
@@ -71,7 +72,8 @@ var targetField = field{flag: "to",
 		arguments["to"], arguments["place"], arguments["tenant"] = string(r.To.Kind), r.To.Place(), r.To.Tenant
 	}}
 
-// backupField is not in the fingerprint: the plan binds the file, which a retry may name by another path.
+// backupField is not in the fingerprint, because a retry may name the file by another path. The plan digest
+// covers the file.
 var backupField = field{flag: "FILE", commands: onlyFor("restore", "export"),
 	format: func(r Request) []string {
 		switch {
@@ -83,7 +85,7 @@ var backupField = field{flag: "FILE", commands: onlyFor("restore", "export"),
 		return flagWithValue("to", "backup:"+r.Backup)
 	}}
 
-// takeField are not in the fingerprint: the plan binds what they choose.
+// takeField is not in the fingerprint, because the plan digest covers the chosen versions.
 var takeField = field{flag: "take", commands: onlyFor("restore"),
 	read: func(flags Flags, r *Request) error {
 		r.Take = flags.StringSlice("take")
@@ -96,7 +98,7 @@ var takeField = field{flag: "take", commands: onlyFor("restore"),
 		return line
 	}}
 
-// freeField are not in the fingerprint: the plan binds them.
+// freeField is not in the fingerprint, because the plan digest covers the leftovers to remove.
 var freeField = field{flag: "free", commands: onlyFor("prune"),
 	read: func(flags Flags, r *Request) error {
 		r.Free = flags.StringSlice("free")
@@ -109,8 +111,8 @@ var freeField = field{flag: "free", commands: onlyFor("prune"),
 		return line
 	}}
 
-// What a printed command leaves to the operator: who accepts a hold, and why. Both contain a
-// space, so that they are printed in quotes and can be replaced by any text.
+// Placeholders in a printed command, which the operator replaces with who accepts a hold, and why. Both
+// contain a space, so that they are printed in quotes and can be replaced by any text.
 const (
 	OwnerToFill  = "YOUR NAME"
 	ReasonToFill = "THE REASON"
@@ -132,7 +134,7 @@ var acceptField = field{flag: "accept",
 		for _, a := range r.Accept {
 			line = append(line, "--accept", hold.Spelled(a))
 		}
-		if line != nil { // one owner and one reason stand for all
+		if line != nil { // one owner and one reason apply to all holds
 			line = append(line, "--owner", cmp.Or(r.Accept[0].Owner, OwnerToFill), "--reason", cmp.Or(r.Accept[0].Reason, ReasonToFill))
 		}
 		return line

@@ -1,5 +1,6 @@
-// Package request has one row for each field of a Request: how it is read from flags, spelled as
-// flags, and entered in an operation's fingerprint, and which commands it affects.
+// Package request converts between a command's flags and its Request. One table says, for each field, how it
+// is parsed and formatted, which commands it affects, and how it enters the fingerprint by which a repeated
+// operation is recognized.
 package request
 
 import (
@@ -12,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Request is what an operator asks for.
+// Request is a command with its options.
 type Request = position.Request
 
-// Flags are the parsed flags of a command. One that the command lacks has its zero value.
+// Flags gives access to the parsed flags of a command. A flag that the command lacks has its zero value.
 type Flags interface {
 	IsSet(name string) bool
 	Bool(name string) bool
@@ -26,12 +27,12 @@ type Flags interface {
 	Duration(name string) time.Duration
 }
 
-// field is one row. read and identify may be nil.
+// field describes one field of a Request. read and addToFingerprint may be nil.
 type field struct {
 	flag             string
-	commands         []string // those that it affects; nil for all
+	commands         []string // the commands that the field affects; nil for all
 	read             func(Flags, *Request) error
-	format           func(Request) []string // nil if the field is not set
+	format           func(Request) []string // returns nil if the field is not set
 	addToFingerprint func(r Request, arguments map[string]string)
 }
 
@@ -50,7 +51,7 @@ func Read(command string, flags Flags) (Request, error) {
 	return r, nil
 }
 
-// Spell writes a request as the arguments that mean it.
+// Spell converts a request to the command-line arguments that express it.
 func Spell(r Request) []string {
 	if !r.Execute {
 		r.Through, r.OperationID, r.PlanDigest = 0, "", ""
@@ -62,7 +63,7 @@ func Spell(r Request) []string {
 	return line
 }
 
-// Arguments are the content of a request that its fingerprint covers.
+// Arguments returns the values of a request that its fingerprint covers.
 func Arguments(r Request) map[string]string {
 	arguments := map[string]string{}
 	for _, f := range fields {
@@ -73,7 +74,7 @@ func Arguments(r Request) map[string]string {
 	return arguments
 }
 
-// Ignored names the flags of the fields that are set and have no effect on the request's command.
+// Ignored returns the flags of the fields that are set but have no effect on the request's command.
 func Ignored(r Request) (flags []string) {
 	for _, f := range fields {
 		if f.commands != nil && !slices.Contains(f.commands, r.Command) && f.format(r) != nil {
@@ -85,7 +86,7 @@ func Ignored(r Request) (flags []string) {
 
 func onlyFor(commands ...string) []string { return commands }
 
-// flagWithValue is a flag with its value, or nil for an empty value.
+// flagWithValue returns a flag and its value as two arguments, or nil for an empty value.
 func flagWithValue(flag, value string) []string {
 	if value == "" {
 		return nil
@@ -93,7 +94,8 @@ func flagWithValue(flag, value string) []string {
 	return []string{"--" + flag, value}
 }
 
-// singleFlagField is a field with one flag. It enters the fingerprint under key if it is set, unless key is empty.
+// singleFlagField describes a field that one flag sets. A nonzero value enters the fingerprint under key,
+// unless key is empty.
 func singleFlagField[T comparable](flag, key string, commands []string, at func(*Request) *T, read func(Flags) (T, error), spell func(T) []string) field {
 	var unset T
 	return field{flag: flag, commands: commands,
@@ -124,7 +126,8 @@ func stringField[T ~string](flag, key string, commands []string, at func(*Reques
 		func(value T) []string { return flagWithValue(flag, string(value)) })
 }
 
-// durationField is a positive duration. A preview ignores the flag's default, and says what is needed.
+// durationField describes a field with a positive duration. A preview ignores the flag's default, so that it
+// can report the duration that is needed.
 func durationField(flag, key string, commands []string, at func(*Request) *time.Duration) field {
 	return singleFlagField(flag, key, commands, at, func(flags Flags) (time.Duration, error) {
 		switch {

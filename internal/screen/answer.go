@@ -22,11 +22,12 @@ func Tables(out *bytes.Buffer, tables []Table, fancy, color bool) error {
 	return nil
 }
 
-// Prose prepares a text for a stream. A terminal gets lines of at most Width columns. A pipe or a log
-// gets each paragraph on one line, where it can be searched.
+// Prose formats text for the stream to. For a terminal it wraps lines at Width. For a pipe or a log it keeps
+// each paragraph on one line, so that it can be searched.
 func Prose(to io.Writer, text string) string { return formatProse(text, "", Terminal(to)) }
 
-// formatProse indents each line. Text of several lines is laid out already, and may hold commands.
+// formatProse indents text, and wraps it if wrap is set. Text with several lines is never wrapped, because it
+// is already laid out and may contain commands.
 func formatProse(text, indent string, wrap bool) string {
 	if wrap && !strings.Contains(text, "\n") {
 		return indent + strings.ReplaceAll(Wrap(text, Width-len(indent)), "\n", "\n"+indent)
@@ -34,7 +35,8 @@ func formatProse(text, indent string, wrap bool) string {
 	return indent + CleanLines(text, indent+"  ")
 }
 
-// Coded ends a sentence with its reason code, if it has one. A code never stands alone.
+// Coded appends a reason code, if there is one, to a sentence in parentheses. Users never see a code without
+// a sentence.
 func Coded(sentence, code string) string {
 	if sentence = strings.TrimSuffix(sentence, "."); code == "" {
 		return sentence + "."
@@ -50,7 +52,7 @@ type Problem struct {
 	Details []string // underlying errors, locations and holds
 	State   string   // sentences: what was changed, and the remedy
 	Next    []string // commands, quoted for a shell
-	Wrap    bool     // break prose at Width; a log is easier to search without
+	Wrap    bool     // wrap text at Width; unwrapped text is easier to search in a log
 }
 
 // Text renders the problem. Commands come last and are never wrapped.

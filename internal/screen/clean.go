@@ -8,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Clean returns a text in which nothing can move a cursor, change a colour, or turn the direction of
-// reading: each such character is spelled as Go spells it, like \x1b or \u202e, and so is a line feed.
-// Whatever comes from a file, a database or a server passes it before it is shown.
+// Clean makes text safe to print on a terminal. Line feeds and characters that could move the cursor, change
+// the colour or reverse the text direction are replaced by Go escapes, such as \x1b or \u202e. All text from
+// a file, a database or a server must pass through Clean before it is shown.
 func Clean(text string) string {
 	if strings.IndexFunc(text, isUnsafeRune) < 0 && utf8.ValidString(text) {
 		return text
@@ -39,8 +39,8 @@ func Clean(text string) string {
 	return b.String()
 }
 
-// CleanLines cleans a text of several lines. All but the first are indented, so that none can be taken
-// for a line of the program's own.
+// CleanLines applies Clean to each line of text. It indents all lines but the first, so that none can be
+// mistaken for the program's own output.
 func CleanLines(text, indent string) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	for i, line := range lines {
@@ -49,8 +49,9 @@ func CleanLines(text, indent string) string {
 	return strings.Join(lines, "\n"+indent)
 }
 
-// CleanJSON escapes what JSON leaves as it is and a terminal obeys: DEL, the second set of control characters, and
-// marks of direction. The text stays the same JSON, since such a character stands in strings only.
+// CleanJSON escapes the characters that a JSON encoder leaves alone but a terminal interprets: DEL, the C1
+// control characters, and text direction marks. The JSON value is unchanged, since these characters occur
+// only in strings.
 func CleanJSON(text []byte) []byte {
 	var b strings.Builder
 	for _, r := range string(text) {
@@ -65,8 +66,9 @@ func CleanJSON(text []byte) []byte {
 	return []byte(b.String())
 }
 
-// isUnsafeRune reports whether a terminal may do something else with a character than show it. The two
-// joiners are needed by scripts and by emoji, and only join.
+// isUnsafeRune reports whether a terminal might interpret a character instead of displaying it. The
+// zero-width joiner and non-joiner are allowed: some writing systems and emoji need them, and they are
+// harmless.
 func isUnsafeRune(r rune) bool {
 	const nonJoiner, joiner = 0x200c, 0x200d
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner

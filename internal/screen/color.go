@@ -7,14 +7,14 @@ import (
 	"golang.org/x/term"
 )
 
-// Codes for Paint.
+// ANSI escape codes for Paint.
 const (
 	Bold  = "\x1b[1m"
 	Red   = "\x1b[31m"
 	Green = "\x1b[32m"
 )
 
-// Paint puts a code around a text, if that is wanted.
+// Paint wraps text in an escape code and a reset, if wanted is true.
 func Paint(code, text string, wanted bool) string {
 	if !wanted {
 		return text
@@ -22,7 +22,8 @@ func Paint(code, text string, wanted bool) string {
 	return code + text + "\x1b[0m"
 }
 
-// WantColor follows --color; auto means a terminal that is not dumb, and no NO_COLOR (no-color.org).
+// WantColor reports whether to use colour, given the value of --color. For auto, that requires a terminal
+// whose TERM is not dumb, and no NO_COLOR (no-color.org).
 func WantColor(choice string, terminal bool) bool {
 	switch choice {
 	case "always":
@@ -33,7 +34,7 @@ func WantColor(choice string, terminal bool) bool {
 	return terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
-// Terminal reports whether a stream goes to one.
+// Terminal reports whether w is a terminal.
 func Terminal(w io.Writer) bool {
 	file, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))

@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// Follower shows a screen that changes: in place on a terminal, and elsewhere only the lines that are new.
+// Follower displays text that is updated repeatedly. On a terminal it redraws the text in place; otherwise it
+// prints only the new lines.
 type Follower struct {
 	out    io.Writer
-	redraw *Redraw // nil where nothing can be drawn again
+	redraw *Redraw // nil if out does not support redrawing
 	last   []string
 }
 
-// Follow shows a screen on a stream.
+// Follow returns a Follower that writes to out.
 func Follow(out io.Writer) *Follower {
 	f := &Follower{out: out}
 	if Redraws(out) {
@@ -22,10 +23,11 @@ func Follow(out io.Writer) *Follower {
 	return f
 }
 
-// Clock reports whether a clock can count on the screen. Elsewhere each of its steps would be a new line.
+// Clock reports whether the text may include a running clock. That requires redrawing, or each tick would
+// print a new line.
 func (f *Follower) Clock() bool { return f.redraw != nil }
 
-// Show brings the screen up to date.
+// Show replaces the displayed text with lines.
 func (f *Follower) Show(lines []string) error {
 	if f.redraw != nil {
 		return f.redraw.Draw(lines)
@@ -39,7 +41,7 @@ func (f *Follower) Show(lines []string) error {
 	return err
 }
 
-// End leaves the screen as it stands, and the terminal as it was.
+// End stops updating, and leaves the last text on the screen.
 func (f *Follower) End() error {
 	if f.redraw == nil {
 		return nil

@@ -11,15 +11,15 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 )
 
-// How signs of life are shown.
+// Modes of the progress display.
 const (
-	ShowAuto    = "auto" // a line on a terminal, plain otherwise
+	ShowAuto    = "auto" // ShowLine on a terminal, ShowPlain otherwise
 	ShowNothing = "none"
-	ShowLine    = "bar"   // one line on a terminal, drawn again and again
+	ShowLine    = "bar"   // one line on a terminal, redrawn in place
 	ShowPlain   = "plain" // a line every few seconds
 )
 
-// Sign is one sign of life of long work.
+// Sign is one progress update of a long-running operation.
 type Sign struct {
 	Step  string // "[3/5]", empty for a command of one step
 	Act   string // "comparing"
@@ -28,20 +28,21 @@ type Sign struct {
 	Done  uint64
 	Total uint64 // 0 when unknown
 	State string // "Goal is LIVE", empty when unknown
-	Lasts bool   // it goes on until it is stopped: how long it took says nothing
+	Lasts bool   // the activity runs until it is stopped, so no elapsed time is shown
 }
 
-// What a sign of life has to reach before it is shown, and how often it is.
+// When progress is first shown, and how often it is updated.
 const (
-	terminalDelay          = 400 * time.Millisecond // work that is over by then shows nothing on a terminal
-	pipeDelay              = 3 * time.Second        // and in a pipe
+	terminalDelay          = 400 * time.Millisecond // shorter work shows no progress on a terminal
+	pipeDelay              = 3 * time.Second        // the same for a pipe
 	redrawInterval         = 200 * time.Millisecond
 	pipeInterval           = 5 * time.Second
-	minTimeForEstimate     = 2 * time.Second // before, a rate says nothing
-	minFractionForEstimate = 50              // and before one part in this many is done
+	minTimeForEstimate     = 2 * time.Second // an earlier estimate of the remaining time is unreliable
+	minFractionForEstimate = 50              // as is one before 1/50 of the work is done
 )
 
-// Meter shows signs of life of long work. It also shows them while none come, since somebody waits.
+// Meter displays the progress of a long-running operation. It refreshes the display even while no update
+// arrives, so that the user sees that the program is running.
 type Meter struct {
 	mu                  sync.Mutex
 	out                 io.Writer
@@ -49,21 +50,21 @@ type Meter struct {
 	mode                string
 	line                *Redraw
 	sign                Sign
-	began               time.Time // the first sign of life
-	activityBegan       time.Time // the first one of this act
-	doneAtActivityStart uint64    // rows that were done then
+	began               time.Time // time of the first update
+	activityBegan       time.Time // time of the current activity's first update
+	doneAtActivityStart uint64    // Sign.Done at that time
 	lastShown           time.Time
 	ticker              *time.Ticker
 	stop                chan struct{}
 	muted               bool
 }
 
-// NewMeter shows no sign of life until Mode says how.
+// NewMeter returns a Meter that shows no progress until Mode is called.
 func NewMeter(out io.Writer, now func() time.Time) *Meter {
 	return &Meter{out: out, now: now, mode: ShowNothing, line: NewRedraw(out)}
 }
 
-// Mode says how signs of life are shown from now on.
+// Mode sets how progress is displayed from now on.
 func (m *Meter) Mode(mode string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,14 +79,15 @@ func (m *Meter) Mode(mode string) {
 	m.mode = mode
 }
 
-// Mute lets nothing be printed any more, unless Mode names a way to: somebody reads JSON, or another screen is there.
+// Mute turns off warnings, and progress too unless Mode later sets a mode other than ShowAuto. It is used for
+// JSON output, and while another display occupies the screen.
 func (m *Meter) Mute() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mode, m.muted = ShowNothing, true
 }
 
-// Watch takes one sign of life.
+// Watch records a progress update, and displays it when it is due.
 func (m *Meter) Watch(s Sign) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -104,7 +106,7 @@ func (m *Meter) Watch(s Sign) {
 	m.showIfDue(now)
 }
 
-// startTicker shows what is known also while no sign comes.
+// startTicker refreshes the display periodically, even while no update arrives.
 func (m *Meter) startTicker() {
 	m.ticker, m.stop = time.NewTicker(redrawInterval), make(chan struct{})
 	go func(ticks <-chan time.Time, stop <-chan struct{}) {
@@ -123,7 +125,8 @@ func (m *Meter) startTicker() {
 	}(m.ticker.C, m.stop)
 }
 
-// showIfDue draws or prints, if it is time. Progress that cannot be shown must not stop the work.
+// showIfDue displays the progress if enough time has passed. It ignores write errors, which must not stop the
+// work.
 func (m *Meter) showIfDue(now time.Time) {
 	switch {
 	case m.mode == ShowLine && now.Sub(m.began) >= terminalDelay && now.Sub(m.lastShown) >= redrawInterval:
@@ -136,7 +139,8 @@ func (m *Meter) showIfDue(now time.Time) {
 	}
 }
 
-// formatProgress is what is known of the work: no rate and no time left before they mean something.
+// formatProgress returns the progress line. It includes the remaining time only once the estimate is
+// meaningful.
 func (m *Meter) formatProgress(now time.Time) string {
 	s, took := m.sign, now.Sub(m.activityBegan)
 	what := strings.TrimSpace(s.Step + " " + s.Act)
@@ -169,19 +173,19 @@ func (m *Meter) formatProgress(now time.Time) string {
 	return strings.Join(parts, "  ")
 }
 
-// Say prints a line between signs of life, where those are shown.
+// Say prints a message, unless progress is turned off.
 func (m *Meter) Say(text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mode == ShowNothing {
 		return
 	}
-	for line := range strings.SplitSeq(text, "\n") { // each is wrapped by itself
+	for line := range strings.SplitSeq(text, "\n") { // each line is wrapped separately
 		m.print(line)
 	}
 }
 
-// Warn prints a line also where no sign of life is shown.
+// Warn prints a message even if progress is turned off, unless the Meter is muted.
 func (m *Meter) Warn(text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -191,7 +195,7 @@ func (m *Meter) Warn(text string) {
 }
 
 func (m *Meter) print(text string) {
-	_ = m.line.Clear() // see show
+	_ = m.line.Clear() // see showIfDue
 	if strings.Contains(text, "\n") {
 		text = CleanLines(text, "")
 	} else {
@@ -210,10 +214,10 @@ func (m *Meter) Done() {
 		m.ticker = nil
 	}
 	m.began = time.Time{}
-	_ = m.line.Clear() // see show
+	_ = m.line.Clear() // see showIfDue
 }
 
-// truncateToWidth is the beginning of a text that fits.
+// truncateToWidth cuts text to at most width columns. A width that is not positive means no limit.
 func truncateToWidth(text string, width int) string {
 	if displayWidth(text) <= width || width <= 0 {
 		return text
@@ -221,7 +225,7 @@ func truncateToWidth(text string, width int) string {
 	return prefixOfWidth(text, width)
 }
 
-// Thousands is a number with a comma before each three digits.
+// Thousands formats a number with commas as thousands separators.
 func Thousands(n uint64) string {
 	text := fmt.Sprint(n)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -230,7 +234,7 @@ func Thousands(n uint64) string {
 	return text
 }
 
-// prefixOfWidth is the beginning of a text that is at most limit wide, and at least one rune.
+// prefixOfWidth returns the longest prefix of text that is at most limit columns wide, but at least one rune.
 func prefixOfWidth(text string, limit int) string {
 	end := 0
 	for end < len(text) {

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Raw has a terminal pass on each key at once and without echo, Ctrl-C included, until restore is
-// called. It does nothing to another kind of reader.
+// Raw puts a terminal into raw mode until restore is called: each key, including Ctrl-C, is delivered at once
+// and without echo. It does nothing if in is not a file.
 func Raw(in io.Reader) (restore func(), err error) {
 	file, is := in.(*os.File)
 	if !is {

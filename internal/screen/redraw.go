@@ -10,21 +10,21 @@ import (
 	"golang.org/x/term"
 )
 
-// Redraws reports whether lines that stand on a stream can be drawn again: it is a terminal, and not a dumb one.
+// Redraws reports whether w is a terminal that can redraw lines, which a dumb terminal cannot.
 func Redraws(w io.Writer) bool {
 	kind := os.Getenv("TERM")
 	return Terminal(w) && kind != "" && kind != "dumb"
 }
 
-// Redraw keeps some lines at the end of a terminal up to date. It neither hides the cursor nor changes a mode, so
-// that a process which is killed leaves the terminal as it was.
+// Redraw updates the last lines of a terminal in place. It neither hides the cursor nor changes a terminal
+// mode, so that a killed process leaves the terminal usable.
 type Redraw struct {
 	out   io.Writer
 	size  func() (width, height int)
-	lines []string // as they stand there
+	lines []string // the lines that are currently displayed
 }
 
-// NewRedraw draws on a terminal.
+// NewRedraw returns a Redraw for the terminal out.
 func NewRedraw(out io.Writer) *Redraw {
 	return &Redraw{out: out, size: func() (int, int) {
 		if file, ok := out.(*os.File); ok {
@@ -36,8 +36,8 @@ func NewRedraw(out io.Writer) *Redraw {
 	}}
 }
 
-// Draw puts lines in place of those that were drawn before, with one write, so that nothing flickers. What does not
-// fit on the terminal is left out.
+// Draw replaces the displayed lines, in one write to avoid flicker. Lines that do not fit on the terminal are
+// omitted.
 func (r *Redraw) Draw(lines []string) error {
 	width, height := r.size()
 	var b strings.Builder
@@ -62,7 +62,7 @@ func (r *Redraw) Draw(lines []string) error {
 	return err
 }
 
-// Clear takes the lines away.
+// Clear erases the displayed lines.
 func (r *Redraw) Clear() error {
 	if r.lines == nil {
 		return nil
@@ -75,12 +75,12 @@ func (r *Redraw) Clear() error {
 	return err
 }
 
-// Leave lets the lines stand, and whatever is printed next begins below them.
+// Leave keeps the displayed lines on the screen, so that further output begins below them.
 func (r *Redraw) Leave() error {
 	if r.lines == nil {
 		return nil
 	}
-	err := r.Draw(r.lines) // over the ^C that the terminal may have put there
+	err := r.Draw(r.lines) // overwrites a ^C that the terminal may have echoed
 	r.lines = nil
 	if err == nil {
 		_, err = io.WriteString(r.out, "\r\n")
@@ -88,7 +88,7 @@ func (r *Redraw) Leave() error {
 	return err
 }
 
-// moveCursorToStart goes to the beginning of what stands there.
+// moveCursorToStart writes the escape codes that move the cursor to the start of the displayed lines.
 func (r *Redraw) moveCursorToStart(b *strings.Builder, width int) {
 	up := -1
 	for _, line := range r.lines {
@@ -100,8 +100,8 @@ func (r *Redraw) moveCursorToStart(b *strings.Builder, width int) {
 	}
 }
 
-// terminalRows is how many rows of a terminal a line takes.
+// terminalRows returns how many rows a line occupies on a terminal of the given width.
 func terminalRows(line string, width int) int { return max(1, (displayWidth(line)+width-1)/width) }
 
-// displayWidth is how wide a line is; codes of colours take no room.
+// displayWidth returns the width of a line in columns, not counting colour codes.
 func displayWidth(line string) int { return twwidth.Width(line) }

@@ -25,7 +25,7 @@ func quoteShellWord(word string) string {
 	if word != "" && strings.Trim(word, shellSafeCharacters) == "" {
 		return word
 	}
-	// $(...) takes line feeds off the end, so these stand behind it.
+	// $(...) strips trailing line feeds, so they are appended after it.
 	body := strings.TrimRight(word, "\n")
 	if Clean(body) != body {
 		return `"$(printf '` + printfFormat(body) + `')"` + strings.Repeat("'\n'", len(word)-len(body))
@@ -33,13 +33,14 @@ func quoteShellWord(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// printfFormat spells a text for printf(1) without a character that a terminal would obey.
+// printfFormat escapes text as a format for printf(1) that contains no character which a terminal would
+// interpret.
 func printfFormat(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {
-		case r == utf8.RuneError && size == 1 || isUnsafeRune(r) || strings.ContainsRune(`'\%`, r) || r == '-' && b.Len() == 0: // it would be taken for an option
+		case r == utf8.RuneError && size == 1 || isUnsafeRune(r) || strings.ContainsRune(`'\%`, r) || r == '-' && b.Len() == 0: // printf would read a leading - as an option
 			for _, c := range []byte(text[:size]) {
 				fmt.Fprintf(&b, `\%03o`, c)
 			}

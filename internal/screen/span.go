@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Flag is a length of time as somebody types it: 5m, and not 5m0s.
+// Flag formats a duration as the value of a flag: 5m rather than 5m0s.
 func Flag(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -18,7 +18,7 @@ func Flag(d time.Duration) string {
 	return text
 }
 
-// Span is a length of time as one says it: 40 s, 47 min, 3 h 12 min, 2 days.
+// Span formats a duration for people: 40 s, 47 min, 3 h 12 min, 2 days.
 func Span(d time.Duration) string {
 	switch minutes := int(d / time.Minute); {
 	case d < time.Minute:

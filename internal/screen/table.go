@@ -1,5 +1,5 @@
-// Package screen puts tables, lines and colours on a terminal or into a pipe. It knows
-// widths and shells, and nothing of Goals.
+// Package screen formats tables, messages, progress and shell commands for a terminal or a pipe. It knows
+// nothing about Goals.
 package screen
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/olekukonko/tablewriter/tw"
 )
 
-// Table is one table: with a head, or plain pairs of name and value without one.
+// Table is a table with column headings or, if Head is nil, a list of names and values.
 type Table struct {
 	Title string
 	Head  []string
@@ -33,12 +33,12 @@ type Row struct {
 // Add adds a row.
 func (b *Table) Add(cells ...string) { b.Mark(false, cells...) }
 
-// Mark adds a row that is failing or not.
+// Mark adds a row. If failing is set, the row is printed before the others.
 func (b *Table) Mark(failing bool, cells ...string) {
 	b.Rows = append(b.Rows, Row{cells, failing})
 }
 
-// Pairs is a table of names and values, without those that are empty.
+// Pairs builds a table from alternating names and values. It omits pairs whose value is empty.
 func Pairs(title string, cells ...string) Table {
 	b := Table{Title: title}
 	for i := 0; i+1 < len(cells); i += 2 {
@@ -49,14 +49,14 @@ func Pairs(title string, cells ...string) Table {
 	return b
 }
 
-// TimeLayout is how tables print a moment, which is UTC.
+// TimeLayout is the format of a time in tables. It shows no time zone; stored times are in UTC.
 const TimeLayout = "2006-01-02 15:04:05"
 
-// Width is what tables fit into on a terminal.
+// Width is the number of columns to which terminal output is wrapped.
 const Width = 80
 
-// Render prints a table: ruled and wrapped on a terminal, one plain line a row in a
-// pipe, so that a pipe can be searched line by line.
+// Render prints a table. If fancy is set, as for a terminal, the table has borders and wrapped cells.
+// Otherwise each row is one plain line, so that the output can be searched line by line.
 func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	const indent, gap, rule = 2, 2, 3
 	head, rows, ruled, fits := b.Head, b.sortedCleanRows(), false, true
@@ -64,7 +64,7 @@ func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	case !fancy, b.Commands:
 	case b.Head == nil:
 		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap)
-	default: // rules give way before words do
+	default: // drop the borders if the longest words do not fit with them
 		if head, rows, ruled = wrapCellsToFit(b.Head, rows, 1, rule); !ruled {
 			head, rows, fits = wrapCellsToFit(b.Head, b.sortedCleanRows(), -gap, gap)
 		}
@@ -107,7 +107,7 @@ func (b Table) Render(out *bytes.Buffer, fancy bool) error {
 	return nil
 }
 
-// sortedCleanRows returns the rows with failing ones first, in words that a terminal only shows.
+// sortedCleanRows returns the rows with the failing ones first, and with Clean applied to each cell.
 func (b Table) sortedCleanRows() [][]string {
 	var failing, fine [][]string
 	for _, r := range b.Rows {
@@ -124,8 +124,9 @@ func (b Table) sortedCleanRows() [][]string {
 	return append(failing, fine...)
 }
 
-// wrapCellsToFit wraps cells at spaces so that the table is at most Width wide; the widest column gives way first.
-// The table adds whole columns once, and each for every cell. fit reports false if the longest words alone are too wide.
+// wrapCellsToFit wraps cells at spaces so that the table is at most Width wide, narrowing the widest column
+// first. whole is the extra width of the table, and each that of every column. It reports false if the
+// longest words alone are too wide.
 func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, [][]string, bool) {
 	var widths, least []int
 	for _, cells := range append([][]string{head}, rows...) {
@@ -143,7 +144,7 @@ func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, 
 	for _, w := range widths {
 		total += w + each
 	}
-	if last := len(least) - 1; head == nil && last >= 0 { // no border follows, so a long path may run over alone
+	if last := len(least) - 1; head == nil && last >= 0 { // without a right border, a long path in the last column may overflow
 		least[last] = min(least[last], Width/3)
 	}
 	for ; total > Width; total-- {

@@ -16,11 +16,12 @@ type Move struct {
 	Registration fence.Registration
 	From, To     authority.Kind
 	Rollback     bool
-	// Several names only folders that all Goals of the runtime root share.
+	// Several says that the notes apply to several Goals, so they name only folders that all Goals of the
+	// runtime root share.
 	Several bool
-	// Details adds the long path of one Goal's original.
+	// Details adds the full path at which a single Goal's original store is kept.
 	Details bool
-	// Shorten writes a path for the screen.
+	// Shorten abbreviates a path for display.
 	Shorten func(path string) string
 }
 

@@ -20,7 +20,7 @@ func Direction(p cutover.Plan) (from, to authority.Kind) {
 	return p.Source.Kind, p.Target.Kind
 }
 
-// Data says what a plan moves, or nothing if the plan does not know.
+// Data summarizes how much data a plan moves. It returns "" if the plan does not say.
 func Data(p cutover.Plan) string {
 	s := p.Summary
 	if s.Commits == 0 {
@@ -39,13 +39,13 @@ func Data(p cutover.Plan) string {
 	return strings.Join(append(parts, screen.Size(cmp.Or(s.Bytes, s.HeadBytes))), ", ")
 }
 
-// The model of the downtime, from measurements on a local SSD. The preview adds what flushes cost on the
-// Goal's disk. The execution measures, and enforces --max-stall.
+// Parameters of the downtime estimate, measured on a local SSD. The preview adds the cost of flushes on the
+// Goal's disk. The execution measures the real downtime, and enforces --max-stall.
 const (
 	switchTime      = 60 * time.Millisecond // the locks, the test write and the flushes of a fast disk
 	perHeadByte     = 100 * time.Nanosecond
-	perMarkdownByte = 500 * time.Nanosecond // of the head: the files are parsed behind the fence
-	perHistoryByte  = 100 * time.Nanosecond // where a rollback reads the history behind the fence
+	perMarkdownByte = 500 * time.Nanosecond // per byte of the head: the files are parsed during the freeze
+	perHistoryByte  = 100 * time.Nanosecond // if a rollback reads the history during the freeze
 )
 
 func estimateDowntime(p cutover.Plan) time.Duration {

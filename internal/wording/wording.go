@@ -22,7 +22,7 @@ var actions = map[string]string{
 // Action says what a command does, to be followed by the Goal's id.
 func Action(command string) string { return cmp.Or(actions[command], "Run "+command+" on") }
 
-// Failure begins the error message of a command. Command and goal may be empty.
+// Failure returns the beginning of a command's error message. command and goal may be empty.
 func Failure(command, goal string) string {
 	switch {
 	case command == "":
@@ -35,7 +35,7 @@ func Failure(command, goal string) string {
 	return "Cannot " + strings.ToLower(actions[command]) + " " + goal
 }
 
-// Question asks whether to execute a previewed command.
+// Question returns the question that asks whether to execute a previewed command.
 func Question(command string) string {
 	if Moves(command) {
 		return actions[command] + " now?"
@@ -62,7 +62,7 @@ func Mode(mode string) string {
 	}[mode]
 }
 
-// Hold explains a group of holds, with the path that only this host may see.
+// Hold explains a group of holds. The text may include a local path, so it is for the terminal only.
 func Hold(group hold.Group) string {
 	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
 }

@@ -1,4 +1,5 @@
-// Package words describes the commands of a program, as urfave/cli has them, to package cmdline, which reads lines.
+// Package words converts a program's urfave/cli commands to the description that package cmdline needs to
+// parse arguments and print help.
 package words
 
 import (
@@ -10,7 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 )
 
-// Describe is the command line of an app. Examples are lines by the path of their command.
+// Describe converts an app's commands and flags for package cmdline. examples maps the full name of a
+// command, such as "pg install", to its example.
 func Describe(app *cli.App, examples map[string]string) cmdline.Command {
 	program := cmdline.Command{Name: app.Name, Summary: app.Usage, Text: app.Description, Flags: describeFlags(app.Flags)}
 	for _, c := range app.Commands {
@@ -60,8 +62,9 @@ func describeFlags(flags []cli.Flag) (all []cmdline.Flag) {
 	return all
 }
 
-// WantsJSON finds --output in a line that may not be readable, so that also a usage error comes in the
-// form that was asked for. Set are flags that stand in no line.
+// WantsJSON reports whether the arguments ask for JSON output. It works even if they cannot be parsed, so
+// that a usage error is printed in the requested format. set has the flags from the environment and
+// configuration files.
 func WantsJSON(args, set []string) bool {
 	mode := ""
 	for i, arg := range slices.Concat(set, args) {
