@@ -23,7 +23,7 @@ import (
 
 func (e *env) planCommand() *cli.Command {
 	return &cli.Command{
-		Name: "plan", Usage: "choose Goals, and see what would hold their move", ArgsUsage: "PLAN",
+		Name: "plan", Usage: "choose Goals, and see what would block their move", ArgsUsage: "PLAN",
 		Description: "With --to it makes the plan: the agents preview each Goal, and nothing moves. Without, it shows what they found. " +
 			"Until the plan starts, --max-stall and the flags below it can be changed. " +
 			"Goals that are in the target already, in another plan or no whole Goals are left out.",
@@ -306,7 +306,7 @@ func (e *env) approveCommand() *cli.Command {
 			}
 			if digest == "" {
 				e.answer.addNextCommand("plan", name)
-				return hold.Refuse(hold.KindUsage, "flag_required", "what have you seen? Give --digest, as plan prints it")
+				return hold.Refuse(hold.KindUsage, "flag_required", "approve needs --digest, as plan prints it")
 			}
 			if err := control.Approve(ctx, l, name, digest); err != nil {
 				return err

@@ -27,7 +27,7 @@ func (e *env) reportCommand() *cli.Command {
 func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	dir := c.String("to")
 	if dir == "" {
-		return hold.Refuse(hold.KindUsage, "flag_required", "where to? Give --to DIR")
+		return hold.Refuse(hold.KindUsage, "flag_required", "report needs --to DIR")
 	}
 	w, err := report.Write(ctx, l, c.Args().First(), dir)
 	if err != nil {
@@ -82,7 +82,7 @@ func (e *env) verify(c *cli.Context) error {
 			table.Mark(true, name)
 		}
 		e.answer.tables = []screen.Table{table}
-		e.answer.sentence += ". Another release made the pages above, or they say something else than the evidence beside them: go by its JSON files."
+		e.answer.sentence += ". Another release made the pages above, or they differ from the evidence beside them: rely on its JSON files."
 	}
 	return nil
 }

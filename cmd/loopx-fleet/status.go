@@ -66,7 +66,7 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 		if next := e.statusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
 			err = next
 		} else if *e.answer = last; ctx.Err() == nil { // keep the last screen: the database may become reachable again
-			e.answer.sentence = "The last look failed: " + hold.AsRefusal(next).Sentence + "."
+			e.answer.sentence = "The last refresh failed: " + hold.AsRefusal(next).Sentence + "."
 		}
 	}
 	return err

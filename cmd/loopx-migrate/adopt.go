@@ -21,7 +21,7 @@ func (e *env) adoptCommand() *cli.Command {
 			"has no owner or differs from the manifest; each difference is a hold to accept.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the server where another host has the Goal, a `STORE`: this one joins it"},
-			&cli.BoolFlag{Name: "detach", Usage: "this runtime root is a copy that is to live alone"},
+			&cli.BoolFlag{Name: "detach", Usage: "make this copy of a runtime root independent of the original"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
 			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
 		}, holdFlags()...), executeFlags()...),
@@ -78,7 +78,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 			a.Sentence = "This host has joined the Goal. Its agents need loopx-migrate hook or exec."
 		}
 		if r.Detach {
-			a.Sentence = "This runtime root is one of its own now; the one it was copied from is not affected."
+			a.Sentence = "This runtime root is now independent; the one it was copied from is not affected."
 		}
 	}
 	return a, err

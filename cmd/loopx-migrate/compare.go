@@ -19,9 +19,9 @@ func (e *env) compareCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "left", Usage: "one `STORE`"},
 			&cli.StringFlag{Name: "right", Usage: "the other `STORE`"},
-			&cli.BoolFlag{Name: "witness", Usage: "with --left and --right: by naive readers of their own, which first find differences planted on copies"},
+			&cli.BoolFlag{Name: "witness", Usage: "with --left and --right: use independent readers, which are tested on copies with planted differences"},
 			&cli.IntFlag{Name: "page", Usage: "also read both in pages of this `SIZE`, instead of 1, 2, 7 and 64"},
-			&cli.Uint64Flag{Name: "minimum-operations", Usage: "qualify only if at least `N` operations were committed since the copy follows"},
+			&cli.Uint64Flag{Name: "minimum-operations", Usage: "qualify only if at least `N` operations were committed since import --follow began"},
 			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
 			detailsFlag(),
 		}, executeFlags()...),
@@ -37,7 +37,7 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	case left == "" && right == "":
 		return e.runMigrationCommand(ctx, c, g, r)
 	case r.Parity.Gated():
-		return nil, usage("flag_without_effect", "a coverage counts what was committed since a copy follows, and two stores by URL have no such time")
+		return nil, usage("flag_without_effect", "--minimum-operations and --require-event-kind count commits since import --follow began, and do not go with --left and --right")
 	case left == "" || right == "":
 		return nil, usage("arm_required", "--left and --right go together")
 	case r.Execute || c.IsSet("operation-id"):

@@ -78,7 +78,7 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 	seal := checked.Index.Seal.String()
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != seal {
 		return nil, hold.Refuse(hold.KindRefused, "evidence_of_another_seal",
-			"the bundle is whole, but it is not the one with that checksum: its own begins with %s", seal[:12])
+			"the bundle is intact, but it is not the one with that checksum: its own begins with %s", seal[:12])
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: "Every byte of every file is what was written, and what the files say agrees. No database was asked."}
 	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,

@@ -71,7 +71,7 @@ func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.
 	}
 	switch a.Status {
 	case answer.Done:
-		a.Sentence = "The state file shows the head, and was read back."
+		a.Sentence = "The state file is up to date, and was read back."
 		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
 			if facts["display"] != "current" {
 				a.Sentence = "The state file is not updated yet; loopx-migrate project says why."
@@ -79,7 +79,7 @@ func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
 		}
 	case "nothing_to_do", "replayed":
-		a.Sentence = "The state file shows the head already. Nothing was changed."
+		a.Sentence = "The state file is already up to date. Nothing was changed."
 		if facts, _ := a.Facts["result"].(map[string]string); facts["validation_installed"] != "" {
 			a.Sentence = "The accepted commands are installed already. Nothing was changed."
 		}

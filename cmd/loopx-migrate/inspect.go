@@ -38,7 +38,7 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	refused := checkNextStepPossible(ctx, flow, &seen)
 	a := &answer.Answer{Status: answer.Done, Sentence: "Nothing blocks a migration. Nothing was changed."}
 	if refused == nil && seen.Verdict.Kind == authority.KindLegacy && seen.Legacy == nil {
-		a.Sentence = "The files before any store are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
+		a.Sentence = "The Markdown files are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
 		seen.Next = nil // every next command needs the location of the files
 	}
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))

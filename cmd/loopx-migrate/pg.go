@@ -173,7 +173,7 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every check holds. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Every check passed. Nothing was changed."}
 	a.Fact("checks", found)
 	if !found.OK() {
 		a.Next = e.words

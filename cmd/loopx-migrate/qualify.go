@@ -17,7 +17,7 @@ import (
 
 func (e *env) qualifyCommand() *cli.Command {
 	return &cli.Command{Name: "qualify", Usage: "measure a store's capacity on this machine",
-		Description: "A qualification speaks of a profile: store, version, file system, machine. It works on\n" +
+		Description: "A qualification applies to one profile: store, version, file system, machine. It works on\n" +
 			"Goals that it makes up. (compare says qualified of one Goal.) The same command continues after an\ninterruption.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "store", Value: "sqlite", Usage: "file, sqlite or postgres"},

@@ -127,7 +127,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 		if next, found := e.statusOnce(ctx, g); next != nil && next.Night != nil {
 			a, err = next, found
 		} else if ctx.Err() == nil {
-			a.Night.Notes = []string{"The last look failed: " + view.Refusal(found).Sentence + "."}
+			a.Night.Notes = []string{"The last refresh failed: " + view.Refusal(found).Sentence + "."}
 		}
 		looked = e.now()
 	}

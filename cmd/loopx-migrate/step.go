@@ -22,7 +22,7 @@ func executeFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "confirm", Usage: "show the preview, ask for what is missing, then execute it"},
 		&cli.BoolFlag{Name: "yes", Usage: "execute the preview without asking; accepts no hold"},
 		&cli.BoolFlag{Name: "execute", Usage: "do what the preview with that digest said"},
-		&cli.StringFlag{Name: "operation-id", Usage: "the `ID` of this command; a preview mints one"},
+		&cli.StringFlag{Name: "operation-id", Usage: "the `ID` of this command; a preview generates one"},
 		&cli.StringFlag{Name: "plan-digest", Usage: "with --execute: the `DIGEST` that the preview printed"},
 	}
 }

@@ -62,7 +62,7 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err := held.Check(); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every row and every link was read and holds. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Every row and every link was read and verified. Nothing was changed."}
 	facts := map[string]any{"kind": ref.Kind, "verified": true}
 	view.LineageFacts(facts, lineage)
 	now := lineage.End.Cursor.String() + ":" + lineage.Logical.String()

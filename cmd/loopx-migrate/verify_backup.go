@@ -84,13 +84,13 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	}
 	slices.Sort(damaged)
 	damaged = slices.Compact(damaged)
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every file and every commit in the backup was read and holds. Nothing was changed."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Every file and every commit in the backup was read and verified. Nothing was changed."}
 	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
 	if file := choices[0].File; choices[0].Path == path {
 		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver
 		a.Show(backupFileTable(file))
 	} else {
-		a.Sentence = "Each Goal's newest backup was read in full, and holds. Earlier ones were not read. Nothing was changed."
+		a.Sentence = "Each Goal's newest backup was read in full and verified. Earlier ones were not read. Nothing was changed."
 		a.Show(backupFolderTable(rows, warnings))
 	}
 	a.Fact("backup", facts, "goals", rows)

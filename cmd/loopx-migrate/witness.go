@@ -23,7 +23,7 @@ func (e *env) compareByWitness(ctx context.Context, left, right side.Ref) (*answ
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "The witness read both stores without this program's stores: they say the same thing. Nothing was changed or recorded."}
+	a := &answer.Answer{Status: answer.Done, Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded."}
 	a.Fact("witness", said)
 	a.Show(view.Witness(said.Verdicts, said.Planted, said.NotChecked)...)
 	return a, said.Refusal()
