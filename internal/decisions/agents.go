@@ -25,8 +25,8 @@ const (
 	undoneAgents = "agents"
 )
 
-// agentsOf lists the agents of an entry or a policy, as LoopX reads them.
-func agentsOf(entry registry.Object) []string {
+// listedAgents lists the agents of an entry or a policy, as LoopX reads them.
+func listedAgents(entry registry.Object) []string {
 	const id = "goal"
 	entry = slices.Clone(entry)
 	entry.SetText("id", id)
@@ -34,14 +34,14 @@ func agentsOf(entry registry.Object) []string {
 	return registered.Agents
 }
 
-func without(agents, others []string) []string {
+func subtract(agents, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(agents), func(agent string) bool { return slices.Contains(others, agent) })
 }
 
 // withAgents appends the agents that an entry lacks, as loopx register-agent does.
 func withAgents(entry registry.Object, agents []string) registry.Object {
 	if len(agents) > 0 {
-		agents = without(agents, agentsOf(entry))
+		agents = subtract(agents, listedAgents(entry))
 	}
 	if len(agents) == 0 {
 		return entry
@@ -66,7 +66,7 @@ func withAgents(entry registry.Object, agents []string) registry.Object {
 // withoutRegistrations takes back what loopx register-agent has changed in a policy since it was the former one.
 func withoutRegistrations(policy, former registry.Object) registry.Object {
 	coordination, err := registry.ParseObject(policy.Get(keyCoordination))
-	if err != nil || len(without(agentsOf(former), agentsOf(policy))) > 0 {
+	if err != nil || len(subtract(listedAgents(former), listedAgents(policy))) > 0 {
 		return policy
 	}
 	before, _ := registry.ParseObject(former.Get(keyCoordination))
@@ -84,7 +84,7 @@ func withoutRegistrations(policy, former registry.Object) registry.Object {
 // host for a service of release 0.4, from which nothing else follows.
 func (h Host) RegisterAgents(ctx context.Context, agents []string) error {
 	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
-	if agents = without(agents, registration.Agents); err != nil || len(agents) == 0 {
+	if agents = subtract(agents, registration.Agents); err != nil || len(agents) == 0 {
 		return err
 	}
 	_, err = h.editEntries(ctx, registration, true, func(entry registry.Object) registry.Object { return withAgents(entry, agents) }, nil)
@@ -101,7 +101,7 @@ func (h Host) RoomForAgents() (int, error) {
 
 // NewAgents lists the agents that were registered on this host and that the owner's list lacks.
 func (h Host) NewAgents(u Update) []string {
-	r, err := h.newRound(u, false)
+	r, err := h.newSyncRound(u, false)
 	if err != nil {
 		return nil // Install reports it
 	}
@@ -111,16 +111,16 @@ func (h Host) NewAgents(u Update) []string {
 
 // newAgents leaves out those that the owner has just removed. Before the first installation, nothing tells
 // a new agent from one that the owner removed long ago.
-func (r *round) newAgents(local registry.Object) []string {
+func (r *syncRound) newAgents(local registry.Object) []string {
 	if r.formerPolicy == nil || settingsDigest(local) == r.Installed[partPolicy] {
 		return nil
 	}
 	owners, _ := registry.ParseObject([]byte(r.Set.Policy))
-	return without(agentsOf(local), slices.Concat(agentsOf(r.formerPolicy), agentsOf(owners)))
+	return subtract(listedAgents(local), slices.Concat(listedAgents(r.formerPolicy), listedAgents(owners)))
 }
 
-// noteRefusedAgents reports the agents of a local entry that the service refused, in one notice for each reason.
-func (r *round) noteRefusedAgents(local registry.Object) {
+// reportRefusedAgents reports the agents of a local entry that the service refused, in one notice for each reason.
+func (r *syncRound) reportRefusedAgents(local registry.Object) {
 	byReason := map[string][]string{}
 	for _, agent := range r.newAgents(local) {
 		if reason, refused := r.update.Refused[agent]; refused {
@@ -141,5 +141,5 @@ func AskOwnerToRegister(goal, servingHost string, agents []string) string {
 	for _, agent := range agents {
 		words = append(words, "--agent-id", agent)
 	}
-	return "Ask the owner to run `" + screen.Shell(append(words, "--execute")) + "` on " + servingHostCalled(servingHost) + "."
+	return "Ask the owner to run `" + screen.Shell(append(words, "--execute")) + "` on " + servingHostLabel(servingHost) + "."
 }

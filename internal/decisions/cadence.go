@@ -94,7 +94,7 @@ func (s *Set) filterCadence(cadence *Cadence) {
 	s.Cadence = &Cadence{Revision: cadence.Revision, Rules: rules}
 }
 
-func (r *round) followCadence(ctx context.Context) (differs bool, err error) {
+func (r *syncRound) syncCadence(ctx context.Context) (differs bool, err error) {
 	if r.Set.Cadence == nil {
 		return false, nil
 	}
@@ -112,7 +112,7 @@ func (r *round) followCadence(ctx context.Context) (differs bool, err error) {
 	return differs, err
 }
 
-func (r *round) writeCadence(ctx context.Context) (err error) {
+func (r *syncRound) writeCadence(ctx context.Context) (err error) {
 	path := cadencePath(r.Place)
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *round) writeCadence(ctx context.Context) (err error) {
 	if len(file.Rules) > 0 || r.Installed[partCadence] != "" { // removing all rules is a change too
 		text, err := json.Marshal(file.Cadence)
 		if err == nil {
-			err = r.keepIfChanged(partCadence, digestOf(file.Cadence), "this host's cadence", ".json", append(text, '\n'))
+			err = r.backUpIfChanged(partCadence, digestOf(file.Cadence), "this host's cadence", ".json", append(text, '\n'))
 		}
 		if err != nil {
 			return err

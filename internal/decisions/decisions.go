@@ -38,8 +38,8 @@ type Set struct {
 	Prose string `json:"prose,omitempty"`
 	// Withheld is what the owner has and a joined host does not get.
 	Withheld []Withheld `json:"withheld,omitempty"`
-	// unabridged is Withheld without its limits, for the owner. It is not sent.
-	unabridged []Withheld
+	// allWithheld is Withheld without its limits, for the owner. It is not sent.
+	allWithheld []Withheld
 }
 
 // Withheld names something that does not follow, and why.
@@ -61,7 +61,7 @@ func (s *Set) withhold(name, reason string) {
 		runes := []rune(text)
 		return string(runes[:min(len(runes), maxWithheldText)])
 	}
-	s.unabridged = append(s.unabridged, Withheld{name, reason})
+	s.allWithheld = append(s.allWithheld, Withheld{name, reason})
 	if w := (Withheld{cut(name), cut(reason)}); len(s.Withheld) < maxWithheld && !slices.Contains(s.Withheld, w) {
 		s.Withheld = append(s.Withheld, w)
 	}

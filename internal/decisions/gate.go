@@ -39,13 +39,13 @@ type Gate struct {
 }
 
 const (
-	maxGateText = 4 << 10
-	approve     = "approve"
-	// refreshed is the classification of an ordinary run, after which agents go on.
-	refreshed = "state_refreshed"
+	maxGateText     = 4 << 10
+	decisionApprove = "approve"
+	// classificationRefreshed is the classification of an ordinary run, after which agents go on.
+	classificationRefreshed = "state_refreshed"
 )
 
-var classifications = map[string]string{approve: "operator_gate_approved", "reject": "operator_gate_rejected", "defer": "operator_gate_deferred"}
+var classifications = map[string]string{decisionApprove: "operator_gate_approved", "reject": "operator_gate_rejected", "defer": "operator_gate_deferred"}
 
 func (s *Set) readHistory(place authority.Place) {
 	runs, err := readRuns(place)
@@ -92,16 +92,16 @@ func (s *Set) filterHistory(history *History) {
 }
 
 // missingRun returns the run that makes this host's history decide as the serving host's does, or nil.
-func (h History) missingRun(local runs) *run {
+func (h History) missingRun(local runSummary) *run {
 	if h.Gate == nil {
 		if local.newest == nil && !h.HasRun || local.newest != nil && local.newest.Followed == "" {
 			return nil
 		}
-		return &run{Classification: refreshed, Action: "continue with the Goal's Todos; the serving host has no operator gate in force"}
+		return &run{Classification: classificationRefreshed, Action: "continue with the Goal's Todos; the serving host has no operator gate in force"}
 	}
 	// A rejection is repeated after a run of this host has displaced it. An approval is needed once.
 	id := digestOf(h.Gate)
-	if local.newest != nil && local.newest.Followed == id || h.Gate.Decision == approve && local.lastFollowed == id {
+	if local.newest != nil && local.newest.Followed == id || h.Gate.Decision == decisionApprove && local.lastFollowed == id {
 		return nil
 	}
 	gate := *h.Gate
@@ -110,7 +110,7 @@ func (h History) missingRun(local runs) *run {
 		Action: cmp.Or(h.Gate.Action, "follow the decision of the operator gate on the serving host: "+gate.Decision)}
 }
 
-func (r *round) followGate(ctx context.Context) (differs bool, err error) {
+func (r *syncRound) syncGate(ctx context.Context) (differs bool, err error) {
 	if r.Set.History == nil {
 		return false, nil
 	}
@@ -118,7 +118,7 @@ func (r *round) followGate(ctx context.Context) (differs bool, err error) {
 	if differs = err == nil && r.Set.History.missingRun(local) != nil; !differs || !r.write {
 		return differs, err
 	}
-	index := runIndex(r.Place)
+	index := runIndexPath(r.Place)
 	if err := atomicfile.MkdirAll(filepath.Dir(index), 0o700); err != nil {
 		return true, err
 	}
@@ -141,13 +141,13 @@ func (r *round) followGate(ctx context.Context) (differs bool, err error) {
 		return false, nil
 	}
 	if own := local.newest; own != nil && own.Gate != nil && own.Followed == "" {
-		r.noteUndone(partGate, "this host's operator gate", "")
+		r.reportUndone(partGate, "this host's operator gate", "")
 	}
 	return true, r.addRun(*missing, local)
 }
 
 // addRun writes a run as the newest. LoopX distrusts one that lacks its two files.
-func (r *round) addRun(added run, local runs) error {
+func (r *syncRound) addRun(added run, local runSummary) error {
 	at := time.Now().UTC().Truncate(time.Second)
 	if at.Before(local.newestAt) {
 		at = local.newestAt // of equal times the later line is the newer
@@ -159,7 +159,7 @@ func (r *round) addRun(added run, local runs) error {
 		return err
 	}
 	// The name has no time in it, so that a failing append leaves only one pair of files.
-	stem := filepath.Join(filepath.Dir(runIndex(r.Place)), fmt.Sprintf("serving-host-%d", local.size))
+	stem := filepath.Join(filepath.Dir(runIndexPath(r.Place)), fmt.Sprintf("serving-host-%d", local.size))
 	added.JSONPath, added.MarkdownPath = stem+".json", stem+".md"
 	summary := fmt.Sprintf("# Followed from the serving host\n\n- classification: `%s`\n- generated_at: `%s`\n", added.Classification, added.At)
 	if err := errors.Join(atomicfile.Replace(added.JSONPath, 0o600, append(text, '\n')), atomicfile.Replace(added.MarkdownPath, 0o600, []byte(summary))); err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 func (h *testHost) addRuns(lines ...string) {
-	old, _ := os.ReadFile(runIndex(h.Place))
-	h.write(runIndex(h.Place), string(old)+strings.Join(lines, "\n")+"\n")
+	old, _ := os.ReadFile(runIndexPath(h.Place))
+	h.write(runIndexPath(h.Place), string(old)+strings.Join(lines, "\n")+"\n")
 }
 
 func gateRun(at, decision, more string) string {
@@ -21,7 +21,7 @@ func gateRun(at, decision, more string) string {
 // hasRuns compares the classifications in the index, and checks that the newest run has its files.
 func (h *testHost) hasRuns(want ...string) {
 	h.Helper()
-	text, _ := os.ReadFile(runIndex(h.Place))
+	text, _ := os.ReadFile(runIndexPath(h.Place))
 	var got []string
 	var last map[string]any
 	for line := range strings.Lines(string(text)) {

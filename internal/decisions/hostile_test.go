@@ -33,7 +33,7 @@ func (h *testHost) requireUnharmed(before map[string]string) {
 	h.Helper()
 	for _, path := range h.changedSince(before) {
 		inFolder := func(file string) bool { return strings.HasPrefix(path, filepath.Dir(file)+string(filepath.Separator)) }
-		if path != h.Registry && path != h.global && path != h.state && path != cadencePath(h.Place) && !inFolder(runIndex(h.Place)) && !inFolder(h.recordPath()) {
+		if path != h.Registry && path != h.global && path != h.state && path != cadencePath(h.Place) && !inFolder(runIndexPath(h.Place)) && !inFolder(h.recordPath()) {
 			h.Errorf("%s was written", path)
 		}
 		if text := h.read(path); path != h.recordPath() && strings.Contains(text, planted) {
@@ -107,11 +107,11 @@ func FuzzProse(f *testing.F) {
 	f.Add(stateFile)
 	state := strings.ReplaceAll(stateFile, "HOST", "laptop")
 	f.Fuzz(func(t *testing.T, prose string) {
-		owners, err := split(new(Set).proseOf(prose, true))
+		owners, err := splitStateFile(new(Set).extractSharedProse(prose, true))
 		if err != nil {
 			return
 		}
-		local, err := split(state)
+		local, err := splitStateFile(state)
 		must(t, err)
 		merged, err := withProse(state, owners, local, []pieceKind{ownersText, localSection})
 		if err != nil {

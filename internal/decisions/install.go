@@ -61,7 +61,7 @@ type Update struct {
 	Refused map[string]string
 }
 
-type record struct {
+type followRecord struct {
 	Schema string `json:"schema_version"`
 	GoalID string `json:"goal_id"`
 	Digest string `json:"decisions_sha256"` // as the service gave it
@@ -70,13 +70,13 @@ type record struct {
 	// A part with another digest was changed on this host.
 	Installed map[string]string `json:"installed"`
 	// OwnerStops are the digests of the latest stops that came from the owner. Any other stop is this host's own.
-	OwnerStops []string          `json:"owner_stops,omitempty"`
-	Undone     map[string]undone `json:"undone,omitempty"`   // by part
-	Failures   map[string]string `json:"failures,omitempty"` // by part, of the last installation
+	OwnerStops []string                `json:"owner_stops,omitempty"`
+	Undone     map[string]undoneChange `json:"undone,omitempty"`   // by part
+	Failures   map[string]string       `json:"failures,omitempty"` // by part, of the last installation
 }
 
-// undone is a local change that the owner's decision replaced.
-type undone struct {
+// undoneChange is a local change that the owner's decision replaced.
+type undoneChange struct {
 	What string    `json:"what"`
 	Copy string    `json:"copy,omitempty"` // relative to the runtime root
 	At   time.Time `json:"at"`
@@ -84,29 +84,29 @@ type undone struct {
 
 func (h Host) recordPath() string { return filepath.Join(h.Dir, RecordName) }
 
-// load takes a damaged record for none. Every stop then counts as this host's own, and every replaced text is kept.
-func (h Host) load() (record, error) {
-	var r record
+// loadRecord takes a damaged record for none. Every stop then counts as this host's own, and every replaced text is kept.
+func (h Host) loadRecord() (followRecord, error) {
+	var r followRecord
 	err := recordFormat.Read(h.recordPath(), &r)
 	if _, damaged := errors.AsType[*versioned.TamperedError](err); damaged || errors.Is(err, fs.ErrNotExist) {
-		r, err = record{}, nil
+		r, err = followRecord{}, nil
 	}
 	r.Schema, r.GoalID = recordFormat.Schema, h.Place.GoalID()
-	if lacksSentences(r) {
+	if sentencesWithheldByMistake(r) {
 		r.Digest += " without sentences" // so that the service sends the decisions again
 	}
-	r.Installed, r.Undone = ensure(r.Installed), ensure(r.Undone)
+	r.Installed, r.Undone = nonNilMap(r.Installed), nonNilMap(r.Undone)
 	return r, err
 }
 
-var sentenceName = regexp.MustCompile(`^(guards\[\d+\]|objective( in the state file)?)$`)
+var sentenceKeyPattern = regexp.MustCompile(`^(guards\[\d+\]|objective( in the state file)?)$`)
 
-// lacksSentences reports whether release 0.5.0 wrote the record, and took a sentence that it was sent for a path.
-func lacksSentences(r record) bool {
-	return slices.ContainsFunc(r.Set.Withheld, func(w Withheld) bool { return sentenceName.MatchString(w.Name) }) && r.Set.Digest() != r.Digest
+// sentencesWithheldByMistake reports whether release 0.5.0 wrote the record, and took a sentence that it was sent for a path.
+func sentencesWithheldByMistake(r followRecord) bool {
+	return slices.ContainsFunc(r.Set.Withheld, func(w Withheld) bool { return sentenceKeyPattern.MatchString(w.Name) }) && r.Set.Digest() != r.Digest
 }
 
-func ensure[V any](m map[string]V) map[string]V {
+func nonNilMap[V any](m map[string]V) map[string]V {
 	if m == nil {
 		return map[string]V{}
 	}
@@ -115,14 +115,14 @@ func ensure[V any](m map[string]V) map[string]V {
 
 // Known returns the digest of the decisions that this host has received last, or "".
 func (h Host) Known() string {
-	r, _ := h.load() // Install reports the error
+	r, _ := h.loadRecord() // Install reports the error
 	return r.Digest
 }
 
-// round compares this host's files with the owner's decisions once, and changes them if write is set.
-type round struct {
+// syncRound compares this host's files with the owner's decisions once, and changes them if write is set.
+type syncRound struct {
 	Host
-	record
+	followRecord
 	registration fence.Registration
 	update       Update
 	initialProse string
@@ -130,9 +130,9 @@ type round struct {
 	// formerPolicy is the owner's as it was received before. It is nil until one has been installed.
 	formerPolicy registry.Object
 
-	stored  string   // the digest of the record on disk
-	differs []string // parts
-	ownStop bool
+	storedDigest   string   // the digest of the record on disk
+	differingParts []string // parts
+	ownStop        bool
 	// unregistered are the agents of this host that the service has neither added nor refused.
 	unregistered []string
 	// failedBefore is why the last installation left parts out.
@@ -153,16 +153,16 @@ func (h Host) ReadRegistration() (fence.Registration, error) {
 	return registration, err
 }
 
-func (h Host) newRound(u Update, write bool) (*round, error) {
+func (h Host) newSyncRound(u Update, write bool) (*syncRound, error) {
 	registration, err := h.ReadRegistration()
 	if err != nil {
 		return nil, err
 	}
-	r := &round{Host: h, registration: registration, update: u, write: write}
-	if r.record, err = h.load(); err != nil {
+	r := &syncRound{Host: h, registration: registration, update: u, write: write}
+	if r.followRecord, err = h.loadRecord(); err != nil {
 		return nil, err
 	}
-	r.stored, r.failedBefore, r.Failures = digestOf(r.record), r.Failures, map[string]string{}
+	r.storedDigest, r.failedBefore, r.Failures = digestOf(r.followRecord), r.Failures, map[string]string{}
 	if r.Digest == "" {
 		r.initialProse = u.InitialProse
 	}
@@ -179,43 +179,43 @@ func (h Host) newRound(u Update, write bool) (*round, error) {
 	return r, nil
 }
 
-// run goes on after a part has failed. The policy comes first, because it has the stop.
-func (r *round) run(ctx context.Context) {
+// syncParts goes on after a part has failed. The policy comes first, because it has the stop.
+func (r *syncRound) syncParts(ctx context.Context) {
 	for _, part := range []struct {
 		name   string
 		follow func(context.Context) (differs bool, err error)
-	}{{partPolicy, r.followPolicy}, {partGate, r.followGate}, {partCadence, r.followCadence}, {partProse, r.followProse}} {
+	}{{partPolicy, r.syncPolicy}, {partGate, r.syncGate}, {partCadence, r.syncCadence}, {partProse, r.syncProse}} {
 		differs, err := part.follow(ctx)
 		if differs {
-			r.differs = append(r.differs, part.name)
+			r.differingParts = append(r.differingParts, part.name)
 		}
 		if err != nil {
-			r.Failures[part.name] = explain(err)
+			r.Failures[part.name] = errorText(err)
 		}
 	}
 }
 
-func explain(err error) string {
+func errorText(err error) string {
 	if refusal, is := errors.AsType[*hold.Refusal](err); is {
 		return refusal.Sentence
 	}
 	return hold.FirstLine(err)
 }
 
-func (r *round) save() error {
-	digest := digestOf(r.record)
-	if !r.write || digest == r.stored {
+func (r *syncRound) saveRecord() error {
+	digest := digestOf(r.followRecord)
+	if !r.write || digest == r.storedDigest {
 		return nil
 	}
-	if err := recordFormat.Write(r.recordPath(), r.record); err != nil {
+	if err := recordFormat.Write(r.recordPath(), r.followRecord); err != nil {
 		return err
 	}
-	r.stored = digest
+	r.storedDigest = digest
 	return nil
 }
 
-// keepIfChanged stores a copy of a local part that is about to be replaced, unless it is as it was installed.
-func (r *round) keepIfChanged(part, digest, what, extension string, content []byte) error {
+// backUpIfChanged stores a copy of a local part that is about to be replaced, unless it is as it was installed.
+func (r *syncRound) backUpIfChanged(part, digest, what, extension string, content []byte) error {
 	if r.Installed[part] == digest {
 		return nil
 	}
@@ -226,38 +226,38 @@ func (r *round) keepIfChanged(part, digest, what, extension string, content []by
 	if err := atomicfile.Replace(path, 0o600, content); err != nil {
 		return err
 	}
-	r.noteUndone(part, what, path)
+	r.reportUndone(part, what, path)
 	return nil
 }
 
 // Install makes this host's files agree with the owner's decisions, and so undoes local changes.
 // If they agree already, it neither writes nor locks. Several processes may call it at once.
 func (h Host) Install(ctx context.Context, u Update) (err error) {
-	r, err := h.newRound(u, false)
+	r, err := h.newSyncRound(u, false)
 	if err != nil {
 		return err
 	}
-	if r.run(ctx); len(r.differs) == 0 && digestOf(r.record) == r.stored {
-		return r.failure()
+	if r.syncParts(ctx); len(r.differingParts) == 0 && digestOf(r.followRecord) == r.storedDigest {
+		return r.combinedError()
 	}
 	lock, err := lockfile.AcquireKernel(ctx, h.recordPath(), 2*lockWait, "loopx-migrate follow")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	turnDiffers := r.turnDiffers()
-	if r, err = h.newRound(u, true); err != nil {
+	turnDiffers := r.turnPartsDiffer()
+	if r, err = h.newSyncRound(u, true); err != nil {
 		return err
 	}
 	if turnDiffers {
 		end, unstamped := h.stampInstallation() // a stop is installed all the same
 		defer func() { err = errors.Join(err, unstamped, end()) }()
 	}
-	r.run(context.WithoutCancel(ctx)) // each wait is short, and an interruption would go on record as a failure
-	return errors.Join(r.failure(), r.save())
+	r.syncParts(context.WithoutCancel(ctx)) // each wait is short, and an interruption would go on record as a failure
+	return errors.Join(r.combinedError(), r.saveRecord())
 }
 
-func (r *round) failure() error {
+func (r *syncRound) combinedError() error {
 	var failures []string
 	for _, part := range slices.Sorted(maps.Keys(r.Failures)) {
 		failures = append(failures, fmt.Sprintf("the %s: %s", part, r.Failures[part]))

@@ -55,7 +55,7 @@ func (h Host) TakeNotices(ctx context.Context) []string {
 }
 
 // notify runs under the record's lock and before the change, so that no crash leaves a change unreported.
-func (r *round) notify(text string) {
+func (r *syncRound) notify(text string) {
 	line := screen.Clean("Goal " + r.Place.GoalID() + ": " + text)
 	lines := r.readNotices()
 	if !slices.Contains(lines, line) {
@@ -67,12 +67,12 @@ func (r *round) notify(text string) {
 	}
 }
 
-func (r *round) recordUndone(part, what, copy string) {
-	r.Undone[part] = undone{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
+func (r *syncRound) recordUndone(part, what, copy string) {
+	r.Undone[part] = undoneChange{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
 }
 
-// noteUndone reports a local change that is about to be replaced. copy is the path of what was kept of it, or "".
-func (r *round) noteUndone(part, what, copy string) {
+// reportUndone reports a local change that is about to be replaced. copy is the path of what was kept of it, or "".
+func (r *syncRound) reportUndone(part, what, copy string) {
 	if r.initialProse != "" { // a host that joins has only LoopX's defaults, or a clone's files
 		return
 	}
@@ -81,10 +81,10 @@ func (r *round) noteUndone(part, what, copy string) {
 		text, copy = text+" A copy is in "+copy+".", r.Place.Rel(copy)
 	}
 	r.recordUndone(part, what, copy)
-	r.notify(text + " Make such changes on " + servingHostCalled(r.update.ServingHost) + ".")
+	r.notify(text + " Make such changes on " + servingHostLabel(r.update.ServingHost) + ".")
 }
 
-func servingHostCalled(name string) string {
+func servingHostLabel(name string) string {
 	if name == "" {
 		return "the serving host"
 	}

@@ -35,8 +35,8 @@ const ReasonLocalSection = "each host writes its own Next Action and Progress Le
 // StopsTurns reports whether agents of joined hosts get no turn without what is withheld.
 func (w Withheld) StopsTurns() bool { return slices.Contains(turnParts, w.Name) }
 
-// plainStateFile has the sections of every joined host, which an open code fence can hide in the owner's file.
-const plainStateFile = `## User Todo / Owner Review Reading Queue
+// minimalStateFile has the sections of every joined host, which an open code fence can hide in the owner's file.
+const minimalStateFile = `## User Todo / Owner Review Reading Queue
 <!-- loopx:todo-region-v0 role=user begin -->
 <!-- loopx:todo-region-v0 role=user end -->
 ## Agent Todo
@@ -52,7 +52,7 @@ const plainStateFile = `## User Todo / Owner Review Reading Queue
 func FindOmissions(place authority.Place, registration fence.Registration) (o Omissions) {
 	stateFile := registration.StateFile
 	registration.StateFile = ""
-	for _, w := range Read(place, registration).unabridged {
+	for _, w := range Read(place, registration).allWithheld {
 		if !slices.Contains(o.Settings, w) {
 			o.Settings = append(o.Settings, w)
 		}
@@ -77,7 +77,7 @@ func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 	}
 	kept, droppedByHost, err := reduceProse(kept, false)
 	if err == nil {
-		err = tryProse(joinLines(kept), joinLines(all))
+		err = checkProseInstallable(joinLines(kept), joinLines(all))
 	}
 	if err != nil {
 		return nil, err
@@ -105,14 +105,14 @@ func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 	return ranges, nil
 }
 
-// tryProse fails if a joined host, which has the Todos of the owner's state file, would refuse the prose.
-func tryProse(prose, state string) error {
-	owners, err := split(prose)
+// checkProseInstallable fails if a joined host, which has the Todos of the owner's state file, would refuse the prose.
+func checkProseInstallable(prose, state string) error {
+	owners, err := splitStateFile(prose)
 	if err != nil {
 		return fmt.Errorf("the state file is malformed without the lines that stay: %w", err)
 	}
-	own, _ := split(state)            // reduceProse has read it
-	plain, _ := split(plainStateFile) // and this is well-formed
+	own, _ := splitStateFile(state)              // reduceProse has read it
+	plain, _ := splitStateFile(minimalStateFile) // and this is well-formed
 	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
 	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
 	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })
@@ -122,6 +122,6 @@ func tryProse(prose, state string) error {
 			local = append(local, p)
 		}
 	}
-	_, err = withProse(join(local), owners, local, []pieceKind{ownersText})
+	_, err = withProse(joinPieces(local), owners, local, []pieceKind{ownersText})
 	return err
 }

@@ -90,8 +90,8 @@ func safeForPython(text json.RawMessage) bool {
 	return bytes.Count(again, []byte("\ufffd")) <= bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`))
 }
 
-// stopOf identifies the stop in an entry. It is empty for an active Goal.
-func stopOf(entry registry.Object) string {
+// stopDigest identifies the stop in an entry. It is empty for an active Goal.
+func stopDigest(entry registry.Object) string {
 	activation, _ := registry.ParseObject(entry.Get("activation"))
 	if !strings.EqualFold(strings.TrimSpace(cmp.Or(entry.Text("activation_state"), activation.Text("state"))), "stopped") {
 		return ""
@@ -142,7 +142,7 @@ func changedKeys(before, after registry.Object) (keys []string) {
 	return keys
 }
 
-func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
+func (r *syncRound) syncPolicy(ctx context.Context) (differs bool, err error) {
 	if r.Set.Policy == "" {
 		return false, nil
 	}
@@ -152,10 +152,10 @@ func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
 	}
 	// The stop goes on record first. After a crash it would otherwise pass for this host's own.
 	var unsaved error
-	stop := stopOf(owners)
+	stop := stopDigest(owners)
 	if stop != "" && !slices.Contains(r.OwnerStops, stop) {
 		r.OwnerStops = append(r.OwnerStops[max(0, len(r.OwnerStops)+1-maxOwnerStops):], stop)
-		unsaved = r.save() // the host stops all the same
+		unsaved = r.saveRecord() // the host stops all the same
 	}
 	var installed registry.Object
 	differs, err = r.editEntries(ctx, r.registration, r.write, func(local registry.Object) registry.Object {
@@ -163,15 +163,15 @@ func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
 		r.unregistered = slices.DeleteFunc(r.newAgents(local), func(agent string) bool { _, refused := r.update.Refused[agent]; return refused })
 		return withAgents(installed, r.unregistered)
 	}, func(local, changed registry.Object) error {
-		if stop != "" && stopOf(local) == "" && r.Installed[installedStop] == stop {
-			r.noteUndone(installedStop, "this host's resume of the Goal", "")
+		if stop != "" && stopDigest(local) == "" && r.Installed[installedStop] == stop {
+			r.reportUndone(installedStop, "this host's resume of the Goal", "")
 		}
-		r.noteRefusedAgents(local)
+		r.reportRefusedAgents(local)
 		keys := r.replacedSettings(local, changed)
 		if len(keys) == 0 {
 			return nil
 		}
-		return r.keepIfChanged(partPolicy, settingsDigest(local), "this host's settings ("+strings.Join(keys, ", ")+")", ".json", append(local.JSON(), '\n'))
+		return r.backUpIfChanged(partPolicy, settingsDigest(local), "this host's settings ("+strings.Join(keys, ", ")+")", ".json", append(local.JSON(), '\n'))
 	})
 	if err == nil {
 		r.Installed[partPolicy], r.Installed[installedStop] = settingsDigest(installed), stop
@@ -180,8 +180,8 @@ func (r *round) followPolicy(ctx context.Context) (differs bool, err error) {
 }
 
 // replacedSettings lists the keys that a change replaces, without those that only the owner has changed.
-func (r *round) replacedSettings(local, changed registry.Object) []string {
-	keys := without(changedKeys(local, changed), activationKeys)
+func (r *syncRound) replacedSettings(local, changed registry.Object) []string {
+	keys := subtract(changedKeys(local, changed), activationKeys)
 	if r.formerPolicy == nil {
 		return slices.DeleteFunc(keys, func(key string) bool { return local.Get(key) == nil })
 	}
@@ -191,9 +191,9 @@ func (r *round) replacedSettings(local, changed registry.Object) []string {
 }
 
 // wantedPolicy is the owner's, but for this host's own stop and for keys that were too large to be sent.
-func (r *round) wantedPolicy(owners, local registry.Object) registry.Object {
+func (r *syncRound) wantedPolicy(owners, local registry.Object) registry.Object {
 	var kept []string
-	stop := stopOf(local)
+	stop := stopDigest(local)
 	if r.ownStop = stop != "" && !slices.Contains(r.OwnerStops, stop); r.ownStop {
 		kept = slices.Clone(activationKeys)
 	}

@@ -39,7 +39,7 @@ type piece struct {
 
 func (p piece) sameSlot(other piece) bool { return p.kind == other.kind && p.name == other.name }
 
-func split(state string) (pieces []piece, err error) {
+func splitStateFile(state string) (pieces []piece, err error) {
 	blocks, err := legacy.Parse([]byte(state)).Blocks()
 	for _, b := range blocks {
 		switch {
@@ -82,13 +82,13 @@ var (
 // It is empty if the file cannot be sent.
 func InitialProse(stateFile string) string {
 	state, _ := system.ReadFile(stateFile) // Read says why
-	return new(Set).proseOf(string(state), true)
+	return new(Set).extractSharedProse(string(state), true)
 }
 
-func (s *Set) filterProse(state string) { s.Prose = s.proseOf(state, false) }
+func (s *Set) filterProse(state string) { s.Prose = s.extractSharedProse(state, false) }
 
-// proseOf reduces a state file to what follows, and withholds the rest.
-func (s *Set) proseOf(state string, withLocalSections bool) string {
+// extractSharedProse reduces a state file to what follows, and withholds the rest.
+func (s *Set) extractSharedProse(state string, withLocalSections bool) string {
 	kept, dropped, err := reduceProse(numberLines(state), withLocalSections)
 	if errors.Is(err, errProseTooLarge) {
 		s.withhold(partProse, reasonTooLarge)
@@ -146,7 +146,7 @@ func reduceProse(lines []proseLine, withLocalSections bool) (kept []proseLine, d
 	if i := slices.IndexFunc(lines, func(l proseLine) bool { return strings.HasPrefix(l.text, "<<<<<<< ") }); i >= 0 {
 		return nil, nil, fmt.Errorf("the state file has a merge conflict in line %d", lines[i].number)
 	}
-	pieces, err := split(joinLines(lines))
+	pieces, err := splitStateFile(joinLines(lines))
 	if err != nil {
 		return nil, nil, fmt.Errorf("the state file is malformed: %w", err)
 	}
@@ -229,8 +229,8 @@ func textDigest(pieces []piece, kinds ...pieceKind) string {
 	return digestOf(strings.Join(texts, "\n"))
 }
 
-// merge puts the local pieces into the slots of the owner's text. The owner's pieces of the replaced kinds are taken.
-func merge(owners, local []piece, replaced []pieceKind) (merged []piece) {
+// mergePieces puts the local pieces into the slots of the owner's text. The owner's pieces of the replaced kinds are taken.
+func mergePieces(owners, local []piece, replaced []pieceKind) (merged []piece) {
 	local = slices.DeleteFunc(slices.Clone(local), func(p piece) bool {
 		return p.kind == ownersText || slices.Contains(replaced, p.kind) && slices.ContainsFunc(owners, p.sameSlot)
 	})
@@ -268,7 +268,7 @@ func merge(owners, local []piece, replaced []pieceKind) (merged []piece) {
 	return merged
 }
 
-func join(pieces []piece) string {
+func joinPieces(pieces []piece) string {
 	var state strings.Builder
 	for i, p := range pieces {
 		if state.WriteString(p.text); i < len(pieces)-1 && !strings.HasSuffix(p.text, "\n") {
@@ -285,7 +285,7 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 	for i, p := range owners {
 		owners[i].text = string(legacy.WithLineEndsOf([]byte(state), []byte(p.text)))
 	}
-	merged := join(merge(owners, local, replaced))
+	merged := joinPieces(mergePieces(owners, local, replaced))
 	todoSections := func(pieces []piece) []string {
 		var texts []string
 		for _, p := range pieces {
@@ -299,7 +299,7 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 	for _, row := range todoRows(state) {
 		known[row.Text] = true
 	}
-	reread, err := split(merged)
+	reread, err := splitStateFile(merged)
 	if err != nil || textDigest(reread, ownersText) != textDigest(owners, ownersText) || !slices.Equal(todoSections(reread), todoSections(local)) ||
 		slices.ContainsFunc(todoRows(merged), func(row *legacy.Row) bool { return !known[row.Text] }) {
 		return "", errors.New("it would change how the state file's Todo sections are read; " +
@@ -308,7 +308,7 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 	return merged, nil
 }
 
-func (r *round) followProse(ctx context.Context) (differs bool, err error) {
+func (r *syncRound) syncProse(ctx context.Context) (differs bool, err error) {
 	path := r.registration.StateFile
 	if r.Set.Prose == "" || path == "" {
 		return false, nil
@@ -323,11 +323,11 @@ func (r *round) followProse(ctx context.Context) (differs bool, err error) {
 		return false, err
 	}
 	prose, replaced := r.Set.Prose, []pieceKind{ownersText}
-	if initial := new(Set).proseOf(r.initialProse, true); initial != "" {
+	if initial := new(Set).extractSharedProse(r.initialProse, true); initial != "" {
 		prose, replaced = initial, append(replaced, localSection)
 	}
-	owners, errOwners := split(prose)
-	local, err := split(string(state))
+	owners, errOwners := splitStateFile(prose)
+	local, err := splitStateFile(string(state))
 	if err := errors.Join(err, errOwners); err != nil {
 		return false, err
 	}
@@ -344,7 +344,7 @@ func (r *round) followProse(ctx context.Context) (differs bool, err error) {
 	return differs, nil
 }
 
-func (r *round) writeProse(ctx context.Context, state []byte, merged string, local []piece) (err error) {
+func (r *syncRound) writeProse(ctx context.Context, state []byte, merged string, local []piece) (err error) {
 	path := r.registration.StateFile
 	held, err := fence.Lock(ctx, r.Place, fence.LockRequest{StateFile: path, Wait: lockWait, Operation: "loopx-migrate follow"})
 	if err != nil {
@@ -355,7 +355,7 @@ func (r *round) writeProse(ctx context.Context, state []byte, merged string, loc
 		return errors.Join(err, errors.New("the state file was being written"))
 	}
 	prose := slices.DeleteFunc(slices.Clone(local), func(p piece) bool { return p.kind == todoSection })
-	if err := r.keepIfChanged(partProse, textDigest(local, ownersText), "this host's prose", ".md", []byte(join(prose))); err != nil {
+	if err := r.backUpIfChanged(partProse, textDigest(local, ownersText), "this host's prose", ".md", []byte(joinPieces(prose))); err != nil {
 		return err
 	}
 	return side.PutFile(path, []byte(merged))

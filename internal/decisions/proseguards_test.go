@@ -5,11 +5,11 @@ import "testing"
 func TestProseIsNotWrittenOverAnEditMadeSinceItWasRead(t *testing.T) {
 	_, laptop := newTeam(t)
 	before := laptop.read(laptop.state)
-	pieces, err := split(before)
+	pieces, err := splitStateFile(before)
 	must(t, err)
 	laptop.editState("Next on laptop", "Typed meanwhile")
 	typed := laptop.read(laptop.state)
-	r := &round{Host: laptop.Host}
+	r := &syncRound{Host: laptop.Host}
 	r.registration.StateFile = laptop.state
 	if err := r.writeProse(t.Context(), []byte(before), before+"- From the desk.\n", pieces); err == nil || laptop.read(laptop.state) != typed {
 		t.Errorf("got %v, and the state file is\n%s", err, laptop.read(laptop.state))

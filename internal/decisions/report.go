@@ -26,17 +26,17 @@ type Report struct {
 
 // Compare reports what Install would change or leave out. It writes nothing.
 func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) {
-	r, err := h.newRound(u, false)
+	r, err := h.newSyncRound(u, false)
 	if err != nil {
 		return report, err
 	}
-	r.run(ctx)
+	r.syncParts(ctx)
 	report.Obstacle = r.findObstacle(r.failedBefore)
 	warn := func(text string) { report.Warnings = append(report.Warnings, text) }
 
 	var waiting []string
 	for _, part := range []string{partPolicy, partGate, partCadence, partProse} {
-		if r.Failures[part] == "" && !slices.Contains(r.differs, part) {
+		if r.Failures[part] == "" && !slices.Contains(r.differingParts, part) {
 			continue
 		}
 		report.Pending = append(report.Pending, part)

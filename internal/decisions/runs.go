@@ -38,58 +38,58 @@ type recordedGate struct {
 	Command string `json:"agent_command,omitempty"`
 }
 
-// neutral is the test of latest_status_run in LoopX's history.py.
-func (r run) neutral() bool {
+// isNeutral is the test of latest_status_run in LoopX's history.py.
+func (r run) isNeutral() bool {
 	return r.Scope == "agent_lane" ||
 		slices.Contains([]string{"quota_slot_spent", "quota_slot_voided", "quota_monitor_poll", "canary_promotion_readiness_smoke_group"}, r.Classification)
 }
 
-// runs summarizes a run index.
-type runs struct {
+// runSummary summarizes a run index.
+type runSummary struct {
 	newest       *run // that is not neutral
 	newestAt     time.Time
 	lastFollowed string // the last gate that was copied from the serving host
 	size         int64
 }
 
-func runIndex(place authority.Place) string {
+func runIndexPath(place authority.Place) string {
 	return filepath.Join(place.Root(), filepath.FromSlash(parts.Runs.Path(place.GoalID())), "index.jsonl")
 }
 
-// summaries has a summary by the path of each index. An index grows without limit, and is asked for every two seconds.
-var summaries sync.Map
+// summaryCache has a summary by the path of each index. An index grows without limit, and is asked for every two seconds.
+var summaryCache sync.Map
 
-type summary struct {
-	of fs.FileInfo
-	runs
+type cachedSummary struct {
+	fileInfo fs.FileInfo
+	runSummary
 }
 
-func readRuns(place authority.Place) (runs, error) {
-	path := runIndex(place)
+func readRuns(place authority.Place) (runSummary, error) {
+	path := runIndexPath(place)
 	file, err := system.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return runs{}, nil
+		return runSummary{}, nil
 	} else if err != nil {
-		return runs{}, err
+		return runSummary{}, err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return runs{}, err
+		return runSummary{}, err
 	}
-	cached, _ := summaries.Load(path)
-	if s, is := cached.(summary); is && os.SameFile(s.of, info) && s.size == info.Size() && s.of.ModTime().Equal(info.ModTime()) {
-		return s.runs, nil
+	cached, _ := summaryCache.Load(path)
+	if s, is := cached.(cachedSummary); is && os.SameFile(s.fileInfo, info) && s.size == info.Size() && s.fileInfo.ModTime().Equal(info.ModTime()) {
+		return s.runSummary, nil
 	}
-	found, err := summarize(io.LimitReader(file, info.Size()))
+	found, err := summarizeRuns(io.LimitReader(file, info.Size()))
 	if found.size = info.Size(); err == nil {
-		summaries.Store(path, summary{info, found})
+		summaryCache.Store(path, cachedSummary{info, found})
 	}
 	return found, err
 }
 
-// summarize follows LoopX: it skips what is no JSON object, and a line with the time and the paths of an earlier one amends that.
-func summarize(index io.Reader) (found runs, err error) {
+// summarizeRuns follows LoopX: it skips what is no JSON object, and a line with the time and the paths of an earlier one amends that.
+func summarizeRuns(index io.Reader) (found runSummary, err error) {
 	var all []*run
 	byKey := map[[3]string]*run{}
 	lines := bufio.NewScanner(index)
@@ -109,7 +109,7 @@ func summarize(index io.Reader) (found runs, err error) {
 	}
 	for _, r := range all {
 		at, _ := time.Parse(time.RFC3339, r.At) // a run without a valid time is the oldest
-		if !r.neutral() && !at.Before(found.newestAt) {
+		if !r.isNeutral() && !at.Before(found.newestAt) {
 			found.newest, found.newestAt = r, at
 		}
 		if r.Followed != "" {
@@ -125,7 +125,7 @@ func appendRun(place authority.Place, r run) error {
 	if err != nil {
 		return err
 	}
-	file, err := faultio.OpenFile(runIndex(place), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	file, err := faultio.OpenFile(runIndexPath(place), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}

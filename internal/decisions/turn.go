@@ -23,15 +23,15 @@ const installationBound = 30 * time.Second
 // ConfirmInForce fails unless the owner's stop, settings, gate and cadence are in force, and were so
 // when LoopX read them at readAt. It installs what is missing, so that the next command finds it.
 func (h Host) ConfirmInForce(ctx context.Context, u Update, readAt time.Time) error {
-	r, err := h.newRound(u, false)
+	r, err := h.newSyncRound(u, false)
 	if err != nil {
 		return err
 	}
-	r.run(ctx)
+	r.syncParts(ctx)
 	if err := r.findObstacle(nil); err != nil {
 		return err
 	}
-	if r.turnDiffers() {
+	if r.turnPartsDiffer() {
 		return cmp.Or(h.Enforce(ctx, u), ErrArrivedLate)
 	}
 	if !h.InstalledAt().Before(readAt) {
@@ -43,28 +43,28 @@ func (h Host) ConfirmInForce(ctx context.Context, u Update, readAt time.Time) er
 // Enforce is Install, but fails only if a part that decides a turn is not in force afterwards.
 func (h Host) Enforce(ctx context.Context, u Update) error {
 	failed := h.Install(ctx, u)
-	r, err := h.newRound(u, false)
+	r, err := h.newSyncRound(u, false)
 	if err != nil {
 		return err
 	}
-	r.run(ctx)
-	if err := r.findObstacle(nil); err != nil || !r.turnDiffers() {
+	r.syncParts(ctx)
+	if err := r.findObstacle(nil); err != nil || !r.turnPartsDiffer() {
 		return err
 	}
 	return cmp.Or(failed, errors.New("another program keeps changing them"))
 }
 
-func (r *round) turnDiffers() bool {
-	return slices.ContainsFunc(r.differs, func(part string) bool { return slices.Contains(turnParts, part) })
+func (r *syncRound) turnPartsDiffer() bool {
+	return slices.ContainsFunc(r.differingParts, func(part string) bool { return slices.Contains(turnParts, part) })
 }
 
 // findObstacle returns why a part that decides a turn cannot be in force. failures, by part, are those of
 // an earlier installation; they count where the part still differs.
-func (r *round) findObstacle(failures map[string]string) error {
+func (r *syncRound) findObstacle(failures map[string]string) error {
 	sent := map[string]bool{partPolicy: r.Set.Policy != "", partGate: r.Set.History != nil, partCadence: r.Set.Cadence != nil}
 	for _, part := range turnParts {
 		why := r.Failures[part]
-		if why == "" && slices.Contains(r.differs, part) {
+		if why == "" && slices.Contains(r.differingParts, part) {
 			why = failures[part]
 		}
 		if !sent[part] {

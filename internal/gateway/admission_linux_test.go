@@ -60,7 +60,7 @@ func TestValidationCommandsAreExchangedOnlyWithAService(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
 	answer := r.call("validations", fields{"offered": []any{}, "wanted": []any{}})
-	r.expect(answer, failed("gateway_request_invalid"))
+	r.expect(answer, failedFields("gateway_request_invalid"))
 	if reason, _ := answer["reason"].(string); !strings.Contains(reason, "only a service") {
 		t.Errorf("got %v", answer)
 	}

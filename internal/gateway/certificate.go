@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	ownKeyName    = "private/self-signed.pem" // key and certificate
-	publishedName = "certificate.pem"         // the one that the service presented last; invitations pin its key
+	selfSignedName           = "private/self-signed.pem" // key and certificate
+	publishedCertificateName = "certificate.pem"         // the one that the service presented last; invitations pin its key
 )
 
 func certificatePath(root, name string) string {
@@ -34,7 +34,7 @@ func pinOf(c *x509.Certificate) authority.Digest {
 	return authority.DigestOf(c.RawSubjectPublicKeyInfo)
 }
 
-func unusableCertificate(err error) error {
+func certificateError(err error) error {
 	return hold.Refuse(hold.KindRefused, "service_file_unusable", "cannot use the service's certificate or key: %s", err)
 }
 
@@ -42,10 +42,10 @@ func unusableCertificate(err error) error {
 // certificate, which it makes on first use.
 func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	if certFile == "" {
-		certFile = certificatePath(root, ownKeyName)
+		certFile = certificatePath(root, selfSignedName)
 		keyFile = certFile
-		if err := selfSign(certFile); err != nil {
-			return tls.Certificate{}, unusableCertificate(err)
+		if err := ensureSelfSigned(certFile); err != nil {
+			return tls.Certificate{}, certificateError(err)
 		}
 	}
 	chain, err := readPEM(certFile, "CERTIFICATE")
@@ -64,8 +64,8 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	switch {
 	case err == nil:
 		return pair, nil
-	case certFile == certificatePath(root, ownKeyName):
-		return pair, unusableCertificate(err)
+	case certFile == certificatePath(root, selfSignedName):
+		return pair, certificateError(err)
 	}
 	return pair, hold.Refuse(hold.KindRefused, "service_file_unusable", "--tls-cert and --tls-key are not a certificate and its key (%s)", err)
 }
@@ -74,7 +74,7 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 func readPEM(path, blockType string) ([]byte, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {
-		return nil, unusableCertificate(err)
+		return nil, certificateError(err)
 	}
 	if !bytes.Contains(text, []byte("-----BEGIN ")) {
 		return pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: text}), nil
@@ -82,8 +82,8 @@ func readPEM(path, blockType string) ([]byte, error) {
 	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 }
 
-// selfSign does nothing if the file exists. Hosts check only the key, so the certificate never expires.
-func selfSign(path string) error {
+// ensureSelfSigned does nothing if the file exists. Hosts check only the key, so the certificate never expires.
+func ensureSelfSigned(path string) error {
 	if _, err := system.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -102,7 +102,7 @@ func selfSign(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := secretDir(filepath.Dir(path)); err != nil {
+	if err := ensureSecretDir(filepath.Dir(path)); err != nil {
 		return err
 	}
 	err = atomicfile.Create(path, 0o600, append(certificatePEM(signed), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...))
@@ -131,17 +131,17 @@ func Pin(root string) (authority.Digest, error) {
 
 // publishedPin fails with fs.ErrNotExist before the service's first start.
 func publishedPin(root string) (authority.Digest, error) {
-	text, err := system.ReadFile(certificatePath(root, publishedName))
+	text, err := system.ReadFile(certificatePath(root, publishedCertificateName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return authority.Digest{}, err
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return authority.Digest{}, unusableCertificate(errors.Join(errors.New(publishedName+" holds no certificate; restart the gateway"), err))
+		return authority.Digest{}, certificateError(errors.Join(errors.New(publishedCertificateName+" holds no certificate; restart the gateway"), err))
 	}
 	published, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return authority.Digest{}, unusableCertificate(err)
+		return authority.Digest{}, certificateError(err)
 	}
 	return pinOf(published), nil
 }

@@ -38,9 +38,9 @@ type Description struct {
 	AddsAgents bool `json:"adds_agents,omitempty"`
 }
 
-func (d Description) answer() (object, error) {
+func (d Description) toReply() (object, error) {
 	text, err := json.Marshal(d)
-	return reply("described").raw("description", text), err
+	return newReply("described").raw("description", text), err
 }
 
 // transport sends a request to a gateway and returns its answer, each a line of JSON.
@@ -59,13 +59,13 @@ func newClient(send transport, root string, s fence.Selection) *client {
 	return &client{Named: authority.Name(s.Provider, s.GoalID), send: send, root: root, tenant: s.TenantID, identity: s.StoreIdentity}
 }
 
-func (c *client) request(method string) object {
+func (c *client) newRequest(method string) object {
 	return object("{").raw("protocol", []byte("1")).text("method", method).text("runtime_root", c.root).
 		text("goal_id", c.GoalID()).text("tenant_id", c.tenant).text("store_identity", string(c.identity))
 }
 
-// ask returns an answer with the expected status, and turns any other into a store's error.
-func (c *client) ask(ctx context.Context, request object, expected string) (canonical.Map, error) {
+// call returns an answer with the expected status, and turns any other into a store's error.
+func (c *client) call(ctx context.Context, request object, expected string) (canonical.Map, error) {
 	line, err := c.send(ctx, append(request, "}\n"...))
 	if err == nil {
 		line, err = canonical.Append(nil, line)
@@ -91,13 +91,13 @@ func (c *client) ask(ctx context.Context, request object, expected string) (cano
 	if answer.Text("status") == expected {
 		return answer, nil
 	}
-	failure.Class, failure.Reason, failure.Detail = authority.Class(shorten(answer.Text("status"))),
-		authority.Reason(shorten(answer.Text("reason_code"))), shorten(answer.Text("reason"))
+	failure.Class, failure.Reason, failure.Detail = authority.Class(truncateText(answer.Text("status"))),
+		authority.Reason(truncateText(answer.Text("reason_code"))), truncateText(answer.Text("reason"))
 	return nil, failure
 }
 
-// shorten cuts a text from the service, which may be printed before each command.
-func shorten(text string) string {
+// truncateText cuts a text from the service, which may be printed before each command.
+func truncateText(text string) string {
 	if cut := fmt.Sprintf("%.1000s", text); len(cut) < len(text) {
 		return cut + "..."
 	}
@@ -105,18 +105,18 @@ func shorten(text string) string {
 }
 
 func (c *client) describe(ctx context.Context, marked authority.Cursor) (Description, error) {
-	return c.askDescribe(ctx, c.request("describe").cursor("marked", marked))
+	return c.askDescribe(ctx, c.newRequest("describe").cursor("marked", marked))
 }
 
 func (c *client) askDescribe(ctx context.Context, request object) (d Description, err error) {
-	answer, err := c.ask(ctx, request.raw(argFollows, []byte("true")), "described")
+	answer, err := c.call(ctx, request.raw(argFollows, []byte("true")), "described")
 	if err != nil {
 		return d, err
 	}
 	return d, json.Unmarshal(answer["description"], &d)
 }
 
-func position(answer canonical.Map) (authority.Cursor, authority.Revision) {
+func cursorAndRevision(answer canonical.Map) (authority.Cursor, authority.Revision) {
 	cursor, _ := authority.ParseCursor(answer.Text("cursor")) // zero in the answer to a failure
 	return cursor, authority.Revision(answer.Text("provider_revision"))
 }
@@ -127,19 +127,19 @@ func (c *client) Identity(ctx context.Context) (authority.Identity, error) {
 }
 
 func (c *client) Load(ctx context.Context) (authority.Head, error) {
-	answer, err := c.ask(ctx, c.request("load"), "loaded")
-	cursor, revision := position(answer)
+	answer, err := c.call(ctx, c.newRequest("load"), "loaded")
+	cursor, revision := cursorAndRevision(answer)
 	return authority.Head{Cursor: cursor, Revision: revision, Projection: answer["head"]}, err
 }
 
 func (c *client) Receipt(ctx context.Context, operation string) (authority.Receipt, error) {
-	answer, err := c.ask(ctx, c.request("receipt").text("operation_id", operation), "found")
-	cursor, revision := position(answer)
+	answer, err := c.call(ctx, c.newRequest("receipt").text("operation_id", operation), "found")
+	cursor, revision := cursorAndRevision(answer)
 	return authority.Receipt{Cursor: cursor, Revision: revision, Receipts: answer["receipts"]}, err
 }
 
 func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error) {
-	answer, err := c.ask(ctx, c.request("scan").cursor("after_cursor", after).raw("limit", []byte(strconv.Itoa(limit))), "page")
+	answer, err := c.call(ctx, c.newRequest("scan").cursor("after_cursor", after).raw("limit", []byte(strconv.Itoa(limit))), "page")
 	page := authority.Page{Next: after, HasMore: string(answer["has_more"]) == "true"}
 	if err != nil {
 		return page, err
@@ -147,7 +147,7 @@ func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (a
 	for text := range canonical.Elements(answer["transactions"]) {
 		row := canonical.MapOf(text)
 		t := authority.Transaction{OperationID: row.Text("operation_id"), Events: row["events"], Projection: row["projection"], Receipts: row["receipts"]}
-		t.Cursor, t.Revision = position(row)
+		t.Cursor, t.Revision = cursorAndRevision(row)
 		page.Transactions, page.Next = append(page.Transactions, t), t.Cursor
 	}
 	return page, nil
@@ -155,19 +155,19 @@ func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (a
 
 // Writability is the gateway's own test of whether it could commit for this host.
 func (c *client) Writability(ctx context.Context) (r writable.Report, err error) {
-	answer, err := c.ask(ctx, c.request("check"), "checked")
+	answer, err := c.call(ctx, c.newRequest("check"), "checked")
 	if err != nil {
 		return r, err
 	}
 	return r, json.Unmarshal(answer["report"], &r)
 }
 
-func checked(r writable.Report, err error) (object, error) {
+func checkReply(r writable.Report, err error) (object, error) {
 	if err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(r)
-	return reply("checked").raw("report", text), err
+	return newReply("checked").raw("report", text), err
 }
 
 // ClockSkew is the server's time minus this host's.
@@ -176,23 +176,23 @@ func (c *client) ClockSkew(ctx context.Context) (time.Duration, error) {
 	return d.Skew, err
 }
 
-func notThroughGateway() error {
+func ownerOnlyError() error {
 	return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "this host reaches the Goal through a gateway; run this command on the host that owns the Goal")
 }
 
 func (c *client) Commit(context.Context, authority.CommitRequest) (authority.Applied, error) {
-	return authority.Applied{}, notThroughGateway()
+	return authority.Applied{}, ownerOnlyError()
 }
 
 func (c *client) CheckCommit(context.Context, authority.CommitRequest) error {
-	return notThroughGateway()
+	return ownerOnlyError()
 }
 
 func (c *client) Audit(context.Context, *authority.Bookmark, func(authority.Row) error) (authority.Lineage, error) {
-	return authority.Lineage{}, notThroughGateway()
+	return authority.Lineage{}, ownerOnlyError()
 }
 
-func (c *client) View(context.Context) (authority.View, error) { return nil, notThroughGateway() }
+func (c *client) View(context.Context) (authority.View, error) { return nil, ownerOnlyError() }
 
 func (c *client) Close() error { return nil }
 
@@ -202,9 +202,9 @@ func (c *client) Leads(context.Context) error {
 	return &authority.Error{Class: authority.ClassConflict, Reason: hold.LedElsewhere, Detail: "another host owns the Goal and serves it"}
 }
 
-func (c *client) Claim(context.Context, bool) error                     { return notThroughGateway() }
-func (c *client) Confirm(context.Context) error                         { return notThroughGateway() }
-func (c *client) AdoptRows(context.Context) error                       { return notThroughGateway() }
+func (c *client) Claim(context.Context, bool) error                     { return ownerOnlyError() }
+func (c *client) Confirm(context.Context) error                         { return ownerOnlyError() }
+func (c *client) AdoptRows(context.Context) error                       { return ownerOnlyError() }
 func (c *client) Had(context.Context, authority.Identity) (bool, error) { return false, nil }
 func (c *client) Aside(context.Context) (string, error)                 { return "", nil }
 func (c *client) Tenants(context.Context) (string, error)               { return "", nil }
@@ -215,12 +215,12 @@ func (c *client) Use(context.Context, bool) error { return nil }
 
 var _ side.Led = (*client)(nil)
 
-// overSocket speaks to the first gateway at an address that is ready, as the hook does.
-func overSocket(address string) transport {
+// socketTransport speaks to the first gateway at an address that is ready, as the hook does.
+func socketTransport(address string) transport {
 	return func(ctx context.Context, request []byte) (answer []byte, err error) {
 		err = fmt.Errorf("no gateway runs at %s", address)
-		for _, path := range sockets(address) {
-			if answer, err = exchange(ctx, path, request); err == nil {
+		for _, path := range listSockets(address) {
+			if answer, err = callSocket(ctx, path, request); err == nil {
 				break
 			}
 		}
@@ -228,7 +228,7 @@ func overSocket(address string) transport {
 	}
 }
 
-func exchange(ctx context.Context, path string, request []byte) ([]byte, error) {
+func callSocket(ctx context.Context, path string, request []byte) ([]byte, error) {
 	conn, err := dial(ctx, path)
 	if err != nil {
 		return nil, err
@@ -240,7 +240,7 @@ func exchange(ctx context.Context, path string, request []byte) ([]byte, error) 
 	}
 	in := bufio.NewReader(conn)
 	greeting, err := in.ReadBytes('\n')
-	if err != nil || string(greeting) != string(reply("ready"))+"}\n" {
+	if err != nil || string(greeting) != string(newReply("ready"))+"}\n" {
 		return greeting, err
 	}
 	if _, err := conn.Write(request); err != nil {
@@ -256,23 +256,23 @@ func Fallback(stores side.Stores, place authority.Place, getenv func(string) str
 	if address == "" || selected == nil || selected.TenantID == "" {
 		return stores
 	}
-	return &routed{Stores: stores, client: newClient(overSocket(address), place.Root(), *selected)}
+	return &routedStores{Stores: stores, client: newClient(socketTransport(address), place.Root(), *selected)}
 }
 
-// routed are stores of which one is behind a gateway.
-type routed struct {
+// routedStores are stores of which one is behind a gateway.
+type routedStores struct {
 	side.Stores
-	client *client
-	only   bool // there is no other way to it
-	decide sync.Once
-	direct bool // this process reaches the server itself, and then sees more
+	client      *client
+	gatewayOnly bool // there is no other way to it
+	decide      sync.Once
+	direct      bool // this process reaches the server itself, and then sees more
 }
 
-func (r *routed) serves(ctx context.Context, ref side.Ref) bool {
+func (r *routedStores) usesGateway(ctx context.Context, ref side.Ref) bool {
 	if ref.Tenant != r.client.tenant || ref.Goal != r.client.GoalID() || ref.Quarantine != "" {
 		return false
 	}
-	if r.only {
+	if r.gatewayOnly {
 		return true
 	}
 	r.decide.Do(func() {
@@ -285,15 +285,15 @@ func (r *routed) serves(ctx context.Context, ref side.Ref) bool {
 	return !r.direct
 }
 
-func (r *routed) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if !r.serves(ctx, ref) {
+func (r *routedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if !r.usesGateway(ctx, ref) {
 		return r.Stores.Open(ctx, ref)
 	}
 	return r.client, nil
 }
 
-func (r *routed) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	if !r.serves(ctx, ref) {
+func (r *routedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+	if !r.usesGateway(ctx, ref) {
 		return r.Stores.Glance(ctx, ref)
 	}
 	d, err := r.client.describe(ctx, ref.Marked)

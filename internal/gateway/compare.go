@@ -27,13 +27,13 @@ const (
 	maxWorkCommits = 4
 )
 
-// lackedBy returns the part of the work that a store does not have.
-func (w Work) lackedBy(ctx context.Context, store reader) (lacked Work, err error) {
+// missingFrom returns the part of the work that a store does not have.
+func (w Work) missingFrom(ctx context.Context, store storeReader) (lacked Work, err error) {
 	head, err := store.Load(ctx)
 	if err != nil {
 		return lacked, err
 	}
-	todos := records(head.Projection, "todos")
+	todos := recordsByTodoID(head.Projection, "todos")
 	for _, id := range w.Todos {
 		if todos[id] == nil {
 			lacked.Todos = append(lacked.Todos, id)
@@ -54,14 +54,14 @@ func (w Work) lackedBy(ctx context.Context, store reader) (lacked Work, err erro
 }
 
 // answerCompare tells an invited host which of its work the Goal lacks.
-func (g *served) answerCompare(ctx context.Context, body io.Reader, out io.Writer) error {
+func (g *servedGoal) answerCompare(ctx context.Context, body io.Reader, out io.Writer) error {
 	var asked struct {
 		Work Work `json:"work"`
 	}
 	if json.NewDecoder(io.LimitReader(body, maxWork)).Decode(&asked) != nil || len(asked.Work.Commits) > maxWorkCommits {
 		return refuse("gateway_request_invalid", "the request is not a list of Todos and commits, or a list that is too long")
 	}
-	lacked, err := asked.Work.lackedBy(ctx, g)
+	lacked, err := asked.Work.missingFrom(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (g *served) answerCompare(ctx context.Context, body io.Reader, out io.Write
 	if err != nil {
 		return err
 	}
-	return delivered(send(out, reply("compared").raw("lacked", text)))
+	return abortIfUnsent(send(out, newReply("compared").raw("lacked", text)))
 }
 
 // Lacks returns the part of the work that the service's Goal does not have, and leaves the
@@ -79,20 +79,20 @@ func (i Invitation) Lacks(ctx context.Context, w Work) (lacked Work, err error) 
 	if err != nil {
 		return lacked, err
 	}
-	answer, err := i.client(endpointCompare).ask(ctx, object("{").raw("work", text), "compared")
+	answer, err := i.client(endpointCompare).call(ctx, object("{").raw("work", text), "compared")
 	if err != nil {
-		return lacked, unsupported(err)
+		return lacked, mapUnsupportedError(err)
 	}
 	return lacked, json.Unmarshal(answer["lacked"], &lacked)
 }
 
 // Lacks is Invitation.Lacks for a host that has its token. It works with every release of the service.
 func (l Link) Lacks(ctx context.Context, w Work) (Work, error) {
-	return w.lackedBy(ctx, l.client(endpointCall))
+	return w.missingFrom(ctx, l.client(endpointCall))
 }
 
-// unsupported recognizes how a service of 0.4.0 refuses an endpoint that it does not have.
-func unsupported(err error) error {
+// mapUnsupportedError recognizes how a service of 0.4.0 refuses an endpoint that it does not have.
+func mapUnsupportedError(err error) error {
 	if _, reason := authority.ReasonOf(err); reason == "gateway_request_invalid" {
 		return errors.ErrUnsupported
 	}

@@ -29,7 +29,7 @@ type joinedGoal struct {
 }
 
 func openJoined(place authority.Place) (joinedGoal, error) {
-	link, err := linkOf(place)
+	link, err := loadJoinedLink(place)
 	if err != nil {
 		return joinedGoal{}, err
 	}
@@ -37,24 +37,24 @@ func openJoined(place authority.Place) (joinedGoal, error) {
 	if selected == nil || selected.TenantID != ServiceTenant {
 		return joinedGoal{}, errChanged
 	}
-	host := hostAt(place)
+	host := decisionsHost(place)
 	host.Registry = link.Registry
 	return joinedGoal{joinedClient(place, *selected), host}, nil
 }
 
-func hostAt(place authority.Place) decisions.Host {
+func decisionsHost(place authority.Place) decisions.Host {
 	return decisions.Host{Place: place, Dir: filepath.Dir(LinkPath(place)), Stamp: LinkPath(place)}
 }
 
 // TakeNotices returns a line for each local change to a joined Goal that was undone since a command last asked.
 func TakeNotices(ctx context.Context, place authority.Place) []string {
-	return hostAt(place).TakeNotices(ctx)
+	return decisionsHost(place).TakeNotices(ctx)
 }
 
 // fetchDecisions asks for the owner's decisions. They are sent only if this host has others.
 func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Description, decisions.Update, error) {
 	known := j.host.Known()
-	request := j.request("describe").text(argKnown, known)
+	request := j.newRequest("describe").text(argKnown, known)
 	if joining {
 		request = request.raw(argJoining, []byte("true"))
 	}
@@ -62,16 +62,16 @@ func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Descripti
 	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse, ServingHost: d.Glance.LeadName}, err
 }
 
-// fetched is the service's answer after this host has asked it to add its new agents.
-type fetched struct {
+// fetchResult is the service's answer after this host has asked it to add its new agents.
+type fetchResult struct {
 	Description
 	update decisions.Update
-	// unregistered is why the service could not be asked. The decisions are installed all the same.
-	unregistered error
+	// registerErr is why the service could not be asked. The decisions are installed all the same.
+	registerErr error
 }
 
-// fetchRegistering is fetchDecisions for a host that is about to install them.
-func (j joinedGoal) fetchRegistering(ctx context.Context, joining bool) (f fetched, err error) {
+// registerAndFetchDecisions is fetchDecisions for a host that is about to install them.
+func (j joinedGoal) registerAndFetchDecisions(ctx context.Context, joining bool) (f fetchResult, err error) {
 	if f.Description, f.update, err = j.fetchDecisions(ctx, joining); err != nil || f.update.Digest == "" {
 		return f, err
 	}
@@ -80,7 +80,7 @@ func (j joinedGoal) fetchRegistering(ctx context.Context, joining bool) (f fetch
 		return f, nil
 	}
 	refused, err := j.registerAgents(ctx, f.Description, agents)
-	if f.unregistered = err; err == nil && len(refused) < len(agents) {
+	if f.registerErr = err; err == nil && len(refused) < len(agents) {
 		if d, update, err := j.fetchDecisions(ctx, joining); err == nil && update.Digest != "" { // otherwise the next round brings the longer list
 			f.Description, f.update = d, update
 		}
@@ -91,9 +91,9 @@ func (j joinedGoal) fetchRegistering(ctx context.Context, joining bool) (f fetch
 
 // installDecisions puts the owner's decisions in force. The description is valid if it has a revision, also with an error.
 func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Description, err error) {
-	var f fetched
+	var f fetchResult
 	for range 3 {
-		if f, err = j.fetchRegistering(ctx, joining); err != nil {
+		if f, err = j.registerAndFetchDecisions(ctx, joining); err != nil {
 			return Description{}, err
 		}
 		if f.update.Digest == "" {
@@ -103,7 +103,7 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 			break
 		}
 	}
-	return f.Description, cmp.Or(err, f.unregistered)
+	return f.Description, cmp.Or(err, f.registerErr)
 }
 
 // FollowDecisions puts the owner's decisions in force for those of the named Goals that a runtime root has
@@ -115,7 +115,7 @@ func FollowDecisions(ctx context.Context, root string, goals ...string) (warning
 	defer cancel()
 	// join runs LoopX, whose hook calls this. The first installation is join's, which also brings the local sections.
 	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool {
-		return !slices.Contains(goals, "") && !slices.Contains(goals, place.GoalID()) || changingLink(place)
+		return !slices.Contains(goals, "") && !slices.Contains(goals, place.GoalID()) || isJoiningOrLeaving(place)
 	})
 	results := make([]error, len(places))
 	var running sync.WaitGroup
@@ -145,7 +145,7 @@ func FollowDecisions(ctx context.Context, root string, goals ...string) (warning
 
 // CompareDecisions reports how this host differs from the owner's decisions, or fails with ErrServiceOutdated. It writes nothing.
 func CompareDecisions(ctx context.Context, place authority.Place) (report decisions.Report, err error) {
-	fetchOnly := func(j joinedGoal, ctx context.Context, joining bool) (f fetched, err error) {
+	fetchOnly := func(j joinedGoal, ctx context.Context, joining bool) (f fetchResult, err error) {
 		f.Description, f.update, err = j.fetchDecisions(ctx, joining)
 		return f, err
 	}

@@ -51,8 +51,8 @@ func decodePatch(base []byte, m canonical.Map, limit int) ([]byte, error) {
 	return state, nil
 }
 
-// patchedHead answers a load with the patch from the host's head, or from nothing if the store never had that one.
-func patchedHead(ctx context.Context, store reader, head authority.Head, arguments canonical.Map) object {
+// headPatchReply answers a load with the patch from the host's head, or from nothing if the store never had that one.
+func headPatchReply(ctx context.Context, store storeReader, head authority.Head, arguments canonical.Map) object {
 	digest, wanted := authority.DigestOf(head.Projection).String(), arguments.Text(argBase)
 	var base []byte
 	if cursor, _ := authority.ParseCursor(arguments.Text(argBaseCursor)); wanted == digest {
@@ -63,7 +63,7 @@ func patchedHead(ctx context.Context, store reader, head authority.Head, argumen
 			base = page.Transactions[0].Projection
 		}
 	}
-	return reply("loaded").at(head.Cursor, head.Revision).text(fieldPatch, encodePatch(base, head.Projection)).text(fieldDigest, digest)
+	return newReply("loaded").withPosition(head.Cursor, head.Revision).text(fieldPatch, encodePatch(base, head.Projection)).text(fieldDigest, digest)
 }
 
 // nextState is the state that a commit asks for, on top of the head that it expects.
@@ -74,7 +74,7 @@ func nextState(head authority.Head, arguments canonical.Map) (authority.Canonica
 	var base []byte // without one, the patch is the whole state, compressed
 	if wanted := arguments.Text(argBase); wanted != "" {
 		if base = head.Projection; authority.DigestOf(base).String() != wanted {
-			return nil, conflictAt(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
+			return nil, conflictError(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
 		}
 	}
 	state, err := decodePatch(base, arguments, maxRequest)
@@ -116,10 +116,10 @@ func loadLastHead(place authority.Place) (h lastHead) {
 	return h
 }
 
-// replace keeps the state at the position of an answer.
-func (h lastHead) replace(place authority.Place, answer canonical.Map, state []byte, digest string) {
+// saveSuccessor keeps the state at the position of an answer.
+func (h lastHead) saveSuccessor(place authority.Place, answer canonical.Map, state []byte, digest string) {
 	next := lastHead{header: header{lastHeadFormat.Schema, place.GoalID()}, State: state, digest: digest}
-	next.Cursor, next.Revision = position(answer)
+	next.Cursor, next.Revision = cursorAndRevision(answer)
 	if now := loadLastHead(place); now.digest != h.digest && now.Cursor > next.Cursor {
 		return // a late answer; the next commit expects the newer head, and would be sent whole
 	}
@@ -156,12 +156,12 @@ func awaitFirstDownload(ctx context.Context, place authority.Place) (done func()
 	}
 }
 
-// read sends a load or a receipt call, and returns the answer with its whole head.
-func (l Link) read(ctx context.Context, place authority.Place, request canonical.Map) ([]byte, error) {
+// readWithPatch sends a load or a receipt call, and returns the answer with its whole head.
+func (l Link) readWithPatch(ctx context.Context, place authority.Place, request canonical.Map) ([]byte, error) {
 	if _, old := withoutPatches.Load(place); !old && loadLastHead(place).State == nil {
 		done, err := awaitFirstDownload(ctx, place)
 		if err != nil {
-			return nil, l.unreachable(err)
+			return nil, l.unreachableError(err)
 		}
 		defer done()
 	}
@@ -181,15 +181,15 @@ func (l Link) read(ctx context.Context, place authority.Place, request canonical
 		}
 		return text, err
 	}
-	answer := objectOf(text)
-	if err := last.expand(place, answer); err != nil {
-		return nil, l.unreachable(errors.Join(err, forgetLastHead(place))) // the next try has no base
+	answer := parseObject(text)
+	if err := last.expandPatches(place, answer); err != nil {
+		return nil, l.unreachableError(errors.Join(err, forgetLastHead(place))) // the next try has no base
 	}
 	return append(answer.Spell(), '\n'), nil
 }
 
-// objectOf is empty for a text that is no JSON object.
-func objectOf(text []byte) canonical.Map {
+// parseObject is empty for a text that is no JSON object.
+func parseObject(text []byte) canonical.Map {
 	text, err := canonical.Append(nil, text)
 	if err != nil || canonical.Kind(text) != canonical.Object {
 		return canonical.Map{}
@@ -197,14 +197,14 @@ func objectOf(text []byte) canonical.Map {
 	return canonical.MapOf(text)
 }
 
-// expand replaces the patch in an answer, or in those that were sent ahead with it, by the head.
-func (h lastHead) expand(place authority.Place, answer canonical.Map) error {
+// expandPatches replaces the patch in an answer, or in those that were sent ahead with it, by the head.
+func (h lastHead) expandPatches(place authority.Place, answer canonical.Map) error {
 	if answer[fieldPatch] != nil {
 		state, err := decodePatch(h.State, answer, maxHead)
 		if err != nil {
 			return err
 		}
-		h.replace(place, answer, state, answer.Text(fieldDigest))
+		h.saveSuccessor(place, answer, state, answer.Text(fieldDigest))
 		answer["head"] = state
 		delete(answer, fieldPatch)
 		delete(answer, fieldDigest)
@@ -214,9 +214,9 @@ func (h lastHead) expand(place authority.Place, answer canonical.Map) error {
 	}
 	ahead := slices.Collect(canonical.Elements(answer["prefetched"]))
 	for i, text := range ahead {
-		call := objectOf(text)
-		inner := objectOf(call["answer"])
-		if err := h.expand(place, inner); err != nil {
+		call := parseObject(text)
+		inner := parseObject(call["answer"])
+		if err := h.expandPatches(place, inner); err != nil {
 			return err
 		}
 		call["answer"] = inner.Spell()
@@ -237,16 +237,16 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 		return nil, sent, err
 	}
 	// Neither refusal below wrote anything.
-	answer, expected := objectOf(text), request.Text("expected_provider_revision")
+	answer, expected := parseObject(text), request.Text("expected_provider_revision")
 	if answer.Text("current_provider_revision") == expected && string(last.Revision) != expected { // LoopX has a later head than this process
 		if text, sent, err = l.call(ctx, lastHead{}.asPatch(request, digest), commitTimeout); err != nil {
 			return nil, sent, err
 		}
-		answer = objectOf(text)
+		answer = parseObject(text)
 	}
 	switch {
 	case answer.Text("status") == "applied":
-		last.replace(place, answer, state, digest)
+		last.saveSuccessor(place, answer, state, digest)
 	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit): // as a service of 0.4.0 answers
 		_ = forgetLastHead(place) // if the file stays, the next commit comes here again
 		return l.call(ctx, request, commitTimeout)

@@ -30,25 +30,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// tap stands between a joined host and the service, with the service's key.
-type tap struct {
+// recordingProxy stands between a joined host and the service, with the service's key.
+type recordingProxy struct {
 	bytes atomic.Int64 // of the bodies, both ways
 	lose  atomic.Bool  // the next answer
 	old   atomic.Bool  // it drops the fields that a service of 0.4.0 ignores
 }
 
-// tapped returns a joined host whose calls pass a tap, and the function by which its agents call.
-func (r *serviceRig) tapped() (place authority.Place, wire *tap, ask func(method string, changes ...fields) canonical.Map) {
-	wire = &tap{}
+// joinThroughProxy returns a joined host whose calls pass a tap, and the function by which its agents call.
+func (r *serviceRig) joinThroughProxy() (place authority.Place, wire *recordingProxy, ask func(method string, changes ...fields) canonical.Map) {
+	wire = &recordingProxy{}
 	between := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {
 		body, _ := io.ReadAll(in.Body)
 		wire.bytes.Add(int64(len(body)))
-		if request := objectOf(body); wire.old.Load() {
+		if request := parseObject(body); wire.old.Load() {
 			delete(request, argBase)
 			delete(request, fieldPatch)
 			body = request.Spell()
 		}
-		answer, _, err := r.exchange(in.Context(), "shop", endpointCall, r.token, body, time.Minute)
+		answer, _, err := r.postAndRead(in.Context(), "shop", endpointCall, r.token, body, time.Minute)
 		if err != nil || wire.lose.Swap(false) {
 			panic(http.ErrAbortHandler)
 		}
@@ -73,7 +73,7 @@ func (r *serviceRig) tapped() (place authority.Place, wire *tap, ask func(method
 		must(r.T, err)
 		var answer bytes.Buffer
 		must(r.T, newServer(Config{}).relay(r.Context(), &answer, place, call))
-		return objectOf(answer.Bytes())
+		return parseObject(answer.Bytes())
 	}
 }
 
@@ -106,7 +106,7 @@ func commitOn(loaded canonical.Map, operation string, state json.RawMessage) fie
 func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(7, 7))
-	place, wire, ask := r.tapped()
+	place, wire, ask := r.joinThroughProxy()
 	restore := r.snapshot()
 	putBack := func() { restore(); must(t, os.RemoveAll(filepath.Join(r.place.Migration(), "seen.json"))) }
 	other := func(operation string) {
@@ -145,7 +145,7 @@ func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 		case 8:
 			other(operation)
 			ahead := slices.Collect(canonical.Elements(ask("receipt", fields{"operation_id": "none", "prefetch": true})["prefetched"]))
-			if got := objectOf(objectOf(ahead[0])["answer"])["head"]; !bytes.Equal(got, r.head().Projection) {
+			if got := parseObject(parseObject(ahead[0])["answer"])["head"]; !bytes.Equal(got, r.head().Projection) {
 				t.Fatalf("step %d: the head that was sent ahead is\n%s", step, got)
 			}
 		}
@@ -155,7 +155,7 @@ func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 func TestACommitOnAReplacedHeadConflicts(t *testing.T) {
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(1, 1))
-	place, _, ask := r.tapped()
+	place, _, ask := r.joinThroughProxy()
 	restore := r.snapshot()
 	r.commitLocally("lost")
 	loaded := ask("load")
@@ -180,7 +180,7 @@ func TestACommitOnAReplacedHeadConflicts(t *testing.T) {
 		"invalid_commit_request": {fieldPatch: encodePatch(now.Projection, now.Projection), fieldDigest: authority.DigestOf(bad)},
 		"lease_epoch_fell":       {fieldPatch: encodePatch(now.Projection, bad), fieldDigest: authority.DigestOf(bad)},
 	} {
-		r.expect(r.ask("commit", change, fields{argBase: authority.DigestOf(now.Projection), "expected_provider_revision": now.Revision, "operation_id": code}), failed(code))
+		r.expect(r.ask("commit", change, fields{argBase: authority.DigestOf(now.Projection), "expected_provider_revision": now.Revision, "operation_id": code}), failedFields(code))
 	}
 }
 
@@ -188,13 +188,13 @@ func TestALateAnswerDoesNotReplaceANewerHead(t *testing.T) {
 	place, err := authority.NewPlace(t.TempDir(), "shop")
 	must(t, err)
 	at := func(cursor string) canonical.Map {
-		return objectOf([]byte(`{"cursor":"` + cursor + `","provider_revision":"r` + cursor + `"}`))
+		return parseObject([]byte(`{"cursor":"` + cursor + `","provider_revision":"r` + cursor + `"}`))
 	}
 	var none lastHead
-	none.replace(place, at("8"), []byte(`{}`), "eight")
-	none.replace(place, at("7"), []byte(`{}`), "seven")
+	none.saveSuccessor(place, at("8"), []byte(`{}`), "eight")
+	none.saveSuccessor(place, at("7"), []byte(`{}`), "seven")
 	newer := loadLastHead(place)
-	newer.replace(place, at("3"), []byte(`{}`), "three") // the service's store was put back
+	newer.saveSuccessor(place, at("3"), []byte(`{}`), "three") // the service's store was put back
 	if now := loadLastHead(place); newer.Cursor != 8 || now.Cursor != 3 {
 		t.Errorf("after a late answer the cursor is %s, and after a current one %s", newer.Cursor, now.Cursor)
 	}
@@ -207,7 +207,7 @@ func TestOnlyOneFirstDownloadRuns(t *testing.T) {
 		done, err := awaitFirstDownload(t.Context(), place)
 		must(t, err)
 		defer done()
-		if _, err := (Link{}).read(t.Context(), place, canonical.Map{}); !errors.Is(err, errTimedOut) {
+		if _, err := (Link{}).readWithPatch(t.Context(), place, canonical.Map{}); !errors.Is(err, errTimedOut) {
 			t.Errorf("a second download: %v", err)
 		}
 	})
@@ -216,7 +216,7 @@ func TestOnlyOneFirstDownloadRuns(t *testing.T) {
 func TestTrafficFollowsTheChange(t *testing.T) {
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(1, 1))
-	place, wire, ask := r.tapped()
+	place, wire, ask := r.joinThroughProxy()
 	r.expect(r.ask("commit", fields{"next_projection": edited(t, random, r.head().Projection, 1000)}), fields{"status": "applied"})
 	size := len(r.head().Projection)
 	if ask("load"); wire.bytes.Swap(0) > int64(size/4) {
@@ -246,14 +246,14 @@ func TestFewPatchesExpandToALargeStateAtOnce(t *testing.T) {
 	must(t, err)
 	s := newServer(Config{Root: r.root, Stores: store.Opener{}, Timeout: 4 * time.Second})
 	for range maxLargeCalls {
-		s.places("expanded", maxLargeCalls) <- struct{}{}
+		s.semaphore("expanded", maxLargeCalls) <- struct{}{}
 	}
 	commit := func(added int) error {
 		head := r.head()
 		state := edited(t, rand.New(rand.NewPCG(1, 1)), head.Projection, added)
 		body, err := io.ReadAll(r.body("commit", fields{"expected_provider_revision": head.Revision, "next_projection": state}))
 		must(t, err)
-		_, err = s.served(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, stated: time.Now()}, lastHead{}.asPatch(objectOf(body), authority.DigestOf(state).String()))
+		_, err = s.servedGoalAt(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, sentAt: time.Now()}, lastHead{}.asPatch(parseObject(body), authority.DigestOf(state).String()))
 		return err
 	}
 	if err := commit(3000); !errors.Is(err, errBusy) {
@@ -299,7 +299,7 @@ func TestAnAnswerThatExpandsBeyondTheLimitIsRefused_Slow(t *testing.T) {
 	service.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	service.StartTLS()
 	defer service.Close()
-	text, _, err := Endpoint{service.Listener.Addr().String(), r.Pin}.exchange(t.Context(), "shop", endpointCall, r.token, nil, time.Minute)
+	text, _, err := Endpoint{service.Listener.Addr().String(), r.Pin}.postAndRead(t.Context(), "shop", endpointCall, r.token, nil, time.Minute)
 	if _, is := errors.AsType[*http.MaxBytesError](err); !is {
 		t.Errorf("got %d bytes, %v", len(text), err)
 	}
@@ -308,7 +308,7 @@ func TestAnAnswerThatExpandsBeyondTheLimitIsRefused_Slow(t *testing.T) {
 func TestReadsFromAServiceOfRelease040DoNotTakeTurns(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	place, wire, ask := r.tapped()
+	place, wire, ask := r.joinThroughProxy()
 	wire.old.Store(true)
 	ask("load")
 	done, err := awaitFirstDownload(t.Context(), place)
@@ -343,7 +343,7 @@ func TestATransferGetsTimeWhileItProgresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for pause, want := range map[time.Duration]time.Duration{9 * time.Second: 2 * time.Minute, 11 * time.Second: 10 * time.Second} {
 			began := time.Now()
-			ctx, progress, stop := whileProgressing(context.Background(), 10*time.Second)
+			ctx, progress, stop := withIdleTimeout(context.Background(), 10*time.Second)
 			for ctx.Err() == nil {
 				select {
 				case <-time.After(pause):

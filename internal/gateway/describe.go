@@ -25,16 +25,16 @@ const (
 	argJoining = "joining" // true: the host also wants the local sections of the prose
 )
 
-func described(d Description, err error) (object, error) {
+func describeReply(d Description, err error) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.answer()
+	return d.toReply()
 }
 
 // describe says what a joined host follows and shows in its status, and what a joining one needs.
-func (g *served) describe(ctx context.Context, c caller, arguments canonical.Map) (Description, error) {
-	registration, err := g.registration(c.hosts)
+func (g *servedGoal) describe(ctx context.Context, c caller, arguments canonical.Map) (Description, error) {
+	registration, err := g.readRegistration(c.hosts)
 	if err != nil {
 		return Description{}, err
 	}
@@ -43,12 +43,12 @@ func (g *served) describe(ctx context.Context, c caller, arguments canonical.Map
 		Glance: authority.Glance{Identity: c.hosts.Alias, Open: true, Lead: string(c.hosts.Alias), LeadName: cmp.Or(name, "the serving host"), LeadAt: c.hosts.Since}}
 	if c.invited {
 		d.Objective = objectiveOf(registration.StateFile)
-	} else if err := g.noteRelease(c.name, string(arguments[argFollows]) != "true"); err != nil && !g.quiet() {
+	} else if err := g.recordHostOutdated(c.name, string(arguments[argFollows]) != "true"); err != nil && !g.throttleLog() {
 		g.Log.Warn("cannot record which hosts are outdated", "goal", g.place.GoalID(), "error", err)
 	}
-	g.noteListed(ctx, registration.Agents)
+	g.recordListedAgents(ctx, registration.Agents)
 	var head authority.Head
-	err = g.with(ctx, "load", func(ref side.Ref, store authority.Store) (err error) {
+	err = g.withStore(ctx, "load", func(ref side.Ref, store authority.Store) (err error) {
 		head, err = store.Load(ctx)
 		d.Store, d.Glance.End = ref.Kind, authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 		return err
@@ -91,10 +91,10 @@ type outdatedHosts struct {
 	Hosts []string `json:"hosts"`
 }
 
-// noteRelease records whether a host runs a release that does not follow the owner's decisions.
-func (g *served) noteRelease(host string, outdated bool) error {
-	g.records.Lock()
-	defer g.records.Unlock()
+// recordHostOutdated records whether a host runs a release that does not follow the owner's decisions.
+func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
+	g.recordsMu.Lock()
+	defer g.recordsMu.Unlock()
 	var list outdatedHosts
 	_ = readRecord(g.place, outdatedName, outdatedSchema, &list) // the hosts' next calls rebuild it
 	if slices.Contains(list.Hosts, host) == outdated {

@@ -33,7 +33,7 @@ const (
 	addressVariable = "LOOPX_MIGRATE_GATEWAY"
 )
 
-func install(path string, content []byte) error {
+func writeIfChanged(path string, content []byte) error {
 	if installed, err := system.ReadFile(path); err == nil && bytes.Equal(installed, content) {
 		return nil
 	}
@@ -46,7 +46,7 @@ func install(path string, content []byte) error {
 // hookVariables preload the hook. Unlike --import, --require does not change how Node.js loads
 // the main script of other programs.
 func hookVariables(env []string, dir, address string) []string {
-	preload, options := preloadOption(dir), lookup(env, "NODE_OPTIONS")
+	preload, options := preloadOption(dir), lookupEnv(env, "NODE_OPTIONS")
 	if !strings.Contains(options, preload) {
 		options = strings.TrimSpace(preload + " " + options)
 	}
@@ -61,7 +61,7 @@ func preloadOption(dir string) string {
 // refused at once, and must not leave a waiting write in the agents' background process.
 func WithoutHook(env []string) []string {
 	env = append(slices.Clip(env), HookSwitch+"=off")
-	preload, options := preloadOption(filepath.Dir(lookup(env, "TMPDIR"))), lookup(env, "NODE_OPTIONS")
+	preload, options := preloadOption(filepath.Dir(lookupEnv(env, "TMPDIR"))), lookupEnv(env, "NODE_OPTIONS")
 	if !strings.Contains(options, preload) {
 		return env
 	}
@@ -76,7 +76,7 @@ func agentVariables(env []string, dir, address string) []string {
 	return append(hookVariables(env, dir, address), "TMPDIR="+filepath.Join(dir, "tmp"))
 }
 
-func lookup(env []string, name string) string {
+func lookupEnv(env []string, name string) string {
 	for _, entry := range slices.Backward(env) {
 		if value, found := strings.CutPrefix(entry, name+"="); found {
 			return value
@@ -96,15 +96,15 @@ func isCredential(entry string) bool {
 func agentEnvironment(env, variables []string) []string {
 	return append(slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return isCredential(entry) || lookup(variables, name) != ""
+		return isCredential(entry) || lookupEnv(variables, name) != ""
 	}), variables...)
 }
 
-// prepare creates the directory with the hook and TMPDIR for agents with the same settings.
+// prepareHookDir creates the directory with the hook and TMPDIR for agents with the same settings.
 // Its name is a keyed hash, because the settings can include a password. Without a socket, the
 // hook looks for gateways in the directory itself.
-func prepare(base, socket string, settings []string) (string, error) {
-	if err := privateDir(base); err != nil {
+func prepareHookDir(base, socket string, settings []string) (string, error) {
+	if err := ensurePrivateDir(base); err != nil {
 		return "", err
 	}
 	keyFile := filepath.Join(base, "key")
@@ -128,11 +128,11 @@ func prepare(base, socket string, settings []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return dir, errors.Join(install(filepath.Join(dir, settingsName), text), install(filepath.Join(dir, hookName), hook))
+	return dir, errors.Join(writeIfChanged(filepath.Join(dir, settingsName), text), writeIfChanged(filepath.Join(dir, hookName), hook))
 }
 
-// privateDir creates a directory that only this user can change: Node.js runs code from it.
-func privateDir(dir string) error {
+// ensurePrivateDir creates a directory that only this user can change: Node.js runs code from it.
+func ensurePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return hold.Refuse(hold.KindRefused, "gateway_directory_unusable", "cannot create a directory for the hook: %s", err)
 	}
@@ -140,7 +140,7 @@ func privateDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	if !info.IsDir() || !private(dir, info) {
+	if !info.IsDir() || !isPrivate(dir, info) {
 		return hold.Refuse(hold.KindRefused, "gateway_directory_unusable", "%q must be a directory that you own and nobody else can write to", dir)
 	}
 	return nil

@@ -20,7 +20,7 @@ func socketPath(t *testing.T) string {
 	return filepath.Join(dir, "s")
 }
 
-func refusedAs(t *testing.T, reason string, err error) {
+func expectRefusal(t *testing.T, reason string, err error) {
 	t.Helper()
 	if err == nil || hold.AsRefusal(err).Reason != reason {
 		t.Errorf("got %v, want %s", err, reason)
@@ -34,7 +34,7 @@ func TestListenReplacesOnlyADeadSocket(t *testing.T) {
 	must(t, os.WriteFile(path+".txt", nil, 0o600))
 	for _, taken := range []string{path, path + ".txt", filepath.Join(path+"-missing", "s"), path + strings.Repeat("s", 100)} {
 		_, err := Listen(taken)
-		refusedAs(t, "gateway_socket_unusable", err)
+		expectRefusal(t, "gateway_socket_unusable", err)
 	}
 	first.SetUnlinkOnClose(false)
 	must(t, first.Close())
@@ -48,8 +48,8 @@ func TestTheHookNeedsAPrivateDirectory(t *testing.T) {
 	must(t, os.Chmod(open, 0o777))
 	must(t, os.Symlink(t.TempDir(), link))
 	for _, base := range []string{open, link} {
-		_, err := prepare(base, "", nil)
-		refusedAs(t, "gateway_directory_unusable", err)
+		_, err := prepareHookDir(base, "", nil)
+		expectRefusal(t, "gateway_directory_unusable", err)
 	}
 }
 

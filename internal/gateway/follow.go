@@ -31,9 +31,9 @@ const (
 // errChanged: LoopX or a migration got in between, and the next round starts afresh.
 var errChanged = errors.New("the Goal changed meanwhile")
 
-// refresh renders the current head into the state file, as the project command does. It leaves
+// refreshStateFile renders the current head into the state file, as the project command does. It leaves
 // a file alone that has Todos of its own, because it keeps no copy.
-func refresh(ctx context.Context, place authority.Place, registry string, load func(context.Context) (authority.Head, error)) (written bool, err error) {
+func refreshStateFile(ctx context.Context, place authority.Place, registry string, load func(context.Context) (authority.Head, error)) (written bool, err error) {
 	registration, err := fence.ReadRegistry(registry, place.GoalID())
 	if err != nil || registration.StateFile == "" || registration.Outside() {
 		return false, err
@@ -71,8 +71,8 @@ func refresh(ctx context.Context, place authority.Place, registry string, load f
 	return err == nil, err
 }
 
-// display keeps one state file up to date.
-type display struct {
+// stateFileUpdater keeps one state file up to date.
+type stateFileUpdater struct {
 	pending bool
 	// stamp is that of the local files as the last rendering found or left them.
 	stamp string
@@ -83,28 +83,28 @@ type display struct {
 
 // update renders the head if it has changed, if the local files have, as in a git checkout, or if the last
 // rendering failed and may succeed now. Each try loads the head, over the network on a joined host.
-func (d *display) update(ctx context.Context, place authority.Place, registry string, changed bool, load func(context.Context) (authority.Head, error)) error {
-	stamp := stampOf(place, registry)
+func (d *stateFileUpdater) update(ctx context.Context, place authority.Place, registry string, changed bool, load func(context.Context) (authority.Head, error)) error {
+	stamp := localFilesStamp(place, registry)
 	if !changed && stamp == d.stamp && (!d.pending || d.failure != nil && time.Since(d.failedAt) < retryFailedAfter) {
 		return d.failure
 	}
 	var unloaded error
-	written, err := refresh(ctx, place, registry, func(ctx context.Context) (head authority.Head, err error) {
+	written, err := refreshStateFile(ctx, place, registry, func(ctx context.Context) (head authority.Head, err error) {
 		head, unloaded = load(ctx)
 		return head, unloaded
 	})
 	if written {
-		stamp = stampOf(place, registry)
+		stamp = localFilesStamp(place, registry)
 	}
-	*d = display{pending: err != nil, stamp: stamp}
+	*d = stateFileUpdater{pending: err != nil, stamp: stamp}
 	if unloaded == nil && !errors.Is(err, errChanged) && !errors.Is(err, legacy.ErrMoving) {
 		d.failure, d.failedAt = err, time.Now()
 	}
 	return err
 }
 
-// stampOf changes with the local files that a rendering reads.
-func stampOf(place authority.Place, registry string) (stamp string) {
+// localFilesStamp changes with the local files that a rendering reads.
+func localFilesStamp(place authority.Place, registry string) (stamp string) {
 	registration, _ := fence.ReadRegistry(registry, place.GoalID()) // the rendering reports that
 	for _, path := range []string{registry, registration.StateFile, validation.Dir(place), filepath.Join(validation.Dir(place), "blobs")} {
 		if info, err := os.Stat(path); err == nil {
@@ -114,27 +114,27 @@ func stampOf(place authority.Place, registry string) (stamp string) {
 	return stamp
 }
 
-// warner logs why something does not follow, once for each cause.
-type warner struct {
+// warningLogger logs why something does not follow, once for each cause.
+type warningLogger struct {
 	log           *slog.Logger
 	message, goal string
-	said          string
+	lastLogged    string
 }
 
-func (w *warner) report(ctx context.Context, err error) {
+func (w *warningLogger) report(ctx context.Context, err error) {
 	if err == nil {
-		w.said = ""
-	} else if _, reason := authority.ReasonOf(err); ctx.Err() == nil && reason != errFrozen.Reason && !errors.Is(err, errChanged) && w.said != err.Error() {
-		w.said = err.Error()
+		w.lastLogged = ""
+	} else if _, reason := authority.ReasonOf(err); ctx.Err() == nil && reason != errFrozen.Reason && !errors.Is(err, errChanged) && w.lastLogged != err.Error() {
+		w.lastLogged = err.Error()
 		w.log.Warn(w.message, "goal", w.goal, "reason", hold.FirstLine(err))
 	}
 }
 
-func (s *server) displayWarner(place authority.Place) *warner {
-	return &warner{log: s.Log, message: "the state file does not follow other hosts", goal: place.GoalID()}
+func (s *server) stateFileWarningLogger(place authority.Place) *warningLogger {
+	return &warningLogger{log: s.Log, message: "the state file does not follow other hosts", goal: place.GoalID()}
 }
 
-func (s *server) wake() {
+func (s *server) notifyCommitted() {
 	select {
 	case s.committed <- struct{}{}:
 	default:
@@ -143,9 +143,9 @@ func (s *server) wake() {
 
 // followServed keeps the serving host's state files current.
 func (s *server) followServed(ctx context.Context) {
-	displays, warners := map[*served]*display{}, map[*served]*warner{}
-	for _, place := range goalsWith(s.Root, hostsName) {
-		s.served(place).behind.Store(true) // an earlier run may have been killed after a commit
+	displays, warners := map[*servedGoal]*stateFileUpdater{}, map[*servedGoal]*warningLogger{}
+	for _, place := range goalsWithRecord(s.Root, hostsName) {
+		s.servedGoalAt(place).stateFileStale.Store(true) // an earlier run may have been killed after a commit
 	}
 	for ctx.Err() == nil {
 		select {
@@ -154,17 +154,17 @@ func (s *server) followServed(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		for _, entry := range s.goals.Range {
-			g := entry.(*served)
+			g := entry.(*servedGoal)
 			if displays[g] == nil {
-				displays[g], warners[g] = &display{}, s.displayWarner(g.place)
+				displays[g], warners[g] = &stateFileUpdater{}, s.stateFileWarningLogger(g.place)
 			}
-			if !g.behind.Load() && !displays[g].pending {
+			if !g.stateFileStale.Load() && !displays[g].pending {
 				continue
 			}
 			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 			hosts, err := LoadHosts(g.place)
 			if err == nil {
-				err = displays[g].update(limited, g.place, hosts.Registry, g.behind.Swap(false), g.Load)
+				err = displays[g].update(limited, g.place, hosts.Registry, g.stateFileStale.Swap(false), g.Load)
 			}
 			warners[g].report(ctx, err)
 			cancel()
@@ -177,7 +177,7 @@ func (s *server) followJoined(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	followed := map[authority.Place]bool{}
-	every(ctx, followEvery, func() {
+	repeatEvery(ctx, followEvery, func() {
 		for root := range s.roots.Range {
 			for _, place := range JoinedGoals(root.(string)) {
 				if !followed[place] {
@@ -197,8 +197,8 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 		Description
 	}
 	latest := make(chan news)
-	defer background(ctx, func(ctx context.Context) {
-		todos, w := todoFollower{}, s.displayWarner(place)
+	defer runInBackground(ctx, func(ctx context.Context) {
+		todos, w := todoFollower{}, s.stateFileWarningLogger(place)
 		for {
 			select {
 			case n := <-latest:
@@ -208,9 +208,9 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 			}
 		}
 	})()
-	w := warner{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
-	every(ctx, followEvery, func() {
-		if !Joined(place) || changingLink(place) { // it may be joined again
+	w := warningLogger{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
+	repeatEvery(ctx, followEvery, func() {
+		if !Joined(place) || isJoiningOrLeaving(place) { // it may be joined again
 			return
 		}
 		j, err := openJoined(place)
@@ -231,9 +231,9 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 
 // todoFollower does what a new commit requires of a joined host.
 type todoFollower struct {
-	display
-	revision authority.Revision
-	offered  bool
+	stateFileUpdater
+	revision           authority.Revision
+	validationsOffered bool
 }
 
 func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) (err error) {
@@ -241,9 +241,9 @@ func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) 
 	if changed {
 		rememberSeen(ctx, j.host.Place, j.client, d.Glance.End.Cursor)
 	}
-	if f.revision = d.Glance.End.Revision; changed || !f.offered {
+	if f.revision = d.Glance.End.Revision; changed || !f.validationsOffered {
 		err = j.offerValidations(ctx, d.WantedValidations)
-		f.offered = err == nil
+		f.validationsOffered = err == nil
 	}
 	return errors.Join(f.update(ctx, j.host.Place, j.host.Registry, changed, j.Load), err)
 }

@@ -90,7 +90,7 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 
 	s := newServer(Config{})
 	s.roots.Store(f.place.Root(), true)
-	defer background(t.Context(), s.followJoined)()
+	defer runInBackground(t.Context(), s.followJoined)()
 	r.setState("active")
 	eventually(t, "a running gateway installs the resume", func() bool { return f.has(f.registry, "active") })
 
@@ -166,7 +166,7 @@ func TestAFailedRenderingWaitsForAChange(t *testing.T) {
 	r := newServiceRig(t, time.Minute)
 	f, command := r.newFollower("bench"), shellCommand("make check")
 	r.expect(r.ask("commit", withValidatedTodo(command)), fields{"status": "applied"})
-	var d display
+	var d stateFileUpdater
 	loads, unreachable := 0, errors.New("unreachable")
 	round := func(changed bool, wantLoads int) error {
 		t.Helper()
@@ -225,7 +225,7 @@ func TestAHostThatHangsUpIsNoFailureOfTheStore(t *testing.T) {
 	eventually(t, "the service notices a host that hangs up", func() bool {
 		body, err := io.ReadAll(r.body("load"))
 		must(t, err)
-		conn := r.raw(r.token, len(body))
+		conn := r.openRawRequest(r.token, len(body))
 		_, err = conn.Write(body[1:])
 		must(t, errors.Join(err, conn.Close()))
 		log := readText(t, r.log.Name())

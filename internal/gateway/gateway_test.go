@@ -64,7 +64,7 @@ func (r *rig) serve(server string, timeout time.Duration) {
 	r.Cleanup(stores.Close)
 	env, stop, err := Start(Config{Stores: stores, Server: server, Root: r.place.Root(), Timeout: timeout}, nil)
 	must(r.T, err)
-	r.socket = lookup(env, addressVariable)
+	r.socket = lookupEnv(env, addressVariable)
 	r.Cleanup(func() { must(r.T, stop()) })
 }
 
@@ -119,8 +119,8 @@ func (r *rig) expectCommits(want string) {
 	}
 }
 
-// step is the nth commit of a history.
-func step(n int) fields {
+// commitFields is the nth commit of a history.
+func commitFields(n int) fields {
 	f := fields{"expected_provider_revision": nil, "operation_id": fmt.Sprint("op-", n), "events": []any{},
 		"next_projection": fields{"n": strconv.Itoa(n), "text": "a\n\u2028<é😀>"}, "receipts": []any{fields{"of": strconv.Itoa(n)}}}
 	if n > 1 {
@@ -129,7 +129,7 @@ func step(n int) fields {
 	return f
 }
 
-func failed(code string) fields { return fields{"status": "failed", "reason_code": code} }
+func failedFields(code string) fields { return fields{"status": "failed", "reason_code": code} }
 
 func TestAnswersHaveLoopXsShapes(t *testing.T) {
 	t.Parallel()
@@ -137,25 +137,25 @@ func TestAnswersHaveLoopXsShapes(t *testing.T) {
 	r.expect(r.call("identity"), fields{"status": "available", "store_identity": identity})
 	r.expect(r.call("load"), fields{"status": "missing"})
 	r.expect(r.call("scan", fields{"limit": 5}), fields{"status": "page", "transactions": []any{}, "next_cursor": nil, "has_more": false})
-	r.expect(r.call("commit", step(2)), fields{"conflict_kind": "provider_revision_mismatch", "current_cursor": nil, "current_provider_revision": nil})
+	r.expect(r.call("commit", commitFields(2)), fields{"conflict_kind": "provider_revision_mismatch", "current_cursor": nil, "current_provider_revision": nil})
 	for n := 1; n <= 35; n++ {
-		r.expect(r.call("commit", step(n)), fields{"status": "applied", "cursor": strconv.Itoa(n)})
+		r.expect(r.call("commit", commitFields(n)), fields{"status": "applied", "cursor": strconv.Itoa(n)})
 	}
-	r.expect(r.call("commit", step(36), fields{"operation_id": "op-3"}), fields{"status": "conflict", "conflict_kind": "operation_id_exists", "current_cursor": "35"})
-	r.expect(r.call("load"), fields{"status": "loaded", "head": step(35)["next_projection"], "provider_revision": identity + ":35"})
-	r.expect(r.call("receipt", step(3)), fields{"status": "found", "cursor": "3", "receipts": step(3)["receipts"]})
-	r.expect(r.call("receipt", step(36)), fields{"status": "missing"})
+	r.expect(r.call("commit", commitFields(36), fields{"operation_id": "op-3"}), fields{"status": "conflict", "conflict_kind": "operation_id_exists", "current_cursor": "35"})
+	r.expect(r.call("load"), fields{"status": "loaded", "head": commitFields(35)["next_projection"], "provider_revision": identity + ":35"})
+	r.expect(r.call("receipt", commitFields(3)), fields{"status": "found", "cursor": "3", "receipts": commitFields(3)["receipts"]})
+	r.expect(r.call("receipt", commitFields(36)), fields{"status": "missing"})
 	for _, limit := range []int{1, 16, 17, 32, 34, 1000} {
 		var rows []any
 		last := min(1+limit, 35)
 		for n := 2; n <= last; n++ {
-			rows = append(rows, fields{"cursor": strconv.Itoa(n), "provider_revision": fmt.Sprint(identity, ":", n), "operation_id": step(n)["operation_id"],
-				"events": []any{}, "receipts": step(n)["receipts"], "projection": step(n)["next_projection"]})
+			rows = append(rows, fields{"cursor": strconv.Itoa(n), "provider_revision": fmt.Sprint(identity, ":", n), "operation_id": commitFields(n)["operation_id"],
+				"events": []any{}, "receipts": commitFields(n)["receipts"], "projection": commitFields(n)["next_projection"]})
 		}
 		r.expect(r.call("scan", fields{"after_cursor": "1", "limit": limit}), fields{"transactions": rows, "next_cursor": strconv.Itoa(last), "has_more": last < 35})
 	}
 	for _, bad := range []fields{{"limit": 0}, {"limit": 1.5}, {"limit": 1, "after_cursor": "01"}} {
-		r.expect(r.call("scan", bad), failed("invalid_scan_request"))
+		r.expect(r.call("scan", bad), failedFields("invalid_scan_request"))
 	}
 }
 
@@ -173,36 +173,36 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		"invalid_commit_request":    {{"events": "none"}, {"next_projection": nil}, {"operation_id": 1}},
 	} {
 		for _, change := range changes {
-			r.expect(r.call("commit", step(1), change), failed(code))
+			r.expect(r.call("commit", commitFields(1), change), failedFields(code))
 		}
 	}
-	r.expect(r.call("commit"), failed("invalid_commit_request"))
+	r.expect(r.call("commit"), failedFields("invalid_commit_request"))
 	for _, line := range []string{"", "[]", "null", `{"protocol":1,`, "{} {}", "\xff", strings.Repeat("[", 1<<20)} {
-		r.expect(r.send(line), failed("gateway_request_invalid"))
+		r.expect(r.send(line), failedFields("gateway_request_invalid"))
 	}
 	r.expectCommits("0")
-	r.expect(r.call("commit", step(1)), fields{"status": "applied"})
+	r.expect(r.call("commit", commitFields(1)), fields{"status": "applied"})
 }
 
 func TestMigrationsAreNamed(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
-	r.call("commit", step(1))
+	r.call("commit", commitFields(1))
 	operator, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: r.db.DSN(pgtest.Admin)}, Tenant: "acme", GoalID: "shop", Mode: pgstore.ReadWrite})
 	must(t, err)
 	defer func() { must(t, operator.Close()) }()
 	must(t, operator.EngageFence(t.Context(), "loopx-migrate:mig", authority.Applied{Cursor: 1, Revision: identity + ":1"}))
-	r.expect(r.call("identity"), failed("goal_frozen"))
-	r.expect(r.call("commit", step(2)), failed("goal_frozen"))
+	r.expect(r.call("identity"), failedFields("goal_frozen"))
+	r.expect(r.call("commit", commitFields(2)), failedFields("goal_frozen"))
 	_, err = operator.SetAside(t.Context(), "loopx-migrate:mig")
 	must(t, err)
 	for _, method := range []string{"identity", "load", "receipt", "commit"} {
-		r.expect(r.call(method, step(1)), failed("goal_left_server"))
+		r.expect(r.call(method, commitFields(1)), failedFields("goal_left_server"))
 	}
 	must(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}))
-	r.expect(r.call("load"), failed("goal_frozen"))
+	r.expect(r.call("load"), failedFields("goal_frozen"))
 	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"}))
-	r.expect(r.call("load"), failed("goal_left_server"))
+	r.expect(r.call("load"), failedFields("goal_left_server"))
 }
 
 func TestAnUnansweredCommitIsNotRepeated(t *testing.T) {
@@ -212,12 +212,12 @@ func TestAnUnansweredCommitIsNotRepeated(t *testing.T) {
 		return map[int]pgtest.Fate{1: pgtest.LoseAnswer, 2: pgtest.LoseCommit}[n]
 	})
 	r.serve(r.db.URL(r.role, proxy.Port()), time.Minute)
-	r.expect(r.call("commit", step(1)), fields{"status": "applied"})
-	r.expect(r.call("commit", step(2)), fields{"status": "failed"})
+	r.expect(r.call("commit", commitFields(1)), fields{"status": "applied"})
+	r.expect(r.call("commit", commitFields(2)), fields{"status": "failed"})
 	r.expectCommits("1")
 	proxy.Close()
 	proxy.CutAll()
-	r.expect(r.call("commit", step(2)), fields{"status": "failed"})
+	r.expect(r.call("commit", commitFields(2)), fields{"status": "failed"})
 	answer := r.call("load")
 	if answer["status"] != "unavailable" || strings.Contains(fmt.Sprint(answer), r.db.Password()) {
 		t.Errorf("without a server: %v", answer)
@@ -230,11 +230,11 @@ func TestFailover_Slow(t *testing.T) {
 	r := newRig(t, &pgtest.Database{Cluster: primary, Name: "postgres"})
 	standby := primary.Standby(t)
 	r.serve(r.db.EitherDSN(r.role, standby), time.Minute)
-	r.expect(r.call("commit", step(1)), fields{"status": "applied"})
+	r.expect(r.call("commit", commitFields(1)), fields{"status": "applied"})
 	primary.Stop()
 	standby.Promote(t)
-	r.expect(r.call("receipt", step(1)), fields{"status": "found"})
-	r.expect(r.call("commit", step(2)), fields{"status": "applied", "cursor": "2"})
+	r.expect(r.call("receipt", commitFields(1)), fields{"status": "found"})
+	r.expect(r.call("commit", commitFields(2)), fields{"status": "applied", "cursor": "2"})
 }
 
 func TestConcurrencyAndTimeAreBounded(t *testing.T) {
@@ -282,6 +282,6 @@ func TestShutdownFinishesAGreetedCall(t *testing.T) {
 	}
 	_, err = io.WriteString(conn, "{}\n")
 	must(t, err)
-	r.expect(r.read(in), failed("gateway_request_invalid"))
+	r.expect(r.read(in), failedFields("gateway_request_invalid"))
 	must(t, <-served)
 }

@@ -192,8 +192,8 @@ func (h *Hosts) authenticate(secret string, invitation bool) (*Host, error) {
 	return nil, refuse("token_refused", "the service does not know this token for this Goal")
 }
 
-// redeem exchanges an invitation for the digest of a token, once.
-func redeem(ctx context.Context, place authority.Place, secret string, token authority.Digest) error {
+// redeemInvitation exchanges an invitation for the digest of a token, once.
+func redeemInvitation(ctx context.Context, place authority.Place, secret string, token authority.Digest) error {
 	return UpdateHosts(ctx, place, lockWait, func(hosts *Hosts) error {
 		host, err := hosts.authenticate(secret, true)
 		if err == nil {

@@ -45,8 +45,8 @@ func ListenTCP(address string) (net.Listener, error) {
 // finishes the calls in progress.
 func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certificate, c Config) error {
 	s := newServer(c)
-	defer background(ctx, s.followServed)()
-	defer background(ctx, s.markRunning)()
+	defer runInBackground(ctx, s.followServed)()
+	defer runInBackground(ctx, s.holdRunningLock)()
 	web := &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: s.Timeout / 2, // also limits the handshake
@@ -60,7 +60,7 @@ func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certif
 		},
 		DisableGeneralOptionsHandler: true,
 	}
-	stop := background(ctx, func(ctx context.Context) {
+	stop := runInBackground(ctx, func(ctx context.Context) {
 		<-ctx.Done()
 		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*s.Timeout)
 		defer cancel()
@@ -84,7 +84,7 @@ type caller struct {
 	name    string
 	invited bool // it has shown an invitation and no token
 	hosts   Hosts
-	stated  time.Time     // the host's clock when it sent the call
+	sentAt  time.Time     // the host's clock when it sent the call
 	skew    time.Duration // this clock minus the host's
 }
 
@@ -99,70 +99,70 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sent, untimed := strconv.ParseInt(r.Header.Get(timeHeader), 10, 64)
 	invited := endpoint == endpointPreview || endpoint == endpointCompare || endpoint == endpointJoin
 	if err != nil || untimed != nil || r.Method != http.MethodPost || !invited && endpoint != endpointCall && endpoint != endpointLeave {
-		s.turnAway(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
+		s.rejectUnauthenticated(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
 		return
 	}
-	c := caller{invited: invited, stated: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
-	if c.hosts, err = LoadHosts(place); err != nil && !s.quiet() {
+	c := caller{invited: invited, sentAt: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
+	if c.hosts, err = LoadHosts(place); err != nil && !s.throttleLog() {
 		s.Log.Error("cannot read the hosts; all are refused", "error", err)
 	}
 	host, err := c.hosts.authenticate(secret, c.invited)
 	if host == nil {
-		s.turnAway(w, r, http.StatusUnauthorized, err)
+		s.rejectUnauthenticated(w, r, http.StatusUnauthorized, err)
 		return
 	}
 	c.name = host.Name
-	g, asked := s.served(place), request{goal: goal}
+	g, asked := s.servedGoalAt(place), request{goal: goal}
 	switch {
 	case err != nil:
 		w.Header().Set("Connection", "close")
 		w.WriteHeader(http.StatusUnauthorized)
 	case c.invited:
 		w.Header().Set("Connection", "close")
-		err = g.welcome(r, out, c, endpoint, secret)
+		err = g.answerInvitedHost(r, out, c, endpoint, secret)
 	case endpoint == endpointLeave:
 		w.Header().Set("Connection", "close")
 		err = g.answerLeave(r.Context(), out, secret)
 	default:
-		g.noteContact(r.Context(), host)
-		if asked, err = g.answer(r, w.Header(), out, c); err != nil && asked.method == "" { // the body may be unread
+		g.recordContact(r.Context(), host)
+		if asked, err = g.answerCall(r, w.Header(), out, c); err != nil && asked.method == "" { // the body may be unread
 			w.Header().Set("Connection", "close")
 		}
 	}
 	switch {
 	case err == nil:
 	case r.Context().Err() != nil && asked.method != "" && asked.method != "commit": // the store's error would blame the store
-		if !g.trail.repeats(c.name, "hung up") {
+		if !g.trail.isRepeatedRefusal(c.name, "hung up") {
 			s.Log.Info("host hung up before its answer", "host", c.name, "method", asked.method, "goal", goal)
 		}
 	default:
-		g.refused(out, c, asked, err)
+		g.answerError(out, c, asked, err)
 	}
 }
 
-// turnAway answers a stranger. Strangers do not enter the trail, and cannot flood the log.
-func (s *server) turnAway(w http.ResponseWriter, r *http.Request, status int, err error) {
+// rejectUnauthenticated answers a stranger. Strangers do not enter the trail, and cannot flood the log.
+func (s *server) rejectUnauthenticated(w http.ResponseWriter, r *http.Request, status int, err error) {
 	w.Header().Set("Connection", "close")
 	w.WriteHeader(status)
-	if _, reason := authority.ReasonOf(err); !s.quiet() {
+	if _, reason := authority.ReasonOf(err); !s.throttleLog() {
 		s.Log.Warn("request refused", "from", r.RemoteAddr, "code", reason)
 	}
-	answer, _ := failure(request{}, err)
+	answer, _ := errorReply(request{}, err)
 	_ = send(w, answer) // a stranger that is gone needs no answer
 }
 
-// quiet is false once a second.
-func (s *server) quiet() bool {
+// throttleLog is false once a second.
+func (s *server) throttleLog() bool {
 	now := time.Now().Unix()
-	return s.lastStranger.Swap(now) == now
+	return s.lastThrottledLog.Swap(now) == now
 }
 
-// welcome answers a host that has an invitation.
-func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, secret string) error {
+// answerInvitedHost answers a host that has an invitation.
+func (g *servedGoal) answerInvitedHost(r *http.Request, out io.Writer, c caller, endpoint, secret string) error {
 	if err := checkClock(c.skew); err != nil {
 		return err
 	}
-	release, err := g.admit(r.Context(), g.place.GoalID()+"/"+c.name, 0) // these bodies are read up to maxWork
+	release, err := g.admitCall(r.Context(), g.place.GoalID()+"/"+c.name, 0) // these bodies are read up to maxWork
 	if err != nil {
 		return err
 	}
@@ -170,11 +170,11 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	ctx, cancel := context.WithTimeout(r.Context(), g.Timeout)
 	defer cancel()
 	if endpoint == endpointPreview {
-		answer, err := described(g.describe(ctx, c, nil))
+		answer, err := describeReply(g.describe(ctx, c, nil))
 		if err != nil {
 			return err
 		}
-		return delivered(send(out, answer))
+		return abortIfUnsent(send(out, answer))
 	}
 	if endpoint == endpointCompare {
 		return g.answerCompare(ctx, r.Body, out)
@@ -185,16 +185,16 @@ func (g *served) welcome(r *http.Request, out io.Writer, c caller, endpoint, sec
 	if json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&asked) != nil || asked.Token.IsZero() {
 		return refuse("gateway_request_invalid", "the request names no token")
 	}
-	if err := redeem(ctx, g.place, secret, asked.Token); err != nil {
+	if err := redeemInvitation(ctx, g.place, secret, asked.Token); err != nil {
 		return err
 	}
-	g.record(Event{Host: c.name, Event: "joined"})
+	g.recordEvent(Event{Host: c.name, Event: "joined"})
 	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
-	return delivered(send(out, reply("joined")))
+	return abortIfUnsent(send(out, newReply("joined")))
 }
 
 // answerLeave revokes the host that has a token.
-func (g *served) answerLeave(ctx context.Context, out io.Writer, token string) error {
+func (g *servedGoal) answerLeave(ctx context.Context, out io.Writer, token string) error {
 	var name string
 	err := UpdateHosts(ctx, g.place, lockWait, func(hosts *Hosts) error {
 		host, err := hosts.authenticate(token, false)
@@ -206,29 +206,29 @@ func (g *served) answerLeave(ctx context.Context, out io.Writer, token string) e
 	if err != nil {
 		return err
 	}
-	g.record(Event{Host: name, Event: "left"})
+	g.recordEvent(Event{Host: name, Event: "left"})
 	g.Log.Info("host left", "goal", g.place.GoalID(), "host", name)
-	return delivered(send(out, reply("left")))
+	return abortIfUnsent(send(out, newReply("left")))
 }
 
-// delivered drops a connection whose answer is incomplete, so that nothing is appended to it.
-func delivered(err error) error {
+// abortIfUnsent drops a connection whose answer is incomplete, so that nothing is appended to it.
+func abortIfUnsent(err error) error {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
 	return nil
 }
 
-// answer serves a joined host's call. After an error nothing has been sent.
-func (g *served) answer(r *http.Request, header http.Header, out timedWriter, c caller) (asked request, err error) {
+// answerCall serves a joined host's call. After an error nothing has been sent.
+func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWriter, c caller) (asked request, err error) {
 	ctx, key := r.Context(), g.place.GoalID()+"/"+c.name
-	if !ctx.Value(connectionKey{}).(*limitedConn).belongsTo(key) {
+	if !ctx.Value(connectionKey{}).(*limitedConn).assignToHost(key) {
 		return asked, errBusy
 	}
 	if r.ContentLength > maxRequest {
 		return asked, errTooLarge
 	}
-	release, err := g.admit(ctx, key, r.ContentLength)
+	release, err := g.admitCall(ctx, key, r.ContentLength)
 	if err != nil {
 		return asked, err
 	}
@@ -251,51 +251,51 @@ func (g *served) answer(r *http.Request, header http.Header, out timedWriter, c 
 	var answer object
 	switch asked.method {
 	case "identity":
-		answer = available(c.hosts.Alias)
+		answer = identityReply(c.hosts.Alias)
 	case "load":
-		answer, err = load(ctx, g, asked.arguments)
+		answer, err = answerLoad(ctx, g, asked.arguments)
 	case "receipt":
 		if asked.wantsPrefetch() {
 			answer, err = receiptWithHead(ctx, g, asked.arguments)
 		} else {
-			answer, err = receipt(ctx, g, asked.arguments)
+			answer, err = answerReceipt(ctx, g, asked.arguments)
 		}
 	case "commit":
 		var applied authority.Applied
 		if err = checkClock(c.skew); err == nil {
 			applied, err = g.commit(ctx, c, asked.arguments)
 		}
-		answer = reply("applied").at(applied.Cursor, applied.Revision)
+		answer = newReply("applied").withPosition(applied.Cursor, applied.Revision)
 		if err == nil && asked.wantsPrefetch() {
 			answer = withReceipt(ctx, g, answer, asked.arguments)
 		}
 	case "describe":
-		answer, err = described(g.describe(ctx, c, asked.arguments))
+		answer, err = describeReply(g.describe(ctx, c, asked.arguments))
 	case "validations":
 		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
 	case methodRegister:
 		answer, err = g.register(ctx, c, asked.arguments)
 	case "check":
-		answer, err = checked(g.check(ctx, c))
+		answer, err = checkReply(g.checkWritable(ctx, c))
 	case "scan":
-		return asked, delivered(sendCompressed(header, r, out, func(out io.Writer) error { return g.scan(ctx, out, g, asked) }))
+		return asked, abortIfUnsent(sendCompressed(header, r, out, func(out io.Writer) error { return g.answerScan(ctx, out, g, asked) }))
 	}
 	if err != nil {
 		return asked, err
 	}
-	return asked, delivered(sendCompressed(header, r, out.piecewise(), func(out io.Writer) error { return send(out, answer) }))
+	return asked, abortIfUnsent(sendCompressed(header, r, out.piecewise(), func(out io.Writer) error { return send(out, answer) }))
 }
 
-// refused answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.
-func (g *served) refused(out io.Writer, c caller, asked request, err error) {
-	answer, e := failure(asked, err)
-	if e != nil && e.Reason != errFrozen.Reason && (asked.method == "commit" && e != errBusy || !g.trail.repeats(c.name, e.Reason)) {
+// answerError answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.
+func (g *servedGoal) answerError(out io.Writer, c caller, asked request, err error) {
+	answer, e := errorReply(asked, err)
+	if e != nil && e.Reason != errFrozen.Reason && (asked.method == "commit" && e != errBusy || !g.trail.isRepeatedRefusal(c.name, e.Reason)) {
 		event := Event{Host: c.name, Event: "refused", Reason: e.Reason}
 		if asked.method == "commit" {
 			event.OperationID = asked.arguments.Text("operation_id")
 		}
-		g.record(event)
-		g.Log.Warn("call failed", "host", c.name, "method", asked.method, "goal", g.place.GoalID(), "code", e.Reason, "reason", explanation(e))
+		g.recordEvent(event)
+		g.Log.Warn("call failed", "host", c.name, "method", asked.method, "goal", g.place.GoalID(), "code", e.Reason, "reason", errorText(e))
 	}
 	_ = send(out, answer) // a host that is gone needs no answer
 }

@@ -60,7 +60,7 @@ func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 		must(t, err)
 		_, err = db.Commit(t.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Receipts: []byte("[]"),
 			Projection: []byte(`{"todos": [{"todo_id": "t"}], "leases": [{"todo_id": "t", "owner": "ana", "status": "active", "lease_epoch": 3, "version": 5}]}`)})
-		must(t, errors.Join(err, db.Close(), r.selects(sqliteIdentity), fence.ColdImport{OperationID: "import"}.Engage(r.place)))
+		must(t, errors.Join(err, db.Close(), r.writeSelector(sqliteIdentity), fence.ColdImport{OperationID: "import"}.Engage(r.place)))
 	}
 	certificate, err := Certificate(r.root, "", "")
 	must(t, err)
@@ -69,8 +69,8 @@ func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 	r.Endpoint = Endpoint{listener.Addr().String(), pinOf(certificate.Leaf)}
 	r.log, err = os.Create(filepath.Join(r.root, "log"))
 	must(t, err)
-	t.Cleanup(r.keepsNoSecret)
-	t.Cleanup(background(context.Background(), func(ctx context.Context) {
+	t.Cleanup(r.expectNoStoredSecret)
+	t.Cleanup(runInBackground(context.Background(), func(ctx context.Context) {
 		log := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		if err := ServeTLS(ctx, listener, certificate, Config{Stores: store.Opener{}, Root: r.root, Timeout: timeout, Log: log}); err != nil {
 			t.Error(err)
@@ -87,11 +87,11 @@ func (r *serviceRig) placeOf(goal string) authority.Place {
 	return place
 }
 
-func (r *serviceRig) selects(identity authority.Identity) error {
+func (r *serviceRig) writeSelector(identity authority.Identity) error {
 	return fence.Select(r.place, fence.Selection{Provider: authority.KindSQLite, GoalID: r.place.GoalID(), StoreIdentity: identity})
 }
 
-func (r *serviceRig) keepsNoSecret() {
+func (r *serviceRig) expectNoStoredSecret() {
 	must(r.T, filepath.WalkDir(r.root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -136,7 +136,7 @@ func (r *serviceRig) alias() authority.Identity {
 func (r *serviceRig) body(method string, changes ...fields) io.Reader {
 	request := fields{"protocol": 1, "method": method, "goal_id": "shop", "tenant_id": ServiceTenant, "store_identity": r.alias(),
 		"expected_provider_revision": sqliteIdentity + ":1", "operation_id": "second", "events": []any{}, "receipts": []any{}}
-	for _, change := range append([]fields{next(fields{}, lease("ana", 3, 6))}, changes...) {
+	for _, change := range append([]fields{nextStateFields(fields{}, lease("ana", 3, 6))}, changes...) {
 		maps.Copy(request, change)
 	}
 	text, err := json.Marshal(request)
@@ -148,7 +148,7 @@ func lease(owner string, epoch, version int) fields {
 	return fields{"todo_id": "t", "owner": owner, "status": "active", "lease_epoch": epoch, "version": version}
 }
 
-func next(todo fields, leases ...any) fields {
+func nextStateFields(todo fields, leases ...any) fields {
 	todo["todo_id"] = "t"
 	return fields{"next_projection": fields{"todos": []any{todo}, "leases": append([]any{}, leases...)}}
 }
@@ -178,8 +178,8 @@ func (r *serviceRig) ask(method string, changes ...fields) fields {
 	return r.post(shopCall, r.token, 0, r.body(method, changes...))
 }
 
-// unchanged also shows that the refused commits were otherwise good.
-func (r *serviceRig) unchanged() {
+// expectUnchanged also shows that the refused commits were otherwise good.
+func (r *serviceRig) expectUnchanged() {
 	r.Helper()
 	r.expect(r.ask("load"), fields{"cursor": "1"})
 	r.expect(r.ask("commit"), fields{"status": "applied", "cursor": "2"})
@@ -198,8 +198,8 @@ func (r *serviceRig) expectTrail(want ...string) {
 	}
 }
 
-// raw opens a connection that has sent the head of a call.
-func (r *serviceRig) raw(token string, length int) net.Conn {
+// openRawRequest opens a connection that has sent the head of a call.
+func (r *serviceRig) openRawRequest(token string, length int) net.Conn {
 	conn, err := tls.Dial("tcp", r.Address, r.transport().TLSClientConfig)
 	must(r.T, err)
 	r.Cleanup(func() { _ = conn.Close() })
@@ -209,8 +209,8 @@ func (r *serviceRig) raw(token string, length int) net.Conn {
 	return conn
 }
 
-// last is what the service sends before it closes a connection.
-func (r *serviceRig) last(conn net.Conn) string {
+// readLastAnswer is what the service sends before it closes a connection.
+func (r *serviceRig) readLastAnswer(conn net.Conn) string {
 	r.Helper()
 	must(r.T, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 	text, err := io.ReadAll(conn)
@@ -227,9 +227,9 @@ func TestAnInvitationWorksOnce(t *testing.T) {
 	expired, revoked, misdirected := r.invite("shop", "late", time.Nanosecond), r.invite("shop", "gone", time.Hour), r.invite("other", "desk", time.Hour)
 	r.update("shop", func(h *Hosts) error { h.Named("gone").RevokedAt = time.Now(); return nil })
 	misdirected.GoalID = "shop"
-	r.expect(r.post("/v1/goals/shop/join", i.Secret, time.Hour, nil), failed("clock_skew"))
-	r.expect(r.post("/v1/goals/shop/join", i.Secret, 0, nil), failed("gateway_request_invalid"))
-	r.expect(r.post(shopCall, i.Secret, 0, r.body("commit")), failed("token_refused"))
+	r.expect(r.post("/v1/goals/shop/join", i.Secret, time.Hour, nil), failedFields("clock_skew"))
+	r.expect(r.post("/v1/goals/shop/join", i.Secret, 0, nil), failedFields("gateway_request_invalid"))
+	r.expect(r.post(shopCall, i.Secret, 0, r.body("commit")), failedFields("token_refused"))
 	if d, err := i.Preview(t.Context()); err != nil || d.Host != "desk" || !slices.Equal(d.Agents, []string{"ana"}) || d.Store != authority.KindSQLite {
 		t.Errorf("the preview is %+v, %v", d, err)
 	}
@@ -248,12 +248,12 @@ func TestAnInvitationWorksOnce(t *testing.T) {
 	}
 	for _, void := range []Invitation{i, replaced, expired, revoked, misdirected, {r.Endpoint, "shop", tokens[0]}} {
 		_, err := void.Preview(t.Context())
-		refusedAs(t, "invitation_invalid", err)
+		expectRefusal(t, "invitation_invalid", err)
 		err = void.Redeem(t.Context(), "token")
-		refusedAs(t, "invitation_invalid", err)
+		expectRefusal(t, "invitation_invalid", err)
 	}
 	r.token = tokens[0]
-	r.unchanged()
+	r.expectUnchanged()
 }
 
 func TestOnlyAValidTokenIsServed(t *testing.T) {
@@ -264,12 +264,12 @@ func TestOnlyAValidTokenIsServed(t *testing.T) {
 	r.update("shop", func(h *Hosts) error { h.Named("stolen").RevokedAt = time.Now(); return nil })
 	for _, token := range []string{revoked, r.join("other", "laptop"), "", "guess"} {
 		for _, method := range []string{"load", "commit"} {
-			r.expect(r.post(shopCall, token, 0, r.body(method)), failed("token_refused"))
+			r.expect(r.post(shopCall, token, 0, r.body(method)), failedFields("token_refused"))
 		}
 	}
-	r.expect(r.post("/v1/goals/absent/call", r.token, 0, r.body("load")), failed("token_refused"))
-	r.expect(r.ask("load", fields{"goal_id": "other"}), failed("gateway_goal_not_served"))
-	r.unchanged()
+	r.expect(r.post("/v1/goals/absent/call", r.token, 0, r.body("load")), failedFields("token_refused"))
+	r.expect(r.ask("load", fields{"goal_id": "other"}), failedFields("gateway_goal_not_served"))
+	r.expectUnchanged()
 	r.expectTrail("laptop joined", "stolen joined", "stolen refused token_refused", "laptop refused gateway_goal_not_served", "laptop commit second")
 }
 
@@ -281,12 +281,12 @@ func TestAnotherCertificateGetsNoSecret(t *testing.T) {
 	i.Pin, err = Pin(t.TempDir())
 	must(t, err)
 	err = i.Redeem(t.Context(), "token")
-	refusedAs(t, "certificate_mismatch", err)
+	expectRefusal(t, "certificate_mismatch", err)
 	r.expectTrail("laptop joined")
 
 	// Invitations follow the certificate that the service was given.
 	elsewhere := t.TempDir()
-	given, err := Certificate(elsewhere, certificatePath(r.root, ownKeyName), certificatePath(r.root, ownKeyName))
+	given, err := Certificate(elsewhere, certificatePath(r.root, selfSignedName), certificatePath(r.root, selfSignedName))
 	must(t, err)
 	_, err = Publish(t.Context(), elsewhere, given)
 	must(t, err)
@@ -300,37 +300,37 @@ func TestTheServiceRefusesBadCommits(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	for _, skew := range []time.Duration{20 * time.Minute, -31 * time.Second} {
-		r.expect(r.post(shopCall, r.token, skew, r.body("commit")), failed("clock_skew"))
+		r.expect(r.post(shopCall, r.token, skew, r.body("commit")), failedFields("clock_skew"))
 		r.expect(r.post(shopCall, r.token, skew, r.body("load")), fields{"status": "loaded"})
 		if report := fmt.Sprint(r.post(shopCall, r.token, skew, r.body("check"))); !strings.Contains(report, "clock_skew") {
 			t.Errorf("status would not name the clock: %s", report)
 		}
 	}
 	for code, changes := range map[string][]fields{
-		"lease_epoch_fell": {next(fields{}, lease("ana", 2, 6)), next(fields{}, lease("ana", 3, 4)), next(fields{})},
-		"agent_not_listed": {next(fields{}, lease("eve", 4, 6)), next(fields{"claimed_by": "eve"}, lease("ana", 3, 5))},
+		"lease_epoch_fell": {nextStateFields(fields{}, lease("ana", 2, 6)), nextStateFields(fields{}, lease("ana", 3, 4)), nextStateFields(fields{})},
+		"agent_not_listed": {nextStateFields(fields{}, lease("eve", 4, 6)), nextStateFields(fields{"claimed_by": "eve"}, lease("ana", 3, 5))},
 		"invalid_commit_request": {{"next_projection": nil}, {"next_projection": fields{"todos": []any{}, "leases": 7}}, {"events": "none"},
-			next(fields{}, lease("ana", 1, 1), lease("ana", 3, 6))},
+			nextStateFields(fields{}, lease("ana", 1, 1), lease("ana", 3, 6))},
 		"gateway_request_invalid": {{"protocol": 2}, {"method": "fence"}},
 		"gateway_goal_not_served": {{"store_identity": identity}, {"tenant_id": "acme"}},
 	} {
 		for _, change := range changes {
-			r.expect(r.ask("commit", change), failed(code))
+			r.expect(r.ask("commit", change), failedFields(code))
 		}
 	}
 	for _, text := range []string{"", "[]", `{"protocol":1,`, "\xff", strings.Repeat("[", 1<<16)} {
-		r.expect(r.post(shopCall, r.token, 0, strings.NewReader(text)), failed("gateway_request_invalid"))
+		r.expect(r.post(shopCall, r.token, 0, strings.NewReader(text)), failedFields("gateway_request_invalid"))
 	}
 	for _, path := range []string{"/", "/v1/goals/../call", "/v1/goals/..%2Fshop/call", "/v2/goals/shop/call", "/v1/goals/shop/cutover"} {
-		r.expect(r.post(path, r.token, 0, r.body("commit")), failed("gateway_request_invalid"))
+		r.expect(r.post(path, r.token, 0, r.body("commit")), failedFields("gateway_request_invalid"))
 	}
-	if said := r.last(r.raw(r.token, maxRequest+1)); !strings.Contains(said, "gateway_request_too_large") {
+	if said := r.readLastAnswer(r.openRawRequest(r.token, maxRequest+1)); !strings.Contains(said, "gateway_request_too_large") {
 		t.Errorf("an oversized request got %q", said)
 	}
 	r.expect(r.ask("commit", fields{"expected_provider_revision": identity + ":1"}), // from before a move
 		fields{"status": "conflict", "conflict_kind": "provider_revision_mismatch", "current_provider_revision": sqliteIdentity + ":1"})
-	r.unchanged()
-	r.expect(r.ask("commit", next(fields{"archive_state": "archive"}), fields{"expected_provider_revision": sqliteIdentity + ":2", "operation_id": "third"}), fields{"status": "applied"})
+	r.expectUnchanged()
+	r.expect(r.ask("commit", nextStateFields(fields{"archive_state": "archive"}), fields{"expected_provider_revision": sqliteIdentity + ":2", "operation_id": "third"}), fields{"status": "applied"})
 }
 
 func TestSlowRequestsEnd(t *testing.T) {
@@ -339,9 +339,9 @@ func TestSlowRequestsEnd(t *testing.T) {
 	silent, err := net.Dial("tcp", r.Address)
 	must(t, err)
 	defer silent.Close()
-	slow, stranger := r.raw(r.token, 100), r.raw("guess", 100)
-	r.last(silent)
-	if said := r.last(slow) + r.last(stranger); !strings.Contains(said, "did not arrive") || !strings.Contains(said, "token_refused") {
+	slow, stranger := r.openRawRequest(r.token, 100), r.openRawRequest("guess", 100)
+	r.readLastAnswer(silent)
+	if said := r.readLastAnswer(slow) + r.readLastAnswer(stranger); !strings.Contains(said, "did not arrive") || !strings.Contains(said, "token_refused") {
 		t.Errorf("slow requests got %q", said)
 	}
 	r.expectTrail("laptop joined", "laptop refused gateway_request_invalid")
@@ -352,18 +352,18 @@ func TestOneHostOrStrangersCannotStarveAnother(t *testing.T) {
 	r := newServiceRig(t, 10*time.Minute)
 	greedy := r.join("shop", "greedy")
 	for range 2 * maxCalls {
-		r.raw(greedy, 100)
+		r.openRawRequest(greedy, 100)
 	}
 	r.expect(r.ask("load"), fields{"cursor": "1"})
 	var extra net.Conn
-	for range maxStrangersOfAddress + 1 {
+	for range maxUnauthenticatedPerAddress + 1 {
 		conn, err := net.Dial("tcp", r.Address)
 		must(t, err)
 		defer conn.Close()
 		extra = conn
 	}
-	r.last(extra)
-	r.unchanged()
+	r.readLastAnswer(extra)
+	r.expectUnchanged()
 }
 
 func TestARemoteCommitWaitsForLoopXAndThenReadsTheSelector(t *testing.T) {
@@ -377,18 +377,18 @@ func TestARemoteCommitWaitsForLoopXAndThenReadsTheSelector(t *testing.T) {
 	time.Sleep(200 * time.Millisecond)
 	r.expect(r.ask("load"), fields{"cursor": "1"})
 	must(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}), lock.Release()))
-	r.expect(<-answered, failed("goal_frozen"))
-	r.expect(r.ask("receipt"), failed("goal_frozen"))
+	r.expect(<-answered, failedFields("goal_frozen"))
+	r.expect(r.ask("receipt"), failedFields("goal_frozen"))
 
-	must(t, r.selects("sqlite:ffffffffffffffffffffffffffffffff"))
+	must(t, r.writeSelector("sqlite:ffffffffffffffffffffffffffffffff"))
 	if answer := r.ask("load"); answer["status"] != "failed" {
 		t.Errorf("a store of another identity is served: %v", answer)
 	}
-	must(t, errors.Join(r.selects(sqliteIdentity), os.Rename(r.place.Database(), r.place.Database()+".away")))
-	r.expect(r.ask("receipt"), failed("gateway_goal_not_served")) // not "missing", which would prove that nothing was written
-	r.expect(r.ask("commit"), failed("gateway_goal_not_served"))
+	must(t, errors.Join(r.writeSelector(sqliteIdentity), os.Rename(r.place.Database(), r.place.Database()+".away")))
+	r.expect(r.ask("receipt"), failedFields("gateway_goal_not_served")) // not "missing", which would prove that nothing was written
+	r.expect(r.ask("commit"), failedFields("gateway_goal_not_served"))
 	must(t, os.Rename(r.place.Database()+".away", r.place.Database()))
-	r.unchanged()
+	r.expectUnchanged()
 }
 
 func TestAJoinedHostRelays(t *testing.T) {
@@ -406,7 +406,7 @@ func TestAJoinedHostRelays(t *testing.T) {
 		must(t, err)
 		return r.send(string(line))
 	}
-	r.expect(call("load"), failed("service_file_unusable"))
+	r.expect(call("load"), failedFields("service_file_unusable"))
 	link := Link{Endpoint: service.Endpoint, Token: service.token}
 	must(t, link.Save(r.place))
 	r.expect(call("commit"), fields{"status": "applied", "provider_revision": sqliteIdentity + ":2"})
@@ -427,7 +427,7 @@ func TestAJoinedHostRelays(t *testing.T) {
 	must(t, link.Save(r.place))
 	r.expect(call("commit"), fields{"status": "ambiguous", "reason_code": "commit_outcome_unknown"})
 	must(t, mute.Close())
-	r.expect(call("commit"), failed("gateway_unreachable"))
+	r.expect(call("commit"), failedFields("gateway_unreachable"))
 	r.expect(call("load"), fields{"status": "unavailable", "reason_code": "gateway_unreachable"})
 }
 
@@ -452,7 +452,7 @@ func TestMalformedInvitations(t *testing.T) {
 	}
 	for _, word := range append(bad, encoded(t, Invitation{good.Endpoint, "../shop", "SECRET"}), encoded(t, Invitation{good.Endpoint, "shop", "A\r\nB"})) {
 		_, err := ParseInvitation(word)
-		refusedAs(t, "invitation_invalid", err)
+		expectRefusal(t, "invitation_invalid", err)
 	}
 }
 
@@ -467,7 +467,7 @@ func TestALoopbackGatewayNeedsItsKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a"+portSuffix)
 	listener, err := listenLoopback(path)
 	must(t, err)
-	defer background(t.Context(), func(ctx context.Context) { _ = Serve(ctx, listener, Config{}) })()
+	defer runInBackground(t.Context(), func(ctx context.Context) { _ = Serve(ctx, listener, Config{}) })()
 	conn, err := dialLoopback(t.Context(), path)
 	must(t, errors.Join(err, conn.Close()))
 	stranger, err := net.Dial("tcp", listener.Addr().String())
@@ -487,7 +487,7 @@ func TestSecretsStayPrivateInAnOpenRuntimeRoot(t *testing.T) {
 	must(t, err)
 	_, err = Certificate(root, "", "")
 	must(t, errors.Join(err, Link{}.SavePending(place), Link{}.Save(place)))
-	for _, path := range []string{certificatePath(root, ownKeyName), recordPath(place, pendingName), LinkPath(place)} {
+	for _, path := range []string{certificatePath(root, selfSignedName), recordPath(place, pendingName), LinkPath(place)} {
 		info, err := os.Stat(path)
 		if must(t, err); info.Mode().Perm() != 0o600 {
 			t.Errorf("%s has the mode %v", path, info.Mode())

@@ -47,8 +47,8 @@ func (l Launch) Exec() (status int, err error) {
 		defer stop()
 	}
 	env := agentEnvironment(l.Env, variables)
-	evictUnhooked(lookup(env, "TMPDIR"))
-	if status, err = become(l.Path, l.Argv, env); err != nil {
+	evictUnhooked(lookupEnv(env, "TMPDIR"))
+	if status, err = execCommand(l.Path, l.Argv, env); err != nil {
 		return 0, hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
 	}
 	return status, nil
@@ -66,7 +66,7 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		variables, err = serviceVariables(l.Env, execDir(), l.Socket)
 		return variables, nil, err
 	}
-	if l.inherits() {
+	if l.inheritsGateway() {
 		return nil, nil, nil
 	}
 	// Commands with the same settings share LoopX's background process, which takes long to
@@ -75,11 +75,11 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=") && !strings.HasPrefix(entry, "TMPDIR=")
 	})
 	slices.Sort(settings)
-	dir, err := prepare(execDir(), "", append(settings, l.Config.Server))
+	dir, err := prepareHookDir(execDir(), "", append(settings, l.Config.Server))
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, path := range sockets(dir) {
+	for _, path := range listSockets(dir) {
 		// A new socket also refuses connections, between its bind and its listen.
 		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
 			removeStale(path)
@@ -90,21 +90,21 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 	return agentVariables(l.Env, dir, dir), stop, err
 }
 
-// inherits reports whether an outer exec or a service, which has the credential, serves this process already.
-func (l Launch) inherits() bool {
-	return lookup(l.Env, addressVariable) != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) && Serves(l.Env)
+// inheritsGateway reports whether an outer exec or a service, which has the credential, serves this process already.
+func (l Launch) inheritsGateway() bool {
+	return lookupEnv(l.Env, addressVariable) != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) && Serves(l.Env)
 }
 
 // UnderExec reports whether an environment has the variables of exec or of gateway --print-env. They
 // can outlive their gateway, as in a terminal multiplexer.
 func UnderExec(env []string) bool {
-	return lookup(env, addressVariable) != "" || preloadedHook(env) != ""
+	return lookupEnv(env, addressVariable) != "" || preloadedHook(env) != ""
 }
 
 var preloadPattern = regexp.MustCompile(`--require="((?:[^"\\]|\\.)*hook\.cjs)"`)
 
 func preloadedHook(env []string) string {
-	found := preloadPattern.FindStringSubmatch(lookup(env, "NODE_OPTIONS"))
+	found := preloadPattern.FindStringSubmatch(lookupEnv(env, "NODE_OPTIONS"))
 	if found == nil {
 		return ""
 	}
@@ -121,8 +121,8 @@ func Serves(env []string) bool {
 	var settings struct{ Address string }
 	text, _ := system.ReadFile(filepath.Join(filepath.Dir(hook), settingsName))
 	_ = json.Unmarshal(text, &settings) // without settings the variable names the gateway
-	for _, address := range []string{settings.Address, lookup(env, addressVariable)} {
-		if address != "" && slices.ContainsFunc(sockets(address), admitsUser) {
+	for _, address := range []string{settings.Address, lookupEnv(env, addressVariable)} {
+		if address != "" && slices.ContainsFunc(listSockets(address), admitsUser) {
 			return true
 		}
 	}
@@ -172,15 +172,15 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 			evictUnhooked(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))
 			if time.Since(touched) > time.Hour {
 				touched = time.Now()
-				keep(listener.Addr().String(), touched)
+				touchGatewayFiles(listener.Addr().String(), touched)
 			}
 		}
 	}()
 	return Serve(ctx, listener, c)
 }
 
-// keep protects a running gateway's files from cleaners of the temporary directory, which go by age.
-func keep(socket string, now time.Time) {
+// touchGatewayFiles protects a running gateway's files from cleaners of the temporary directory, which go by age.
+func touchGatewayFiles(socket string, now time.Time) {
 	dir := filepath.Dir(socket)
 	for _, path := range []string{socket, filepath.Join(dir, hookName), filepath.Join(dir, settingsName), filepath.Join(dir, "tmp")} {
 		_ = os.Chtimes(path, now, now) // the next exec creates what is gone

@@ -10,10 +10,10 @@ import (
 
 // The service's limits, besides those of every gateway.
 const (
-	maxStrangers          = 256 // connections that have shown no token
-	maxStrangersOfAddress = 64
-	maxHostConnections    = 128
-	maxHostCalls          = maxCalls / 2 // so that one host cannot starve the others
+	maxUnauthenticated           = 256 // connections that have shown no token
+	maxUnauthenticatedPerAddress = 64
+	maxHostConnections           = 128
+	maxHostCalls                 = maxCalls / 2 // so that one host cannot starve the others
 	// A call needs several times its request's size in memory, so few large ones run at once.
 	largeRequest  = 1 << 20
 	maxLargeCalls = 2 // of these each host gets one
@@ -26,10 +26,10 @@ type limitedListener struct {
 	open map[string]int // by bucket
 }
 
-const strangers = "strangers"
+const unauthenticatedBucket = "strangers"
 
-// move takes a connection out of its buckets and puts it into others, unless one of those is full.
-func (l *limitedListener) move(c *limitedConn, limits map[string]int) bool {
+// moveToBuckets takes a connection out of its buckets and puts it into others, unless one of those is full.
+func (l *limitedListener) moveToBuckets(c *limitedConn, limits map[string]int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.closed {
@@ -60,7 +60,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		address, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
 		c := &limitedConn{Conn: conn, listener: l}
-		if l.move(c, map[string]int{strangers: maxStrangers, "address " + address: maxStrangersOfAddress}) {
+		if l.moveToBuckets(c, map[string]int{unauthenticatedBucket: maxUnauthenticated, "address " + address: maxUnauthenticatedPerAddress}) {
 			return c, nil
 		}
 		_ = conn.Close() // nothing was read or written
@@ -74,24 +74,24 @@ type limitedConn struct {
 	closed   bool
 }
 
-// belongsTo counts the connection as a host's from now on.
-func (c *limitedConn) belongsTo(host string) bool {
-	return c.listener.move(c, map[string]int{"host " + host: maxHostConnections})
+// assignToHost counts the connection as a host's from now on.
+func (c *limitedConn) assignToHost(host string) bool {
+	return c.listener.moveToBuckets(c, map[string]int{"host " + host: maxHostConnections})
 }
 
 func (c *limitedConn) Close() error {
-	c.listener.move(c, nil)
+	c.listener.moveToBuckets(c, nil)
 	return c.Conn.Close()
 }
 
-// admit waits for a place among the host's calls and then among the gateway's. length is that of
+// admitCall waits for a place among the host's calls and then among the gateway's. length is that of
 // the request, or negative if it is unknown.
-func (s *server) admit(ctx context.Context, host string, length int64) (release func(), err error) {
-	needed := []chan struct{}{s.places(host, maxHostCalls), s.calls}
+func (s *server) admitCall(ctx context.Context, host string, length int64) (release func(), err error) {
+	needed := []chan struct{}{s.semaphore(host, maxHostCalls), s.calls}
 	if length < 0 || length > largeRequest { // first, so that it keeps no small call waiting
-		needed = append([]chan struct{}{s.places("large "+host, 1), s.places("large", maxLargeCalls)}, needed...)
+		needed = append([]chan struct{}{s.semaphore("large "+host, 1), s.semaphore("large", maxLargeCalls)}, needed...)
 	}
-	return s.takePlaces(ctx, needed...)
+	return s.acquireSlots(ctx, needed...)
 }
 
 // admitPatch waits for a place if a commit's patch expands to a large state, which the size of its
@@ -99,22 +99,22 @@ func (s *server) admit(ctx context.Context, host string, length int64) (release 
 // the Goal's lock that the caller holds.
 func (s *server) admitPatch(ctx context.Context, head []byte, arguments canonical.Map) (release func(), err error) {
 	if arguments[fieldPatch] == nil {
-		return s.takePlaces(ctx)
+		return s.acquireSlots(ctx)
 	}
 	if _, err := decodePatch(head, arguments, largeRequest); err == nil {
-		return s.takePlaces(ctx)
+		return s.acquireSlots(ctx)
 	}
-	return s.takePlaces(ctx, s.places("expanded", maxLargeCalls))
+	return s.acquireSlots(ctx, s.semaphore("expanded", maxLargeCalls))
 }
 
-// places returns the semaphore of that name, which has n places.
-func (s *server) places(name string, n int) chan struct{} {
-	entry, _ := s.hostCalls.LoadOrStore(name, make(chan struct{}, n))
+// semaphore returns the semaphore of that name, which has n places.
+func (s *server) semaphore(name string, n int) chan struct{} {
+	entry, _ := s.semaphores.LoadOrStore(name, make(chan struct{}, n))
 	return entry.(chan struct{})
 }
 
-// takePlaces takes one place of each semaphore in order, or none.
-func (s *server) takePlaces(ctx context.Context, needed ...chan struct{}) (release func(), err error) {
+// acquireSlots takes one place of each semaphore in order, or none.
+func (s *server) acquireSlots(ctx context.Context, needed ...chan struct{}) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/2)
 	defer cancel()
 	taken := 0

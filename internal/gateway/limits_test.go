@@ -22,7 +22,7 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 	s := newServer(Config{Timeout: time.Hour})
 	admitted := func(host string, length int64) func() {
 		t.Helper()
-		release, err := s.admit(t.Context(), host, length)
+		release, err := s.admitCall(t.Context(), host, length)
 		must(t, err)
 		return release
 	}
@@ -30,8 +30,8 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
-		_, err := s.admit(ctx, host, length)
-		refusedAs(t, "gateway_busy", err)
+		_, err := s.admitCall(ctx, host, length)
+		expectRefusal(t, "gateway_busy", err)
 	}
 	one := admitted("shop/one", 15<<20)
 	refused("shop/one", 15<<20)
@@ -57,7 +57,7 @@ func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {
 		t.Cleanup(own.CloseIdleConnections)
 		want := fields{"status": "available"}
 		if n > maxHostConnections {
-			want = failed("gateway_busy")
+			want = failedFields("gateway_busy")
 		}
 		r.expect(r.postOver(own, shopCall, r.token, 0, r.body("identity")), want)
 	}
@@ -66,28 +66,28 @@ func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {
 func TestABodyWithoutALengthIsBounded(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	r.expect(r.post(shopCall, r.token, 0, io.MultiReader(r.body("commit"), strings.NewReader(strings.Repeat(" ", maxRequest)))), failed("gateway_request_too_large"))
-	r.unchanged()
+	r.expect(r.post(shopCall, r.token, 0, io.MultiReader(r.body("commit"), strings.NewReader(strings.Repeat(" ", maxRequest)))), failedFields("gateway_request_too_large"))
+	r.expectUnchanged()
 }
 
 func TestACommitGivesUpBehindOtherWriters(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	g, _ := r.direct(nil)
+	g, _ := r.servedDirectly(nil)
 	waits := func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		_, _, err := g.lock(ctx)
-		refusedAs(t, "gateway_busy", err)
+		_, _, err := g.lockForCommit(ctx)
+		expectRefusal(t, "gateway_busy", err)
 	}
-	g.turn <- struct{}{}
+	g.commitSlot <- struct{}{}
 	waits()
-	<-g.turn
+	<-g.commitSlot
 	must(t, os.MkdirAll(r.place.ShadowManagement(), 0o700))
 	lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
 	must(t, err)
 	waits()
-	if must(t, lock.Release()); len(g.turn) != 0 {
+	if must(t, lock.Release()); len(g.commitSlot) != 0 {
 		t.Error("a commit that gave up keeps the others out")
 	}
 }
@@ -95,42 +95,42 @@ func TestACommitGivesUpBehindOtherWriters(t *testing.T) {
 func TestWhatWasReadDuringAMoveIsNotAnswered(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	g, _ := r.direct(nil)
+	g, _ := r.servedDirectly(nil)
 	freeze := func() error { return fence.Freeze(r.place, fence.Frozen{MigrationID: "mig", FenceID: "fence"}) }
-	refusedAs(t, "goal_frozen", g.with(t.Context(), "load", func(side.Ref, authority.Store) error { return freeze() }))
-	must(t, r.selects(sqliteIdentity))
+	expectRefusal(t, "goal_frozen", g.withStore(t.Context(), "load", func(side.Ref, authority.Store) error { return freeze() }))
+	must(t, r.writeSelector(sqliteIdentity))
 
 	// The selector changes while a commit waits for another call's store to close.
 	g.files.Lock()
 	ended := make(chan error)
 	go func() {
-		ended <- g.with(t.Context(), "commit", func(side.Ref, authority.Store) error { return nil })
+		ended <- g.withStore(t.Context(), "commit", func(side.Ref, authority.Store) error { return nil })
 	}()
 	time.Sleep(100 * time.Millisecond) // a slower call meets the frozen selector earlier
 	must(t, freeze())
 	g.files.Unlock()
-	refusedAs(t, "goal_frozen", <-ended)
+	expectRefusal(t, "goal_frozen", <-ended)
 }
 
 func TestTheNameOfAJoinedHostIsNotGivenAway(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	refusedAs(t, "already_granted", UpdateHosts(t.Context(), r.place, time.Minute, func(h *Hosts) error {
+	expectRefusal(t, "already_granted", UpdateHosts(t.Context(), r.place, time.Minute, func(h *Hosts) error {
 		_, err := h.Invite(Host{Name: "laptop"}, time.Hour)
 		return err
 	}))
-	r.unchanged()
+	r.expectUnchanged()
 }
 
 func TestAHostEndsOnlyItsOwnAccess(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	leaving := Link{header: header{GoalID: "shop"}, Endpoint: r.Endpoint, Token: r.invite("shop", "guest", time.Hour).Secret}
-	refusedAs(t, "token_refused", leaving.Leave(t.Context()))
+	expectRefusal(t, "token_refused", leaving.Leave(t.Context()))
 	leaving.Token = r.join("shop", "desk")
 	must(t, leaving.Leave(t.Context()))
-	r.expect(r.post(shopCall, leaving.Token, 0, r.body("commit")), failed("token_refused"))
-	r.unchanged()
+	r.expect(r.post(shopCall, leaving.Token, 0, r.body("commit")), failedFields("token_refused"))
+	r.expectUnchanged()
 	r.expectTrail("laptop joined", "desk joined", "desk left", "desk refused token_refused", "laptop commit second")
 }
 
@@ -148,7 +148,7 @@ func TestAnInvitedHostLearnsWhatTheServiceLacks(t *testing.T) {
 			t.Errorf("the service lacks %+v", lacked)
 		}
 	}
-	r.expect(r.post("/v1/goals/shop/compare", i.Secret, 0, strings.NewReader(`{"work":{"commits":[{},{},{},{},{}]}}`)), failed("gateway_request_invalid"))
-	r.expect(r.post("/v1/goals/shop/compare", r.token, 0, strings.NewReader(`{}`)), failed("invitation_invalid"))
+	r.expect(r.post("/v1/goals/shop/compare", i.Secret, 0, strings.NewReader(`{"work":{"commits":[{},{},{},{},{}]}}`)), failedFields("gateway_request_invalid"))
+	r.expect(r.post("/v1/goals/shop/compare", r.token, 0, strings.NewReader(`{}`)), failedFields("invitation_invalid"))
 	must(t, i.Redeem(t.Context(), "token"))
 }

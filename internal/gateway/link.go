@@ -58,8 +58,8 @@ func Joined(place authority.Place) bool {
 	return selected != nil && selected.TenantID == ServiceTenant
 }
 
-// changingLink reports whether a join or a leave is under way. A running gateway keeps out of its files meanwhile.
-func changingLink(place authority.Place) bool {
+// isJoiningOrLeaving reports whether a join or a leave is under way. A running gateway keeps out of its files meanwhile.
+func isJoiningOrLeaving(place authority.Place) bool {
 	operation := lockfile.Running(manifest.Open(place).OperatorLock()).Operation
 	return operation == "loopx-migrate join" || operation == "loopx-migrate leave"
 }
@@ -74,7 +74,7 @@ func LoadLink(place authority.Place) (l Link, err error) {
 func (l Link) Save(place authority.Place) error { return l.save(place, linkName) }
 
 func (l Link) save(place authority.Place, name string) error {
-	if err := secretDir(filepath.Dir(recordPath(place, name))); err != nil {
+	if err := ensureSecretDir(filepath.Dir(recordPath(place, name))); err != nil {
 		return err
 	}
 	l.header = header{linkSchema, place.GoalID()}
@@ -124,7 +124,7 @@ func (l Link) Selection() fence.Selection {
 }
 
 func (l Link) client(endpoint string) *client {
-	return newClient(l.sender(l.GoalID, endpoint, l.Token), "", l.Selection())
+	return newClient(l.newTransport(l.GoalID, endpoint, l.Token), "", l.Selection())
 }
 
 // Describe asks the service with the link's token.
@@ -134,12 +134,12 @@ func (l Link) Describe(ctx context.Context) (Description, error) {
 
 // Leave has the service revoke the link's token. A service of 0.4.0 refuses that.
 func (l Link) Leave(ctx context.Context) error {
-	_, err := l.client(endpointLeave).ask(ctx, object("{").raw("protocol", []byte("1")), "left")
+	_, err := l.client(endpointLeave).call(ctx, object("{").raw("protocol", []byte("1")), "left")
 	return err
 }
 
-// linkOf is LoadLink for a Goal whose selector says that it was joined.
-func linkOf(place authority.Place) (Link, error) {
+// loadJoinedLink is LoadLink for a Goal whose selector says that it was joined.
+func loadJoinedLink(place authority.Place) (Link, error) {
 	link, err := LoadLink(place)
 	if errors.Is(err, fs.ErrNotExist) {
 		return link, refuse("service_file_unusable", "this host has lost its token for the Goal; join again with a new invitation")
@@ -194,16 +194,16 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 		err = errTimedOut // not this command's --timeout
 	}
 	e.transport().CloseIdleConnections() // they have probably gone the same way
-	return nil, connected.Load(), e.unreachable(err)
+	return nil, connected.Load(), e.unreachableError(err)
 }
 
-func (e Endpoint) unreachable(cause error) error {
+func (e Endpoint) unreachableError(cause error) error {
 	return &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Detail: "the service at " + e.Address + " does not answer", Err: cause}
 }
 
-// exchange is post with the whole answer, which may take long if it never pauses for more than timeout.
-func (e Endpoint) exchange(ctx context.Context, goal, endpoint, secret string, body []byte, timeout time.Duration) (text []byte, sent bool, err error) {
-	ctx, progress, stop := whileProgressing(ctx, timeout)
+// postAndRead is post with the whole answer, which may take long if it never pauses for more than timeout.
+func (e Endpoint) postAndRead(ctx context.Context, goal, endpoint, secret string, body []byte, timeout time.Duration) (text []byte, sent bool, err error) {
+	ctx, progress, stop := withIdleTimeout(ctx, timeout)
 	defer stop()
 	answer, sent, err := e.post(ctx, goal, endpoint, secret, body)
 	if err != nil {
@@ -215,17 +215,17 @@ func (e Endpoint) exchange(ctx context.Context, goal, endpoint, secret string, b
 	} else if ctx.Err() != nil {
 		err = errTimedOut
 	}
-	return nil, true, e.unreachable(err)
+	return nil, true, e.unreachableError(err)
 }
 
 func (l Link) call(ctx context.Context, request canonical.Map, timeout time.Duration) (text []byte, sent bool, err error) {
-	return l.exchange(ctx, l.GoalID, endpointCall, l.Token, request.Spell(), timeout)
+	return l.postAndRead(ctx, l.GoalID, endpointCall, l.Token, request.Spell(), timeout)
 }
 
-// sender is the transport of this program's own reads.
-func (e Endpoint) sender(goal, endpoint, secret string) transport {
+// newTransport is the transport of this program's own reads.
+func (e Endpoint) newTransport(goal, endpoint, secret string) transport {
 	return func(ctx context.Context, request []byte) ([]byte, error) {
-		text, _, err := e.exchange(ctx, goal, endpoint, secret, request, callTimeout)
+		text, _, err := e.postAndRead(ctx, goal, endpoint, secret, request, callTimeout)
 		return text, err
 	}
 }
@@ -233,9 +233,9 @@ func (e Endpoint) sender(goal, endpoint, secret string) transport {
 // relay passes an agent's call on to the service. Only the identity is answered here: it is the
 // selector's own constant, and half of all calls.
 func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place, r request) error {
-	link, err := linkOf(place)
+	link, err := loadJoinedLink(place)
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	s.roots.Store(place.Root(), true)
 	if r.method == "describe" && r.arguments[argTurn] != nil {
@@ -244,14 +244,14 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 	delete(r.arguments, "runtime_root")
 	switch r.method {
 	case "identity":
-		return send(out, available(r.identity))
+		return send(out, identityReply(r.identity))
 	case "commit":
 		return s.relayCommit(ctx, out, place, link, r)
 	case "load", "receipt":
 		// A first download on a slow link can outlast the agent's call. It goes on, for the next one.
-		answer, err := link.read(context.WithoutCancel(ctx), place, r.arguments)
+		answer, err := link.readWithPatch(context.WithoutCancel(ctx), place, r.arguments)
 		if err != nil {
-			return s.fail(out, r, err)
+			return s.sendError(out, r, err)
 		}
 		_, err = out.Write(answer)
 		return err
@@ -261,7 +261,7 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 		answer, _, err = link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
 	}
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	_, err = io.Copy(out, answer) // a page of a scan has a state in each row, and is not held in memory
 	return errors.Join(err, answer.Close())
@@ -270,19 +270,19 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority.Place, link Link, r request) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
-	text, sent, err := link.commitRegistering(ctx, place, r.arguments)
+	text, sent, err := link.commitWithRegistration(ctx, place, r.arguments)
 	if err != nil && sent {
 		err = &authority.Error{Class: authority.ClassAmbiguous, Reason: authority.ReasonOutcomeUnknown,
 			Detail: "the service did not answer the commit; read the receipt before any retry"}
 	}
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	_, err = out.Write(text)
 	// The agent has its answer, and does not wait for this.
-	if answer := objectOf(text); answer.Text("status") == "applied" {
-		cursor, _ := position(answer)
-		commit := commitOf(r.arguments)
+	if answer := parseObject(text); answer.Text("status") == "applied" {
+		cursor, _ := cursorAndRevision(answer)
+		commit := parseCommit(r.arguments)
 		rememberCommit(ctx, place, link.client(endpointCall),
 			manifest.Seen{Identity: r.identity, Cursor: cursor, Mark: OperationMark(commit.OperationID), Epochs: head.Of(commit.Projection).Epochs()})
 	}
@@ -292,14 +292,14 @@ func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority
 // joinedClient reads a joined Goal with this host's token.
 func joinedClient(place authority.Place, selected fence.Selection) *client {
 	return newClient(func(ctx context.Context, request []byte) ([]byte, error) {
-		link, err := linkOf(place)
+		link, err := loadJoinedLink(place)
 		if err != nil {
 			return nil, err
 		}
-		if call := objectOf(request); call.Text("method") == "load" {
-			return link.read(ctx, place, call)
+		if call := parseObject(request); call.Text("method") == "load" {
+			return link.readWithPatch(ctx, place, call)
 		}
-		return link.sender(place.GoalID(), endpointCall, link.Token)(ctx, request)
+		return link.newTransport(place.GoalID(), endpointCall, link.Token)(ctx, request)
 	}, "", selected)
 }
 
@@ -309,11 +309,11 @@ func Linked(stores side.Stores, place authority.Place) side.Stores {
 	if selected == nil || selected.TenantID != ServiceTenant {
 		return stores
 	}
-	return linkedStores{&routed{Stores: stores, client: joinedClient(place, *selected), only: true}}
+	return linkedStores{&routedStores{Stores: stores, client: joinedClient(place, *selected), gatewayOnly: true}}
 }
 
 func (i Invitation) client(endpoint string) *client {
-	return newClient(i.sender(i.GoalID, endpoint, i.Secret), "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: i.GoalID, TenantID: ServiceTenant})
+	return newClient(i.newTransport(i.GoalID, endpoint, i.Secret), "", fence.Selection{Provider: authority.KindPostgreSQL, GoalID: i.GoalID, TenantID: ServiceTenant})
 }
 
 // Preview describes the Goal, and leaves the invitation valid.
@@ -323,6 +323,6 @@ func (i Invitation) Preview(ctx context.Context) (Description, error) {
 
 // Redeem uses the invitation up, and has the service accept a token that this host made.
 func (i Invitation) Redeem(ctx context.Context, token string) error {
-	_, err := i.client(endpointJoin).ask(ctx, object("{").text("token_sha256", authority.DigestOf([]byte(token)).String()), "joined")
+	_, err := i.client(endpointJoin).call(ctx, object("{").text("token_sha256", authority.DigestOf([]byte(token)).String()), "joined")
 	return err
 }

@@ -66,8 +66,8 @@ type portConn struct {
 	portFile
 }
 
-// peer returns the user id of the process that connected.
-func peer(conn net.Conn) (int, error) {
+// authenticatePeer returns the user id of the process that connected.
+func authenticatePeer(conn net.Conn) (int, error) {
 	c, is := conn.(*portConn)
 	if !is {
 		return peerUser(conn)
@@ -93,7 +93,7 @@ func expectKey(conn net.Conn, key string) error {
 	return nil
 }
 
-var errEnded = errors.New("the gateway has ended")
+var errGatewayExited = errors.New("the gateway has ended")
 
 func dialLoopback(ctx context.Context, path string) (net.Conn, error) {
 	var file portFile
@@ -102,7 +102,7 @@ func dialLoopback(ctx context.Context, path string) (net.Conn, error) {
 		return nil, err
 	}
 	if json.Unmarshal(text, &file) != nil || !system.Alive(file.PID) {
-		return nil, errEnded
+		return nil, errGatewayExited
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp4", "127.0.0.1:"+strconv.Itoa(file.Port))
 	if err != nil {

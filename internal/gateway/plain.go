@@ -22,7 +22,7 @@ func CanWrite(dir string) bool { return canWrite(dir) }
 // ServeWhileOpen is the gateway that an installed hook starts. It prints the path of its socket, and
 // serves until its input is closed.
 func ServeWhileOpen(ctx context.Context, in io.Reader, out io.Writer, c Config) error {
-	if err := privateDir(execDir()); err != nil {
+	if err := ensurePrivateDir(execDir()); err != nil {
 		return err
 	}
 	path := filepath.Join(execDir(), "plain-"+rand.Text()[:10]+".sock")

@@ -14,12 +14,12 @@ import (
 
 func (r request) wantsPrefetch() bool { return string(r.arguments["prefetch"]) == "true" }
 
-// prefetched is the answer to a call that has not been made yet.
-func prefetched(method string, answer object) []byte {
+// prefetchedAnswer is the answer to a call that has not been made yet.
+func prefetchedAnswer(method string, answer object) []byte {
 	return append(object("{").text("method", method).raw("answer", append(answer, '}')), '}')
 }
 
-func (o object) prefetch(answers ...[]byte) object {
+func (o object) withPrefetched(answers ...[]byte) object {
 	o = o.raw("prefetched", []byte("["))
 	for i, answer := range answers {
 		if i > 0 {
@@ -32,20 +32,20 @@ func (o object) prefetch(answers ...[]byte) object {
 
 // receiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
 // an operation that the loaded head already contains, so it must not be older than the head.
-func receiptWithHead(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
-	head, unloaded := load(ctx, store, arguments)
-	answer, err := receipt(ctx, store, arguments)
+func receiptWithHead(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
+	head, unloaded := answerLoad(ctx, store, arguments)
+	answer, err := answerReceipt(ctx, store, arguments)
 	if unloaded != nil || !errors.Is(err, authority.ErrMissing) {
 		return answer, err
 	}
-	return reply("missing").prefetch(prefetched("load", head), prefetched("receipt", reply("missing"))), nil
+	return newReply("missing").withPrefetched(prefetchedAnswer("load", head), prefetchedAnswer("receipt", newReply("missing"))), nil
 }
 
 // withReceipt reads back the receipt of an applied commit. If that fails, the host asks for it.
-func withReceipt(ctx context.Context, store reader, applied object, arguments canonical.Map) object {
-	found, err := receipt(ctx, store, arguments)
+func withReceipt(ctx context.Context, store storeReader, applied object, arguments canonical.Map) object {
+	found, err := answerReceipt(ctx, store, arguments)
 	if err != nil {
 		return applied
 	}
-	return applied.prefetch(prefetched("receipt", found))
+	return applied.withPrefetched(prefetchedAnswer("receipt", found))
 }

@@ -19,7 +19,7 @@ import (
 
 func canWrite(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }
 
-func private(_ string, info fs.FileInfo) bool {
+func isPrivate(_ string, info fs.FileInfo) bool {
 	file, known := system.Of(info)
 	return known && file.UID == os.Geteuid() && info.Mode().Perm()&0o022 == 0
 }
@@ -53,7 +53,7 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 	return nil, err
 }
 
-func become(path string, argv, env []string) (int, error) {
+func execCommand(path string, argv, env []string) (int, error) {
 	// An ignored signal would stay ignored in the command; a handled one returns to its default.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
 	return 0, syscall.Exec(path, argv, env)

@@ -16,8 +16,8 @@ import (
 
 func canWrite(string) bool { return false }
 
-// private relies on the access list that a directory inherits from the user's temporary directory.
-func private(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, info) }
+// isPrivate relies on the access list that a directory inherits from the user's temporary directory.
+func isPrivate(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, info) }
 
 func peerUser(net.Conn) (int, error) { return 0, Supported() }
 
@@ -27,16 +27,16 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	return background(context.Background(), func(ctx context.Context) {
-		defer background(ctx, func(ctx context.Context) {
-			every(ctx, 250*time.Millisecond, func() { evictUnhooked(filepath.Join(filepath.Dir(path), "tmp")) })
+	return runInBackground(context.Background(), func(ctx context.Context) {
+		defer runInBackground(ctx, func(ctx context.Context) {
+			repeatEvery(ctx, 250*time.Millisecond, func() { evictUnhooked(filepath.Join(filepath.Dir(path), "tmp")) })
 		})()
 		_ = Serve(ctx, listener, l.Config) // the command's calls then say that no gateway answers
 	}), nil
 }
 
-// become runs the command as a child, because Windows cannot replace a process.
-func become(path string, argv, env []string) (status int, err error) {
+// execCommand runs the command as a child, because Windows cannot replace a process.
+func execCommand(path string, argv, env []string) (status int, err error) {
 	// The console sends Ctrl-C to both, and it is the command's to answer.
 	signal.Reset(os.Interrupt)
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt)

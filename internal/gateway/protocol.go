@@ -43,7 +43,7 @@ func parseRequest(line []byte) (request, error) {
 // object is a JSON object under construction: its closing brace is missing.
 type object []byte
 
-func reply(status string) object { return object("{").text("status", status) }
+func newReply(status string) object { return object("{").text("status", status) }
 
 func (o object) raw(name string, value []byte) object {
 	if len(o) > 1 {
@@ -67,7 +67,7 @@ func (o object) cursor(name string, c authority.Cursor) object {
 	return o.text(name, c.String())
 }
 
-func (o object) at(c authority.Cursor, r authority.Revision) object {
+func (o object) withPosition(c authority.Cursor, r authority.Revision) object {
 	return o.cursor("cursor", c).text("provider_revision", string(r))
 }
 
@@ -81,18 +81,18 @@ func refuse(reason authority.Reason, format string, args ...any) *authority.Erro
 	return &authority.Error{Class: authority.ClassFailed, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// fail answers with an error and logs it.
-func (s *server) fail(out io.Writer, r request, err error) error {
-	answer, e := failure(r, err)
+// sendError answers with an error and logs it.
+func (s *server) sendError(out io.Writer, r request, err error) error {
+	answer, e := errorReply(r, err)
 	if e != nil && e.Reason != errFrozen.Reason { // waiting agents ask several times a second
-		s.Log.Warn("call failed", "method", r.method, "goal", fmt.Sprintf("%.200s", r.goal), "code", e.Reason, "reason", explanation(e))
+		s.Log.Warn("call failed", "method", r.method, "goal", fmt.Sprintf("%.200s", r.goal), "code", e.Reason, "reason", errorText(e))
 	}
 	return send(out, answer)
 }
 
-// failure is an error in the shapes of LoopX's store interface. e is nil for the ordinary
+// errorReply is an error in the shapes of LoopX's store interface. e is nil for the ordinary
 // answers that there is a conflict or that something is missing.
-func failure(r request, err error) (answer object, e *authority.Error) {
+func errorReply(r request, err error) (answer object, e *authority.Error) {
 	e, is := errors.AsType[*authority.Error](err)
 	if !is {
 		refusal := hold.AsRefusal(err)
@@ -101,17 +101,17 @@ func failure(r request, err error) (answer object, e *authority.Error) {
 	class := e.Class
 	switch {
 	case class == authority.ClassConflict:
-		return reply("conflict").text("conflict_kind", string(e.Reason)).
+		return newReply("conflict").text("conflict_kind", string(e.Reason)).
 			text("current_provider_revision", string(e.Current.Revision)).cursor("current_cursor", e.Current.Cursor), nil
 	case r.method == "commit" && class != authority.ClassAmbiguous:
 		class = authority.ClassFailed
 	case class == authority.ClassMissing:
-		return reply("missing"), nil
+		return newReply("missing"), nil
 	}
-	return reply(string(class)).text("reason_code", string(e.Reason)).text("reason", explanation(e)), e
+	return newReply(string(class)).text("reason_code", string(e.Reason)).text("reason", errorText(e)), e
 }
 
-func explanation(e *authority.Error) string {
+func errorText(e *authority.Error) string {
 	text := cmp.Or(e.Detail, string(e.Reason))
 	if cause := diagnosis.Of(e); cause.Condition != "" {
 		return text + ": " + cause.Error()

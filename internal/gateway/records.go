@@ -62,17 +62,17 @@ func writeRecord(place authority.Place, name string, record interface{ schema() 
 	return versioned.Format{Schema: record.schema()}.Write(recordPath(place, name), record)
 }
 
-// secretDir creates a directory for its owner alone. In a runtime root that others may write to,
+// ensureSecretDir creates a directory for its owner alone. In a runtime root that others may write to,
 // new directories and files otherwise inherit that access.
-func secretDir(dir string) error {
+func ensureSecretDir(dir string) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return os.Chmod(dir, 0o700)
 }
 
-// goalsWith lists the Goals of a runtime root that have a record.
-func goalsWith(root, name string) (places []authority.Place) {
+// goalsWithRecord lists the Goals of a runtime root that have a record.
+func goalsWithRecord(root, name string) (places []authority.Place) {
 	for _, path := range glob(root, "authority-transition/loopx-migrate/*/service/"+name) {
 		var found header
 		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &found) != nil {
@@ -87,5 +87,5 @@ func goalsWith(root, name string) (places []authority.Place) {
 
 // JoinedGoals lists the Goals of a runtime root that a service on another host holds.
 func JoinedGoals(root string) []authority.Place {
-	return slices.DeleteFunc(goalsWith(root, linkName), func(place authority.Place) bool { return !Joined(place) })
+	return slices.DeleteFunc(goalsWithRecord(root, linkName), func(place authority.Place) bool { return !Joined(place) })
 }

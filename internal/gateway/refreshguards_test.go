@@ -31,7 +31,7 @@ func TestRefreshOverwritesNoStateFileThatHasWorkOfItsOwn(t *testing.T) {
 	} {
 		f := r.newFollower(name)
 		must(t, os.WriteFile(f.state, []byte(c.before), 0o600))
-		_, err := refresh(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, c.meanwhile(f) })
+		_, err := refreshStateFile(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, c.meanwhile(f) })
 		if state, _ := os.ReadFile(f.state); err == nil || errors.Is(err, errChanged) == (name == "todo") || string(state) != c.after {
 			t.Errorf("%s: got %v, and the state file is\n%s", name, err, state)
 		}

@@ -79,8 +79,8 @@ func (l *agentLog) addListed(agents []string) bool {
 	return len(l.Listed) > before
 }
 
-// byHost groups those of some agents that hosts have asked for.
-func (l *agentLog) byHost(agents []string) map[string][]string {
+// groupByHost groups those of some agents that hosts have asked for.
+func (l *agentLog) groupByHost(agents []string) map[string][]string {
 	grouped := map[string][]string{}
 	for _, agent := range agents {
 		if request, asked := l.Requests[agent]; asked {
@@ -93,11 +93,11 @@ func (l *agentLog) byHost(agents []string) map[string][]string {
 // AgentsByHost returns those of a Goal's agents that joined hosts have registered, by the hosts' names.
 func AgentsByHost(place authority.Place, agents []string) (map[string][]string, error) {
 	l, err := loadAgentLog(place)
-	return l.byHost(agents), err
+	return l.groupByHost(agents), err
 }
 
 // withAgentLog holds the lock of the hosts, under which invite has LoopX replace the whole list of agents.
-func (g *served) withAgentLog(ctx context.Context, wait time.Duration, use func(*agentLog) error) (err error) {
+func (g *servedGoal) withAgentLog(ctx context.Context, wait time.Duration, use func(*agentLog) error) (err error) {
 	lock, err := lockfile.AcquireKernel(ctx, recordPath(g.place, hostsName), wait, "loopx-migrate gateway")
 	if err != nil {
 		return err
@@ -110,8 +110,8 @@ func (g *served) withAgentLog(ctx context.Context, wait time.Duration, use func(
 	return use(&l)
 }
 
-// noteListed records the agents that a host is about to learn of, so that an old copy of its registry cannot bring one back.
-func (g *served) noteListed(ctx context.Context, agents []string) {
+// recordListedAgents records the agents that a host is about to learn of, so that an old copy of its registry cannot bring one back.
+func (g *servedGoal) recordListedAgents(ctx context.Context, agents []string) {
 	if l, err := loadAgentLog(g.place); err != nil || !l.addListed(agents) {
 		return // status names a file that cannot be read
 	}
@@ -125,7 +125,7 @@ func (g *served) noteListed(ctx context.Context, agents []string) {
 }
 
 // register adds a host's agents, and answers with the reason for each one that it refuses.
-func (g *served) register(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
+func (g *servedGoal) register(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
 	var agents []string
 	if json.Unmarshal(arguments["agents"], &agents) != nil || len(agents) > maxAgentsPerCall ||
 		slices.ContainsFunc(agents, func(id string) bool { return !IsAgentID(id) }) {
@@ -145,10 +145,10 @@ func (g *served) register(ctx context.Context, c caller, arguments canonical.Map
 		return nil, refuse("service_file_unusable", "on the serving host, %s", Explain(err))
 	}
 	text, err := json.Marshal(refused)
-	return reply("registered").raw("refused", text), err
+	return newReply("registered").raw("refused", text), err
 }
 
-func (g *served) addAgents(ctx context.Context, c caller, l *agentLog, agents []string) (refused map[string]string, err error) {
+func (g *servedGoal) addAgents(ctx context.Context, c caller, l *agentLog, agents []string) (refused map[string]string, err error) {
 	registration, err := fence.ReadRegistry(c.hosts.Registry, g.place.GoalID())
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (g *served) addAgents(ctx context.Context, c caller, l *agentLog, agents []
 	}
 	const makeRoom = "; `loopx configure-goal --registered-agent` on the serving host removes those that no longer work"
 	var added []string
-	refused, allowance := map[string]string{}, maxHostAgents-len(l.byHost(registration.Agents)[c.name])
+	refused, allowance := map[string]string{}, maxHostAgents-len(l.groupByHost(registration.Agents)[c.name])
 	for _, agent := range agents {
 		switch {
 		case slices.Contains(registration.Agents, agent), slices.Contains(added, agent):
@@ -202,7 +202,7 @@ func (j joinedGoal) registerAgents(ctx context.Context, d Description, agents []
 	ctx, cancel := context.WithTimeout(ctx, registerLimit)
 	defer cancel()
 	list, _ := json.Marshal(agents) // strings can always be encoded
-	answer, err := j.ask(ctx, j.request(methodRegister).raw("agents", list), "registered")
+	answer, err := j.call(ctx, j.newRequest(methodRegister).raw("agents", list), "registered")
 	if err == nil {
 		err = json.Unmarshal(answer["refused"], &refused)
 	}
@@ -211,7 +211,7 @@ func (j joinedGoal) registerAgents(ctx context.Context, d Description, agents []
 			strings.Join(agents, ", "), Explain(err))}
 	}
 	for agent, reason := range refused {
-		refused[agent] = shorten(reason)
+		refused[agent] = truncateText(reason)
 	}
 	return refused, nil
 }
@@ -240,11 +240,11 @@ func (j joinedGoal) followAgents(ctx context.Context, d Description) error {
 		decisions.AskOwnerToRegister(j.GoalID(), d.Glance.LeadName, unlisted))}
 }
 
-// commitRegistering repeats a commit that the service refused because it had not heard of an agent yet. In
+// commitWithRegistration repeats a commit that the service refused because it had not heard of an agent yet. In
 // a shell under exec, an agent can register and claim between two rounds of following.
-func (l Link) commitRegistering(ctx context.Context, place authority.Place, request canonical.Map) (text []byte, sent bool, err error) {
+func (l Link) commitWithRegistration(ctx context.Context, place authority.Place, request canonical.Map) (text []byte, sent bool, err error) {
 	text, sent, err = l.commit(ctx, place, request)
-	if err != nil || objectOf(text).Text("reason_code") != reasonAgentNotListed {
+	if err != nil || parseObject(text).Text("reason_code") != reasonAgentNotListed {
 		return text, sent, err
 	}
 	j, err := openJoined(place)
@@ -252,7 +252,7 @@ func (l Link) commitRegistering(ctx context.Context, place authority.Place, requ
 		return text, sent, nil
 	}
 	// Another process may have asked meanwhile, so the commit is repeated whether or not this one does.
-	if f, err := j.fetchRegistering(ctx, false); err != nil || !f.AddsAgents {
+	if f, err := j.registerAndFetchDecisions(ctx, false); err != nil || !f.AddsAgents {
 		return text, sent, nil
 	}
 	return l.commit(ctx, place, request)

@@ -49,7 +49,7 @@ func setAgents(t *testing.T, path string, agents ...string) {
 	}))
 }
 
-func (r *serviceRig) registers(token string, agents ...any) fields {
+func (r *serviceRig) requestRegistration(token string, agents ...any) fields {
 	r.Helper()
 	return r.post(shopCall, token, 0, r.body("register", fields{"agents": agents}))
 }
@@ -106,12 +106,12 @@ func TestAHostCanOnlyAddAgentIDs(t *testing.T) {
 	}
 	put(t, r.registryPath(), fmt.Sprintf(owners, `["ana", {"id": "ben", "note": "kept"}]`))
 	for _, invalid := range []any{"", "Ana", "a b", "1st", "cy\n", `cy", "dee`, strings.Repeat("a", 81), nil, 7, []any{"cy"}, fields{"id": "cy", "role": "primary"}} {
-		r.expect(r.registers(r.token, "cy", invalid), fields{"reason_code": "gateway_request_invalid"})
+		r.expect(r.requestRegistration(r.token, "cy", invalid), fields{"reason_code": "gateway_request_invalid"})
 	}
-	r.expect(r.registers(r.token, numberedAgents("cy", 0, 101)...), fields{"reason_code": "gateway_request_invalid"})
+	r.expect(r.requestRegistration(r.token, numberedAgents("cy", 0, 101)...), fields{"reason_code": "gateway_request_invalid"})
 	r.expect(r.post(shopCall, r.token, 0, r.body("register", fields{"agents": []any{"cy"}, "goal_id": "other"})), fields{"reason_code": "gateway_goal_not_served"})
-	r.expect(r.registers(r.token), fields{"status": "registered"})
-	r.expect(r.registers(r.token, "ben"), fields{"status": "registered"})
+	r.expect(r.requestRegistration(r.token), fields{"status": "registered"})
+	r.expect(r.requestRegistration(r.token, "ben"), fields{"status": "registered"})
 	expectAgents(`["ana", {"id": "ben", "note": "kept"}]`)
 
 	r.expect(r.ask("register", fields{"agents": []any{"cy", "cy"}, "registered_agents": []any{"cy"}, "guards": []any{},
@@ -119,7 +119,7 @@ func TestAHostCanOnlyAddAgentIDs(t *testing.T) {
 	expectAgents(`["ana", {"id": "ben", "note": "kept"}, "cy"]`)
 
 	put(t, r.registryPath(), fmt.Sprintf(owners, `"ana"`)) // LoopX reads this as a list
-	r.expect(r.registers(r.token, "dee"), fields{"status": "registered"})
+	r.expect(r.requestRegistration(r.token, "dee"), fields{"status": "registered"})
 	expectAgents(`["ana", "dee"]`)
 }
 
@@ -129,10 +129,10 @@ func TestOnlyAJoinedHostOfAServedGoalAddsAgents(t *testing.T) {
 	bench := r.join("shop", "bench")
 	r.update("shop", func(h *Hosts) error { h.Named("bench").RevokedAt = time.Now(); return nil })
 	for _, secret := range []string{bench, "unknown", r.invite("shop", "dock", time.Hour).Secret, r.join("other", "crane")} {
-		r.expect(r.registers(secret, "cy"), fields{"reason_code": "token_refused"})
+		r.expect(r.requestRegistration(secret, "cy"), fields{"reason_code": "token_refused"})
 	}
 	must(t, fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}))
-	r.expect(r.registers(r.token, "cy"), fields{"reason_code": "goal_frozen"})
+	r.expect(r.requestRegistration(r.token, "cy"), fields{"reason_code": "goal_frozen"})
 	if got := agentsIn(t, r.registryPath()); got != "ana" {
 		t.Errorf("the agents are %s", got)
 	}
@@ -145,7 +145,7 @@ func TestAnAgentThatTheOwnerRemovedStaysRemoved(t *testing.T) {
 	f := r.newFollower("bench")
 	setAgents(t, r.registryPath(), "ana", "dee")
 	f.follows()
-	r.expect(r.registers(r.token, "cy"), fields{"status": "registered"})
+	r.expect(r.requestRegistration(r.token, "cy"), fields{"status": "registered"})
 	setAgents(t, r.registryPath(), "ana")
 	f.follows()
 
@@ -175,25 +175,25 @@ func TestTheLimitsOfRegistration(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	for from := 0; from < 1000; from += 100 {
-		if answer := r.registers(r.token, numberedAgents("cy", from, from+100)...); fmt.Sprint(answer["refused"]) != "map[]" {
+		if answer := r.requestRegistration(r.token, numberedAgents("cy", from, from+100)...); fmt.Sprint(answer["refused"]) != "map[]" {
 			t.Fatalf("from %d: %v", from, answer)
 		}
 	}
-	if got := fmt.Sprint(r.registers(r.token, "dee")["refused"]); !strings.Contains(got, "dee:this host has reached its limit of 1000 agents; `loopx configure-goal") {
+	if got := fmt.Sprint(r.requestRegistration(r.token, "dee")["refused"]); !strings.Contains(got, "dee:this host has reached its limit of 1000 agents; `loopx configure-goal") {
 		t.Errorf("beyond the limit: %s", got)
 	}
-	r.registers(r.join("shop", "bench"), "eve")
+	r.requestRegistration(r.join("shop", "bench"), "eve")
 	if got := agentsIn(t, r.registryPath()); !strings.HasSuffix(got, " cy999 eve") {
 		t.Errorf("another host has its own limit: ...%s", got[len(got)-30:])
 	}
 	setAgents(t, r.registryPath(), "ana")
-	if r.registers(r.token, "dee"); agentsIn(t, r.registryPath()) != "ana dee" {
+	if r.requestRegistration(r.token, "dee"); agentsIn(t, r.registryPath()) != "ana dee" {
 		t.Errorf("after the remedy: %s", agentsIn(t, r.registryPath()))
 	}
 
 	// A list that is too large would not follow, and nor would the write scope beside it.
 	put(t, r.registryPath(), `{"goals": [{"id": "shop", "coordination": {"write_scope": ["`+strings.Repeat("x", 255<<10)+`"]}}]}`)
-	if got := fmt.Sprint(r.registers(r.token, numberedAgents("fay", 0, 100)...)["refused"]); !strings.Contains(got, "no room") || agentsIn(t, r.registryPath()) != "" {
+	if got := fmt.Sprint(r.requestRegistration(r.token, numberedAgents("fay", 0, 100)...)["refused"]); !strings.Contains(got, "no room") || agentsIn(t, r.registryPath()) != "" {
 		t.Errorf("beside large settings: %.200s", got)
 	}
 }
@@ -233,7 +233,7 @@ func TestNoAgentIsAddedDuringAnInvitation(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	r.update("shop", func(*Hosts) error {
-		r.expect(r.registers(r.token, "cy"), fields{"reason_code": "gateway_busy"})
+		r.expect(r.requestRegistration(r.token, "cy"), fields{"reason_code": "gateway_busy"})
 		return nil
 	})
 }
@@ -249,7 +249,7 @@ func TestATurnAndACommitRegisterTheirAgentFirst(t *testing.T) {
 	}
 	setAgents(t, f.registry, "ana", "cy", "dee")
 	for _, c := range [][2]string{{"eve", `"agent_not_listed"`}, {"dee", `"applied"`}} {
-		line, err := io.ReadAll(r.body("commit", next(fields{"claimed_by": c[0]}, lease("ana", 3, 5))))
+		line, err := io.ReadAll(r.body("commit", nextStateFields(fields{"claimed_by": c[0]}, lease("ana", 3, 5))))
 		commit, unparsed := parseRequest(line)
 		must(t, errors.Join(err, unparsed))
 		var answer strings.Builder
@@ -272,7 +272,7 @@ func TestTheFormatOfTheAgentLog(t *testing.T) {
 `
 	r := newServiceRig(t, time.Minute)
 	put(t, recordPath(r.place, "registered-agents.json"), fmt.Sprintf(stored, "", ""))
-	r.registers(r.token, "gone", "cy")
+	r.requestRegistration(r.token, "gone", "cy")
 	got := regexp.MustCompile(`"\d{4}-[^"]*Z"`).ReplaceAllString(readText(t, recordPath(r.place, "registered-agents.json")), "TIME")
 	if want := fmt.Sprintf(stored, ",\n    \"cy\"", "\n    \"cy\": {\n      \"host\": \"laptop\",\n      \"at\": TIME\n    }\n  "); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

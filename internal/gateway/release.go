@@ -11,8 +11,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// rebound are the LoopX functions that the hook wraps for every shared Goal, by file.
-var rebound = map[string]string{
+// wrappedFunctions are the LoopX functions that the hook wraps for every shared Goal, by file.
+var wrappedFunctions = map[string]string{
 	"coordination/local_authority_provider.ts": "openLocalAuthorityStoreHandle(",
 	"coordination/local_authority_write.ts":    "withCanonicalWriter<",
 	"work_items/task_lease_eligibility.ts":     "leaseOwnerRejection(",
@@ -23,7 +23,7 @@ var rebound = map[string]string{
 // the installed source, because running LoopX would double the cost of a command. A program
 // whose package is not found beside it (a wrapper script, an editable installation) passes.
 func CheckLoopX(program string) error {
-	installation, packages := packagesOf(program)
+	installation, packages := findLoopXPackages(program)
 	if len(packages) == 0 {
 		return nil
 	}
@@ -36,7 +36,7 @@ func CheckLoopX(program string) error {
 		// LoopX 1.x has the factory, but its Python side accepts answers from local stores only.
 		localOnly := has(client, `"sqlite_v0"`) && !has(client, `"postgresql_v0"`)
 		fits := has(provider, "openPostgresqlStore") && !localOnly
-		for file, function := range rebound {
+		for file, function := range wrappedFunctions {
 			fits = fits && has(file, "function "+function)
 		}
 		if fits {
@@ -47,8 +47,8 @@ func CheckLoopX(program string) error {
 		"the LoopX release of %q cannot work on Goals in PostgreSQL: the hook needs the interface of LoopX 2.0 and 2.1", program)
 }
 
-// packagesOf finds LoopX's Python package where pip, pipx and uv put it.
-func packagesOf(program string) (fs.FS, []string) {
+// findLoopXPackages finds LoopX's Python package where pip, pipx and uv put it.
+func findLoopXPackages(program string) (fs.FS, []string) {
 	found, err := exec.LookPath(program)
 	if err == nil {
 		found, err = filepath.EvalSymlinks(found)

@@ -28,28 +28,28 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 	if canonical.Kind(after) != canonical.Object {
 		return refuse(authority.ReasonInvalidCommit, "the next state is not an object")
 	}
-	oldTodos, oldLeases := records(before, "todos"), records(before, "leases")
-	todos, leases := records(after, "todos"), records(after, "leases")
+	oldTodos, oldLeases := recordsByTodoID(before, "todos"), recordsByTodoID(before, "leases")
+	todos, leases := recordsByTodoID(after, "todos"), recordsByTodoID(after, "leases")
 	if todos == nil && oldTodos != nil || leases == nil && oldLeases != nil {
 		return refuse(authority.ReasonInvalidCommit, "the next state lacks a list of Todos or leases with one record for each id")
 	}
 	for id, old := range oldLeases {
 		lease, kept := leases[id]
-		if !kept && (todos[id] == nil || field(todos[id], "archive_state") == "archive") {
+		if !kept && (todos[id] == nil || textField(todos[id], "archive_state") == "archive") {
 			continue
 		}
-		if !kept || counter(lease, "lease_epoch") < counter(old, "lease_epoch") || counter(lease, "version") < counter(old, "version") {
+		if !kept || leaseCounter(lease, "lease_epoch") < leaseCounter(old, "lease_epoch") || leaseCounter(lease, "version") < leaseCounter(old, "version") {
 			return refuse("lease_epoch_fell", "the commit would lower the epoch or version of the lease on %.100s", id)
 		}
 	}
 	var owners []string
 	for id, lease := range leases {
-		if field(lease, "status") == "active" && !slices.Equal(lease, oldLeases[id]) {
-			owners = append(owners, field(lease, "owner"))
+		if textField(lease, "status") == "active" && !slices.Equal(lease, oldLeases[id]) {
+			owners = append(owners, textField(lease, "owner"))
 		}
 	}
 	for id, todo := range todos {
-		if claim := field(todo, "claimed_by"); claim != "" && claim != field(oldTodos[id], "claimed_by") {
+		if claim := textField(todo, "claimed_by"); claim != "" && claim != textField(oldTodos[id], "claimed_by") {
 			owners = append(owners, claim)
 		}
 	}
@@ -68,8 +68,8 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 	return nil
 }
 
-// records are the Todos or leases of a state by Todo id; nil if they are no such list.
-func records(state authority.Canonical, name string) map[string][]byte {
+// recordsByTodoID are the Todos or leases of a state by Todo id; nil if they are no such list.
+func recordsByTodoID(state authority.Canonical, name string) map[string][]byte {
 	list := canonical.Member(state, name)
 	if len(list) == 0 || !canonical.IsObjectList(list) {
 		return nil
@@ -84,15 +84,15 @@ func records(state authority.Canonical, name string) map[string][]byte {
 	return byID
 }
 
-func field(record []byte, name string) string {
+func textField(record []byte, name string) string {
 	if record == nil {
 		return ""
 	}
 	return canonical.Text(canonical.Member(record, name))
 }
 
-// counter is 1 in a lease that lacks it, as LoopX reads an epoch.
-func counter(lease []byte, name string) int64 {
+// leaseCounter is 1 in a lease that lacks it, as LoopX reads an epoch.
+func leaseCounter(lease []byte, name string) int64 {
 	if n, is := canonical.Integer(canonical.Member(lease, name)); is {
 		return n
 	}

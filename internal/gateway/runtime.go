@@ -17,9 +17,9 @@ import (
 // other agent would then use it. Removing its locator makes the next command start a new one;
 // the old process finishes its requests and ends when it has been idle.
 
-// unhooked lists the locators of running background processes that lack the hook. tmp is a
+// unhookedLocators lists the locators of running background processes that lack the hook. tmp is a
 // TMPDIR that prepare made.
-func unhooked(tmp string) (locators []string) {
+func unhookedLocators(tmp string) (locators []string) {
 	if _, err := os.Lstat(filepath.Join(filepath.Dir(tmp), settingsName)); err != nil {
 		return nil // the hook of an earlier release does not announce itself
 	}
@@ -46,7 +46,7 @@ func unhooked(tmp string) (locators []string) {
 // locator and keeps all others waiting until it has seen it, so a new one is left for a moment.
 func evictUnhooked(tmp string) {
 	const grace = 400 * time.Millisecond
-	for _, path := range unhooked(tmp) {
+	for _, path := range unhookedLocators(tmp) {
 		before, err := os.Lstat(path)
 		if err != nil {
 			continue
@@ -70,7 +70,7 @@ func agentTempDirs() []string {
 // Unhooked reports whether agents of this user would meet a background process without the hook.
 func Unhooked() bool {
 	for _, tmp := range agentTempDirs() {
-		if len(unhooked(tmp)) > 0 {
+		if len(unhookedLocators(tmp)) > 0 {
 			return true
 		}
 	}
@@ -79,15 +79,15 @@ func Unhooked() bool {
 
 // GuardAgents evicts such processes until ctx ends. It is for a gateway service, whose agents do not run exec.
 func GuardAgents(ctx context.Context) {
-	every(ctx, 500*time.Millisecond, func() {
+	repeatEvery(ctx, 500*time.Millisecond, func() {
 		for _, tmp := range agentTempDirs() {
 			evictUnhooked(tmp)
 		}
 	})
 }
 
-// every calls do now, and again after each pause until ctx ends.
-func every(ctx context.Context, pause time.Duration, do func()) {
+// repeatEvery calls do now, and again after each pause until ctx ends.
+func repeatEvery(ctx context.Context, pause time.Duration, do func()) {
 	for ctx.Err() == nil {
 		do()
 		select {

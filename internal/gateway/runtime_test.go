@@ -13,7 +13,7 @@ func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	base, err := stateDir()
 	must(t, err)
-	dir, err := prepare(base, "", nil)
+	dir, err := prepareHookDir(base, "", nil)
 	must(t, err)
 	tmp := filepath.Join(dir, "tmp")
 	locator := func(name string) string { return filepath.Join(tmp, "loopx-effect-runtime-1", "runtime-"+name+".json") }

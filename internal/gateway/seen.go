@@ -23,14 +23,14 @@ import (
 
 var errCommitsMissing = refuse(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
 
-func (g *served) goal(ref side.Ref) *side.Goal {
+func (g *servedGoal) sideGoal(ref side.Ref) *side.Goal {
 	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}
 }
 
 // checkSeen returns errCommitsMissing if the store lacks the commit in seen.json, since it would
 // issue lease epochs a second time. Any other error means that this is unknown.
-func (g *served) checkSeen(ctx context.Context, ref side.Ref) error {
-	goal := g.goal(ref)
+func (g *servedGoal) checkSeen(ctx context.Context, ref side.Ref) error {
+	goal := g.sideGoal(ref)
 	seen, err := goal.Folder.Seen()
 	if err != nil || seen.Cursor == 0 {
 		return err
@@ -50,8 +50,8 @@ func (g *served) checkSeen(ctx context.Context, ref side.Ref) error {
 	return err
 }
 
-// recordServed stores the head and its lease epochs in seen.json.
-func (g *served) recordServed(ctx context.Context, ref side.Ref, state authority.Canonical) error {
+// recordHeadAsSeen stores the head and its lease epochs in seen.json.
+func (g *servedGoal) recordHeadAsSeen(ctx context.Context, ref side.Ref, state authority.Canonical) error {
 	now, err := g.Stores.Glance(ctx, ref)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (g *served) recordServed(ctx context.Context, ref side.Ref, state authority
 	if ref.Kind == authority.KindFile {
 		newest.Mark = string(now.End.Revision)
 	}
-	return side.Remember(ctx, g.goal(ref), newest)
+	return side.Remember(ctx, g.sideGoal(ref), newest)
 }
 
 // RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote
@@ -102,12 +102,12 @@ func OperationMark(operationID string) string {
 // markAt is the OperationMark of the service's commit at a cursor.
 func (c *client) markAt(ctx context.Context, cursor authority.Cursor) (string, error) {
 	// A service of 0.4.0 ignores without_state, and sends the state too.
-	answer, err := c.ask(ctx, c.request("scan").cursor("after_cursor", cursor-1).raw("limit", []byte("1")).raw("without_state", []byte("true")), "page")
+	answer, err := c.call(ctx, c.newRequest("scan").cursor("after_cursor", cursor-1).raw("limit", []byte("1")).raw("without_state", []byte("true")), "page")
 	if err != nil {
 		return "", err
 	}
 	for row := range canonical.Elements(answer["transactions"]) {
-		return OperationMark(field(row, "operation_id")), nil
+		return OperationMark(textField(row, "operation_id")), nil
 	}
 	return "", nil
 }
@@ -152,12 +152,12 @@ func rememberCommit(ctx context.Context, place authority.Place, c *client, newes
 }
 
 // linkedStores read a joined Goal from its service.
-type linkedStores struct{ *routed }
+type linkedStores struct{ *routedStores }
 
 // Glance adds the marks by which a replaced commit is noticed.
 func (l linkedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	now, err := l.routed.Glance(ctx, ref)
-	if err != nil || !l.serves(ctx, ref) || now.End.Cursor == 0 {
+	now, err := l.routedStores.Glance(ctx, ref)
+	if err != nil || !l.usesGateway(ctx, ref) || now.End.Cursor == 0 {
 		return now, err
 	}
 	now.Mark, err = l.client.markAt(ctx, now.End.Cursor)
@@ -172,8 +172,8 @@ func (l linkedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glanc
 
 // Open returns the service's Goal as a store that adopt can raise lease epochs in.
 func (l linkedStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if !l.serves(ctx, ref) {
-		return l.routed.Open(ctx, ref)
+	if !l.usesGateway(ctx, ref) {
+		return l.routedStores.Open(ctx, ref)
 	}
 	return linkedStore{l.client}, nil
 }
@@ -185,8 +185,8 @@ func (l linkedStore) Commit(ctx context.Context, r authority.CommitRequest) (app
 	if !strings.HasPrefix(r.OperationID, "loopx-migrate:lease-epochs:") {
 		return l.client.Commit(ctx, r)
 	}
-	answer, err := l.ask(ctx, l.request("commit").text("expected_provider_revision", string(r.Expected)).text("operation_id", r.OperationID).
+	answer, err := l.call(ctx, l.newRequest("commit").text("expected_provider_revision", string(r.Expected)).text("operation_id", r.OperationID).
 		raw("events", r.Events).raw("next_projection", r.Projection).raw("receipts", r.Receipts), "applied")
-	applied.Cursor, applied.Revision = position(answer)
+	applied.Cursor, applied.Revision = cursorAndRevision(answer)
 	return applied, err
 }

@@ -59,15 +59,15 @@ func TestTheServiceTakesNoCommitAfterALoss(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	restore := r.snapshot()
-	r.expect(r.ask("commit", next(fields{}, lease("ana", 4, 6))), fields{"status": "applied"})
+	r.expect(r.ask("commit", nextStateFields(fields{}, lease("ana", 4, 6))), fields{"status": "applied"})
 	if seen := seenAt(t, r.place); seen.Cursor != 2 || seen.Identity != sqliteIdentity || !maps.Equal(seen.Epochs, map[string]int64{"t": 4}) {
 		t.Errorf("after the answer, seen.json has %+v", seen)
 	}
 	restore()
-	r.expect(r.ask("commit", after(1, "again")), failed("commits_missing"))
+	r.expect(r.ask("commit", after(1, "again")), failedFields("commits_missing"))
 	r.commitLocally("local")
 	r.commitLocally("local-too")
-	r.expect(r.ask("commit", after(3, "again")), failed("commits_missing"))
+	r.expect(r.ask("commit", after(3, "again")), failedFields("commits_missing"))
 	if report := fmt.Sprint(r.ask("check")); !strings.Contains(report, "commits_missing") {
 		t.Errorf("status on a joined host would not name the loss: %s", report)
 	}
@@ -83,7 +83,7 @@ func TestTheServiceLeavesADamagedSeenFile(t *testing.T) {
 	r := newServiceRig(t, time.Minute)
 	path := filepath.Join(r.place.Migration(), "seen.json")
 	must(t, os.WriteFile(path, []byte("damaged"), 0o600))
-	r.unchanged()
+	r.expectUnchanged()
 	if text, err := os.ReadFile(path); err != nil || string(text) != "damaged" {
 		t.Errorf("the file that status has to report became %q, %v", text, err)
 	}
@@ -154,7 +154,7 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 		return n
 	}
 	restore := r.snapshot()
-	relay("commit", next(fields{}, lease("ana", 4, 6)))
+	relay("commit", nextStateFields(fields{}, lease("ana", 4, 6)))
 	r.commitLocally("local")
 	if seen := seenAt(t, place); missing() != 0 || seen.Cursor != 2 || seen.Epochs["t"] != 4 {
 		t.Fatalf("a sound service lacks %d commits of %+v", missing(), seen)
@@ -176,5 +176,5 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 	linked, err := stores.Open(t.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: "shop", Tenant: ServiceTenant})
 	must(t, err)
 	_, err = linked.Commit(t.Context(), authority.CommitRequest{OperationID: "upgrade-head"})
-	refusedAs(t, "led_elsewhere", err)
+	expectRefusal(t, "led_elsewhere", err)
 }

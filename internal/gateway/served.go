@@ -25,23 +25,23 @@ import (
 // lockWait is how long a call waits for other writers. It is then told to try again.
 const lockWait = 5 * time.Second
 
-// served is a Goal of this runtime root as other hosts use it. Each method reads the selector,
+// servedGoal is a Goal of this runtime root as other hosts use it. Each method reads the selector,
 // opens the store that it names and closes it again, so no handle outlives a freeze.
-type served struct {
+type servedGoal struct {
 	*server
-	place authority.Place
-	trail trail
-	turn  chan struct{} // held by the commit in progress
+	place      authority.Place
+	trail      trail
+	commitSlot chan struct{} // held by the commit in progress
 	// files lets one call at a time open a local store: closing a file drops all of a process's locks on it.
 	files sync.Mutex
-	// behind is set while the state file may lack a remote commit.
-	behind atomic.Bool
+	// stateFileStale is set while the state file may lack a remote commit.
+	stateFileStale atomic.Bool
 	// contacted is when each host's call was last recorded, by the digest of its invitation.
 	contacted sync.Map
 }
 
-func newServed(s *server, place authority.Place) *served {
-	return &served{server: s, place: place, turn: make(chan struct{}, 1),
+func newServedGoal(s *server, place authority.Place) *servedGoal {
+	return &servedGoal{server: s, place: place, commitSlot: make(chan struct{}, 1),
 		trail: trail{path: recordPath(place, trailName), refused: map[[2]string]time.Time{}}}
 }
 
@@ -53,10 +53,10 @@ var (
 
 // Servable returns the store of a Goal that this runtime root can serve to other hosts.
 func Servable(place authority.Place, server string) (side.Ref, error) {
-	return storeOf(place, fence.ReadSelector(place), server)
+	return selectedStore(place, fence.ReadSelector(place), server)
 }
 
-func storeOf(place authority.Place, selector fence.SelectorView, server string) (side.Ref, error) {
+func selectedStore(place authority.Place, selector fence.SelectorView, server string) (side.Ref, error) {
 	const notServed = "gateway_goal_not_served"
 	g, selected := side.Goal{Place: place}, selector.Selection
 	switch {
@@ -87,11 +87,11 @@ func storeOf(place authority.Place, selector fence.SelectorView, server string) 
 	return ref, err
 }
 
-// with runs do on the selected store. If the selector changed meanwhile, whatever was read or
+// withStore runs do on the selected store. If the selector changed meanwhile, whatever was read or
 // refused may be of a retired store, and the host is told to ask again. method is that of the call.
-func (g *served) with(ctx context.Context, method string, do func(side.Ref, authority.Store) error) error {
+func (g *servedGoal) withStore(ctx context.Context, method string, do func(side.Ref, authority.Store) error) error {
 	selector := fence.ReadSelector(g.place)
-	ref, err := storeOf(g.place, selector, g.Server)
+	ref, err := selectedStore(g.place, selector, g.Server)
 	if err != nil {
 		return err
 	}
@@ -105,9 +105,9 @@ func (g *served) with(ctx context.Context, method string, do func(side.Ref, auth
 			return errFrozen
 		}
 	}
-	err = g.open(ctx, ref, func(store authority.Store) error { return do(ref, store) })
+	err = g.openAndCheckIdentity(ctx, ref, func(store authority.Store) error { return do(ref, store) })
 	if err != nil && ref.Tenant != "" {
-		err = g.explain(ctx, ref, request{method: method}, err)
+		err = g.explainByMigration(ctx, ref, request{method: method}, err)
 	}
 	written := method == "commit" && (err == nil || errors.Is(err, authority.ErrAmbiguous))
 	if !written && !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) {
@@ -116,8 +116,8 @@ func (g *served) with(ctx context.Context, method string, do func(side.Ref, auth
 	return err
 }
 
-// open checks the store's identity, which the alias hides from joined hosts.
-func (g *served) open(ctx context.Context, ref side.Ref, do func(authority.Store) error) error {
+// openAndCheckIdentity checks the store's identity, which the alias hides from joined hosts.
+func (g *servedGoal) openAndCheckIdentity(ctx context.Context, ref side.Ref, do func(authority.Store) error) error {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
 		return err
@@ -138,24 +138,24 @@ func (g *served) open(ctx context.Context, ref side.Ref, do func(authority.Store
 	return do(store)
 }
 
-func (g *served) Load(ctx context.Context) (head authority.Head, err error) {
-	err = g.with(ctx, "load", func(_ side.Ref, store authority.Store) (err error) {
+func (g *servedGoal) Load(ctx context.Context) (head authority.Head, err error) {
+	err = g.withStore(ctx, "load", func(_ side.Ref, store authority.Store) (err error) {
 		head, err = store.Load(ctx)
 		return err
 	})
 	return head, err
 }
 
-func (g *served) Receipt(ctx context.Context, operation string) (found authority.Receipt, err error) {
-	err = g.with(ctx, "receipt", func(_ side.Ref, store authority.Store) (err error) {
+func (g *servedGoal) Receipt(ctx context.Context, operation string) (found authority.Receipt, err error) {
+	err = g.withStore(ctx, "receipt", func(_ side.Ref, store authority.Store) (err error) {
 		found, err = store.Receipt(ctx, operation)
 		return err
 	})
 	return found, err
 }
 
-func (g *served) Scan(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, err error) {
-	err = g.with(ctx, "scan", func(_ side.Ref, store authority.Store) (err error) {
+func (g *servedGoal) Scan(ctx context.Context, after authority.Cursor, limit int) (page authority.Page, err error) {
+	err = g.withStore(ctx, "scan", func(_ side.Ref, store authority.Store) (err error) {
 		page, err = store.Scan(ctx, after, limit)
 		return err
 	})
@@ -163,13 +163,13 @@ func (g *served) Scan(ctx context.Context, after authority.Cursor, limit int) (p
 }
 
 // commit applies a joined host's commit. It is given up if ctx ends while it waits, but not once it has begun.
-func (g *served) commit(ctx context.Context, c caller, arguments canonical.Map) (authority.Applied, error) {
+func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.Map) (authority.Applied, error) {
 	for deadline := time.Now().Add(min(g.Timeout, callTimeout) / 2); ; {
-		locked, release, err := g.lock(ctx)
+		locked, release, err := g.lockForCommit(ctx)
 		if err != nil {
 			return authority.Applied{}, err
 		}
-		applied, err := g.apply(ctx, c, arguments, locked)
+		applied, err := g.applyCommit(ctx, c, arguments, locked)
 		release()
 		early, is := errors.AsType[*earlyTakeover](err)
 		if !is {
@@ -181,12 +181,12 @@ func (g *served) commit(ctx context.Context, c caller, arguments canonical.Map) 
 	}
 }
 
-// apply checks and stores a commit. locked says whether LoopX's maintenance lock is held.
-func (g *served) apply(ctx context.Context, c caller, arguments canonical.Map, locked bool) (applied authority.Applied, err error) {
+// applyCommit checks and stores a commit. locked says whether LoopX's maintenance lock is held.
+func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canonical.Map, locked bool) (applied authority.Applied, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)
 	defer cancel()
-	request, inTrail := commitOf(arguments), false
-	err = g.with(ctx, "commit", func(ref side.Ref, store authority.Store) error {
+	request, inTrail := parseCommit(arguments), false
+	err = g.withStore(ctx, "commit", func(ref side.Ref, store authority.Store) error {
 		if ref.Tenant == "" && !locked {
 			return errFrozen // it has just left PostgreSQL
 		}
@@ -215,7 +215,7 @@ func (g *served) apply(ctx context.Context, c caller, arguments canonical.Map, l
 			return err
 		}
 		if unchecked == nil { // otherwise seen.json may be the only evidence of a loss
-			unchecked = g.recordServed(ctx, ref, request.Projection)
+			unchecked = g.recordHeadAsSeen(ctx, ref, request.Projection)
 		}
 		if unchecked != nil {
 			g.Log.Error("cannot record the commit in seen.json", "goal", g.place.GoalID(), "error", unchecked)
@@ -224,68 +224,68 @@ func (g *served) apply(ctx context.Context, c caller, arguments canonical.Map, l
 	})
 	// Other refusals are recorded with their answer. These are ordinary, but the trail has announced the commit.
 	if class, reason := authority.ReasonOf(err); inTrail && (class == authority.ClassConflict || reason == errFrozen.Reason) {
-		g.record(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: reason})
+		g.recordEvent(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: reason})
 	}
 	if err == nil {
-		g.behind.Store(true)
-		g.wake()
+		g.stateFileStale.Store(true)
+		g.notifyCommitted()
 	}
 	return applied, err
 }
 
 // checkCommit applies the service's rules to a commit that is to follow head, and returns its state.
-func (g *served) checkCommit(c caller, head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
+func (g *servedGoal) checkCommit(c caller, head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
 	current := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	if head.Revision != commitOf(arguments).Expected { // also that of the store before a move, which this one would call malformed
-		return nil, conflictAt(current)
+	if head.Revision != parseCommit(arguments).Expected { // also that of the store before a move, which this one would call malformed
+		return nil, conflictError(current)
 	}
 	state, err := nextState(head, arguments)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkChange(head.Projection, state, func() ([]string, error) {
-		registration, err := g.registration(c.hosts)
+		registration, err := g.readRegistration(c.hosts)
 		return registration.Agents, err
 	}); err != nil {
 		return nil, err
 	}
-	if until := takeoverTime(head.Projection, state, g.Now(), c.stated); !until.IsZero() {
+	if until := takeoverTime(head.Projection, state, g.Now(), c.sentAt); !until.IsZero() {
 		return nil, &earlyTakeover{until, current}
 	}
 	return state, nil
 }
 
-func conflictAt(current authority.Applied) error {
+func conflictError(current authority.Applied) error {
 	return &authority.Error{Class: authority.ClassConflict, Reason: authority.ReasonRevisionMismatch, Current: current}
 }
 
-// lock waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's
+// lockForCommit waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's
 // maintenance lock. Plain LoopX on this host does not repeat a write that lost a collision.
-func (g *served) lock(ctx context.Context) (locked bool, release func(), err error) {
+func (g *servedGoal) lockForCommit(ctx context.Context) (locked bool, release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, lockWait)
 	defer cancel()
 	select {
-	case g.turn <- struct{}{}:
+	case g.commitSlot <- struct{}{}:
 	case <-ctx.Done():
 		return false, nil, errBusy
 	}
 	if selected := fence.ReadSelector(g.place).Selection; selected != nil && selected.TenantID != "" {
-		return false, func() { <-g.turn }, nil
+		return false, func() { <-g.commitSlot }, nil
 	}
-	lock, err := acquireMaintenance(ctx, g.place)
+	lock, err := acquireMaintenanceLock(ctx, g.place)
 	if err != nil {
-		<-g.turn
+		<-g.commitSlot
 		return false, nil, err
 	}
 	return true, func() {
 		if err := lock.Release(); err != nil {
 			g.Log.Warn("cannot release LoopX's maintenance lock", "goal", g.place.GoalID(), "error", err)
 		}
-		<-g.turn
+		<-g.commitSlot
 	}, nil
 }
 
-func acquireMaintenance(ctx context.Context, place authority.Place) (*lockfile.Lock, error) {
+func acquireMaintenanceLock(ctx context.Context, place authority.Place) (*lockfile.Lock, error) {
 	if err := atomicfile.MkdirAll(place.ShadowManagement(), 0o700); err != nil {
 		return nil, err
 	}
@@ -296,7 +296,7 @@ func acquireMaintenance(ctx context.Context, place authority.Place) (*lockfile.L
 	return lock, err
 }
 
-func (g *served) registration(hosts Hosts) (fence.Registration, error) {
+func (g *servedGoal) readRegistration(hosts Hosts) (fence.Registration, error) {
 	registration, err := fence.ReadRegistry(hosts.Registry, g.place.GoalID())
 	if err != nil {
 		if _, err := Servable(g.place, g.Server); errors.Is(err, errHandedOver) { // which also unregisters the Goal
@@ -307,15 +307,15 @@ func (g *served) registration(hosts Hosts) (fence.Registration, error) {
 	return registration, nil
 }
 
-// record adds an event that does not hold up its call.
-func (g *served) record(e Event) {
+// recordEvent adds an event that does not hold up its call.
+func (g *servedGoal) recordEvent(e Event) {
 	if err := g.trail.append(e); err != nil {
 		g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)
 	}
 }
 
-// check tests whether a commit of that host would be accepted now.
-func (g *served) check(ctx context.Context, c caller) (r writable.Report, err error) {
+// checkWritable tests whether a commit of that host would be accepted now.
+func (g *servedGoal) checkWritable(ctx context.Context, c caller) (r writable.Report, err error) {
 	if wrong, is := errors.AsType[*authority.Error](checkClock(c.skew)); is {
 		r.Obstacle = &writable.Finding{Code: string(wrong.Reason), Cause: wrong.Detail, Remedy: "synchronize this host's clock with the serving host's"}
 		return r, nil

@@ -19,15 +19,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// direct is the rig's Goal in a second service, whose methods a test calls itself.
-func (r *serviceRig) direct(now func() time.Time) (*served, caller) {
+// servedDirectly is the rig's Goal in a second service, whose methods a test calls itself.
+func (r *serviceRig) servedDirectly(now func() time.Time) (*servedGoal, caller) {
 	hosts, err := LoadHosts(r.place)
 	must(r.T, err)
-	return newServer(Config{Stores: store.Opener{}, Root: r.root, Now: now}).served(r.place), caller{name: "laptop", hosts: hosts}
+	return newServer(Config{Stores: store.Opener{}, Root: r.root, Now: now}).servedGoalAt(r.place), caller{name: "laptop", hosts: hosts}
 }
 
 func commitRequest(cursor, operation, leases string) canonical.Map {
-	return objectOf([]byte(`{"expected_provider_revision":"` + sqliteIdentity + ":" + cursor + `","operation_id":"` + operation + `","events":[],"receipts":[],
+	return parseObject([]byte(`{"expected_provider_revision":"` + sqliteIdentity + ":" + cursor + `","operation_id":"` + operation + `","events":[],"receipts":[],
 		"next_projection":{"leases":[` + leases + `],"todos":[{"todo_id":"t"}]}}`))
 }
 
@@ -35,14 +35,14 @@ func commitRequest(cursor, operation, leases string) canonical.Map {
 func TestNoCommitReachesALocalStoreWithoutLoopXsLock(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	g, c := r.direct(nil)
+	g, c := r.servedDirectly(nil)
 	must(t, fence.Select(r.place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: "acme", StoreIdentity: identity}))
-	locked, release, err := g.lock(t.Context())
-	must(t, errors.Join(err, r.selects(sqliteIdentity)))
-	_, err = g.apply(t.Context(), c, commitRequest("1", "unlocked", `{"lease_epoch":3,"todo_id":"t","version":6}`), locked)
+	locked, release, err := g.lockForCommit(t.Context())
+	must(t, errors.Join(err, r.writeSelector(sqliteIdentity)))
+	_, err = g.applyCommit(t.Context(), c, commitRequest("1", "unlocked", `{"lease_epoch":3,"todo_id":"t","version":6}`), locked)
 	release()
-	refusedAs(t, "goal_frozen", err)
-	r.unchanged()
+	expectRefusal(t, "goal_frozen", err)
+	r.expectUnchanged()
 }
 
 func TestTheServiceRefusesAGoalThatItCannotServe(t *testing.T) {
@@ -71,7 +71,7 @@ func TestTheServiceRefusesAGoalThatItCannotServe(t *testing.T) {
 			r := newServiceRig(t, time.Minute)
 			commit := r.body("commit")
 			must(t, c.breaks(r))
-			r.expect(r.post(shopCall, r.token, 0, commit), failed(c.code))
+			r.expect(r.post(shopCall, r.token, 0, commit), failedFields(c.code))
 			if now, err := (store.Opener{}).Glance(t.Context(), r.database()); err != nil || now.End.Cursor != 1 {
 				t.Errorf("the store ends at %s, %v", now.End.Cursor, err)
 			}
@@ -82,11 +82,11 @@ func TestTheServiceRefusesAGoalThatItCannotServe(t *testing.T) {
 func TestAHostIsToldOfAHandOverThatUnregisteredTheGoal(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
-	g, c := r.direct(nil)
+	g, c := r.servedDirectly(nil)
 	must(t, errors.Join(fence.Freeze(r.place, fence.Frozen{MigrationID: "away", FenceID: "fence"}),
 		(&record.Record{ID: "away"}).Save(manifest.Open(r.place), record.HandedOver), os.Remove(filepath.Join(r.root, "registry.json"))))
 	_, err := g.describe(t.Context(), c, nil)
-	refusedAs(t, "handed_over", err)
+	expectRefusal(t, "handed_over", err)
 }
 
 func TestTakeoverTime(t *testing.T) {
@@ -130,7 +130,7 @@ func TestAFastClockOnlyDelaysATakeover_Slow(t *testing.T) {
 	leased := func(expires time.Time, epoch, version int) fields {
 		l := lease("ana", epoch, version)
 		l["expires_at"] = expires.UTC().Format(time.RFC3339Nano)
-		return next(fields{}, l)
+		return nextStateFields(fields{}, l)
 	}
 	expires := time.Now().Add(6 * time.Second) // longer than one call waits
 	r.expect(r.ask("commit", leased(expires, 3, 6)), fields{"status": "applied"})
@@ -148,9 +148,9 @@ func TestARenewalWinsWhileATakeoverWaits(t *testing.T) {
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	now, asked := time.Date(2026, 1, 5, 10, 0, 0, 0, time.UTC), 0
-	r.expect(r.ask("commit", next(fields{}, fields{"todo_id": "t", "status": "active", "owner": "ana", "lease_epoch": 3, "version": 6, "expires_at": "2026-01-05T10:00:10Z"})),
+	r.expect(r.ask("commit", nextStateFields(fields{}, fields{"todo_id": "t", "status": "active", "owner": "ana", "lease_epoch": 3, "version": 6, "expires_at": "2026-01-05T10:00:10Z"})),
 		fields{"status": "applied"})
-	g, c := r.direct(func() time.Time {
+	g, c := r.servedDirectly(func() time.Time {
 		if asked++; asked == 2 { // the wait begins
 			lock, err := lockfile.AcquireMarker(t.Context(), r.place.MaintenanceLock(), 0)
 			must(t, err)
@@ -160,7 +160,7 @@ func TestARenewalWinsWhileATakeoverWaits(t *testing.T) {
 		}
 		return now
 	})
-	c.stated = now.Add(20 * time.Second)
+	c.sentAt = now.Add(20 * time.Second)
 	_, err := g.commit(t.Context(), c, commitRequest("2", "takeover", `{"lease_epoch":4,"owner":"ana","status":"active","todo_id":"t","version":7}`))
 	if !errors.Is(err, authority.ErrConflict) {
 		t.Errorf("the takeover ends with %v", err)
@@ -217,7 +217,7 @@ func TestServiceState(t *testing.T) {
 	_, err = Publish(t.Context(), root, own) // all that a service of 0.4.0 leaves
 	must(t, err)
 	expect(ServiceUnknown)
-	stop := background(t.Context(), newServer(Config{Root: root}).markRunning)
+	stop := runInBackground(t.Context(), newServer(Config{Root: root}).holdRunningLock)
 	for ServiceState(root) != ServiceRunning {
 		time.Sleep(time.Millisecond)
 	}

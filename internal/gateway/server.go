@@ -55,12 +55,12 @@ type server struct {
 	calls chan struct{}
 	roots sync.Map // runtime roots to follow
 	// The rest belongs to the service.
-	goals        sync.Map // *served by Goal id
-	hostCalls    sync.Map // like calls, for each host
-	committed    chan struct{}
-	records      sync.Mutex // guards wanted, and the files of offered commands and outdated hosts
-	wanted       map[authority.Place]wantedAt
-	lastStranger atomic.Int64 // the second in which one was logged
+	goals            sync.Map // *served by Goal id
+	semaphores       sync.Map // like calls, for each host
+	committed        chan struct{}
+	recordsMu        sync.Mutex // guards wanted, and the files of offered commands and outdated hosts
+	wanted           map[authority.Place]wantedCacheEntry
+	lastThrottledLog atomic.Int64 // the second in which one was logged
 }
 
 func newServer(c Config) *server {
@@ -71,16 +71,16 @@ func newServer(c Config) *server {
 	if c.OnUndo == nil {
 		c.OnUndo = func(line string) { c.Log.Warn(line) }
 	}
-	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1), wanted: map[authority.Place]wantedAt{}}
+	return &server{Config: c, calls: make(chan struct{}, maxCalls), committed: make(chan struct{}, 1), wanted: map[authority.Place]wantedCacheEntry{}}
 }
 
-func (s *server) served(place authority.Place) *served {
-	g, _ := s.goals.LoadOrStore(place.GoalID(), newServed(s, place))
-	return g.(*served)
+func (s *server) servedGoalAt(place authority.Place) *servedGoal {
+	g, _ := s.goals.LoadOrStore(place.GoalID(), newServedGoal(s, place))
+	return g.(*servedGoal)
 }
 
-// background runs work until ctx ends or stop is called. stop waits for it.
-func background(ctx context.Context, work func(context.Context)) (stop func()) {
+// runInBackground runs work until ctx ends or stop is called. stop waits for it.
+func runInBackground(ctx context.Context, work func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { work(ctx) })
@@ -97,7 +97,7 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 		s.roots.Store(root, true)
 	}
 	if !c.checking {
-		defer background(ctx, s.followJoined)()
+		defer runInBackground(ctx, s.followJoined)()
 	}
 	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
 	var running sync.WaitGroup
@@ -124,43 +124,43 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 // handle serves one connection. Its error means that the peer got no answer.
 func (s *server) handle(ctx context.Context, conn net.Conn) error {
 	out := timedWriter{conn, conn, s.Timeout}
-	uid, err := peer(conn)
+	uid, err := authenticatePeer(conn)
 	if err != nil {
 		return err
 	}
 	if uid != os.Geteuid() && !slices.Contains(s.Users, uid) {
-		return s.fail(out, request{}, refuse("gateway_user_not_admitted", "the gateway does not admit user id %d; see its --allow-user", uid))
+		return s.sendError(out, request{}, refuse("gateway_user_not_admitted", "the gateway does not admit user id %d; see its --allow-user", uid))
 	}
 	select {
 	case s.calls <- struct{}{}:
 		defer func() { <-s.calls }()
 	case <-time.After(s.Timeout):
-		return s.fail(out, request{}, errBusy)
+		return s.sendError(out, request{}, errBusy)
 	case <-ctx.Done():
 		return nil // not greeted, so the hook tries the next gateway
 	}
-	if err := errors.Join(send(out, reply("ready")), conn.SetReadDeadline(time.Now().Add(s.Timeout))); err != nil {
+	if err := errors.Join(send(out, newReply("ready")), conn.SetReadDeadline(time.Now().Add(s.Timeout))); err != nil {
 		return err
 	}
 	line, err := readRequest(conn)
 	if errors.Is(err, errTooLarge) {
-		return s.fail(out, request{}, err)
+		return s.sendError(out, request{}, err)
 	} else if err != nil {
 		return err
 	}
 	r, err := parseRequest(line)
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 	defer cancel()
 	if r.method == "validations" && r.tenant != ServiceTenant {
-		return s.fail(out, r, refuse("gateway_request_invalid", "only a service carries validation commands"))
+		return s.sendError(out, r, refuse("gateway_request_invalid", "only a service carries validation commands"))
 	}
 	if r.method == methodRegister {
-		return s.fail(out, r, refuse("gateway_request_invalid", "register agents with LoopX"))
+		return s.sendError(out, r, refuse("gateway_request_invalid", "register agents with LoopX"))
 	}
-	err = s.call(ctx, out, r)
+	err = s.answerLocalCall(ctx, out, r)
 	if r.method == "commit" && r.tenant == ServiceTenant {
 		s.offerAfterCommit(ctx, r)
 	}

@@ -24,7 +24,7 @@ func UserSocket() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(dir, "gateway.sock"), privateDir(dir)
+	return filepath.Join(dir, "gateway.sock"), ensurePrivateDir(dir)
 }
 
 // serviceVariables installs the hook under base for this user's agents of the service at a socket.
@@ -33,7 +33,7 @@ func serviceVariables(env []string, base, socket string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := prepare(base, socket, []string{host})
+	dir, err := prepareHookDir(base, socket, []string{host})
 	return agentVariables(env, dir, socket), err
 }
 

@@ -59,7 +59,7 @@ func removeStale(path string) {
 	if info, err := os.Lstat(path); err != nil || !isSocket(fs.FileInfoToDirEntry(info)) {
 		return
 	}
-	if err := ping(path); errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errEnded) {
+	if err := ping(path); errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errGatewayExited) {
 		_ = os.Remove(path) // one that stays is skipped by the hook and reported by Listen
 	}
 }
@@ -85,8 +85,8 @@ func ping(path string) error {
 	return conn.Close()
 }
 
-// sockets lists the sockets at an address, which is a socket or a directory of them.
-func sockets(address string) (paths []string) {
+// listSockets lists the sockets at an address, which is a socket or a directory of them.
+func listSockets(address string) (paths []string) {
 	entries, err := os.ReadDir(address)
 	if err != nil {
 		return []string{address}
@@ -130,7 +130,7 @@ func Start(c Config, env []string) (_ []string, stop func() error, err error) {
 		return nil, nil, err
 	}
 	socket := filepath.Join(dir, "gateway.sock")
-	if err := errors.Join(os.Chmod(dir, 0o755), install(filepath.Join(dir, hookName), hook)); err != nil {
+	if err := errors.Join(os.Chmod(dir, 0o755), writeIfChanged(filepath.Join(dir, hookName), hook)); err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	listener, err := Listen(socket)

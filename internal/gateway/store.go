@@ -20,17 +20,17 @@ import (
 // scanBatch is how many transactions of a page are in memory at once. Each holds a whole state.
 const scanBatch = 16
 
-func (s *server) call(ctx context.Context, out io.Writer, r request) error {
+func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) error {
 	place, ref, err := s.authorize(r)
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	if ref.Tenant == ServiceTenant {
 		return s.relay(ctx, out, place, r)
 	}
 	store, err := s.Stores.Open(ctx, ref)
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
 	defer func() { _ = store.Close() }() // must not turn an applied commit into a failure
 	var answer object
@@ -38,24 +38,24 @@ func (s *server) call(ctx context.Context, out io.Writer, r request) error {
 	case "identity":
 		var identity authority.Identity
 		identity, err = s.identity(ctx, ref)
-		answer = available(identity)
+		answer = identityReply(identity)
 	case "load":
-		answer, err = load(ctx, store, r.arguments)
+		answer, err = answerLoad(ctx, store, r.arguments)
 	case "receipt":
-		answer, err = receipt(ctx, store, r.arguments)
+		answer, err = answerReceipt(ctx, store, r.arguments)
 	case "commit":
 		var applied authority.Applied
-		applied, err = store.Commit(ctx, commitOf(r.arguments))
-		answer = reply("applied").at(applied.Cursor, applied.Revision)
+		applied, err = store.Commit(ctx, parseCommit(r.arguments))
+		answer = newReply("applied").withPosition(applied.Cursor, applied.Revision)
 	case "describe":
-		answer, err = s.glance(ctx, store, ref, r)
+		answer, err = s.describeStore(ctx, store, ref, r)
 	case "check":
-		answer, err = checked(s.writability(ctx, place, ref, authority.Head{}))
+		answer, err = checkReply(s.writability(ctx, place, ref, authority.Head{}))
 	case "scan":
-		return s.scan(ctx, out, store, r)
+		return s.answerScan(ctx, out, store, r)
 	}
 	if err != nil {
-		return s.fail(out, r, s.explain(ctx, ref, r, err))
+		return s.sendError(out, r, s.explainByMigration(ctx, ref, r, err))
 	}
 	return send(out, answer)
 }
@@ -99,16 +99,16 @@ func (s *server) identity(ctx context.Context, ref side.Ref) (authority.Identity
 	if err != nil {
 		return "", err
 	}
-	return seen.Identity, unreadable(seen)
+	return seen.Identity, checkNotMigrating(seen)
 }
 
-func available(id authority.Identity) object {
-	return reply("available").text("store_identity", string(id))
+func identityReply(id authority.Identity) object {
+	return newReply("available").text("store_identity", string(id))
 }
 
-// glance answers describe, which is not one of LoopX's methods: status asks it on a host
+// describeStore answers describe, which is not one of LoopX's methods: status asks it on a host
 // that has no database credential.
-func (s *server) glance(ctx context.Context, store authority.Store, ref side.Ref, r request) (object, error) {
+func (s *server) describeStore(ctx context.Context, store authority.Store, ref side.Ref, r request) (object, error) {
 	ref.Marked, _ = authority.ParseCursor(r.arguments.Text("marked")) // optional
 	seen, err := s.Stores.Glance(ctx, ref)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *server) glance(ctx context.Context, store authority.Store, ref side.Ref
 	}); has {
 		d.Skew, _ = clock.ClockSkew(ctx) // only for a warning
 	}
-	return d.answer()
+	return d.toReply()
 }
 
 // writability tests whether this gateway's own credential could commit.
@@ -133,32 +133,32 @@ func (s *server) writability(ctx context.Context, place authority.Place, ref sid
 	return writable.Check(ctx, g, live, head)
 }
 
-// unreadable refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL
+// checkNotMigrating refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL
 // leaves them behind its fence, and the runtime role cannot see whether it has finished.
-func unreadable(seen authority.Glance) error {
+func checkNotMigrating(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
-		return refuse("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", by(seen))
+		return refuse("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", byOwnerSuffix(seen))
 	case seen.Candidate != "" || strings.HasPrefix(seen.Fence, "loopx-migrate:"):
-		return frozen(seen)
+		return frozenError(seen)
 	}
 	return nil
 }
 
-func frozen(seen authority.Glance) error {
-	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", by(seen))
+func frozenError(seen authority.Glance) error {
+	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", byOwnerSuffix(seen))
 }
 
-func by(seen authority.Glance) string {
+func byOwnerSuffix(seen authority.Glance) string {
 	if seen.LeadName == "" {
 		return ""
 	}
 	return " by " + seen.LeadName
 }
 
-// explain replaces an error whose cause is a migration. In particular, a receipt that moved
+// explainByMigration replaces an error whose cause is a migration. In particular, a receipt that moved
 // with its Goal must not be reported as missing.
-func (s *server) explain(ctx context.Context, ref side.Ref, r request, err error) error {
+func (s *server) explainByMigration(ctx context.Context, ref side.Ref, r request, err error) error {
 	class, reason := authority.ReasonOf(err)
 	if class != authority.ClassMissing && class != authority.ClassConflict && reason != authority.ReasonTransactionFailed {
 		return err
@@ -169,61 +169,61 @@ func (s *server) explain(ctx context.Context, ref side.Ref, r request, err error
 		return unknown
 	case unknown != nil:
 		return err
-	case unreadable(seen) != nil:
-		return unreadable(seen)
+	case checkNotMigrating(seen) != nil:
+		return checkNotMigrating(seen)
 	case r.method == "commit" && seen.Fence != "" && class == authority.ClassFailed:
-		return frozen(seen)
+		return frozenError(seen)
 	}
 	return err
 }
 
-// reader is a store, or a served Goal.
-type reader interface {
+// storeReader is a store, or a served Goal.
+type storeReader interface {
 	Load(context.Context) (authority.Head, error)
 	Receipt(ctx context.Context, operation string) (authority.Receipt, error)
 	Scan(ctx context.Context, after authority.Cursor, limit int) (authority.Page, error)
 }
 
-func load(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
+func answerLoad(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
 	head, err := store.Load(ctx)
 	if err == nil && arguments[argBase] != nil {
-		return patchedHead(ctx, store, head, arguments), nil
+		return headPatchReply(ctx, store, head, arguments), nil
 	}
-	return reply("loaded").at(head.Cursor, head.Revision).raw("head", head.Projection), err
+	return newReply("loaded").withPosition(head.Cursor, head.Revision).raw("head", head.Projection), err
 }
 
-func receipt(ctx context.Context, store reader, arguments canonical.Map) (object, error) {
+func answerReceipt(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
 	found, err := store.Receipt(ctx, arguments.Text("operation_id"))
-	return reply("found").at(found.Cursor, found.Revision).raw("receipts", found.Receipts), err
+	return newReply("found").withPosition(found.Cursor, found.Revision).raw("receipts", found.Receipts), err
 }
 
-func commitOf(arguments canonical.Map) authority.CommitRequest {
+func parseCommit(arguments canonical.Map) authority.CommitRequest {
 	return authority.CommitRequest{
 		Expected: authority.Revision(arguments.Text("expected_provider_revision")), OperationID: arguments.Text("operation_id"),
 		Events: arguments["events"], Projection: arguments["next_projection"], Receipts: arguments["receipts"]}
 }
 
-// scan streams a page in batches, which fit together because a history only grows. A failure
+// answerScan streams a page in batches, which fit together because a history only grows. A failure
 // after the first batch cuts the answer off, and the hook reports the store as unavailable.
-func (s *server) scan(ctx context.Context, out io.Writer, store reader, r request) (err error) {
+func (s *server) answerScan(ctx context.Context, out io.Writer, store storeReader, r request) (err error) {
 	var after authority.Cursor
 	if text := r.arguments.Text("after_cursor"); text != "" {
 		if after, err = authority.ParseCursor(text); err != nil {
-			return s.fail(out, r, refuse(authority.ReasonInvalidScan, "provider cursor is invalid"))
+			return s.sendError(out, r, refuse(authority.ReasonInvalidScan, "provider cursor is invalid"))
 		}
 	}
 	left, err := strconv.Atoi(string(r.arguments["limit"]))
 	if err != nil {
-		return s.fail(out, r, refuse(authority.ReasonInvalidScan, "scan limit must be a positive integer"))
+		return s.sendError(out, r, refuse(authority.ReasonInvalidScan, "scan limit must be a positive integer"))
 	}
 	page, err := store.Scan(ctx, after, min(left, scanBatch))
 	if err != nil {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
-	answer, separator := reply("page").raw("transactions", []byte("[")), ""
+	answer, separator := newReply("page").raw("transactions", []byte("[")), ""
 	for {
 		for _, t := range page.Transactions {
-			row := object("{").at(t.Cursor, t.Revision).text("operation_id", t.OperationID).
+			row := object("{").withPosition(t.Cursor, t.Revision).text("operation_id", t.OperationID).
 				raw("events", t.Events).raw("receipts", t.Receipts)
 			if string(r.arguments["without_state"]) != "true" {
 				row = row.raw("projection", t.Projection)

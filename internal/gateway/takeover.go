@@ -24,14 +24,14 @@ func takeoverTime(before, after authority.Canonical, now, stated time.Time) (unt
 	if !stated.After(now) {
 		return until
 	}
-	old := records(before, "leases")
-	for id, lease := range records(after, "leases") {
-		if field(lease, "status") != "active" || old[id] != nil && counter(lease, "lease_epoch") <= counter(old[id], "lease_epoch") {
+	old := recordsByTodoID(before, "leases")
+	for id, lease := range recordsByTodoID(after, "leases") {
+		if textField(lease, "status") != "active" || old[id] != nil && leaseCounter(lease, "lease_epoch") <= leaseCounter(old[id], "lease_epoch") {
 			continue
 		}
 		for otherID, other := range old {
-			expires, err := time.Parse(time.RFC3339, field(other, "expires_at"))
-			disputed := err == nil && field(other, "status") == "active" && expires.After(now) && !expires.After(stated)
+			expires, err := time.Parse(time.RFC3339, textField(other, "expires_at"))
+			disputed := err == nil && textField(other, "status") == "active" && expires.After(now) && !expires.After(stated)
 			if disputed && (otherID == id || hasScopes(lease) && hasScopes(other)) && expires.After(until) {
 				until = expires
 			}
@@ -46,7 +46,7 @@ func hasScopes(lease []byte) bool {
 
 // awaitTakeover waits for the expiry. If that is beyond the deadline it answers with a conflict,
 // after which the hook has LoopX decide again.
-func (g *served) awaitTakeover(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
+func (g *servedGoal) awaitTakeover(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
 	wait, left := early.until.Sub(g.Now()), time.Until(deadline)
 	select {
 	case <-time.After(min(wait, left)):
@@ -55,5 +55,5 @@ func (g *served) awaitTakeover(ctx context.Context, early *earlyTakeover, deadli
 		}
 	case <-ctx.Done():
 	}
-	return conflictAt(early.current)
+	return conflictError(early.current)
 }

@@ -57,8 +57,8 @@ func updateContacts(ctx context.Context, place authority.Place, change func(map[
 	return writeRecord(place, contactsName, c)
 }
 
-// noteContact records that a host has called, unless that was done within contactEvery.
-func (g *served) noteContact(ctx context.Context, host *Host) {
+// recordContact records that a host has called, unless that was done within contactEvery.
+func (g *servedGoal) recordContact(ctx context.Context, host *Host) {
 	id, now := host.Invitation.String(), timestamp()
 	if last, known := g.contacted.Load(id); known && now.Sub(last.(time.Time)) < contactEvery {
 		return
@@ -109,7 +109,7 @@ type Lockout struct {
 // Publish records the certificate that the service presents, for later invitations. It returns
 // the hosts that were invited with another key.
 func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lockout, err error) {
-	places := goalsWith(root, hostsName)
+	places := goalsWithRecord(root, hostsName)
 	if len(places) > 0 {
 		// If the previous key is unknown, so is which hosts accept it.
 		if previous, err := Pin(root); err == nil && previous != pinOf(c.Leaf) {
@@ -123,7 +123,7 @@ func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lo
 	if err := atomicfile.MkdirAll(certificatePath(root, ""), 0o700); err != nil {
 		return nil, err
 	}
-	if err := install(certificatePath(root, publishedName), certificatePEM(c.Certificate[0])); err != nil {
+	if err := writeIfChanged(certificatePath(root, publishedCertificateName), certificatePEM(c.Certificate[0])); err != nil {
 		return nil, err
 	}
 	for _, place := range places {
@@ -154,10 +154,10 @@ func recordPin(ctx context.Context, place authority.Place, pin authority.Digest)
 	})
 }
 
-// markRunning holds the lock by which other commands know that a service runs, until ctx ends.
+// holdRunningLock holds the lock by which other commands know that a service runs, until ctx ends.
 // A second service of the runtime root takes it when the first has ended.
-func (s *server) markRunning(ctx context.Context) {
-	every(ctx, followEvery, func() {
+func (s *server) holdRunningLock(ctx context.Context) {
+	repeatEvery(ctx, followEvery, func() {
 		// If it cannot be taken, status says that the service has stopped; hosts are served all the same.
 		if lock, err := lockfile.AcquireKernel(ctx, certificatePath(s.Root, runningName), 0, "loopx-migrate gateway"); err == nil {
 			<-ctx.Done()
@@ -179,7 +179,7 @@ func ServiceState(root string) string {
 	if lockfile.Running(certificatePath(root, runningName)).PID != 0 {
 		return ServiceRunning
 	}
-	if pathname.Exists(certificatePath(root, publishedName)) && !pathname.Exists(certificatePath(root, runningName)+".lock") {
+	if pathname.Exists(certificatePath(root, publishedCertificateName)) && !pathname.Exists(certificatePath(root, runningName)+".lock") {
 		return ServiceUnknown
 	}
 	return ServiceStopped

@@ -77,8 +77,8 @@ func (t *trail) append(e Event) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// repeats reports whether the host had the same refusal within a minute. A revoked host keeps polling.
-func (t *trail) repeats(host string, reason authority.Reason) bool {
+// isRepeatedRefusal reports whether the host had the same refusal within a minute. A revoked host keeps polling.
+func (t *trail) isRepeatedRefusal(host string, reason authority.Reason) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := [2]string{host, string(reason)}

@@ -32,8 +32,8 @@ func (r progressReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// whileProgressing returns a context that ends once progress has not been called for a timeout.
-func whileProgressing(ctx context.Context, timeout time.Duration) (_ context.Context, progress func() error, stop func()) {
+// withIdleTimeout returns a context that ends once progress has not been called for a timeout.
+func withIdleTimeout(ctx context.Context, timeout time.Duration) (_ context.Context, progress func() error, stop func()) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeouts*timeout)
 	idle := time.AfterFunc(timeout, cancel)
 	return ctx, func() error { idle.Reset(timeout); return nil }, func() { idle.Stop(); cancel() }

@@ -23,24 +23,24 @@ const DecisionsPending = "decisions_pending"
 // confirmTurn answers "described" only if LoopX has decided on the owner's current decisions.
 func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority.Place, r request) error {
 	if s.Root != "" && !pathname.Same(s.Root, r.root) { // another user's gateway installs nothing for the agents
-		return send(out, reply("described"))
+		return send(out, newReply("described"))
 	}
 	ms, _ := strconv.ParseInt(string(r.arguments[argTurn]), 10, 64) // an invalid time is older than any installation
-	err := withDecisions(ctx, place, joinedGoal.fetchRegistering, func(h decisions.Host, u decisions.Update) error {
+	err := withDecisions(ctx, place, joinedGoal.registerAndFetchDecisions, func(h decisions.Host, u decisions.Update) error {
 		h.OnUndo = s.OnUndo
 		return h.ConfirmInForce(ctx, u, time.UnixMilli(ms))
 	})
 	if err != nil && !errors.Is(err, ErrServiceOutdated) {
-		return s.fail(out, r, err)
+		return s.sendError(out, r, err)
 	}
-	return send(out, reply("described"))
+	return send(out, newReply("described"))
 }
 
 // withDecisions fetches the owner's decisions for use, and again if another process installed newer ones
 // meanwhile. A failure on this host has the reason DecisionsPending.
-func withDecisions(ctx context.Context, place authority.Place, fetch func(joinedGoal, context.Context, bool) (fetched, error),
+func withDecisions(ctx context.Context, place authority.Place, fetch func(joinedGoal, context.Context, bool) (fetchResult, error),
 	use func(decisions.Host, decisions.Update) error) error {
-	if changingLink(place) {
+	if isJoiningOrLeaving(place) {
 		return refuse(errBusy.Reason, "this host is joining or leaving the Goal")
 	}
 	j, err := openJoined(place)
@@ -50,7 +50,7 @@ func withDecisions(ctx context.Context, place authority.Place, fetch func(joined
 	limited, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
 	for range 3 {
-		var f fetched
+		var f fetchResult
 		if f, err = fetch(j, limited, false); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func withDecisions(ctx context.Context, place authority.Place, fetch func(joined
 // EnforceDecisions installs the owner's decisions, as an agent's next command would. It fails with
 // DecisionsPending if that command would get no turn.
 func EnforceDecisions(ctx context.Context, place authority.Place) error {
-	return withDecisions(ctx, place, joinedGoal.fetchRegistering, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
+	return withDecisions(ctx, place, joinedGoal.registerAndFetchDecisions, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
 }
 
 // IsDecisionsPending reports whether an error has that reason.

@@ -54,7 +54,7 @@ func directoryAt(t *testing.T, path string) {
 	must(t, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700)))
 }
 
-func holds(t *testing.T, target, operation string) {
+func holdLock(t *testing.T, target, operation string) {
 	t.Helper()
 	lock, err := lockfile.AcquireKernel(t.Context(), target, time.Minute, operation)
 	must(t, err)
@@ -79,7 +79,7 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 		"the token is lost":   {func(_ *serviceRig, f follower) { must(f.T, os.Remove(LinkPath(f.place))) }, "service_file_unusable"},
 		"the link is damaged": {func(_ *serviceRig, f follower) { put(f.T, LinkPath(f.place), "{") }, "link.json"},
 		"a join is under way": {func(_ *serviceRig, f follower) {
-			holds(f.T, manifest.Open(f.place).OperatorLock(), "loopx-migrate join")
+			holdLock(f.T, manifest.Open(f.place).OperatorLock(), "loopx-migrate join")
 		}, "gateway_busy"},
 		"the service is silent": {func(_ *serviceRig, f follower) {
 			silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -104,7 +104,7 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 		"the owner's gate cannot be read":   {func(r *serviceRig, _ follower) { directoryAt(r.T, runs(r.root)) }, "the operator gate: it cannot be read on the serving host"},
 		"the registry is missing":           {func(_ *serviceRig, f follower) { must(f.T, os.Remove(f.registry)) }, DecisionsPending},
 		"the registry lacks the Goal":       {func(_ *serviceRig, f follower) { put(f.T, f.registry, `{"goals": []}`) }, "has no goal"},
-		"the registry is locked":            {func(_ *serviceRig, f follower) { holds(f.T, f.registry, "loopx") }, "the policy: "},
+		"the registry is locked":            {func(_ *serviceRig, f follower) { holdLock(f.T, f.registry, "loopx") }, "the policy: "},
 		"the registry cannot be locked":     {func(_ *serviceRig, f follower) { directoryAt(f.T, f.registry+".lock") }, "the policy: "},
 		"the machine's registry is damaged": {func(_ *serviceRig, f follower) { put(f.T, filepath.Join(f.place.Root(), "registry.global.json"), "{") }, "the policy: "},
 		"the run history cannot be read":    {func(_ *serviceRig, f follower) { directoryAt(f.T, runs(f.place.Root())) }, "the operator gate: "},
@@ -112,7 +112,7 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 			put(f.T, recordPath(f.place, decisions.RecordName), `{"schema_version": "loopx_migrate_service_followed_v9"}`)
 		}, DecisionsPending},
 		"another installation hangs": {func(_ *serviceRig, f follower) {
-			holds(f.T, recordPath(f.place, decisions.RecordName), "loopx-migrate follow")
+			holdLock(f.T, recordPath(f.place, decisions.RecordName), "loopx-migrate follow")
 		}, "lock"},
 		"nothing is wrong": {func(*serviceRig, follower) {}, "arrived while the command was running"},
 	} {

@@ -35,10 +35,10 @@ func TestHostsOfANewerReleaseAreNeitherServedNorOverwritten(t *testing.T) {
 	if now, _ := os.ReadFile(path); err == nil || !strings.Contains(err.Error(), "newer release") || !bytes.Equal(now, newer) {
 		t.Errorf("got %v, and the record is\n%s", err, now)
 	}
-	refusedAs(t, "service_file_unusable", err)
+	expectRefusal(t, "service_file_unusable", err)
 	r.expect(r.post(shopCall, r.token, 0, commit), fields{"status": "failed"})
 	must(t, os.WriteFile(path, text, 0o600))
-	r.unchanged()
+	r.expectUnchanged()
 }
 
 func TestValidationCommandsThatCannotBeKeptAreRefused(t *testing.T) {
@@ -48,13 +48,13 @@ func TestValidationCommandsThatCannotBeKeptAreRefused(t *testing.T) {
 	r.expect(r.ask("commit", withValidatedTodo(command)), fields{"status": "applied"})
 	offered := []validation.Command{command}
 	for _, malformed := range []fields{{"offered": offered}, {"offered": offered, "wanted": "all"}, {"offered": "make check", "wanted": []any{}}} {
-		r.expect(r.ask("validations", malformed), failed("gateway_request_invalid"))
+		r.expect(r.ask("validations", malformed), failedFields("gateway_request_invalid"))
 	}
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a malformed request was recorded: %v", err)
 	}
 	must(t, os.MkdirAll(filepath.Join(path, "in the way"), 0o700))
-	r.expect(r.ask("validations", fields{"offered": offered, "wanted": []any{}}), failed("service_file_unusable"))
+	r.expect(r.ask("validations", fields{"offered": offered, "wanted": []any{}}), failedFields("service_file_unusable"))
 }
 
 // A proxy with the service's key may answer for it, and may have passed the request on.
@@ -66,8 +66,8 @@ func TestAnswerOfAnotherContentTypeIsNotBelieved(t *testing.T) {
 	}))
 	defer proxy.Close()
 	e := Endpoint{proxy.Listener.Addr().String(), pinOf(proxy.Certificate())}
-	answer, sent, err := e.exchange(t.Context(), "shop", endpointCall, "token", []byte("{}"), time.Minute)
-	if refusedAs(t, "gateway_unreachable", err); answer != nil || !sent {
+	answer, sent, err := e.postAndRead(t.Context(), "shop", endpointCall, "token", []byte("{}"), time.Minute)
+	if expectRefusal(t, "gateway_unreachable", err); answer != nil || !sent {
 		t.Errorf("the answer is %q; sent: %t", answer, sent)
 	}
 }
@@ -77,11 +77,11 @@ func TestDamagedCertificateGivesNoPin(t *testing.T) {
 	t.Parallel()
 	for _, damaged := range [][]byte{nil, certificatePEM([]byte("not DER"))} {
 		root := t.TempDir()
-		path := certificatePath(root, publishedName)
+		path := certificatePath(root, publishedCertificateName)
 		must(t, errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, damaged, 0o600)))
 		before := fixture.TreeHash(t, root)
 		_, err := Pin(root)
-		refusedAs(t, "service_file_unusable", err)
+		expectRefusal(t, "service_file_unusable", err)
 		fixture.Unchanged(t, root, before)
 	}
 }
@@ -92,7 +92,7 @@ func TestGatewayOpensNoStoreBehindADamagedSelector(t *testing.T) {
 	must(t, err)
 	must(t, errors.Join(os.MkdirAll(filepath.Dir(place.Selector()), 0o700), os.WriteFile(place.Selector(), []byte("{"), 0o600)))
 	_, _, err = newServer(Config{}).authorize(request{root: place.Root(), goal: "shop", tenant: "acme", identity: identity})
-	if refusedAs(t, "gateway_goal_not_served", err); err != nil && !strings.Contains(err.Error(), "cannot use its selector") {
+	if expectRefusal(t, "gateway_goal_not_served", err); err != nil && !strings.Contains(err.Error(), "cannot use its selector") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -116,11 +116,11 @@ func TestRefreshWritesNoStateFileThatLoopXHasLocked(t *testing.T) {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := refresh(ctx, f.place, f.registry, load); !errors.Is(err, errChanged) || f.has(f.state, "todo_work") {
+	if _, err := refreshStateFile(ctx, f.place, f.registry, load); !errors.Is(err, errChanged) || f.has(f.state, "todo_work") {
 		t.Errorf("got %v, or the state file was written", err)
 	}
 	must(t, held.Release())
-	if _, err := refresh(t.Context(), f.place, f.registry, load); err != nil || !f.has(f.state, "todo_work") {
+	if _, err := refreshStateFile(t.Context(), f.place, f.registry, load); err != nil || !f.has(f.state, "todo_work") {
 		t.Error("the state file is not written without the lock either")
 	}
 }

@@ -53,11 +53,11 @@ func KeepOffers(place authority.Place, commands []validation.Command) error {
 			has[c.Digest()], order = c, append(order, c.Digest())
 		}
 	}
-	return writeRecord(place, offeredName, offeredCommands{header{offeredSchema, place.GoalID()}, pick(has, order)})
+	return writeRecord(place, offeredName, offeredCommands{header{offeredSchema, place.GoalID()}, selectCommands(has, order)})
 }
 
-// pick returns the wanted ones of some commands, within maxOffered.
-func pick(commands map[string]validation.Command, wanted []string) []validation.Command {
+// selectCommands returns the wanted ones of some commands, within maxOffered.
+func selectCommands(commands map[string]validation.Command, wanted []string) []validation.Command {
 	picked, left := []validation.Command{}, maxOffered
 	for _, digest := range wanted {
 		if c, found := commands[digest]; found && c.Size() <= min(left, validation.MaxSize) {
@@ -67,16 +67,16 @@ func pick(commands map[string]validation.Command, wanted []string) []validation.
 	return picked
 }
 
-// wantedAt is the result of wantedValidations for one revision.
-type wantedAt struct {
+// wantedCacheEntry is the result of wantedValidations for one revision.
+type wantedCacheEntry struct {
 	revision authority.Revision
 	digests  []string
 }
 
 // wantedValidations lists the commands of a head that the service cannot pass on.
-func (g *served) wantedValidations(stateFile string, head authority.Head) []string {
-	g.records.Lock()
-	defer g.records.Unlock()
+func (g *servedGoal) wantedValidations(stateFile string, head authority.Head) []string {
+	g.recordsMu.Lock()
+	defer g.recordsMu.Unlock()
 	if known, is := g.wanted[g.place]; is && known.revision == head.Revision {
 		return known.digests
 	}
@@ -86,24 +86,24 @@ func (g *served) wantedValidations(stateFile string, head authority.Head) []stri
 		offered, _ := OfferedValidations(g.place, validation.Digests(needs))
 		needs = validation.Missing(validation.Missing(needs, installed), offered)
 	}
-	g.wanted[g.place] = wantedAt{head.Revision, validation.Digests(needs)}
+	g.wanted[g.place] = wantedCacheEntry{head.Revision, validation.Digests(needs)}
 	return validation.Digests(needs)
 }
 
 // exchangeValidations keeps the offered commands that Todos of the Goal have, and answers with the wanted ones.
-func (g *served) exchangeValidations(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
+func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
 	var offers []validation.Command
 	var wanted []string
 	if json.Unmarshal(arguments["offered"], &offers) != nil || json.Unmarshal(arguments["wanted"], &wanted) != nil {
 		return nil, refuse("gateway_request_invalid", "the request needs the lists offered and wanted")
 	}
-	registration, err := g.registration(c.hosts)
+	registration, err := g.readRegistration(c.hosts)
 	if err != nil {
 		return nil, err
 	}
 	// The head is read under the lock, or an older one would drop what was offered for a newer one.
-	g.records.Lock()
-	defer g.records.Unlock()
+	g.recordsMu.Lock()
+	defer g.recordsMu.Unlock()
 	head, err := g.Load(ctx)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (g *served) exchangeValidations(ctx context.Context, c caller, arguments ca
 	before := len(has)
 	if maps.Copy(has, validation.Verified(offers, needed)); len(has) > before {
 		delete(g.wanted, g.place)
-		if err := writeRecord(g.place, offeredName, offeredCommands{header{offeredSchema, g.place.GoalID()}, pick(has, needed)}); err != nil {
+		if err := writeRecord(g.place, offeredName, offeredCommands{header{offeredSchema, g.place.GoalID()}, selectCommands(has, needed)}); err != nil {
 			g.Log.Error("cannot keep a validation command", "goal", g.place.GoalID(), "error", err)
 			return nil, refuse("service_file_unusable", "the service cannot keep the validation command; see its log")
 		}
@@ -125,8 +125,8 @@ func (g *served) exchangeValidations(ctx context.Context, c caller, arguments ca
 		}
 		maps.Copy(has, installed)
 	}
-	text, err := json.Marshal(pick(has, slices.DeleteFunc(needed, func(digest string) bool { return !slices.Contains(wanted, digest) })))
-	return reply("validations").raw("commands", text), err
+	text, err := json.Marshal(selectCommands(has, slices.DeleteFunc(needed, func(digest string) bool { return !slices.Contains(wanted, digest) })))
+	return newReply("validations").raw("commands", text), err
 }
 
 func (c *client) exchangeValidations(ctx context.Context, offered []validation.Command, wanted []string) (map[string]validation.Command, error) {
@@ -135,7 +135,7 @@ func (c *client) exchangeValidations(ctx context.Context, offered []validation.C
 	if err := errors.Join(errOffers, errWants); err != nil {
 		return nil, err
 	}
-	answer, err := c.ask(ctx, c.request("validations").raw("offered", offers).raw("wanted", wants), "validations")
+	answer, err := c.call(ctx, c.newRequest("validations").raw("offered", offers).raw("wanted", wants), "validations")
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (j joinedGoal) offerValidations(ctx context.Context, wanted []string) error
 		return err
 	}
 	installed, err := validation.Installed(j.host.Place, registration.StateFile)
-	if offers := pick(installed, wanted); len(offers) > 0 {
+	if offers := selectCommands(installed, wanted); len(offers) > 0 {
 		_, err = j.exchangeValidations(ctx, offers, nil)
 	}
 	return err

@@ -44,7 +44,7 @@ func findHookableSites(p loopx.Program) ([]string, error) {
 	if len(sites) == 0 {
 		return nil, hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "the hook needs a LoopX that pip, pipx or uv has installed, and this one has no package beside its program; use exec, or install LoopX that way")
 	}
-	return sites, checkFit(p, sites)
+	return sites, checkCompatible(p, sites)
 }
 
 // userSite is where Python also looks for lines, unless it runs in a virtual environment.
@@ -56,8 +56,8 @@ func (u User) userSite(site string) string {
 	return filepath.Join(u.Home, ".local", "lib", filepath.Base(python), "site-packages")
 }
 
-// reliedOn is in the source of LoopX 2.0 and 2.1, beside the names that gateway.CheckLoopX looks for.
-var reliedOn = []struct{ file, text string }{
+// requiredSource is in the source of LoopX 2.0 and 2.1, beside the names that gateway.CheckLoopX looks for.
+var requiredSource = []struct{ file, text string }{
 	{"effect_runtime.py", "def _runtime_info_path("},
 	{"effect_runtime.py", "def _runtime_server_path("},
 	{"effect_runtime.py", " subprocess.Popen("},
@@ -65,12 +65,12 @@ var reliedOn = []struct{ file, text string }{
 	{"work_items/task_lease_eligibility.ts", "function leaseOwnerRejection(todo"},
 }
 
-// checkFit refuses a LoopX that lacks a name which the hook or the loader changes.
-func checkFit(p loopx.Program, sites []string) error {
+// checkCompatible refuses a LoopX that lacks a name which the hook or the loader changes.
+func checkCompatible(p loopx.Program, sites []string) error {
 	if err := gateway.CheckLoopX(p.Path); err != nil {
 		return err
 	}
-	for _, want := range reliedOn {
+	for _, want := range requiredSource {
 		if !slices.ContainsFunc(sites, func(site string) bool {
 			source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", filepath.FromSlash(want.file)))
 			return bytes.Contains(source, []byte(want.text))
@@ -109,7 +109,7 @@ func (u User) Check(p loopx.Program) error {
 	if err != nil {
 		return fmt.Errorf("the hook's settings are unusable: %s", hold.FirstLine(err))
 	}
-	for _, f := range files() {
+	for _, f := range hookFiles() {
 		if text, err := system.ReadFile(u.path(f.name)); err != nil || authority.DigestOf(text) != s.Files[f.name] {
 			return fmt.Errorf("the hook's file %s is missing or damaged", f.name)
 		}
@@ -123,8 +123,8 @@ func (u User) Check(p loopx.Program) error {
 		return errors.New("the hook starts a loopx-migrate which is gone")
 	}
 	for _, site := range sites { // any of them may belong to the Python that runs LoopX
-		if !has(filepath.Join(site, lineName), line()) && !has(filepath.Join(u.userSite(site), lineName), line()) {
-			return fmt.Errorf("this LoopX lacks %s, as after a reinstallation or an upgrade of Python", lineName)
+		if !fileHasContent(filepath.Join(site, pthName), pthContent()) && !fileHasContent(filepath.Join(u.userSite(site), pthName), pthContent()) {
+			return fmt.Errorf("this LoopX lacks %s, as after a reinstallation or an upgrade of Python", pthName)
 		}
 	}
 	return nil

@@ -25,8 +25,8 @@ type Plan struct {
 	// Program and Postgres are what the hook starts a gateway with.
 	Program, Postgres string
 
-	user  User
-	lines []string
+	user     User
+	pthPaths []string
 }
 
 // Digest identifies the plan.
@@ -45,27 +45,27 @@ func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, erro
 	if _, newer := errors.AsType[*versioned.NewerError](err); newer {
 		return Plan{}, err
 	}
-	plan := Plan{Program: program, Postgres: cmp.Or(postgres, earlier.Postgres), user: u, lines: earlier.Lines}
+	plan := Plan{Program: program, Postgres: cmp.Or(postgres, earlier.Postgres), user: u, pthPaths: earlier.Lines}
 	for _, site := range sites {
-		if !has(filepath.Join(site, lineName), line()) && !gateway.CanWrite(site) {
+		if !fileHasContent(filepath.Join(site, pthName), pthContent()) && !gateway.CanWrite(site) {
 			if u.userSite(site) == site {
 				return Plan{}, hold.Refuse(hold.KindRefused, "no_permission", "you cannot write to %s; have its owner run this command first, or use exec", site)
 			}
 			site = u.userSite(site)
 		}
-		path := filepath.Join(site, lineName)
-		if !has(path, line()) {
+		path := filepath.Join(site, pthName)
+		if !fileHasContent(path, pthContent()) {
 			plan.Write = append(plan.Write, path)
 		}
-		if !slices.Contains(plan.lines, path) {
-			plan.lines = append(plan.lines, path)
+		if !slices.Contains(plan.pthPaths, path) {
+			plan.pthPaths = append(plan.pthPaths, path)
 		}
 	}
-	if text, err := settingsFormat.Encode(plan.settings()); err != nil || !has(u.path(settingsName), text) {
+	if text, err := settingsFormat.Encode(plan.settings()); err != nil || !fileHasContent(u.path(settingsName), text) {
 		plan.Write = append(plan.Write, u.path(settingsName))
 	}
-	for _, f := range files() {
-		if !has(u.path(f.name), f.content) || f.name == loaderName && u.Check(p) != nil {
+	for _, f := range hookFiles() {
+		if !fileHasContent(u.path(f.name), f.content) || f.name == loaderName && u.Check(p) != nil {
 			plan.Write = append(plan.Write, u.path(f.name))
 		}
 	}
@@ -74,8 +74,8 @@ func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, erro
 
 func (p Plan) settings() settings {
 	s := settings{Schema: settingsFormat.Schema, Program: p.Program, Home: p.user.Home, Postgres: p.Postgres, Wait: true,
-		Lines: p.lines, Files: map[string]authority.Digest{}}
-	for _, f := range files() {
+		Lines: p.pthPaths, Files: map[string]authority.Digest{}}
+	for _, f := range hookFiles() {
 		s.Files[f.name] = authority.DigestOf(f.content)
 	}
 	return s
@@ -93,24 +93,24 @@ func (p Plan) Apply() error {
 		return nil
 	}
 	// The settings come first, so that no line exists which a removal would not find.
-	if err := p.writeOwnFiles(); err != nil {
+	if err := p.writeStateFiles(); err != nil {
 		return err
 	}
-	for _, path := range p.lines {
+	for _, path := range p.pthPaths {
 		if !slices.Contains(p.Write, path) {
 			continue
 		}
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
-		if err := put(path, 0o644, line()); err != nil {
+		if err := writeWithMode(path, 0o644, pthContent()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p Plan) writeOwnFiles() error {
+func (p Plan) writeStateFiles() error {
 	u := p.user
 	if err := errors.Join(atomicfile.MkdirAll(u.dir(), 0o700), os.Chmod(u.dir(), 0o700)); err != nil {
 		return err
@@ -118,16 +118,16 @@ func (p Plan) writeOwnFiles() error {
 	if err := settingsFormat.Write(u.path(settingsName), p.settings()); err != nil {
 		return err
 	}
-	for _, f := range files() {
-		if err := put(u.path(f.name), 0o600, f.content); err != nil {
+	for _, f := range hookFiles() {
+		if err := writeWithMode(u.path(f.name), 0o600, f.content); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// put sets the mode whatever the umask and the folder's own mode are.
-func put(path string, mode fs.FileMode, content []byte) error {
+// writeWithMode sets the mode whatever the umask and the folder's own mode are.
+func writeWithMode(path string, mode fs.FileMode, content []byte) error {
 	if err := atomicfile.Replace(path, mode, content); err != nil {
 		return err
 	}
@@ -138,8 +138,8 @@ func put(path string, mode fs.FileMode, content []byte) error {
 func (u User) Refresh() error {
 	s, err := u.readSettings()
 	if err != nil || !pathname.Exists(u.path(loaderName)) ||
-		!slices.ContainsFunc(files(), func(f file) bool { return s.Files[f.name] != authority.DigestOf(f.content) }) {
+		!slices.ContainsFunc(hookFiles(), func(f hookFile) bool { return s.Files[f.name] != authority.DigestOf(f.content) }) {
 		return err
 	}
-	return Plan{Program: s.Program, Postgres: s.Postgres, user: u, lines: s.Lines}.writeOwnFiles()
+	return Plan{Program: s.Program, Postgres: s.Postgres, user: u, pthPaths: s.Lines}.writeStateFiles()
 }

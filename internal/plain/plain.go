@@ -25,11 +25,11 @@ var (
 	//go:embed loader.py
 	loader []byte
 	//go:embed plain.cjs
-	entry []byte
+	entryScript []byte
 )
 
 const (
-	lineName     = "loopx_migrate.pth"
+	pthName      = "loopx_migrate.pth"
 	loaderName   = "loader.py"
 	settingsName = "gateway.json" // the hook reads it too
 )
@@ -55,20 +55,20 @@ const runLoader = `try:
 except Exception: pass
 `
 
-func line() []byte {
+func pthContent() []byte {
 	return []byte("# Installed by loopx-migrate hook; loopx-migrate hook --remove removes it.\nimport sys; exec(" +
 		strconv.Quote(finder) + ", {\"sys\": sys, \"run\": " + strconv.Quote(runLoader) + "})\n")
 }
 
-// file is one that is installed in the user's state directory.
-type file struct {
+// hookFile is one that is installed in the user's state directory.
+type hookFile struct {
 	name    string
 	content []byte
 }
 
-// files has the loader last, because it puts the others to use.
-func files() []file {
-	return []file{{"hook.cjs", gateway.Hook()}, {"plain.cjs", entry}, {loaderName, loader}}
+// hookFiles has the loader last, because it puts the others to use.
+func hookFiles() []hookFile {
+	return []hookFile{{"hook.cjs", gateway.Hook()}, {"plain.cjs", entryScript}, {loaderName, loader}}
 }
 
 var settingsFormat = versioned.Format{Schema: "loopx_migrate_plain_settings_v1"}
@@ -106,7 +106,7 @@ func (u User) Consented() bool {
 	})
 }
 
-func has(path string, content []byte) bool {
+func fileHasContent(path string, content []byte) bool {
 	text, err := system.ReadFile(path)
 	return err == nil && bytes.Equal(text, content)
 }

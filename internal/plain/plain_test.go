@@ -27,7 +27,7 @@ func installed(t *testing.T) (u User, p loopx.Program, site string) {
 	u, prefix := User{Home: t.TempDir()}, t.TempDir()
 	site, p = filepath.Join(prefix, "lib", "python3.11", "site-packages"), loopx.Program{Path: filepath.Join(prefix, "bin", "loopx"), Release: "2.1.1"}
 	sources := map[string]string{}
-	for _, want := range reliedOn {
+	for _, want := range requiredSource {
 		sources[want.file] += "# " + want.text + "\n"
 	}
 	for file, text := range sources {
@@ -45,7 +45,7 @@ func installed(t *testing.T) (u User, p loopx.Program, site string) {
 
 // Lines stay in LoopX across upgrades of this program, so every release has to recognize them.
 func TestTheLineNeverChanges(t *testing.T) {
-	if got := authority.DigestOf(line()).String(); got != "476760b39d9e90c6339ecca4ec95c3ae5f5512d63353981b8a09b9dbe9f38347" {
+	if got := authority.DigestOf(pthContent()).String(); got != "476760b39d9e90c6339ecca4ec95c3ae5f5512d63353981b8a09b9dbe9f38347" {
 		t.Errorf("the line has the digest %s", got)
 	}
 }
@@ -107,7 +107,7 @@ func TestInstallingAgainRepairsAndKeepsTheServer(t *testing.T) {
 	if plan, err := u.PlanInstall(p, "/bin/sh", ""); err != nil || plan.Write != nil {
 		t.Errorf("a second installation writes %v, %v", plan.Write, err)
 	}
-	for path, why := range map[string]string{filepath.Join(site, lineName): "reinstallation", u.path("hook.cjs"): "damaged", u.path(loaderName): "damaged"} {
+	for path, why := range map[string]string{filepath.Join(site, pthName): "reinstallation", u.path("hook.cjs"): "damaged", u.path(loaderName): "damaged"} {
 		must(t, os.WriteFile(path, []byte("damaged"), 0o600))
 		if err := u.Check(p); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("with a damaged %s: %v", filepath.Base(path), err)
@@ -128,7 +128,7 @@ func TestRefreshReplacesAnotherReleasesFilesOnlyWithConsent(t *testing.T) {
 		must(t, errors.Join(err, settingsFormat.Write(u.path(settingsName), s), os.WriteFile(u.path("hook.cjs"), []byte("older"), 0o600)))
 	}
 	older()
-	if must(t, errors.Join(u.Check(p), u.Refresh(), u.Check(p))); has(u.path("hook.cjs"), []byte("older")) {
+	if must(t, errors.Join(u.Check(p), u.Refresh(), u.Check(p))); fileHasContent(u.path("hook.cjs"), []byte("older")) {
 		t.Error("the older hook stays")
 	}
 	older()
@@ -141,7 +141,7 @@ func TestRefreshReplacesAnotherReleasesFilesOnlyWithConsent(t *testing.T) {
 func TestRemovalFindsTheLineWithoutLoopX(t *testing.T) {
 	u, _, site := installed(t)
 	must(t, u.PlanRemoval(loopx.Program{}).Apply())
-	if _, err := os.Stat(filepath.Join(site, lineName)); err == nil || u.Consented() {
+	if _, err := os.Stat(filepath.Join(site, pthName)); err == nil || u.Consented() {
 		t.Error("the hook is still there")
 	}
 }
@@ -158,7 +158,7 @@ func TestRemovalDeletesOnlyTheUsersOwnLines(t *testing.T) {
 	if plan := u.PlanRemoval(p); slices.Contains(plan.Remove, other) {
 		t.Error("a file that the settings name is removed, although it is no line")
 	}
-	if line := filepath.Join(site, lineName); os.Chown(line, os.Geteuid()+1, -1) == nil && slices.Contains(u.PlanRemoval(p).Remove, line) {
+	if line := filepath.Join(site, pthName); os.Chown(line, os.Geteuid()+1, -1) == nil && slices.Contains(u.PlanRemoval(p).Remove, line) {
 		t.Error("another user's line is removed")
 	}
 }

@@ -20,11 +20,11 @@ func (u User) PlanRemoval(p loopx.Program) Plan {
 	}
 	s, _ := u.readSettings() // the line of p is found without them
 	for _, site := range sitePackages(p) {
-		s.Lines = append(s.Lines, filepath.Join(site, lineName), filepath.Join(u.userSite(site), lineName))
+		s.Lines = append(s.Lines, filepath.Join(site, pthName), filepath.Join(u.userSite(site), pthName))
 	}
 	plan := Plan{user: u}
 	for _, path := range s.Lines {
-		if filepath.Base(path) == lineName && isOwnFile(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
+		if filepath.Base(path) == pthName && isOwnFile(path) && gateway.CanWrite(filepath.Dir(path)) && !slices.Contains(plan.Remove, path) {
 			plan.Remove = append(plan.Remove, path)
 		}
 	}

@@ -33,7 +33,7 @@ func (u User) StorePassword(prefix, secret string) error {
 			text = append(text, line...)
 		}
 	}
-	return put(path, 0o600, text)
+	return writeWithMode(path, 0o600, text)
 }
 
 // WeakerConnection returns a warning if the hook, or a service without --postgres, would reach a Goal with less

@@ -20,8 +20,8 @@ import (
 // maxSkew is far more than a synchronized clock drifts, and far less than a lease lasts.
 const maxSkew = 5 * time.Second
 
-// clock is a store that knows its server's time minus this host's.
-type clock interface {
+// clockSkewReader is a store that knows its server's time minus this host's.
+type clockSkewReader interface {
 	ClockSkew(context.Context) (time.Duration, error)
 }
 
@@ -39,7 +39,7 @@ type Report struct {
 	serviceOutdated bool
 	outdatedHosts   []string  // on the serving host
 	omissions       omissions // on the serving host
-	unexamined      []string  // sentences
+	unknowns        []string  // sentences
 }
 
 // Check examines a Goal that is in PostgreSQL, joined or served. An unreachable store gives an
@@ -47,9 +47,9 @@ type Report struct {
 func Check(ctx context.Context, g *side.Goal) (r Report) {
 	var head authority.Head
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
-		head = r.checkStore(ctx, g, liveIn(g, s.TenantID))
+		head = r.checkStore(ctx, g, livePostgresRef(g, s.TenantID))
 		r.unhooked = gateway.Unhooked()
-	} else if ref, err := gateway.Servable(g.Place, ""); err == nil && serves(g.Place) {
+	} else if ref, err := gateway.Servable(g.Place, ""); err == nil && hasInvitedHosts(g.Place) {
 		head = r.checkStore(ctx, g, ref)
 	}
 	var err error
@@ -58,11 +58,11 @@ func Check(ctx context.Context, g *side.Goal) (r Report) {
 		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); gateway.IsDecisionsPending(err) {
 			r.decisions.Obstacle = err
 		} else if !r.serviceOutdated {
-			r.noteUnexamined("Whether the owner's decisions are in force here", err)
+			r.addUnknown("Whether the owner's decisions are in force here", err)
 		}
-	} else if serves(g.Place) {
+	} else if hasInvitedHosts(g.Place) {
 		r.outdatedHosts, err = gateway.OutdatedHosts(g.Place)
-		r.noteUnexamined("Whether all hosts follow the owner's decisions", err)
+		r.addUnknown("Whether all hosts follow the owner's decisions", err)
 		r.omissions = findOmissions(g.Place, head.Projection)
 	}
 	return r
@@ -70,7 +70,7 @@ func Check(ctx context.Context, g *side.Goal) (r Report) {
 
 // CheckTenant is Check for a host that is about to connect to PostgreSQL.
 func CheckTenant(ctx context.Context, g *side.Goal, tenant string) (r Report) {
-	r.checkStore(ctx, g, liveIn(g, tenant))
+	r.checkStore(ctx, g, livePostgresRef(g, tenant))
 	return r
 }
 
@@ -80,7 +80,7 @@ func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (he
 		if head, err = store.Load(ctx); err != nil {
 			return err
 		}
-		if server, has := store.(clock); has {
+		if server, has := store.(clockSkewReader); has {
 			if offset, err := server.ClockSkew(ctx); err == nil && offset.Abs() > maxSkew {
 				r.skew = offset
 			}
@@ -92,13 +92,13 @@ func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (he
 	}
 	r.directory = g.Place.Rel(validation.Dir(g.Place))
 	r.validations, err = FindValidations(ctx, g, head.Projection)
-	r.noteUnexamined("Whether this host has all validation commands", err)
+	r.addUnknown("Whether this host has all validation commands", err)
 	return head
 }
 
-func (r *Report) noteUnexamined(question string, err error) {
+func (r *Report) addUnknown(question string, err error) {
 	if err != nil {
-		r.unexamined = append(r.unexamined, question+" is unknown: "+gateway.Explain(err)+".")
+		r.unknowns = append(r.unknowns, question+" is unknown: "+gateway.Explain(err)+".")
 	}
 }
 
@@ -110,13 +110,13 @@ func (r Report) HasOffers() bool { return len(r.validations.Offered) > 0 }
 
 // Warnings are the report for people.
 func (r Report) Warnings() []string {
-	warnings := slices.Concat(r.decisions.Warnings, r.omissions.warnings(), r.validations.warnings(r.directory), r.unexamined)
+	warnings := slices.Concat(r.decisions.Warnings, r.omissions.warnings(), r.validations.warnings(r.directory), r.unknowns)
 	if r.serviceOutdated {
 		warnings = append(warnings, "The service runs release 0.4, which sends only the list of agents. The owner's stops, settings, gates, "+
 			"cadence and prose do not reach this host, nor do validation commands. Upgrade loopx-migrate on the serving host, and restart the service.")
 	}
 	if len(r.outdatedHosts) > 0 {
-		warnings = append(warnings, "Release 0.4 runs on "+someOf(r.outdatedHosts)+", and takes only the list of agents. Your stops, settings, gates, "+
+		warnings = append(warnings, "Release 0.4 runs on "+abbreviateList(r.outdatedHosts)+", and takes only the list of agents. Your stops, settings, gates, "+
 			"cadence and prose do not apply there, and validation commands go neither way. Upgrade loopx-migrate there.")
 	}
 	if r.skew != 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-var _ clock = (*pgstore.Store)(nil)
+var _ clockSkewReader = (*pgstore.Store)(nil)
 
 // server stands in for PostgreSQL, whose clock a test cannot set.
 type server struct {

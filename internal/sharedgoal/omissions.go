@@ -69,22 +69,22 @@ func (o omissions) warnings() []string {
 		}
 	}
 	for _, lines := range o.Lines {
-		if lines.Reason != decisions.ReasonLocalSection && !slices.Contains(byReason[lines.Reason], o.spellLines(lines.Reason)) {
-			byReason[lines.Reason] = append(byReason[lines.Reason], o.spellLines(lines.Reason))
+		if lines.Reason != decisions.ReasonLocalSection && !slices.Contains(byReason[lines.Reason], o.formatLineRanges(lines.Reason)) {
+			byReason[lines.Reason] = append(byReason[lines.Reason], o.formatLineRanges(lines.Reason))
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		warnings = append(warnings, spellOmission(byReason[reason], reason))
+		warnings = append(warnings, formatOmission(byReason[reason], reason))
 	}
 	return warnings
 }
 
-func spellOmission(names []string, reason string) string {
+func formatOmission(names []string, reason string) string {
 	return "Joined hosts do not get " + strings.Join(names, ", ") + ", because " + reason + "."
 }
 
-// spellLines names the lines that stay for one reason, or returns "".
-func (o omissions) spellLines(reason string) string {
+// formatLineRanges names the lines that stay for one reason, or returns "".
+func (o omissions) formatLineRanges(reason string) string {
 	var ranges []string
 	for _, lines := range o.Lines {
 		if lines.Reason != reason {
@@ -117,9 +117,9 @@ func (o omissions) names() (names []string) {
 // LocalProse names the lines of a serving host's Next Action and Progress Ledger, or is empty. It is no
 // warning, because they stay by design; but a rule that is appended to the file lands there.
 func (r Report) LocalProse() string {
-	lines := r.omissions.spellLines(decisions.ReasonLocalSection)
+	lines := r.omissions.formatLineRanges(decisions.ReasonLocalSection)
 	if lines == "" {
 		return ""
 	}
-	return spellOmission([]string{"changes to " + lines}, decisions.ReasonLocalSection)
+	return formatOmission([]string{"changes to " + lines}, decisions.ReasonLocalSection)
 }

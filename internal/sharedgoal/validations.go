@@ -23,12 +23,12 @@ type Offer struct {
 type Validations struct {
 	Offered     []Offer
 	Unavailable []validation.Need
-	// carried is set if a service can bring the unavailable ones.
-	carried bool
+	// serviceCanDeliver is set if a service can bring the unavailable ones.
+	serviceCanDeliver bool
 }
 
-// carrier is the store of a joined host.
-type carrier interface {
+// validationSource is the store of a joined host.
+type validationSource interface {
 	Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error)
 }
 
@@ -44,17 +44,17 @@ func FindValidations(ctx context.Context, g *side.Goal, projection authority.Can
 	}
 	var offered map[string]validation.Command
 	if gateway.Joined(g.Place) {
-		err = g.With(ctx, liveIn(g, gateway.ServiceTenant), func(store side.History) (err error) {
-			if service, is := store.(carrier); is {
+		err = g.With(ctx, livePostgresRef(g, gateway.ServiceTenant), func(store side.History) (err error) {
+			if service, is := store.(validationSource); is {
 				offered, err = service.Validations(ctx, validation.Digests(needs))
 			}
 			return err
 		})
-		if v.carried = !errors.Is(err, gateway.ErrServiceOutdated); !v.carried {
+		if v.serviceCanDeliver = !errors.Is(err, gateway.ErrServiceOutdated); !v.serviceCanDeliver {
 			err = nil
 		}
 	} else { // a restore brings offers to a host that serves nobody yet
-		v.carried = serves(g.Place)
+		v.serviceCanDeliver = hasInvitedHosts(g.Place)
 		offered, err = gateway.OfferedValidations(g.Place, validation.Digests(needs))
 	}
 	for _, need := range needs {
@@ -67,12 +67,12 @@ func FindValidations(ctx context.Context, g *side.Goal, projection authority.Can
 	return v, err
 }
 
-func liveIn(g *side.Goal, tenant string) side.Ref {
+func livePostgresRef(g *side.Goal, tenant string) side.Ref {
 	return g.Live(manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: tenant}, side.AccessUntouched)
 }
 
-// serves reports whether other hosts were ever invited to the Goal.
-func serves(place authority.Place) bool {
+// hasInvitedHosts reports whether other hosts were ever invited to the Goal.
+func hasInvitedHosts(place authority.Place) bool {
 	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file with the hosts
 	return len(hosts.Hosts) > 0
 }
@@ -92,21 +92,21 @@ func (v Validations) todos() (todos []string) {
 func (v Validations) warnings(directory string) (warnings []string) {
 	if len(v.Offered) > 0 {
 		// A command may hold a password, and status ends up in logs.
-		warnings = append(warnings, "Other hosts offer the validation command of "+someOf(Validations{Offered: v.Offered}.todos())+
+		warnings = append(warnings, "Other hosts offer the validation command of "+abbreviateList(Validations{Offered: v.Offered}.todos())+
 			". Review and accept it with `loopx-migrate project --confirm`. Until then LoopX can neither complete such a Todo here nor update the state file.")
 	}
 	if len(v.Unavailable) > 0 {
 		remedy := "Review the commands in " + directory + " under the other host's runtime root, then copy them here."
-		if v.carried {
+		if v.serviceCanDeliver {
 			remedy = "The host that has it offers it when it next runs loopx-migrate exec, in release 0.5 or later."
 		}
-		warnings = append(warnings, "This host lacks the validation command of "+someOf(Validations{Unavailable: v.Unavailable}.todos())+
+		warnings = append(warnings, "This host lacks the validation command of "+abbreviateList(Validations{Unavailable: v.Unavailable}.todos())+
 			", so LoopX can neither complete such a Todo here nor update the state file. "+remedy)
 	}
 	return warnings
 }
 
-func someOf(names []string) string {
+func abbreviateList(names []string) string {
 	const shown = 5
 	text := strings.Join(names[:min(shown, len(names))], ", ")
 	if len(names) > shown {

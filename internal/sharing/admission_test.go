@@ -36,9 +36,9 @@ func TestInvitationsThatAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 func TestHostWithoutWorkAsksForNoComparison(t *testing.T) {
 	other := httptest.NewServer(nil) // no service: every request fails
 	defer other.Close()
-	j := &joining{f: emptyFlow(t)}
+	j := &joinRun{f: emptyFlow(t)}
 	j.Invitation.Address = other.Listener.Addr().String()
-	if err := j.compare(t.Context(), gateway.Work{}); err != nil || j.redeemed {
+	if err := j.compareWithService(t.Context(), gateway.Work{}); err != nil || j.redeemed {
 		t.Errorf("got %v; redeemed: %t", err, j.redeemed)
 	}
 }

@@ -42,7 +42,7 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 		return "", expires, hold.Refuse(hold.KindUsage, "usage", "the Goal's agents are listed in LoopX's registry; run invite in the project, or give --registry")
 	}
 	if _, err := gateway.Servable(f.Place, f.Server); err != nil {
-		return "", expires, plain(err)
+		return "", expires, toRefusal(err)
 	}
 	invitation := gateway.Invitation{Endpoint: gateway.Endpoint{Address: i.Address}, GoalID: f.Place.GoalID()}
 	if invitation.Pin, err = gateway.Pin(f.Place.Root()); err != nil {
@@ -54,7 +54,7 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 		if err := hosts.Free(i.Name); err != nil {
 			return err
 		}
-		if err := l.register(ctx, f.Place, hosts.Registry, i.Agents); err != nil {
+		if err := l.registerAgents(ctx, f.Place, hosts.Registry, i.Agents); err != nil {
 			return err
 		}
 		invitation.Secret, err = hosts.Invite(gateway.Host{Name: i.Name, Agents: append([]string{}, i.Agents...), InvitedBy: f.Principal}, i.Lifetime)
@@ -70,7 +70,7 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 
 // Revoke previews or executes the end of the access of the host that r.Principal names.
 func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	standing := func(hosts *gateway.Hosts) (*gateway.Host, error) {
+	findActiveHost := func(hosts *gateway.Hosts) (*gateway.Host, error) {
 		if host := hosts.Named(r.Principal); host != nil && host.RevokedAt.IsZero() {
 			return host, nil
 		}
@@ -86,7 +86,7 @@ func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 			if err != nil {
 				return plan, err
 			}
-			host, err := standing(&hosts)
+			host, err := findActiveHost(&hosts)
 			if err == nil {
 				plan.Grants = host.Invitation // not a later host of that name
 			}
@@ -95,7 +95,7 @@ func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
 			return cutover.Result{Facts: map[string]string{"principal": r.Principal, "grant": "withdrawn"}},
 				gateway.UpdateHosts(ctx, f.Place, f.LockWait, func(hosts *gateway.Hosts) error {
-					host, err := standing(hosts)
+					host, err := findActiveHost(hosts)
 					if err == nil {
 						host.RevokedAt = f.Now()
 					}

@@ -53,40 +53,40 @@ type Joined struct {
 	Unfinished bool
 }
 
-// joining is a join in progress.
-type joining struct {
+// joinRun is a join in progress.
+type joinRun struct {
 	Join
-	project    project
-	f          *cutover.Flow
-	described  gateway.Description
-	link       gateway.Link
-	redeemed   bool // the service accepts the link's token
-	installing bool
-	old        gateway.Link  // of an earlier join, or zero
-	seen       manifest.Seen // at the old link's service
-	stored     []localHead
-	listed     []string // the Todos of the state file
-	kept       string   // where replaced files go
+	project        project
+	f              *cutover.Flow
+	description    gateway.Description
+	link           gateway.Link
+	redeemed       bool // the service accepts the link's token
+	installing     bool
+	oldLink        gateway.Link  // of an earlier join, or zero
+	seen           manifest.Seen // at the old link's service
+	localHeads     []localHead
+	stateFileTodos []string // the Todos of the state file
+	keptDir        string   // where replaced files go
 }
 
-// folderTime names the folders in quarantine.
-const folderTime = "20060102T150405.000Z"
+// folderTimeLayout names the folders in quarantine.
+const folderTimeLayout = "20060102T150405.000Z"
 
 // Run uses the invitation up only when nothing else can refuse. After an interruption the same
 // invitation continues. On a host that has joined before, it replaces the address and the token.
 func (j Join) Run(ctx context.Context) (Joined, error) {
-	run := &joining{Join: j}
+	run := &joinRun{Join: j}
 	if err := run.run(ctx); err != nil {
-		return Joined{Unfinished: run.installing}, plain(err)
+		return Joined{Unfinished: run.installing}, toRefusal(err)
 	}
-	joined := Joined{Flow: run.f, Description: run.described, Warnings: run.project.warnOfTrackedFiles(ctx)}
-	if pathname.Exists(run.kept) {
-		joined.Kept = run.kept
+	joined := Joined{Flow: run.f, Description: run.description, Warnings: run.project.warnOfTrackedFiles(ctx)}
+	if pathname.Exists(run.keptDir) {
+		joined.Kept = run.keptDir
 	}
 	return joined, nil
 }
 
-func (j *joining) run(ctx context.Context) (err error) {
+func (j *joinRun) run(ctx context.Context) (err error) {
 	if err := gateway.CheckLoopX(j.LoopX.program()); err != nil {
 		return err
 	}
@@ -94,69 +94,69 @@ func (j *joining) run(ctx context.Context) (err error) {
 		return err
 	}
 	if j.member != nil {
-		if err := j.project.recallEntry(j.member); err != nil {
+		if err := j.project.recoverEntry(j.member); err != nil {
 			return err
 		}
 	}
 	j.f = j.Open(j.project.Home)
-	j.kept = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format(folderTime))
-	if err := j.contact(ctx); err != nil {
+	j.keptDir = filepath.Join(j.f.Folder.Quarantine("before-join"), j.f.Now().Format(folderTimeLayout))
+	if err := j.contactService(ctx); err != nil {
 		return err
 	}
-	work, err := j.examine(ctx)
+	work, err := j.collectLocalWork(ctx)
 	if err != nil {
 		return err
 	}
-	t, err := j.project.prepare(ctx, j.LoopX, j.described.Objective)
+	t, err := j.project.prepareTemplate(ctx, j.LoopX, j.description.Objective)
 	if err != nil {
 		return err
 	}
-	if err := j.compare(ctx, work); err != nil {
+	if err := j.compareWithService(ctx, work); err != nil {
 		return err
 	}
 	if err := j.install(ctx, t); err != nil {
 		return err
 	}
-	if j.old.Alias == j.link.Alias && j.old.Token != j.link.Token {
-		j.old.Endpoint = j.link.Endpoint
-		_ = j.old.Leave(ctx) // this host no longer has that token; usually it was revoked already
+	if j.oldLink.Alias == j.link.Alias && j.oldLink.Token != j.link.Token {
+		j.oldLink.Endpoint = j.link.Endpoint
+		_ = j.oldLink.Leave(ctx) // this host no longer has that token; usually it was revoked already
 	}
 	return nil
 }
 
-// contact has the service describe the Goal. An invitation that this host has used serves again
+// contactService has the service describe the Goal. An invitation that this host has used serves again
 // after an interruption, and in a project that was deleted and made again.
-func (j *joining) contact(ctx context.Context) (err error) {
+func (j *joinRun) contactService(ctx context.Context) (err error) {
 	if j.member != nil {
-		j.old, j.link, j.redeemed = j.member.link, j.member.link, true
+		j.oldLink, j.link, j.redeemed = j.member.link, j.member.link, true
 		j.link.Registry = j.project.Registration.Path
-		j.described, err = j.link.Describe(ctx)
+		j.description, err = j.link.Describe(ctx)
 		return err
 	}
 	invitation := authority.DigestOf([]byte(j.Invitation.Secret))
 	if gateway.Joined(j.f.Place) {
-		j.old, _ = gateway.LoadLink(j.f.Place) // a new link replaces one that is lost
+		j.oldLink, _ = gateway.LoadLink(j.f.Place) // a new link replaces one that is lost
 	}
-	if j.link = gateway.PendingLink(j.f.Place); j.link.Invitation != invitation && !j.project.registered() {
-		j.link = j.old
+	if j.link = gateway.PendingLink(j.f.Place); j.link.Invitation != invitation && !j.project.isRegistered() {
+		j.link = j.oldLink
 	}
 	if j.link.Invitation == invitation {
-		j.described, err = j.link.Describe(ctx)
+		j.description, err = j.link.Describe(ctx)
 		_, reason := authority.ReasonOf(err)
 		j.redeemed = reason != "token_refused"
 	} else {
 		j.link = gateway.Link{Endpoint: j.Invitation.Endpoint, Invitation: invitation, Token: rand.Text()}
 	}
 	if !j.redeemed {
-		j.described, err = j.Invitation.Preview(ctx)
+		j.description, err = j.Invitation.Preview(ctx)
 	}
 	j.link.GoalID, j.link.Registry = j.Invitation.GoalID, j.project.Registration.Path
-	j.link.Host, j.link.Alias = j.described.Host, j.described.Glance.Identity
-	return cmp.Or(err, CheckAgents(j.described.Agents))
+	j.link.Host, j.link.Alias = j.description.Host, j.description.Glance.Identity
+	return cmp.Or(err, CheckAgents(j.description.Agents))
 }
 
-// examine gathers what this host has of the Goal.
-func (j *joining) examine(ctx context.Context) (work gateway.Work, err error) {
+// collectLocalWork gathers what this host has of the Goal.
+func (j *joinRun) collectLocalWork(ctx context.Context) (work gateway.Work, err error) {
 	p := &j.project
 	if pathname.Exists(p.Place.Root()) {
 		if err := cmp.Or(side.Authorize(j.f.Goal(), j.f.Principal), checkReplaceable(j.f, j.link.Alias)); err != nil {
@@ -164,55 +164,55 @@ func (j *joining) examine(ctx context.Context) (work gateway.Work, err error) {
 		}
 	}
 	if other := p.otherProject(p.Place.Root(), p.Place.GoalID()); other != "" {
-		return work, goalIsHere("the project %s has a Goal %s in this user's runtime root; run join in that project, or give another --runtime-root",
+		return work, goalIsHereError("the project %s has a Goal %s in this user's runtime root; run join in that project, or give another --runtime-root",
 			other, p.Place.GoalID())
 	}
-	if j.stored, err = readLocalHeads(ctx, j.f); err != nil {
+	if j.localHeads, err = readLocalHeads(ctx, j.f); err != nil {
 		return work, err
 	}
-	for _, head := range j.stored {
+	for _, head := range j.localHeads {
 		work.Commits, work.Todos = append(work.Commits, head.Mark), append(work.Todos, head.todos...)
 	}
-	if seen, err := j.f.Folder.Seen(); err == nil && j.changesService() && seen.Identity == j.old.Alias {
+	if seen, err := j.f.Folder.Seen(); err == nil && j.changesService() && seen.Identity == j.oldLink.Alias {
 		if j.seen = seen; seen.Mark != "" { // a service that has this commit has the same Goal
 			work.Commits = append(work.Commits, gateway.Mark{Cursor: seen.Cursor, Operation: seen.Mark})
 		}
 	}
-	if p.state != nil && !j.onlyRenews() {
-		j.listed, err = todosOf(p.state, p.relative(p.Registration.StateFile))
+	if p.state != nil && !j.onlyRenewsLink() {
+		j.stateFileTodos, err = unarchivedTodoIDs(p.state, p.displayPath(p.Registration.StateFile))
 	}
-	work.Todos = slices.Compact(slices.Sorted(slices.Values(append(work.Todos, j.listed...))))
+	work.Todos = slices.Compact(slices.Sorted(slices.Values(append(work.Todos, j.stateFileTodos...))))
 	return work, err
 }
 
-// onlyRenews reports whether the project already works on the service's Goal.
-func (j *joining) onlyRenews() bool {
+// onlyRenewsLink reports whether the project already works on the service's Goal.
+func (j *joinRun) onlyRenewsLink() bool {
 	s := fence.ReadSelector(j.f.Place).Selection
-	return s != nil && s.StoreIdentity == j.link.Alias && j.project.registered()
+	return s != nil && s.StoreIdentity == j.link.Alias && j.project.isRegistered()
 }
 
-// compare refuses work that the service lacks. A service of 0.4.0 shows its Goal only to a token,
+// compareWithService refuses work that the service lacks. A service of 0.4.0 shows its Goal only to a token,
 // so there the invitation is used first, and the pending link lets it serve again on this host.
-func (j *joining) compare(ctx context.Context, work gateway.Work) error {
+func (j *joinRun) compareWithService(ctx context.Context, work gateway.Work) error {
 	if work.Todos == nil && work.Commits == nil {
-		return j.refuseLacked(ctx, work)
+		return j.refuseUnsharedWork(ctx, work)
 	}
 	lacked, err := gateway.Work{}, errors.ErrUnsupported
 	if !j.redeemed {
 		lacked, err = j.Invitation.Lacks(ctx, work)
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
-		if err = j.redeem(ctx); err == nil {
+		if err = j.redeemInvitation(ctx); err == nil {
 			lacked, err = j.link.Lacks(ctx, work)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return j.refuseLacked(ctx, lacked)
+	return j.refuseUnsharedWork(ctx, lacked)
 }
 
-func (j *joining) redeem(ctx context.Context) error {
+func (j *joinRun) redeemInvitation(ctx context.Context) error {
 	err := j.link.SavePending(j.f.Place)
 	if err == nil && !j.redeemed {
 		err = j.Invitation.Redeem(ctx, j.link.Token)
@@ -223,7 +223,7 @@ func (j *joining) redeem(ctx context.Context) error {
 
 // install can be repeated after an interruption. The registry comes after the selector and the
 // writer fence, so that LoopX never takes the state file for the authority.
-func (j *joining) install(ctx context.Context, t template) (err error) {
+func (j *joinRun) install(ctx context.Context, t template) (err error) {
 	f, at := j.f, j.project.Registration
 	if err := atomicfile.MkdirAll(f.Folder.Dir(), 0o700); err != nil {
 		return err
@@ -236,17 +236,17 @@ func (j *joining) install(ctx context.Context, t template) (err error) {
 	if err := checkReplaceable(f, j.link.Alias); err != nil { // another command may have had the lock
 		return err
 	}
-	if err := j.redeem(ctx); err != nil {
+	if err := j.redeemInvitation(ctx); err != nil {
 		return err
 	}
 	j.installing = true
 	if err := j.switchToService(ctx, t.state); err != nil {
 		return err
 	}
-	if err := j.closeRecords(ctx); err != nil {
+	if err := j.closeOwnerRecords(ctx); err != nil {
 		return err
 	}
-	if err := j.project.register(ctx, t.entry, f.LockWait); err != nil {
+	if err := j.project.writeRegistryEntry(ctx, t.entry, f.LockWait); err != nil {
 		return err
 	}
 	if f.Registration, err = fence.ReadRegistry(at.Path, f.Place.GoalID()); err != nil {
@@ -264,11 +264,11 @@ func (j *joining) install(ctx context.Context, t template) (err error) {
 }
 
 // switchToService selects the service and sets the local stores aside, while LoopX's writers are kept out.
-func (j *joining) switchToService(ctx context.Context, state []byte) (err error) {
-	f, at, renews := j.f, j.project.Registration, j.onlyRenews()
+func (j *joinRun) switchToService(ctx context.Context, state []byte) (err error) {
+	f, at, renews := j.f, j.project.Registration, j.onlyRenewsLink()
 	request := fence.LockRequest{StateFile: at.StateFile, Wait: f.LockWait, Operation: "loopx-migrate join"}
 	fenced := fence.ReadWriterFence(f.Place).State == fence.WriterFenceEngaged
-	if !fenced && j.project.registered() {
+	if !fenced && j.project.isRegistered() {
 		request.Legacy = &fence.LegacyLocks{Registry: at.Path}
 	}
 	held, err := fence.Lock(ctx, f.Place, request)
@@ -280,12 +280,12 @@ func (j *joining) switchToService(ctx context.Context, state []byte) (err error)
 		return err
 	}
 	if !renews {
-		if err := j.keepProjectFiles(); err != nil {
+		if err := j.backUpProjectFiles(); err != nil {
 			return err
 		}
 	}
 	// A repair keeps this host's own stop, and its own sections of a state file that is still there.
-	if !renews && (j.project.recalled == nil || j.project.state == nil) {
+	if !renews && (j.project.recoveredEntry == nil || j.project.state == nil) {
 		if err := gateway.ForgetFollowed(f.Place); err != nil {
 			return err
 		}
@@ -300,7 +300,7 @@ func (j *joining) switchToService(ctx context.Context, state []byte) (err error)
 		return err
 	}
 	for _, ref := range localStores(f) {
-		if err := reconcile.Move(ctx, f.Goal(), ref, filepath.Join(j.kept, filepath.Base(ref.Path))); err != nil {
+		if err := reconcile.Move(ctx, f.Goal(), ref, filepath.Join(j.keptDir, filepath.Base(ref.Path))); err != nil {
 			return err
 		}
 	}
@@ -311,7 +311,7 @@ func (j *joining) switchToService(ctx context.Context, state []byte) (err error)
 }
 
 // checkUnchanged refuses work that arrived after the comparison with the service.
-func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
+func (j *joinRun) checkUnchanged(ctx context.Context, renews bool) error {
 	stored, err := readLocalHeads(ctx, j.f)
 	if err != nil {
 		return err
@@ -321,30 +321,30 @@ func (j *joining) checkUnchanged(ctx context.Context, renews bool) error {
 		return err
 	}
 	sameCommit := func(a, b localHead) bool { return a.Mark == b.Mark }
-	if !slices.EqualFunc(stored, j.stored, sameCommit) || !renews && !bytes.Equal(state, j.project.state) {
+	if !slices.EqualFunc(stored, j.localHeads, sameCommit) || !renews && !bytes.Equal(state, j.project.state) {
 		return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal on this host changed during the join; stop its agents")
 	}
 	return nil
 }
 
-// keepProjectFiles copies the state file, and a registry whose entry or runtime root is replaced.
-func (j *joining) keepProjectFiles() error {
+// backUpProjectFiles copies the state file, and a registry whose entry or runtime root is replaced.
+func (j *joinRun) backUpProjectFiles() error {
 	at := j.project.Registration
-	for path, replaced := range map[string]bool{at.StateFile: j.project.state != nil, at.Path: j.project.entry != nil && !j.project.owns(j.project.entry) || j.project.changesRoot()} {
+	for path, replaced := range map[string]bool{at.StateFile: j.project.state != nil, at.Path: j.project.entry != nil && !j.project.ownsEntry(j.project.entry) || j.project.changesRoot()} {
 		if !replaced {
 			continue
 		}
-		if err := atomicfile.MkdirAll(j.kept, 0o700); err != nil {
+		if err := atomicfile.MkdirAll(j.keptDir, 0o700); err != nil {
 			return err
 		}
-		if err := atomicfile.Copy(path, filepath.Join(j.kept, filepath.Base(path))); err != nil {
+		if err := atomicfile.Copy(path, filepath.Join(j.keptDir, filepath.Base(path))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (j *joining) selectService(fenced bool) error {
+func (j *joinRun) selectService(fenced bool) error {
 	place := j.f.Place
 	for _, dir := range []string{filepath.Dir(place.Selector()), filepath.Dir(place.WriterFence())} {
 		if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
@@ -360,8 +360,8 @@ func (j *joining) selectService(fenced bool) error {
 	return fence.ColdImport{OperationID: j.OperationID, Plan: j.link.Invitation}.EngageOldest(place)
 }
 
-// closeRecords ends what this host knew as the Goal's owner: its migration, its hosts' access and its hand-over.
-func (j *joining) closeRecords(ctx context.Context) error {
+// closeOwnerRecords ends what this host knew as the Goal's owner: its migration, its hosts' access and its hand-over.
+func (j *joinRun) closeOwnerRecords(ctx context.Context) error {
 	f := j.f
 	snap, err := f.Folder.Load()
 	if err == nil {

@@ -50,7 +50,7 @@ func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bo
 	for _, place := range gateway.JoinedGoals(root) {
 		link, _ := gateway.LoadLink(place) // the plan is then another
 		plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
-		if err == nil && cutover.SamePlan(plan, r) == nil && !lists(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
+		if err == nil && cutover.SamePlan(plan, r) == nil && !registryListsGoal(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
 			return place, true
 		}
 	}
@@ -117,8 +117,8 @@ func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 		return nil
 	}
 	// The entry has this host's own paths and commands, which a later join would not bring back.
-	if lists(path, f.Place.GoalID()) && filepath.Base(path) != registry.Global {
-		kept := filepath.Join(f.Folder.Quarantine(leaveQuarantine), f.Now().Format(folderTime))
+	if registryListsGoal(path, f.Place.GoalID()) && filepath.Base(path) != registry.Global {
+		kept := filepath.Join(f.Folder.Quarantine(leaveQuarantine), f.Now().Format(folderTimeLayout))
 		if err := atomicfile.MkdirAll(kept, 0o700); err != nil {
 			return err
 		}

@@ -52,8 +52,8 @@ func CheckAgents(agents []string) error {
 	return nil
 }
 
-// register adds the agents that a Goal's registry lacks.
-func (l LoopX) register(ctx context.Context, place authority.Place, registry string, agents []string) error {
+// registerAgents adds the agents that a Goal's registry lacks.
+func (l LoopX) registerAgents(ctx context.Context, place authority.Place, registry string, agents []string) error {
 	registration, err := fence.ReadRegistry(registry, place.GoalID())
 	if err != nil {
 		return err
@@ -77,8 +77,8 @@ func (l LoopX) register(ctx context.Context, place authority.Place, registry str
 	return l.run(ctx, registration.Project, registry, place.Root(), words...)
 }
 
-// plain turns a gateway's answer into a refusal that says it in the gateway's words.
-func plain(err error) error {
+// toRefusal turns a gateway's answer into a refusal that says it in the gateway's words.
+func toRefusal(err error) error {
 	answer, is := errors.AsType[*authority.Error](err)
 	if !is {
 		return err

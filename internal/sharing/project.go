@@ -28,10 +28,10 @@ import (
 // machine's paths and an outdated state file, so no path in them is taken on trust.
 type project struct {
 	goals.Home
-	registry registry.Registry
-	entry    registry.Object // the Goal's, or nil
-	recalled registry.Object // replaces entry in a repair, or nil
-	state    []byte          // nil without a state file
+	registry       registry.Registry
+	entry          registry.Object // the Goal's, or nil
+	recoveredEntry registry.Object // replaces entry in a repair, or nil
+	state          []byte          // nil without a state file
 }
 
 // findProject changes nothing. Neither the registry nor the runtime root has to exist.
@@ -39,7 +39,7 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 	at := &p.Registration
 	at.Project = pathname.Resolve(around.Folder, "")
 	at.Path = pathname.Resolve(cmp.Or(c.Registry, around.Registry, filepath.Join(".loopx", "registry.json")), at.Project)
-	if enclosing := registry.Enclosing(at.Project); c.Registry == "" && around.Registry == "" && lists(enclosing, goal) {
+	if enclosing := registry.Enclosing(at.Project); c.Registry == "" && around.Registry == "" && registryListsGoal(enclosing, goal) {
 		at.Path = pathname.Resolve(enclosing, "")
 	}
 	if pathname.Exists(at.Path) {
@@ -83,26 +83,26 @@ func (p *project) displacedGoal(goal string, rootChosen bool) string {
 		if id == goal || err != nil {
 			continue
 		}
-		if pathname.Exists(place.WriterFence()) && p.otherProject(old, id) == "" || !rootChosen && p.owns(p.registry.Entry(id)) {
+		if pathname.Exists(place.WriterFence()) && p.otherProject(old, id) == "" || !rootChosen && p.ownsEntry(p.registry.Entry(id)) {
 			return id
 		}
 	}
 	return ""
 }
 
-func lists(path, goal string) bool {
+func registryListsGoal(path, goal string) bool {
 	r, _ := registry.Read(path) // one that cannot be read lists nothing
 	return r.Entry(goal) != nil
 }
 
-// owns reports whether an entry was written for this folder.
-func (p *project) owns(entry registry.Object) bool {
+// ownsEntry reports whether an entry was written for this folder.
+func (p *project) ownsEntry(entry registry.Object) bool {
 	return entry != nil && pathname.Same(pathname.Resolve(entry.Text("repo"), p.Registration.Project), p.Registration.Project)
 }
 
-// registered reports whether LoopX finds the Goal and its state file here already.
-func (p *project) registered() bool {
-	return p.owns(p.entry) && p.state != nil && !p.changesRoot()
+// isRegistered reports whether LoopX finds the Goal and its state file here already.
+func (p *project) isRegistered() bool {
+	return p.ownsEntry(p.entry) && p.state != nil && !p.changesRoot()
 }
 
 // changesRoot reports whether the registry names another runtime root than the one that was chosen.
@@ -114,7 +114,7 @@ func (p *project) changesRoot() bool {
 // chooseRoot follows LoopX, except that it ignores another person's runtime root in the registry.
 func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (string, error) {
 	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
-	writtenHere := slices.ContainsFunc(p.registry.IDs(), func(id string) bool { return p.owns(p.registry.Entry(id)) })
+	writtenHere := slices.ContainsFunc(p.registry.IDs(), func(id string) bool { return p.ownsEntry(p.registry.Entry(id)) })
 	switch info, err := os.Stat(named); {
 	case errors.Is(err, fs.ErrNotExist) && writtenHere && given == "" && pathname.Exists(filepath.Dir(named)): // LoopX has not made it yet
 	case err != nil, system.Foreign(named, info) && os.Geteuid() != 0, !writtenHere && (given != "" || p.otherProject(named, goal) != ""):
@@ -144,7 +144,7 @@ func (p *project) otherProject(root, goal string) string {
 func (p *project) readStateFile(entry registry.Object) (err error) {
 	at := &p.Registration
 	named := cmp.Or(entry.Text("state_file"), ".loopx/goals/"+p.Place.GoalID()+"/ACTIVE_GOAL_STATE.md")
-	if repo := entry.Text("repo"); repo != "" && !p.owns(entry) {
+	if repo := entry.Text("repo"); repo != "" && !p.ownsEntry(entry) {
 		named = strings.TrimPrefix(filepath.ToSlash(named), filepath.ToSlash(repo)+"/")
 	}
 	if at.StateFile = pathname.Resolve(filepath.FromSlash(named), at.Project); at.Outside() {
@@ -162,9 +162,9 @@ type template struct {
 	state []byte
 }
 
-// prepare returns what the project is to have: what it has where that fits, and otherwise LoopX's defaults.
-func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t template, err error) {
-	if !p.owns(p.entry) && p.recalled == nil || p.state == nil {
+// prepareTemplate returns what the project is to have: what it has where that fits, and otherwise LoopX's defaults.
+func (p *project) prepareTemplate(ctx context.Context, l LoopX, objective string) (t template, err error) {
+	if !p.ownsEntry(p.entry) && p.recoveredEntry == nil || p.state == nil {
 		if t, err = p.bootstrap(ctx, l, objective); err != nil {
 			return t, err
 		}
@@ -172,13 +172,13 @@ func (p *project) prepare(ctx context.Context, l LoopX, objective string) (t tem
 	if p.state != nil {
 		t.state = p.state
 	}
-	if p.recalled != nil {
-		if t.entry = slices.Clone(p.recalled); p.state == nil { // the host forgets which stops were the owner's
+	if p.recoveredEntry != nil {
+		if t.entry = slices.Clone(p.recoveredEntry); p.state == nil { // the host forgets which stops were the owner's
 			t.entry.Delete(activationKeys...)
 		}
 		return t, nil
 	}
-	if p.owns(p.entry) {
+	if p.ownsEntry(p.entry) {
 		t.entry = p.entry
 		return t, nil
 	}
@@ -234,10 +234,10 @@ func (p *project) bootstrap(ctx context.Context, l LoopX, objective string) (t t
 	return t, err
 }
 
-// register writes the entry, and points the registry at this host's runtime root.
-func (p *project) register(ctx context.Context, entry registry.Object, wait time.Duration) error {
+// writeRegistryEntry writes the entry, and points the registry at this host's runtime root.
+func (p *project) writeRegistryEntry(ctx context.Context, entry registry.Object, wait time.Duration) error {
 	at := p.Registration
-	if !p.registered() {
+	if !p.isRegistered() {
 		err := registry.Edit(ctx, at.Path, wait, func(r *registry.Registry) {
 			if p.changesRoot() || r.Root() == "" && len(r.IDs()) == 0 {
 				r.SetRoot(p.Place.Root())
@@ -251,8 +251,8 @@ func (p *project) register(ctx context.Context, entry registry.Object, wait time
 	return registry.DropStorageTarget(ctx, at.Path, p.Place.GoalID(), wait)
 }
 
-// relative names a path of the project for people.
-func (p *project) relative(path string) string {
+// displayPath names a path of the project for people.
+func (p *project) displayPath(path string) string {
 	if rest, err := filepath.Rel(p.Registration.Project, path); err == nil && filepath.IsLocal(rest) {
 		return rest
 	}
@@ -262,12 +262,12 @@ func (p *project) relative(path string) string {
 // warnOfTrackedFiles says what git must not carry between hosts.
 func (p *project) warnOfTrackedFiles(ctx context.Context) (warnings []string) {
 	if path := p.Registration.Path; git.Tracks(ctx, path) {
-		warnings = append(warnings, "git tracks "+p.relative(path)+", so LoopX gives no turn. Stop tracking it on the serving host. "+
+		warnings = append(warnings, "git tracks "+p.displayPath(path)+", so LoopX gives no turn. Stop tracking it on the serving host. "+
 			"If a pull or a checkout then removes or reverts it here, run loopx-migrate join again; it needs no invitation.")
 	}
 	if path := p.Registration.StateFile; git.Tracks(ctx, path) {
 		warnings = append(warnings, "git tracks the state file. Change its prose on the serving host only; changes made here are undone, even committed ones. "+
-			"Leave it out of this host's commits: `"+screen.Shell([]string{"git", "commit", "--", ":!" + filepath.ToSlash(p.relative(path))})+"`.")
+			"Leave it out of this host's commits: `"+screen.Shell([]string{"git", "commit", "--", ":!" + filepath.ToSlash(p.displayPath(path))})+"`.")
 	}
 	return warnings
 }

@@ -140,13 +140,13 @@ func TestJoinReplacesNoAuthorityThatItCannotCompare(t *testing.T) {
 }
 
 func TestWorkThatArrivesDuringAJoinIsKept(t *testing.T) {
-	j := &joining{f: emptyFlow(t)}
+	j := &joinRun{f: emptyFlow(t)}
 	j.project.Registration.StateFile, j.project.state = filepath.Join(t.TempDir(), "goal.md"), []byte("before")
 	must(t, put(j.project.Registration.StateFile, "before"))
 	must(t, j.checkUnchanged(t.Context(), false))
-	j.stored = []localHead{{Mark: gateway.Mark{Cursor: 1}}}
+	j.localHeads = []localHead{{Mark: gateway.Mark{Cursor: 1}}}
 	changedStore := j.checkUnchanged(t.Context(), false)
-	j.stored = nil
+	j.localHeads = nil
 	must(t, put(j.project.Registration.StateFile, "after"))
 	if changedFile := j.checkUnchanged(t.Context(), false); reasonOf(changedStore) != "plan_changed" || reasonOf(changedFile) != "plan_changed" {
 		t.Errorf("a changed store: %v; a changed state file: %v", changedStore, changedFile)
@@ -179,7 +179,7 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 	must(t, errors.Join(os.Remove(f.Place.Journal()), fence.ColdImport{OperationID: "join"}.Engage(f.Place),
 		put(global, `{"goals": [{"id": "shop"}, {"id": "blog"}]}`), put(other, `{"common_runtime_root": "elsewhere", "goals": [{"id": "shop"}]}`)))
 	must(t, run(f))
-	if lists(global, "shop") || !lists(global, "blog") || !lists(other, "shop") || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
+	if registryListsGoal(global, "shop") || !registryListsGoal(global, "blog") || !registryListsGoal(other, "shop") || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
 		t.Error("leave removed too little or too much")
 	}
 
@@ -188,7 +188,7 @@ func TestLeaveRemovesOnlyAJoinedGoal(t *testing.T) {
 	f.Registration.Path = other
 	must(t, errors.Join(selects(f, gateway.ServiceTenant), put(other, own), run(f)))
 	copies, _ := filepath.Glob(filepath.Join(f.Folder.Quarantine("before-leave"), "*", "registry.json"))
-	if len(copies) != 1 || lists(other, "shop") {
+	if len(copies) != 1 || registryListsGoal(other, "shop") {
 		t.Fatalf("the entry is still registered, or has not one copy: %v", copies)
 	}
 	if text, err := os.ReadFile(copies[0]); string(text) != own {

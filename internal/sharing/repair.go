@@ -123,16 +123,16 @@ func (j *Join) UseToken(found []Membership) error {
 	return nil
 }
 
-// recallEntry has the project get its own entry back, with the path of its state file, if git has
+// recoverEntry has the project get its own entry back, with the path of its state file, if git has
 // removed it or put another host's in its place.
-func (p *project) recallEntry(m *Membership) error {
+func (p *project) recoverEntry(m *Membership) error {
 	if !pathname.Same(p.Place.Root(), m.place.Root()) {
 		return hold.Refuse(hold.KindRefused, "two_runtime_roots", "this host joined %s in the runtime root %s, and the project uses %s; give --runtime-root",
 			m.place.GoalID(), m.place.Root(), p.Place.Root())
 	}
-	if p.owns(p.entry) && !p.changesRoot() || !p.owns(m.entry) {
+	if p.ownsEntry(p.entry) && !p.changesRoot() || !p.ownsEntry(m.entry) {
 		return nil
 	}
-	p.recalled = m.entry
+	p.recoveredEntry = m.entry
 	return p.readStateFile(m.entry)
 }

@@ -76,15 +76,15 @@ func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
 	j := Join{Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, "shop")}}
 	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
 	p, err := findProject("shop", j.Choice, j.Around)
-	must(t, errors.Join(err, p.recallEntry(j.member)))
-	made, err := p.prepare(t.Context(), LoopX{Program: "absent"}, "")
+	must(t, errors.Join(err, p.recoverEntry(j.member)))
+	made, err := p.prepareTemplate(t.Context(), LoopX{Program: "absent"}, "")
 	if err != nil || string(made.state) != "prose" || made.entry.Text("next_probe") != "make probe" || made.entry.Get("synced_at") != nil {
 		t.Errorf("%v: the entry is %s, the state file %q", err, made.entry.JSON(), made.state)
 	}
 
 	// The token must not be copied into a second runtime root.
 	p, err = findProject("shop", goals.Choice{RuntimeRoot: t.TempDir()}, j.Around)
-	if must(t, err); reasonOf(p.recallEntry(j.member)) != "two_runtime_roots" {
+	if must(t, err); reasonOf(p.recoverEntry(j.member)) != "two_runtime_roots" {
 		t.Error("another runtime root is not refused")
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 const joinElsewhere = "to keep both Goals, join in another folder with another --runtime-root"
 
-func goalIsHere(format string, args ...any) error {
+func goalIsHereError(format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...)
 }
 
@@ -34,7 +34,7 @@ func checkReplaceable(f *cutover.Flow, alias authority.Identity) error {
 		return err
 	}
 	if hosts.Alias == alias {
-		return goalIsHere("this host serves %s itself; run join on the invited host", goal)
+		return goalIsHereError("this host serves %s itself; run join on the invited host", goal)
 	}
 	open, err := record.Open(f.Folder)
 	switch {
@@ -53,15 +53,15 @@ func checkReplaceable(f *cutover.Flow, alias authority.Identity) error {
 	case err != nil || gateway.Joined(f.Place):
 		return err
 	case guests != nil:
-		return goalIsHere("this host serves a Goal %s to %s; %s", goal, strings.Join(guests, ", "), joinElsewhere)
+		return goalIsHereError("this host serves a Goal %s to %s; %s", goal, strings.Join(guests, ", "), joinElsewhere)
 	case s == nil && selector.State != fence.SelectorAbsent:
-		return goalIsHere("this host's selector of %s is %s; see loopx-migrate status", goal, selector.State)
+		return goalIsHereError("this host's selector of %s is %s; see loopx-migrate status", goal, selector.State)
 	case m != nil && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted):
-		return goalIsHere("a migration of %s is open on this host; see loopx-migrate status", goal)
+		return goalIsHereError("a migration of %s is open on this host; see loopx-migrate status", goal)
 	case s != nil && s.TenantID != "":
-		return goalIsHere("this host already uses a Goal %s in PostgreSQL, under tenant %s; %s", goal, s.TenantID, joinElsewhere)
+		return goalIsHereError("this host already uses a Goal %s in PostgreSQL, under tenant %s; %s", goal, s.TenantID, joinElsewhere)
 	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
-		return goalIsHere("this host's selector of %s names a store that is missing; see loopx-migrate status", goal)
+		return goalIsHereError("this host's selector of %s names a store that is missing; see loopx-migrate status", goal)
 	}
 	return nil
 }
@@ -125,11 +125,11 @@ func newLocalHead(last authority.Transaction, state authority.Canonical) localHe
 	return h
 }
 
-// todosOf lists the Todos of a state file that are not archived.
-func todosOf(state []byte, name string) (ids []string, err error) {
+// unarchivedTodoIDs lists the Todos of a state file that are not archived.
+func unarchivedTodoIDs(state []byte, name string) (ids []string, err error) {
 	listing, err := legacy.Parse(state).Read(legacy.Release051)
 	if err != nil {
-		return nil, goalIsHere("the Todos in %s cannot be read (%s); repair the file or move it away, and run join again", name, hold.FirstLine(err))
+		return nil, goalIsHereError("the Todos in %s cannot be read (%s); repair the file or move it away, and run join again", name, hold.FirstLine(err))
 	}
 	for _, row := range listing.Rows {
 		if !row.Archived {
@@ -139,33 +139,33 @@ func todosOf(state []byte, name string) (ids []string, err error) {
 	return ids, nil
 }
 
-// refuseLacked refuses work of this host that the service lacks. No advice here may lead to a second authority of one Goal.
-func (j *joining) refuseLacked(ctx context.Context, lacked gateway.Work) error {
+// refuseUnsharedWork refuses work of this host that the service lacks. No advice here may lead to a second authority of one Goal.
+func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) error {
 	const redo = "run join again, and add those that you still need"
-	goal, stateFile := j.Invitation.GoalID, j.project.relative(j.project.Registration.StateFile)
-	for _, head := range j.stored {
+	goal, stateFile := j.Invitation.GoalID, j.project.displayPath(j.project.Registration.StateFile)
+	for _, head := range j.localHeads {
 		todos := intersect(head.todos, lacked.Todos)
 		switch {
 		case !slices.Contains(lacked.Commits, head.Mark), head.imported && todos == nil:
 		case head.imported:
-			return goalIsHere("this host's store of %s has %s; %s", goal, describeLacked(todos), j.adviseOnStore("move "+stateFile+" away, "+redo))
+			return goalIsHereError("this host's store of %s has %s; %s", goal, describeMissingTodos(todos), j.adviseOnStore("move "+stateFile+" away, "+redo))
 		default:
-			return goalIsHere("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal,
+			return goalIsHereError("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal,
 				j.adviseOnStore("and run join again, which then names the Todos that the service lacks"))
 		}
 	}
-	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayLive(ctx) {
-		return goalIsHere("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.old.Address)
+	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
+		return goalIsHereError("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.oldLink.Address)
 	}
-	if todos := intersect(j.listed, lacked.Todos); todos != nil {
-		return goalIsHere("%s has %s; move the file away, %s", stateFile, describeLacked(todos), redo)
+	if todos := intersect(j.stateFileTodos, lacked.Todos); todos != nil {
+		return goalIsHereError("%s has %s; move the file away, %s", stateFile, describeMissingTodos(todos), redo)
 	}
 	return nil
 }
 
 // adviseOnStore says how to get past a local store with work of its own. Only one that this program
 // has made from Markdown files can be given up, by a rollback; then is what follows it.
-func (j *joining) adviseOnStore(then string) string {
+func (j *joinRun) adviseOnStore(then string) string {
 	snap, _ := j.f.Folder.Load() // checkReplaceable has read it
 	if m := snap.Manifest; m != nil && m.Phase == manifest.PhasePromoted && m.Source.Kind == authority.KindLegacy && !m.Final() {
 		return "to give this store up, run loopx-migrate rollback --confirm, " + then
@@ -187,7 +187,7 @@ func intersect(ids, others []string) (both []string) {
 	return both
 }
 
-func describeLacked(todos []string) string {
+func describeMissingTodos(todos []string) string {
 	const shown = 3
 	names := strings.Join(todos[:min(shown, len(todos))], ", ")
 	if len(todos) > shown {
@@ -197,16 +197,16 @@ func describeLacked(todos []string) string {
 }
 
 // changesService reports whether this host has joined a service with another alias.
-func (j *joining) changesService() bool {
-	return j.old.Alias != "" && j.old.Alias != j.described.Glance.Identity
+func (j *joinRun) changesService() bool {
+	return j.oldLink.Alias != "" && j.oldLink.Alias != j.description.Glance.Identity
 }
 
-// oldServiceMayLive is true for a service that is only unreachable: it may still have the Goal that this project works on.
-func (j *joining) oldServiceMayLive(ctx context.Context) bool {
-	if j.old.Pin == j.Invitation.Pin { // the same one, which has lost its list of hosts
+// oldServiceMayHaveGoal is true for a service that is only unreachable: it may still have the Goal that this project works on.
+func (j *joinRun) oldServiceMayHaveGoal(ctx context.Context) bool {
+	if j.oldLink.Pin == j.Invitation.Pin { // the same one, which has lost its list of hosts
 		return false
 	}
-	_, err := j.old.Describe(ctx)
+	_, err := j.oldLink.Describe(ctx)
 	_, reason := authority.ReasonOf(err)
 	return reason != "token_refused" && reason != "handed_over"
 }

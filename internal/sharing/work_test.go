@@ -26,12 +26,12 @@ func TestOnlyAnImportIsJudgedByItsTodos(t *testing.T) {
 		"a first commit that is not import": {cursor: 1, events: `[{"schema_version":"other"}]`, says: "cannot be merged"},
 	} {
 		head := newLocalHead(authority.Transaction{Cursor: c.cursor, OperationID: "op", Events: []byte(c.events)}, []byte(state))
-		j := &joining{f: emptyFlow(t), stored: []localHead{head}}
+		j := &joinRun{f: emptyFlow(t), localHeads: []localHead{head}}
 		lacked := gateway.Work{Todos: strings.Fields(c.lacks)}
 		if !c.serviceHasCommit {
 			lacked.Commits = []gateway.Mark{head.Mark}
 		}
-		if err := j.refuseLacked(t.Context(), lacked); (err != nil) != (c.says != "") || err != nil && !strings.Contains(err.Error(), c.says) {
+		if err := j.refuseUnsharedWork(t.Context(), lacked); (err != nil) != (c.says != "") || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -107,14 +107,14 @@ func Installed(place authority.Place, stateFile string) (map[string]Command, err
 	installed := map[string]Command{}
 	for _, v := range declared {
 		if digest := v.Digest(); digest != "" {
-			installed[digest] = commandOf(v)
+			installed[digest] = commandFromDeclaration(v)
 		}
 	}
 	return installed, nil
 }
 
-// commandOf loses what LoopX's own commands never write. The digest then differs, and no host takes the result.
-func commandOf(v legacy.Validation) (c Command) {
+// commandFromDeclaration loses what LoopX's own commands never write. The digest then differs, and no host takes the result.
+func commandFromDeclaration(v legacy.Validation) (c Command) {
 	if line := strings.TrimSpace(v.Command); line != "" {
 		c.Line = &line
 	}
