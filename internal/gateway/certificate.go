@@ -22,14 +22,14 @@ import (
 
 const (
 	selfSignedName           = "private/self-signed.pem" // key and certificate
-	publishedCertificateName = "certificate.pem"         // the one that the service presented last; invitations pin its key
+	publishedCertificateName = "certificate.pem"         // the service's latest certificate; invitations pin its key
 )
 
 func certificatePath(root, name string) string {
 	return filepath.Join(root, "loopx-migrate-service", name)
 }
 
-// pinOf identifies the public key, so that a certificate can be renewed without new invitations.
+// pinOf returns the digest of the certificate's public key, so that a certificate can be renewed without new invitations.
 func pinOf(c *x509.Certificate) authority.Digest {
 	return authority.DigestOf(c.RawSubjectPublicKeyInfo)
 }
@@ -38,8 +38,8 @@ func certificateError(err error) error {
 	return hold.Refuse(hold.KindRefused, "service_file_unusable", "cannot use the service's certificate or key: %s", err)
 }
 
-// Certificate reads a pair of PEM files. Without names it returns the runtime root's own
-// certificate, which it makes on first use.
+// Certificate loads a certificate and its key from PEM files. If certFile is empty, it returns the runtime root's
+// self-signed certificate, which it creates on first use.
 func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	if certFile == "" {
 		certFile = certificatePath(root, selfSignedName)
@@ -70,7 +70,8 @@ func Certificate(root, certFile, keyFile string) (tls.Certificate, error) {
 	return pair, hold.Refuse(hold.KindRefused, "service_file_unusable", "--tls-cert and --tls-key are not a certificate and its key (%s)", err)
 }
 
-// readPEM reads a file in PEM form, with or without a byte order mark. One in DER form becomes a block of the given type.
+// readPEM reads a file in PEM form, with or without a byte order mark. A file in DER form becomes a block of the
+// given type.
 func readPEM(path, blockType string) ([]byte, error) {
 	text, err := system.ReadFile(path)
 	if err != nil {
@@ -82,7 +83,8 @@ func readPEM(path, blockType string) ([]byte, error) {
 	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 }
 
-// ensureSelfSigned does nothing if the file exists. Hosts check only the key, so the certificate never expires.
+// ensureSelfSigned creates a self-signed certificate unless the file exists. Hosts check only the key, so the
+// certificate never expires.
 func ensureSelfSigned(path string) error {
 	if _, err := system.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -107,7 +109,7 @@ func ensureSelfSigned(path string) error {
 	}
 	err = atomicfile.Create(path, 0o600, append(certificatePEM(signed), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...))
 	if errors.Is(err, fs.ErrExist) {
-		return nil // gateway and invite started together
+		return nil // a concurrent gateway or invite command created it
 	}
 	return err
 }
@@ -116,7 +118,8 @@ func certificatePEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// Pin identifies the key of the root's service. Before its first start that is the root's own.
+// Pin returns the digest of the public key of the runtime root's service. Before the service's first start, that is
+// the key of the self-signed certificate.
 func Pin(root string) (authority.Digest, error) {
 	pin, err := publishedPin(root)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -129,7 +132,8 @@ func Pin(root string) (authority.Digest, error) {
 	return pinOf(own.Leaf), nil
 }
 
-// publishedPin fails with fs.ErrNotExist before the service's first start.
+// publishedPin returns the key digest of the certificate that the service presented last. It fails with
+// fs.ErrNotExist before the service's first start.
 func publishedPin(root string) (authority.Digest, error) {
 	text, err := system.ReadFile(certificatePath(root, publishedCertificateName))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -19,22 +19,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Description is what a gateway says of a Goal.
+// Description is a gateway's answer to the describe method: the current state of a Goal.
 type Description struct {
 	Glance authority.Glance `json:"glance"`
-	Store  authority.Kind   `json:"store"`   // that holds it
+	Store  authority.Kind   `json:"store"`   // the kind of store that holds the Goal
 	Skew   time.Duration    `json:"skew_ns"` // the server's clock minus the asking host's
-	// The rest comes from a service only.
-	Host      string   `json:"host,omitempty"` // the asking one
+	// Only a service sets the remaining fields.
+	Host      string   `json:"host,omitempty"` // the name of the calling host
 	Agents    []string `json:"agents,omitempty"`
 	Objective string   `json:"objective,omitempty"` // for a host that is joining
-	// Release 0.4 has none of the following.
+	// A service of release 0.4 sends none of the following fields.
 	DecisionsDigest    string         `json:"decisions_sha256,omitempty"`
-	Decisions          *decisions.Set `json:"decisions,omitempty"` // unless the host has them
+	Decisions          *decisions.Set `json:"decisions,omitempty"` // omitted if the host already has them
 	InitialProse       string         `json:"initial_prose,omitempty"`
 	CarriesValidations bool           `json:"carries_validations,omitempty"`
 	WantedValidations  []string       `json:"wanted_validations,omitempty"` // digests of commands that the service lacks
-	// Release 0.5 lacks this too.
+	// AddsAgents says that the service registers agents for joined hosts. Release 0.5 and earlier do not.
 	AddsAgents bool `json:"adds_agents,omitempty"`
 }
 
@@ -46,7 +46,7 @@ func (d Description) toReply() (object, error) {
 // transport sends a request to a gateway and returns its answer, each a line of JSON.
 type transport func(ctx context.Context, request []byte) ([]byte, error)
 
-// client is a shared Goal as this program's own commands read it through a gateway. It commits nothing.
+// client reads a shared Goal through a gateway, for this program's own commands. It refuses commits.
 type client struct {
 	authority.Named
 	send     transport
@@ -64,7 +64,7 @@ func (c *client) newRequest(method string) object {
 		text("goal_id", c.GoalID()).text("tenant_id", c.tenant).text("store_identity", string(c.identity))
 }
 
-// call returns an answer with the expected status, and turns any other into a store's error.
+// call sends a request and returns the answer if it has the expected status. Any other answer becomes a store error.
 func (c *client) call(ctx context.Context, request object, expected string) (canonical.Map, error) {
 	line, err := c.send(ctx, append(request, "}\n"...))
 	if err == nil {
@@ -76,7 +76,7 @@ func (c *client) call(ctx context.Context, request object, expected string) (can
 	failure := &authority.Error{Verb: "read", Kind: c.Kind(), Goal: c.GoalID(), Class: authority.ClassUnavailable, Reason: "gateway_unreachable",
 		Detail: "the gateway does not answer", Err: err}
 	if c.tenant == ServiceTenant {
-		failure.Kind = "shared" // of whichever kind the service has
+		failure.Kind = "shared" // the kind of the service's store is unknown here
 	}
 	if _, is := errors.AsType[*hold.Refusal](err); is {
 		return nil, err
@@ -96,7 +96,7 @@ func (c *client) call(ctx context.Context, request object, expected string) (can
 	return nil, failure
 }
 
-// truncateText cuts a text from the service, which may be printed before each command.
+// truncateText limits the length of a text from the service, because it may be printed before each command.
 func truncateText(text string) string {
 	if cut := fmt.Sprintf("%.1000s", text); len(cut) < len(text) {
 		return cut + "..."
@@ -153,7 +153,7 @@ func (c *client) Scan(ctx context.Context, after authority.Cursor, limit int) (a
 	return page, nil
 }
 
-// Writability is the gateway's own test of whether it could commit for this host.
+// Writability asks the gateway whether it could commit for this host.
 func (c *client) Writability(ctx context.Context) (r writable.Report, err error) {
 	answer, err := c.call(ctx, c.newRequest("check"), "checked")
 	if err != nil {
@@ -196,7 +196,8 @@ func (c *client) View(context.Context) (authority.View, error) { return nil, own
 
 func (c *client) Close() error { return nil }
 
-// A client is side.Led by another runtime root, so that no migration starts on this host.
+// The following methods implement side.Led. They report that another runtime root owns the Goal, so that no migration
+// starts on this host.
 
 func (c *client) Leads(context.Context) error {
 	return &authority.Error{Class: authority.ClassConflict, Reason: hold.LedElsewhere, Detail: "another host owns the Goal and serves it"}
@@ -215,7 +216,7 @@ func (c *client) Use(context.Context, bool) error { return nil }
 
 var _ side.Led = (*client)(nil)
 
-// socketTransport speaks to the first gateway at an address that is ready, as the hook does.
+// socketTransport sends each request to the first gateway at the address that is ready, as the hook does.
 func socketTransport(address string) transport {
 	return func(ctx context.Context, request []byte) (answer []byte, err error) {
 		err = fmt.Errorf("no gateway runs at %s", address)
@@ -233,7 +234,7 @@ func callSocket(ctx context.Context, path string, request []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }() // the answer is complete or has failed
+	defer func() { _ = conn.Close() }() // the answer is complete, or the call has already failed
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if err := conn.SetDeadline(time.Now().Add(2 * callTimeout)); err != nil {
 		return nil, err
@@ -259,13 +260,13 @@ func Fallback(stores side.Stores, place authority.Place, getenv func(string) str
 	return &routedStores{Stores: stores, client: newClient(socketTransport(address), place.Root(), *selected)}
 }
 
-// routedStores are stores of which one is behind a gateway.
+// routedStores reaches one Goal's store through a gateway, and passes all other references to the embedded Stores.
 type routedStores struct {
 	side.Stores
 	client      *client
-	gatewayOnly bool // there is no other way to it
+	gatewayOnly bool // the store has no direct connection, as on a joined host
 	decide      sync.Once
-	direct      bool // this process reaches the server itself, and then sees more
+	direct      bool // this process can connect to the server, which gives more detail
 }
 
 func (r *routedStores) usesGateway(ctx context.Context, ref side.Ref) bool {
@@ -279,7 +280,7 @@ func (r *routedStores) usesGateway(ctx context.Context, ref side.Ref) bool {
 		_, err := r.Stores.Glance(ctx, ref)
 		if r.direct = err == nil; !r.direct {
 			_, err = r.client.describe(ctx, 0)
-			r.direct = err != nil // the server's own error says more
+			r.direct = err != nil // if the gateway fails too, the server's own error is more useful
 		}
 	})
 	return !r.direct

@@ -9,19 +9,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Work is what a host has of a Goal before it joins. It holds no text of the Goal.
+// Work lists the Todos and commits that a host has in its own copy of a Goal before it joins. It contains no Todo text.
 type Work struct {
 	Todos   []string `json:"todo_ids,omitempty"`
 	Commits []Mark   `json:"commits,omitempty"`
 }
 
-// Mark is a commit: its cursor and its OperationMark.
+// Mark identifies a commit by its cursor and its OperationMark.
 type Mark struct {
 	Cursor    authority.Cursor `json:"cursor"`
 	Operation string           `json:"mark"`
 }
 
-// The limits of a comparison. Each commit costs the service a read.
+// The limits of a compare request: its size, and its number of commits, each of which costs the service a read.
 const (
 	maxWork        = 1 << 20
 	maxWorkCommits = 4
@@ -53,7 +53,7 @@ func (w Work) missingFrom(ctx context.Context, store storeReader) (lacked Work, 
 	return lacked, nil
 }
 
-// answerCompare tells an invited host which of its work the Goal lacks.
+// answerCompare tells an invited host which of its Todos and commits the served Goal lacks.
 func (g *servedGoal) answerCompare(ctx context.Context, body io.Reader, out io.Writer) error {
 	var asked struct {
 		Work Work `json:"work"`
@@ -91,7 +91,8 @@ func (l Link) Lacks(ctx context.Context, w Work) (Work, error) {
 	return w.missingFrom(ctx, l.client(endpointCall))
 }
 
-// mapUnsupportedError recognizes how a service of 0.4.0 refuses an endpoint that it does not have.
+// mapUnsupportedError returns errors.ErrUnsupported for the error with which a service of 0.4.0 refuses an unknown
+// endpoint.
 func mapUnsupportedError(err error) error {
 	if _, reason := authority.ReasonOf(err); reason == "gateway_request_invalid" {
 		return errors.ErrUnsupported

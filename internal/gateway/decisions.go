@@ -19,10 +19,10 @@ import (
 // ErrServiceOutdated says that the service runs release 0.4, which sends only the list of agents.
 var ErrServiceOutdated = errors.New("the service runs an older release")
 
-// fetchLimit keeps a sleeping service from holding up a command for long.
+// fetchLimit bounds how long an unresponsive service can delay a command.
 const fetchLimit = 5 * time.Second
 
-// joinedGoal is a Goal of this host that a service holds.
+// joinedGoal is a Goal that this host has joined: a client of its service, and the host's local files.
 type joinedGoal struct {
 	*client
 	host decisions.Host
@@ -46,12 +46,12 @@ func decisionsHost(place authority.Place) decisions.Host {
 	return decisions.Host{Place: place, Dir: filepath.Dir(LinkPath(place)), Stamp: LinkPath(place)}
 }
 
-// TakeNotices returns a line for each local change to a joined Goal that was undone since a command last asked.
+// TakeNotices returns a message for each local change to a joined Goal that was undone since the previous call.
 func TakeNotices(ctx context.Context, place authority.Place) []string {
 	return decisionsHost(place).TakeNotices(ctx)
 }
 
-// fetchDecisions asks for the owner's decisions. They are sent only if this host has others.
+// fetchDecisions asks the service for the owner's decisions. They are sent only if they differ from this host's copy.
 func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Description, decisions.Update, error) {
 	known := j.host.Known()
 	request := j.newRequest("describe").text(argKnown, known)
@@ -62,15 +62,16 @@ func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Descripti
 	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse, ServingHost: d.Glance.LeadName}, err
 }
 
-// fetchResult is the service's answer after this host has asked it to add its new agents.
+// fetchResult is the result of registerAndFetchDecisions.
 type fetchResult struct {
 	Description
 	update decisions.Update
-	// registerErr is why the service could not be asked. The decisions are installed all the same.
+	// registerErr is why this host's new agents could not be registered. The decisions are installed anyway.
 	registerErr error
 }
 
-// registerAndFetchDecisions is fetchDecisions for a host that is about to install them.
+// registerAndFetchDecisions fetches the owner's decisions, and asks the service to register this host's new agents.
+// Use it before installing the decisions.
 func (j joinedGoal) registerAndFetchDecisions(ctx context.Context, joining bool) (f fetchResult, err error) {
 	if f.Description, f.update, err = j.fetchDecisions(ctx, joining); err != nil || f.update.Digest == "" {
 		return f, err
@@ -81,7 +82,8 @@ func (j joinedGoal) registerAndFetchDecisions(ctx context.Context, joining bool)
 	}
 	refused, err := j.registerAgents(ctx, f.Description, agents)
 	if f.registerErr = err; err == nil && len(refused) < len(agents) {
-		if d, update, err := j.fetchDecisions(ctx, joining); err == nil && update.Digest != "" { // otherwise the next round brings the longer list
+		// If this fetch fails, the next poll brings the updated list of agents.
+		if d, update, err := j.fetchDecisions(ctx, joining); err == nil && update.Digest != "" {
 			f.Description, f.update = d, update
 		}
 	}
@@ -89,7 +91,8 @@ func (j joinedGoal) registerAndFetchDecisions(ctx context.Context, joining bool)
 	return f, nil
 }
 
-// installDecisions puts the owner's decisions in force. The description is valid if it has a revision, also with an error.
+// installDecisions fetches the owner's decisions and installs them on this host. The description is valid if it has a
+// revision, even when an error is returned.
 func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Description, err error) {
 	var f fetchResult
 	for range 3 {
@@ -106,14 +109,17 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 	return f.Description, cmp.Or(err, f.registerErr)
 }
 
-// FollowDecisions puts the owner's decisions in force for those of the named Goals that a runtime root has
-// joined; an empty name stands for all. LoopX reads them from local files before it opens a store, so whoever
-// starts LoopX calls this first. It returns what the command has to warn of: the local changes that were undone,
-// agents that are not registered, and each Goal that may be out of date, on which confirmTurn may then refuse a turn.
+// FollowDecisions installs the owner's decisions for each of the named Goals that the runtime root has joined; an
+// empty name stands for all. LoopX reads the decisions from local files before it opens a store, so call this before
+// starting LoopX.
+//
+// It returns warnings for the user: local changes that were undone, agents that are not registered, and Goals whose
+// decisions may be out of date, for which confirmTurn may refuse an agent's turn.
 func FollowDecisions(ctx context.Context, root string, goals ...string) (warnings []error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
-	// join runs LoopX, whose hook calls this. The first installation is join's, which also brings the local sections.
+	// Skip a Goal during a join. The join runs LoopX, whose hook calls this function, but the join itself must make
+	// the first installation, which also brings the state file's local sections.
 	places := slices.DeleteFunc(JoinedGoals(root), func(place authority.Place) bool {
 		return !slices.Contains(goals, "") && !slices.Contains(goals, place.GoalID()) || isJoiningOrLeaving(place)
 	})
@@ -156,7 +162,7 @@ func CompareDecisions(ctx context.Context, place authority.Place) (report decisi
 	return report, err
 }
 
-// Explain words an error of this package for people, without its reason code.
+// Explain returns an error of this package as a message for users, without its reason code.
 func Explain(err error) string {
 	if answer, is := errors.AsType[*authority.Error](err); is && answer.Detail != "" {
 		return answer.Detail

@@ -16,19 +16,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// Between a joined host and its service the state travels as a patch. The host keeps its last
-// head and names it in each call, but answers nothing from it: every read asks the service. Heads
-// are compared by digest, because a store that was put back reuses its revisions.
+// A joined host and its service exchange the Goal's state as patches. The host caches its last head as the base of
+// the patches and names it in each call, but never answers from the cache: every read asks the service. Heads are
+// compared by digest, because a restored store reuses its revisions.
 //
-// A service of 0.4.0 ignores these fields. It sends whole heads, so the host keeps none and sends whole commits.
+// A service of 0.4.0 ignores these fields. It sends whole heads, so the host caches none and sends whole commits.
 const (
-	argBase       = "base_sha256" // of the host's head, or null
+	argBase       = "base_sha256" // the digest of the host's cached head, or null
 	argBaseCursor = "base_cursor"
 	fieldPatch    = "state_patch" // in base64; replaces head or next_projection
 	fieldDigest   = "state_sha256"
 )
 
-// maxHead bounds what a host takes from its service. LoopX commits at most 16 MiB, but a migration can bring more.
+// maxHead bounds the size of a head that a host accepts from its service. LoopX commits at most 16 MiB, but a
+// migration can import more.
 const maxHead = 256 << 20
 
 // maxAnswer bounds an answer that is held in memory, after its decompression. It fits a head in base64.
@@ -51,14 +52,15 @@ func decodePatch(base []byte, m canonical.Map, limit int) ([]byte, error) {
 	return state, nil
 }
 
-// headPatchReply answers a load with the patch from the host's head, or from nothing if the store never had that one.
+// headPatchReply answers a load with a patch from the host's cached head. If the store never had that head, the patch
+// contains the whole state.
 func headPatchReply(ctx context.Context, store storeReader, head authority.Head, arguments canonical.Map) object {
 	digest, wanted := authority.DigestOf(head.Projection).String(), arguments.Text(argBase)
 	var base []byte
 	if cursor, _ := authority.ParseCursor(arguments.Text(argBaseCursor)); wanted == digest {
 		base = head.Projection
 	} else if cursor > 0 && cursor < head.Cursor {
-		page, _ := store.Scan(ctx, cursor-1, 1) // without it the whole head is sent
+		page, _ := store.Scan(ctx, cursor-1, 1) // if the scan fails, the whole head is sent
 		if len(page.Transactions) == 1 && authority.DigestOf(page.Transactions[0].Projection).String() == wanted {
 			base = page.Transactions[0].Projection
 		}
@@ -66,12 +68,12 @@ func headPatchReply(ctx context.Context, store storeReader, head authority.Head,
 	return newReply("loaded").withPosition(head.Cursor, head.Revision).text(fieldPatch, encodePatch(base, head.Projection)).text(fieldDigest, digest)
 }
 
-// nextState is the state that a commit asks for, on top of the head that it expects.
+// nextState returns the state that a commit request wants to store. A patch in the request is applied to head.
 func nextState(head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
 	if arguments[fieldPatch] == nil {
 		return arguments["next_projection"], nil
 	}
-	var base []byte // without one, the patch is the whole state, compressed
+	var base []byte // without a base, the patch is the whole state, compressed
 	if wanted := arguments.Text(argBase); wanted != "" {
 		if base = head.Projection; authority.DigestOf(base).String() != wanted {
 			return nil, conflictError(authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
@@ -101,7 +103,7 @@ type lastHead struct {
 	digest string
 }
 
-// lastHeads saves reading the file for each call, by authority.Place. Any head will do as a base.
+// lastHeads caches the file of each authority.Place in memory. A stale entry is harmless: any head can be a base.
 var lastHeads sync.Map
 
 func loadLastHead(place authority.Place) (h lastHead) {
@@ -111,17 +113,18 @@ func loadLastHead(place authority.Place) (h lastHead) {
 	if lastHeadFormat.Read(recordPath(place, lastHeadName), &h) != nil {
 		return lastHead{}
 	}
-	h.digest = authority.DigestOf(h.State).String() // the service knows no damaged head, and sends the whole
+	h.digest = authority.DigestOf(h.State).String() // if the head is damaged, the service sends the whole state
 	lastHeads.Store(place, h)
 	return h
 }
 
-// saveSuccessor keeps the state at the position of an answer.
+// saveSuccessor caches state as the head that follows h, with the cursor and revision of the answer.
 func (h lastHead) saveSuccessor(place authority.Place, answer canonical.Map, state []byte, digest string) {
 	next := lastHead{header: header{lastHeadFormat.Schema, place.GoalID()}, State: state, digest: digest}
 	next.Cursor, next.Revision = cursorAndRevision(answer)
 	if now := loadLastHead(place); now.digest != h.digest && now.Cursor > next.Cursor {
-		return // a late answer; the next commit expects the newer head, and would be sent whole
+		// A late answer. Caching it would force the next commit, which expects the newer head, to be sent whole.
+		return
 	}
 	if next.digest != h.digest || next.Revision != h.Revision {
 		lastHeads.Store(place, next)
@@ -137,12 +140,12 @@ func forgetLastHead(place authority.Place) error {
 // firstDownloads has a semaphore for each authority.Place.
 var firstDownloads sync.Map
 
-// withoutPatches has each authority.Place whose service runs release 0.4.0. Such a host never keeps
-// a head, so waiting for a first download would make all its reads take turns.
+// withoutPatches holds each authority.Place whose service runs release 0.4.0. Such a host never caches a head, so
+// awaitFirstDownload would serialize all its reads.
 var withoutPatches sync.Map
 
-// awaitFirstDownload lets one call at a time ask without a base. On a slow link, several whole
-// heads at once could all exceed their time limit and leave none.
+// awaitFirstDownload lets only one call at a time download a whole head. On a slow connection, several concurrent
+// downloads could all time out, so that no head is ever cached.
 func awaitFirstDownload(ctx context.Context, place authority.Place) (done func(), err error) {
 	stored, _ := firstDownloads.LoadOrStore(place, make(chan struct{}, 1))
 	turn := stored.(chan struct{})
@@ -172,7 +175,7 @@ func (l Link) readWithPatch(ctx context.Context, place authority.Place, request 
 		request.SetText(argBaseCursor, last.Cursor.String())
 	}
 	text, sent, err := l.call(ctx, request, callTimeout)
-	if err != nil && sent && !errors.Is(err, errTimedOut) { // the connection was from before a restart
+	if err != nil && sent && !errors.Is(err, errTimedOut) { // the idle connection may predate a restart of the service
 		text, _, err = l.call(ctx, request, callTimeout)
 	}
 	if err != nil || !bytes.Contains(text, []byte(`"`+fieldPatch+`"`)) {
@@ -188,7 +191,7 @@ func (l Link) readWithPatch(ctx context.Context, place authority.Place, request 
 	return append(answer.Spell(), '\n'), nil
 }
 
-// parseObject is empty for a text that is no JSON object.
+// parseObject parses a JSON object. It returns an empty map for any other text.
 func parseObject(text []byte) canonical.Map {
 	text, err := canonical.Append(nil, text)
 	if err != nil || canonical.Kind(text) != canonical.Object {
@@ -197,7 +200,7 @@ func parseObject(text []byte) canonical.Map {
 	return canonical.MapOf(text)
 }
 
-// expandPatches replaces the patch in an answer, or in those that were sent ahead with it, by the head.
+// expandPatches replaces the patch in an answer, and in the prefetched answers that it carries, by the full head.
 func (h lastHead) expandPatches(place authority.Place, answer canonical.Map) error {
 	if answer[fieldPatch] != nil {
 		state, err := decodePatch(h.State, answer, maxHead)
@@ -236,9 +239,10 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 	if text, sent, err = l.call(ctx, last.asPatch(request, digest), commitTimeout); err != nil {
 		return nil, sent, err
 	}
-	// Neither refusal below wrote anything.
+	// Retrying is safe: neither of the refusals below wrote anything.
 	answer, expected := parseObject(text), request.Text("expected_provider_revision")
-	if answer.Text("current_provider_revision") == expected && string(last.Revision) != expected { // LoopX has a later head than this process
+	// LoopX has a later head than this process has cached.
+	if answer.Text("current_provider_revision") == expected && string(last.Revision) != expected {
 		if text, sent, err = l.call(ctx, lastHead{}.asPatch(request, digest), commitTimeout); err != nil {
 			return nil, sent, err
 		}
@@ -247,14 +251,14 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 	switch {
 	case answer.Text("status") == "applied":
 		last.saveSuccessor(place, answer, state, digest)
-	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit): // as a service of 0.4.0 answers
-		_ = forgetLastHead(place) // if the file stays, the next commit comes here again
+	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit): // how a service of 0.4.0 answers a patch
+		_ = forgetLastHead(place) // if this fails, the next commit takes the same fallback
 		return l.call(ctx, request, commitTimeout)
 	}
 	return text, true, nil
 }
 
-// asPatch returns a commit with its state, which has that digest, as a patch from this head.
+// asPatch returns a copy of a commit request whose state is encoded as a patch from h. digest is that state's digest.
 func (h lastHead) asPatch(request canonical.Map, digest string) canonical.Map {
 	patched := maps.Clone(request)
 	patched["next_projection"] = []byte("null")

@@ -20,7 +20,8 @@ import (
 // Arguments of describe. A service of release 0.4 ignores them, and a host of that release sends none.
 const (
 	argFollows = "follows" // true: the host installs the owner's decisions
-	// argKnown asks for the decisions, unless they have this digest. It is null on a host that has none.
+	// argKnown is the digest of the decisions that the host has, or null for none. The service sends its decisions if
+	// they differ.
 	argKnown   = "known_decisions_sha256"
 	argJoining = "joining" // true: the host also wants the local sections of the prose
 )
@@ -32,13 +33,14 @@ func describeReply(d Description, err error) (object, error) {
 	return d.toReply()
 }
 
-// describe says what a joined host follows and shows in its status, and what a joining one needs.
+// describe answers the describe method. It returns what a joined host needs to stay current and to show its status,
+// and what an invited host needs to join.
 func (g *servedGoal) describe(ctx context.Context, c caller, arguments canonical.Map) (Description, error) {
 	registration, err := g.readRegistration(c.hosts)
 	if err != nil {
 		return Description{}, err
 	}
-	name, _ := os.Hostname() // only for people
+	name, _ := os.Hostname() // for display only
 	d := Description{Host: c.name, Agents: registration.Agents, Skew: c.skew,
 		Glance: authority.Glance{Identity: c.hosts.Alias, Open: true, Lead: string(c.hosts.Alias), LeadName: cmp.Or(name, "the serving host"), LeadAt: c.hosts.Since}}
 	if c.invited {
@@ -91,7 +93,7 @@ type outdatedHosts struct {
 	Hosts []string `json:"hosts"`
 }
 
-// recordHostOutdated records whether a host runs a release that does not follow the owner's decisions.
+// recordHostOutdated records whether a hostruns a release that does not install the owner's decisions.
 func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()
@@ -107,7 +109,8 @@ func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
 	return writeRecord(g.place, outdatedName, list)
 }
 
-// OutdatedHosts names the joined hosts that last called with release 0.4, which follows only the list of agents.
+// OutdatedHosts names the joined hosts that last called with release 0.4, which takes only the list of agents from
+// the service.
 func OutdatedHosts(place authority.Place) ([]string, error) {
 	var list outdatedHosts
 	if err := readRecord(place, outdatedName, outdatedSchema, &list); errors.Is(err, fs.ErrNotExist) {

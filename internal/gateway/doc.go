@@ -1,5 +1,5 @@
-// Package gateway lets LoopX work on shared Goals: those in PostgreSQL, and those that a service
-// on another host holds. LoopX still decides everything about Todos and leases.
+// Package gateway gives LoopX access to shared Goals: those in PostgreSQL, and those that a service on another host
+// serves. LoopX still makes all decisions about Todos and leases.
 //
 // LoopX opens a Goal whose selector names PostgreSQL only through a store factory that its caller
 // supplies, and its command line supplies none. The hook (hook.cjs), preloaded into LoopX's
@@ -13,9 +13,9 @@
 //	hook:    {"protocol":1,"method":"load","runtime_root":…,"goal_id":…,"tenant_id":…,"store_identity":…}
 //	gateway: {"status":"loaded","head":{…},"provider_revision":…,"cursor":"7"}
 //
-// The hook sends nothing before the greeting. A commit that was not greeted is therefore known
-// not to be written and may go to another gateway; one whose answer was lost is never sent again.
+// The hook sends nothing before the greeting. A commit that got no greeting was therefore not written, and may go to
+// another gateway. A commit whose answer was lost is never sent again.
 //
-// The service (https.go) takes the same requests over TLS from hosts that have a token (hosts.go),
-// and serves whichever store its runtime root selects (served.go).
+// The service (https.go) takes the same requests over TLS from hosts that have a token (hosts.go), and serves
+// whichever store its runtime root selects (served_goal.go).
 package gateway

@@ -27,7 +27,8 @@ var hook []byte
 const (
 	hookName     = "hook.cjs"
 	settingsName = "gateway.json"
-	// settingsSchema is new since 0.4.0. Each hook has a directory of its own, and reads only the settings beside it.
+	// settingsSchema is the version of the settings file, which release 0.4.0 does not have. Each hook has its own
+	// directory, and reads only the settings there.
 	settingsSchema = "loopx_migrate_gateway_settings_v1"
 	// addressVariable names a socket, or a directory of interchangeable sockets.
 	addressVariable = "LOOPX_MIGRATE_GATEWAY"
@@ -43,8 +44,8 @@ func writeIfChanged(path string, content []byte) error {
 	return os.Chmod(path, 0o644) // whatever the umask: Start may serve another user
 }
 
-// hookVariables preload the hook. Unlike --import, --require does not change how Node.js loads
-// the main script of other programs.
+// hookVariables returns the environment variables that preload the hook. Unlike --import, --require does not change
+// how Node.js loads the main script of other programs.
 func hookVariables(env []string, dir, address string) []string {
 	preload, options := preloadOption(dir), lookupEnv(env, "NODE_OPTIONS")
 	if !strings.Contains(options, preload) {
@@ -57,8 +58,9 @@ func preloadOption(dir string) string {
 	return `--require="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(filepath.Join(dir, hookName)) + `"`
 }
 
-// WithoutHook undoes what exec did to an environment, and switches an installed hook off. A LoopX that tests a fence has to be
-// refused at once, and must not leave a waiting write in the agents' background process.
+// WithoutHook removes the exec command's changes from an environment, and switches an installed hook off. A LoopX
+// process that tests a fence must be refused at once, and must not leave a waiting write in the agents' background
+// process.
 func WithoutHook(env []string) []string {
 	env = append(slices.Clip(env), HookSwitch+"=off")
 	preload, options := preloadOption(filepath.Dir(lookupEnv(env, "TMPDIR"))), lookupEnv(env, "NODE_OPTIONS")
@@ -70,8 +72,8 @@ func WithoutHook(env []string) []string {
 	}), "NODE_OPTIONS="+strings.TrimSpace(strings.Replace(options, preload, "", 1)))
 }
 
-// agentVariables add a TMPDIR. LoopX keeps one background process for each temporary directory,
-// and the one in the usual directory may have been started without the hook.
+// agentVariables returns hookVariables and a separate TMPDIR. LoopX keeps one background process for each temporary
+// directory, and the one in the usual directory may have been started without the hook.
 func agentVariables(env []string, dir, address string) []string {
 	return append(hookVariables(env, dir, address), "TMPDIR="+filepath.Join(dir, "tmp"))
 }
@@ -100,9 +102,9 @@ func agentEnvironment(env, variables []string) []string {
 	}), variables...)
 }
 
-// prepareHookDir creates the directory with the hook and TMPDIR for agents with the same settings.
-// Its name is a keyed hash, because the settings can include a password. Without a socket, the
-// hook looks for gateways in the directory itself.
+// prepareHookDir creates the directory that holds the hook and the TMPDIR of all agents with the same settings. Its
+// name is a keyed hash, because the settings can include a password. Without a socket, the hook looks for gateways in
+// the directory itself.
 func prepareHookDir(base, socket string, settings []string) (string, error) {
 	if err := ensurePrivateDir(base); err != nil {
 		return "", err

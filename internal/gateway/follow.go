@@ -20,19 +20,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoopX renews a state file only after its own host's writes. Gateways do it after the others'.
+// LoopX rewrites a state file only after writes on its own host. The code here rewrites it after writes of other hosts.
 
 const (
 	followEvery = 2 * time.Second
-	// retryFailedAfter is for causes that no file shows, such as a full disk.
+	// retryFailedAfter is when a failed refresh is retried although no file has changed, since the cause may be a
+	// full disk.
 	retryFailedAfter = 5 * time.Minute
 )
 
-// errChanged: LoopX or a migration got in between, and the next round starts afresh.
+// errChanged says that LoopX or a migration changed the Goal during the operation. The next poll starts afresh.
 var errChanged = errors.New("the Goal changed meanwhile")
 
-// refreshStateFile renders the current head into the state file, as the project command does. It leaves
-// a file alone that has Todos of its own, because it keeps no copy.
+// refreshStateFile renders the current head into the state file, as the project command does. It refuses a file with
+// Todos that the Goal lacks, because it keeps no backup copy.
 func refreshStateFile(ctx context.Context, place authority.Place, registry string, load func(context.Context) (authority.Head, error)) (written bool, err error) {
 	registration, err := fence.ReadRegistry(registry, place.GoalID())
 	if err != nil || registration.StateFile == "" || registration.Outside() {
@@ -74,15 +75,15 @@ func refreshStateFile(ctx context.Context, place authority.Place, registry strin
 // stateFileUpdater keeps one state file up to date.
 type stateFileUpdater struct {
 	pending bool
-	// stamp is that of the local files as the last rendering found or left them.
+	// stamp is the localFilesStamp at the end of the last refresh.
 	stamp string
-	// failure is why that rendering failed, and failedAt when.
+	// failure is why the last refresh failed, and failedAt when.
 	failure  error
 	failedAt time.Time
 }
 
-// update renders the head if it has changed, if the local files have, as in a git checkout, or if the last
-// rendering failed and may succeed now. Each try loads the head, over the network on a joined host.
+// update refreshes the state file if the head has changed, if the local files have changed (as in a git checkout), or
+// if the last refresh failed and may succeed now. Each attempt loads the head, over the network on a joined host.
 func (d *stateFileUpdater) update(ctx context.Context, place authority.Place, registry string, changed bool, load func(context.Context) (authority.Head, error)) error {
 	stamp := localFilesStamp(place, registry)
 	if !changed && stamp == d.stamp && (!d.pending || d.failure != nil && time.Since(d.failedAt) < retryFailedAfter) {
@@ -103,9 +104,9 @@ func (d *stateFileUpdater) update(ctx context.Context, place authority.Place, re
 	return err
 }
 
-// localFilesStamp changes with the local files that a rendering reads.
+// localFilesStamp returns a string that changes whenever a local file that refreshStateFile reads changes.
 func localFilesStamp(place authority.Place, registry string) (stamp string) {
-	registration, _ := fence.ReadRegistry(registry, place.GoalID()) // the rendering reports that
+	registration, _ := fence.ReadRegistry(registry, place.GoalID()) // refreshStateFile reports the error
 	for _, path := range []string{registry, registration.StateFile, validation.Dir(place), filepath.Join(validation.Dir(place), "blobs")} {
 		if info, err := os.Stat(path); err == nil {
 			stamp += fmt.Sprintln(path, info.Size(), info.Mode(), info.ModTime().UnixNano())
@@ -114,7 +115,7 @@ func localFilesStamp(place authority.Place, registry string) (stamp string) {
 	return stamp
 }
 
-// warningLogger logs why something does not follow, once for each cause.
+// warningLogger logs the failures of a background update, without repeating the same error.
 type warningLogger struct {
 	log           *slog.Logger
 	message, goal string
@@ -172,7 +173,7 @@ func (s *server) followServed(ctx context.Context) {
 	}
 }
 
-// followJoined follows each joined Goal on its own, so that a sleeping service delays no other.
+// followJoined keeps each joined Goal current in its own goroutine, so that one unresponsive service delays no other Goal.
 func (s *server) followJoined(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -189,8 +190,8 @@ func (s *server) followJoined(ctx context.Context) {
 	})
 }
 
-// followGoal installs the owner's decisions until ctx ends. The Todos follow beside that, because
-// their download can take longer than a stop may.
+// followGoal polls the service and installs the owner's decisions until ctx ends. A second goroutine updates the
+// Todos, so that their slow download cannot delay the owner's stop of the Goal.
 func (s *server) followGoal(ctx context.Context, place authority.Place) {
 	type news struct {
 		joinedGoal
@@ -210,7 +211,7 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 	})()
 	w := warningLogger{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
 	repeatEvery(ctx, followEvery, func() {
-		if !Joined(place) || isJoiningOrLeaving(place) { // it may be joined again
+		if !Joined(place) || isJoiningOrLeaving(place) { // keep polling: the Goal may be joined again
 			return
 		}
 		j, err := openJoined(place)
@@ -224,12 +225,13 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 		}
 		select {
 		case latest <- news{j, d}:
-		case <-time.After(followEvery / 4): // it is still busy
+		case <-time.After(followEvery / 4): // the Todo goroutine is still busy
 		}
 	})
 }
 
-// todoFollower does what a new commit requires of a joined host.
+// todoFollower reacts to new commits on a joined host: it records them as seen, offers validation commands to the
+// service, and refreshes the state file.
 type todoFollower struct {
 	stateFileUpdater
 	revision           authority.Revision
@@ -248,8 +250,8 @@ func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) 
 	return errors.Join(f.update(ctx, j.host.Place, j.host.Registry, changed, j.Load), err)
 }
 
-// Follow installs the owner's decisions and the Todos on a host that has just joined. A host that
-// has followed nothing yet also gets the sections of the prose that are its own afterwards.
+// Follow installs the owner's decisions and the Todos on a host that has just joined. The first installation also
+// copies the state file's local sections, such as Next Action, which the host then maintains itself.
 func Follow(ctx context.Context, place authority.Place) error {
 	j, err := openJoined(place)
 	if err != nil {

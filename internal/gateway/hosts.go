@@ -19,19 +19,19 @@ import (
 
 const hostsSchema = "loopx_migrate_service_hosts_v1"
 
-// Hosts are the grants of other hosts on a Goal. They permit LoopX's calls and no migration.
+// Hosts lists the other hosts that were granted access to a Goal. That access permits LoopX's calls, but no migration.
 type Hosts struct {
 	header
-	// Alias is the store identity in the selectors of joined hosts. It outlives every move.
+	// Alias is the store identity in the selectors of joined hosts. No migration changes it.
 	Alias authority.Identity `json:"alias"`
 	Since time.Time          `json:"since"`
-	// Registry is LoopX's registry on this host, whose list of agents is that of all hosts.
+	// Registry is the path of LoopX's registry on the serving host. Its list of agents applies to all hosts.
 	Registry string `json:"registry"`
-	// Hosts are in the order of their invitations. A name recurs only after it has ended.
+	// Hosts are in the order of their invitations. A name appears again only after its earlier access has ended.
 	Hosts []Host `json:"hosts"`
 }
 
-// Host is one invitation and what became of it. Secrets are stored as digests only.
+// Host is an invited host and the state of its access. Secrets are stored as digests only.
 type Host struct {
 	Name       string           `json:"name"`
 	Agents     []string         `json:"agents"`
@@ -52,7 +52,7 @@ const (
 	StateRevoked = "revoked"
 )
 
-// State is one of those.
+// State returns the host's state at the given time, such as StateJoined.
 func (h Host) State(now time.Time) string {
 	switch {
 	case !h.RevokedAt.IsZero():
@@ -71,7 +71,7 @@ func (h Host) HasAccess() bool {
 	return state == StateJoined || state == StateInvited
 }
 
-// LoadHosts is empty for a Goal to which nobody was invited.
+// LoadHosts reads a Goal's hosts. The result is empty if no host was invited.
 func LoadHosts(place authority.Place) (h Hosts, err error) {
 	if err = readRecord(place, hostsName, hostsSchema, &h); errors.Is(err, fs.ErrNotExist) {
 		return Hosts{}, nil
@@ -134,7 +134,7 @@ func RevokeAll(ctx context.Context, place authority.Place, wait time.Duration) e
 
 func timestamp() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
-// Named returns the latest host of a name, or nil.
+// Named returns the most recently invited host with that name, or nil.
 func (h *Hosts) Named(name string) *Host {
 	for i := range slices.Backward(h.Hosts) {
 		if h.Hosts[i].Name == name {
@@ -144,7 +144,7 @@ func (h *Hosts) Named(name string) *Host {
 	return nil
 }
 
-// Free refuses the name of a host that has joined.
+// Free returns an error if a joined host already has the name.
 func (h *Hosts) Free(name string) error {
 	if old := h.Named(name); old != nil && old.State(time.Now()) == StateJoined {
 		return hold.Refuse(hold.KindRefused, "already_granted", "the host %s has already joined; revoke it first, or choose another name", name)
@@ -152,7 +152,7 @@ func (h *Hosts) Free(name string) error {
 	return nil
 }
 
-// Invite adds a host and returns the secret of its invitation. An unused invitation of that name ends.
+// Invite adds a host and returns the secret of its invitation. It cancels an unused invitation for the same name.
 func (h *Hosts) Invite(host Host, lifetime time.Duration) (secret string, err error) {
 	if err := h.Free(host.Name); err != nil {
 		return "", err
@@ -164,7 +164,8 @@ func (h *Hosts) Invite(host Host, lifetime time.Duration) (secret string, err er
 	return secret, nil
 }
 
-// authenticate finds the host of a token or an invitation. It also returns one that it refuses, for the trail.
+// authenticate finds the host that a token or an invitation belongs to. If it refuses a known host, it returns the
+// host with the error, for the audit trail.
 func (h *Hosts) authenticate(secret string, invitation bool) (*Host, error) {
 	digest := authority.DigestOf([]byte(secret))
 	for i := range h.Hosts {
@@ -192,7 +193,7 @@ func (h *Hosts) authenticate(secret string, invitation bool) (*Host, error) {
 	return nil, refuse("token_refused", "the service does not know this token for this Goal")
 }
 
-// redeemInvitation exchanges an invitation for the digest of a token, once.
+// redeemInvitation uses up an invitation, and stores the digest of the host's token.
 func redeemInvitation(ctx context.Context, place authority.Place, secret string, token authority.Digest) error {
 	return UpdateHosts(ctx, place, lockWait, func(hosts *Hosts) error {
 		host, err := hosts.authenticate(secret, true)

@@ -22,7 +22,7 @@ import (
 const (
 	endpointCall    = "call"    // a request of the socket protocol, with a host's token
 	endpointPreview = "preview" // describe, with an invitation that stays valid
-	endpointCompare = "compare" // what the Goal lacks of a host's work, with an invitation that stays valid
+	endpointCompare = "compare" // compares a host's work with the Goal; the invitation stays valid
 	endpointJoin    = "join"    // exchanges an invitation for a token
 	endpointLeave   = "leave"   // ends the access of the token
 	// timeHeader is the sender's clock in milliseconds since 1970.
@@ -65,7 +65,7 @@ func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certif
 		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*s.Timeout)
 		defer cancel()
 		if web.Shutdown(finishing) != nil {
-			_ = web.Close() // what is still open has had its time
+			_ = web.Close() // the grace period is over
 		}
 	})
 	defer stop()
@@ -79,19 +79,20 @@ func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certif
 
 type connectionKey struct{}
 
-// caller is a host whose secret is known.
+// caller is an authenticated host.
 type caller struct {
 	name    string
-	invited bool // it has shown an invitation and no token
+	invited bool // it presented an invitation, not a token
 	hosts   Hosts
 	sentAt  time.Time     // the host's clock when it sent the call
 	skew    time.Duration // this clock minus the host's
 }
 
-// ServeHTTP reads no body before it knows the caller. The hosts are read for each call, so that revoke takes effect at once.
+// ServeHTTP authenticates the caller before it reads the body. It reloads the hosts for each call, so that revoke
+// takes effect at once.
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", contentType)
-	w.Header()["Date"] = nil // no host reads it, and idle hosts ask every two seconds
+	w.Header()["Date"] = nil // saves traffic: no host reads it, and idle hosts poll every two seconds
 	out := timedWriter{w, http.NewResponseController(w), s.Timeout}
 	goal, endpoint, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/goals/"), "/")
 	secret := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -131,7 +132,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err == nil:
-	case r.Context().Err() != nil && asked.method != "" && asked.method != "commit": // the store's error would blame the store
+	case r.Context().Err() != nil && asked.method != "" && asked.method != "commit": // the host disconnected; the store is not at fault
 		if !g.trail.isRepeatedRefusal(c.name, "hung up") {
 			s.Log.Info("host hung up before its answer", "host", c.name, "method", asked.method, "goal", goal)
 		}
@@ -140,7 +141,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// rejectUnauthenticated answers a stranger. Strangers do not enter the trail, and cannot flood the log.
+// rejectUnauthenticated answers an unauthenticated request with an error. Such requests stay out of the audit trail,
+// and their logging is rate-limited.
 func (s *server) rejectUnauthenticated(w http.ResponseWriter, r *http.Request, status int, err error) {
 	w.Header().Set("Connection", "close")
 	w.WriteHeader(status)
@@ -148,10 +150,10 @@ func (s *server) rejectUnauthenticated(w http.ResponseWriter, r *http.Request, s
 		s.Log.Warn("request refused", "from", r.RemoteAddr, "code", reason)
 	}
 	answer, _ := errorReply(request{}, err)
-	_ = send(w, answer) // a stranger that is gone needs no answer
+	_ = send(w, answer) // a client that has disconnected needs no answer
 }
 
-// throttleLog is false once a second.
+// throttleLog reports whether to suppress a log message. It lets one message through each second.
 func (s *server) throttleLog() bool {
 	now := time.Now().Unix()
 	return s.lastThrottledLog.Swap(now) == now
@@ -211,7 +213,7 @@ func (g *servedGoal) answerLeave(ctx context.Context, out io.Writer, token strin
 	return abortIfUnsent(send(out, newReply("left")))
 }
 
-// abortIfUnsent drops a connection whose answer is incomplete, so that nothing is appended to it.
+// abortIfUnsent drops the connection if sending an answer failed, so that nothing is appended to the incomplete answer.
 func abortIfUnsent(err error) error {
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -286,7 +288,8 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 	return asked, abortIfUnsent(sendCompressed(header, r, out.piecewise(), func(out io.Writer) error { return send(out, answer) }))
 }
 
-// answerError answers a known host with an error. Conflicts, missing receipts and waiting are ordinary work and stay out of the trail.
+// answerError answers an authenticated host with an error, and records it in the audit trail. Conflicts, missing
+// receipts and waiting for a frozen Goal are normal, and are not recorded.
 func (g *servedGoal) answerError(out io.Writer, c caller, asked request, err error) {
 	answer, e := errorReply(asked, err)
 	if e != nil && e.Reason != errFrozen.Reason && (asked.method == "commit" && e != errBusy || !g.trail.isRepeatedRefusal(c.name, e.Reason)) {
@@ -297,5 +300,5 @@ func (g *servedGoal) answerError(out io.Writer, c caller, asked request, err err
 		g.recordEvent(event)
 		g.Log.Warn("call failed", "host", c.name, "method", asked.method, "goal", g.place.GoalID(), "code", e.Reason, "reason", errorText(e))
 	}
-	_ = send(out, answer) // a host that is gone needs no answer
+	_ = send(out, answer) // a host that has disconnected needs no answer
 }

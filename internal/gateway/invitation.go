@@ -29,7 +29,7 @@ type Invitation struct {
 	Secret string `json:"secret"`
 }
 
-// Encode spells the invitation as one word that needs no quoting.
+// Encode returns the invitation as one word that needs no quoting.
 func (i Invitation) Encode() (string, error) {
 	text, err := json.Marshal(i)
 	return invitationPrefix + base64.RawURLEncoding.EncodeToString(text), err
@@ -38,14 +38,15 @@ func (i Invitation) Encode() (string, error) {
 // MentionsInvitation reports whether a text has the beginning of an invitation.
 func MentionsInvitation(text string) bool { return strings.Contains(text, invitationPrefix+"ey") } // {" in base64
 
-// ParseInvitation finds that word in a text as mail or chat leaves it: wrapped, quoted, among
+// ParseInvitation finds an encoded invitation in a text pasted from mail or chat: wrapped, quoted, among other
 // sentences, or in UTF-16. Its error never repeats the input.
 func ParseInvitation(text string) (Invitation, error) {
 	letters := regexp.MustCompile(`[^A-Za-z0-9_.-]+`).ReplaceAllString(text, "")
 	for _, rest := range strings.Split(letters, invitationPrefix)[1:] {
-		// The word has no mark at its end. What follows it decodes to bytes after the JSON object.
+		// The encoding has no end marker. Any text that follows it decodes to ignored bytes after the JSON object.
 		encoded, _, _ := strings.Cut(rest, ".")
-		decoded, _ := base64.RawURLEncoding.DecodeString(encoded + "AAAA"[len(encoded)%4:]) // only its length could be wrong
+		// The padding prevents the only possible error, an invalid length.
+		decoded, _ := base64.RawURLEncoding.DecodeString(encoded + "AAAA"[len(encoded)%4:])
 		var i Invitation
 		if json.NewDecoder(bytes.NewReader(decoded)).Decode(&i) == nil && i.valid() {
 			return i, nil
@@ -59,7 +60,7 @@ func (i Invitation) valid() bool {
 	return !i.Pin.IsZero() && CheckAddress(i.Address) == nil && authority.CheckGoalID(i.GoalID) == nil && regexp.MustCompile(`^[A-Z2-7]+$`).MatchString(i.Secret)
 }
 
-// CheckAddress refuses what another host cannot connect to. It resolves no name.
+// CheckAddress refuses an address that another host cannot connect to. It does not resolve names.
 func CheckAddress(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	number, _ := strconv.ParseUint(port, 10, 32)

@@ -25,12 +25,13 @@ import (
 type Launch struct {
 	Path      string
 	Argv, Env []string
-	// Socket is that of a gateway service. If empty, the command gets a gateway of its own.
+	// Socket is the socket of a running gateway. If it is empty, the command gets its own gateway.
 	Socket string
 	// Gateway is the command that calls ServeParent. The parent's process id is appended.
 	Gateway []string
-	// Config is that of the command's own gateway; Explicit says that its server was typed. A gateway in a
-	// process of its own writes to standard error in place of Config.OnUndo, and is silent if that is nil.
+	// Config configures the command's own gateway. Explicit says that the user gave its server on the command line. A
+	// gateway in a separate process writes to standard error instead of calling Config.OnUndo, and is silent if
+	// OnUndo is nil.
 	Config   Config
 	Explicit bool
 }
@@ -54,7 +55,8 @@ func (l Launch) Exec() (status int, err error) {
 	return status, nil
 }
 
-// connect returns stop for a gateway that runs in this process.
+// connect finds or starts a gateway, and returns the environment variables that lead to it. stop is nil unless the
+// gateway runs in this process.
 func (l Launch) connect() (variables []string, stop func(), err error) {
 	if l.Socket != "" {
 		if err := Supported(); err != nil {
@@ -90,7 +92,8 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 	return agentVariables(l.Env, dir, dir), stop, err
 }
 
-// inheritsGateway reports whether an outer exec or a service, which has the credential, serves this process already.
+// inheritsGateway reports whether this process can use the gateway of an enclosing exec or of a service, which has
+// the credential.
 func (l Launch) inheritsGateway() bool {
 	return lookupEnv(l.Env, addressVariable) != "" && !l.Explicit && !slices.ContainsFunc(l.Env, isCredential) && Serves(l.Env)
 }
@@ -111,8 +114,8 @@ func preloadedHook(env []string) string {
 	return strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(found[1])
 }
 
-// Serves reports whether those variables lead to a hook and to a gateway that admits this user.
-// loader.py decides in the same way whether the installed hook steps aside.
+// Serves reports whether the environment leads to a hook and to a gateway that admits this user. loader.py uses the
+// same test to decide whether the installed hook stays inactive.
 func Serves(env []string) bool {
 	hook := preloadedHook(env)
 	if hook == "" || !pathname.Exists(hook) {
@@ -129,7 +132,8 @@ func Serves(env []string) bool {
 	return false
 }
 
-// admitsUser is also true of a gateway that is too busy to greet.
+// admitsUser reports whether the gateway at a socket admits this user. A gateway that is too busy to answer counts as
+// admitting.
 func admitsUser(socket string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -166,7 +170,8 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		defer func() { _ = parentStderr.Close() }() // whoever reads it must not wait for the calls in progress
+		// A reader of standard error must not have to wait for the calls in progress.
+		defer func() { _ = parentStderr.Close() }()
 		var touched time.Time
 		for ; os.Getppid() == parent && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 			evictUnhooked(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))
@@ -179,10 +184,11 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 	return Serve(ctx, listener, c)
 }
 
-// touchGatewayFiles protects a running gateway's files from cleaners of the temporary directory, which go by age.
+// touchGatewayFiles updates the times of a running gateway's files, so that cleaners of the temporary directory do
+// not remove them as old.
 func touchGatewayFiles(socket string, now time.Time) {
 	dir := filepath.Dir(socket)
 	for _, path := range []string{socket, filepath.Join(dir, hookName), filepath.Join(dir, settingsName), filepath.Join(dir, "tmp")} {
-		_ = os.Chtimes(path, now, now) // the next exec creates what is gone
+		_ = os.Chtimes(path, now, now) // the next exec recreates missing files
 	}
 }

@@ -10,25 +10,26 @@ import (
 
 // The service's limits, besides those of every gateway.
 const (
-	maxUnauthenticated           = 256 // connections that have shown no token
+	maxUnauthenticated           = 256 // connections that have presented no token
 	maxUnauthenticatedPerAddress = 64
 	maxHostConnections           = 128
 	maxHostCalls                 = maxCalls / 2 // so that one host cannot starve the others
 	// A call needs several times its request's size in memory, so few large ones run at once.
 	largeRequest  = 1 << 20
-	maxLargeCalls = 2 // of these each host gets one
+	maxLargeCalls = 2 // for all hosts together; at most one per host
 )
 
 // limitedListener closes connections beyond the limits before any handshake.
 type limitedListener struct {
 	net.Listener
 	mu   sync.Mutex
-	open map[string]int // by bucket
+	open map[string]int // the number of open connections in each bucket
 }
 
 const unauthenticatedBucket = "strangers"
 
-// moveToBuckets takes a connection out of its buckets and puts it into others, unless one of those is full.
+// moveToBuckets counts a connection in the given buckets instead of its current ones. It returns false if one of the
+// new buckets is full. Nil limits mark the connection as closed.
 func (l *limitedListener) moveToBuckets(c *limitedConn, limits map[string]int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,11 +71,11 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 type limitedConn struct {
 	net.Conn
 	listener *limitedListener
-	buckets  map[string]int // with their limits
+	buckets  map[string]int // the buckets that count this connection, with their limits
 	closed   bool
 }
 
-// assignToHost counts the connection as a host's from now on.
+// assignToHost counts the connection against a host's limit from now on. It returns false if that limit is reached.
 func (c *limitedConn) assignToHost(host string) bool {
 	return c.listener.moveToBuckets(c, map[string]int{"host " + host: maxHostConnections})
 }
@@ -84,19 +85,19 @@ func (c *limitedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// admitCall waits for a place among the host's calls and then among the gateway's. length is that of
-// the request, or negative if it is unknown.
+// admitCall waits for a slot among the host's calls and then among the gateway's. length is the size of the request,
+// or negative if it is unknown.
 func (s *server) admitCall(ctx context.Context, host string, length int64) (release func(), err error) {
 	needed := []chan struct{}{s.semaphore(host, maxHostCalls), s.calls}
-	if length < 0 || length > largeRequest { // first, so that it keeps no small call waiting
+	if length < 0 || length > largeRequest { // these slots come first, so that a waiting large call blocks no small one
 		needed = append([]chan struct{}{s.semaphore("large "+host, 1), s.semaphore("large", maxLargeCalls)}, needed...)
 	}
 	return s.acquireSlots(ctx, needed...)
 }
 
-// admitPatch waits for a place if a commit's patch expands to a large state, which the size of its
-// request did not show. These places are not those of large requests, which may be waiting for
-// the Goal's lock that the caller holds.
+// admitPatch waits for a slot if a commit's patch expands to a large state, which the size of the request did not
+// show. These slots are separate from those of large requests, which may be waiting for the Goal's lock that the
+// caller holds.
 func (s *server) admitPatch(ctx context.Context, head []byte, arguments canonical.Map) (release func(), err error) {
 	if arguments[fieldPatch] == nil {
 		return s.acquireSlots(ctx)
@@ -107,13 +108,13 @@ func (s *server) admitPatch(ctx context.Context, head []byte, arguments canonica
 	return s.acquireSlots(ctx, s.semaphore("expanded", maxLargeCalls))
 }
 
-// semaphore returns the semaphore of that name, which has n places.
+// semaphore returns the semaphore of that name, which has n slots.
 func (s *server) semaphore(name string, n int) chan struct{} {
 	entry, _ := s.semaphores.LoadOrStore(name, make(chan struct{}, n))
 	return entry.(chan struct{})
 }
 
-// acquireSlots takes one place of each semaphore in order, or none.
+// acquireSlots acquires one slot of each semaphore, in order. If it times out, it releases all of them.
 func (s *server) acquireSlots(ctx context.Context, needed ...chan struct{}) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/2)
 	defer cancel()

@@ -40,16 +40,16 @@ const (
 	commitTimeout = 25 * time.Second
 )
 
-// Link is how a joined host reaches the service.
+// Link holds what a joined host needs to reach its service: the address, the pinned key and the token.
 type Link struct {
 	header
 	Endpoint
 	Alias authority.Identity `json:"alias"`
-	Host  string             `json:"host"` // this one, as the service knows it
+	Host  string             `json:"host"` // this host's name at the service
 	Token string             `json:"token"`
-	// Invitation is the digest of the one that was used, by which an interrupted join continues.
+	// Invitation is the digest of the invitation that was used. An interrupted join is recognized by it.
 	Invitation authority.Digest `json:"invitation_sha256"`
-	Registry   string           `json:"registry"` // LoopX's, on this host
+	Registry   string           `json:"registry"` // the path of LoopX's registry on this host
 }
 
 // Joined reports whether a service on another host holds the Goal.
@@ -58,13 +58,14 @@ func Joined(place authority.Place) bool {
 	return selected != nil && selected.TenantID == ServiceTenant
 }
 
-// isJoiningOrLeaving reports whether a join or a leave is under way. A running gateway keeps out of its files meanwhile.
+// isJoiningOrLeaving reports whether a join or a leave is under way. A running gateway leaves the Goal's files alone
+// meanwhile.
 func isJoiningOrLeaving(place authority.Place) bool {
 	operation := lockfile.Running(manifest.Open(place).OperatorLock()).Operation
 	return operation == "loopx-migrate join" || operation == "loopx-migrate leave"
 }
 
-// LoadLink fails with fs.ErrNotExist on a host that has not joined.
+// LoadLink reads a Goal's link. It fails with fs.ErrNotExist on a host that has not joined.
 func LoadLink(place authority.Place) (l Link, err error) {
 	err = readRecord(place, linkName, linkSchema, &l)
 	return l, err
@@ -191,9 +192,9 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 	case errors.Is(err, errCertificate):
 		return nil, false, errCertificate
 	case ctx.Err() != nil:
-		err = errTimedOut // not this command's --timeout
+		err = errTimedOut // a context error would be mistaken for this command's --timeout
 	}
-	e.transport().CloseIdleConnections() // they have probably gone the same way
+	e.transport().CloseIdleConnections() // they are probably broken too
 	return nil, connected.Load(), e.unreachableError(err)
 }
 
@@ -201,7 +202,7 @@ func (e Endpoint) unreachableError(cause error) error {
 	return &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Detail: "the service at " + e.Address + " does not answer", Err: cause}
 }
 
-// postAndRead is post with the whole answer, which may take long if it never pauses for more than timeout.
+// postAndRead calls post and reads the whole answer. timeout limits each pause in the transfer, not its total duration.
 func (e Endpoint) postAndRead(ctx context.Context, goal, endpoint, secret string, body []byte, timeout time.Duration) (text []byte, sent bool, err error) {
 	ctx, progress, stop := withIdleTimeout(ctx, timeout)
 	defer stop()
@@ -222,7 +223,7 @@ func (l Link) call(ctx context.Context, request canonical.Map, timeout time.Dura
 	return l.postAndRead(ctx, l.GoalID, endpointCall, l.Token, request.Spell(), timeout)
 }
 
-// newTransport is the transport of this program's own reads.
+// newTransport returns the transport with which this program's own commands call the service.
 func (e Endpoint) newTransport(goal, endpoint, secret string) transport {
 	return func(ctx context.Context, request []byte) ([]byte, error) {
 		text, _, err := e.postAndRead(ctx, goal, endpoint, secret, request, callTimeout)
@@ -230,8 +231,8 @@ func (e Endpoint) newTransport(goal, endpoint, secret string) transport {
 	}
 }
 
-// relay passes an agent's call on to the service. Only the identity is answered here: it is the
-// selector's own constant, and half of all calls.
+// relay forwards an agent's call to the service. Only the identity method is answered locally: its result is
+// constant, and it makes up half of all calls.
 func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place, r request) error {
 	link, err := loadJoinedLink(place)
 	if err != nil {
@@ -248,7 +249,8 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 	case "commit":
 		return s.relayCommit(ctx, out, place, link, r)
 	case "load", "receipt":
-		// A first download on a slow link can outlast the agent's call. It goes on, for the next one.
+		// On a slow connection, the first download can outlast the agent's call. It continues, so that the next call
+		// finds the head cached.
 		answer, err := link.readWithPatch(context.WithoutCancel(ctx), place, r.arguments)
 		if err != nil {
 			return s.sendError(out, r, err)
@@ -257,7 +259,7 @@ func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place
 		return err
 	}
 	answer, sent, err := link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
-	if err != nil && sent && ctx.Err() == nil { // the connection was from before a restart
+	if err != nil && sent && ctx.Err() == nil { // the idle connection may predate a restart of the service
 		answer, _, err = link.post(ctx, r.goal, endpointCall, link.Token, r.arguments.Spell())
 	}
 	if err != nil {
@@ -321,7 +323,7 @@ func (i Invitation) Preview(ctx context.Context) (Description, error) {
 	return i.client(endpointPreview).describe(ctx, 0)
 }
 
-// Redeem uses the invitation up, and has the service accept a token that this host made.
+// Redeem uses the invitation up, and has the service accept a token that this host generated.
 func (i Invitation) Redeem(ctx context.Context, token string) error {
 	_, err := i.client(endpointJoin).call(ctx, object("{").text("token_sha256", authority.DigestOf([]byte(token)).String()), "joined")
 	return err

@@ -16,9 +16,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// On Windows, Node.js cannot connect to a Unix socket. A gateway there listens on a loopback
-// port, which every user can reach, and names it in a private file with two keys. The client
-// sends its key first; the gateway's shows that no other program has taken the port over.
+// On Windows, Node.js cannot connect to a Unix socket. A gateway there listens on a loopback port, which every user
+// can reach, and names it in a private file with two keys. The client sends its key first. The gateway answers with
+// the other key, which shows that no other program has taken the port over.
 
 const portSuffix = ".port"
 
@@ -57,7 +57,7 @@ func (l *portListener) Accept() (net.Conn, error) {
 }
 
 func (l *portListener) Close() error {
-	_ = os.Remove(l.path) // the next exec removes one that stays
+	_ = os.Remove(l.path) // if this fails, the next exec removes the file
 	return l.Listener.Close()
 }
 

@@ -9,14 +9,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// Loss is what the service acknowledged after the last commit of a store that is to continue.
+// Loss describes the commits that the service acknowledged to joined hosts, but that the store being adopted or
+// restored lacks.
 type Loss struct {
 	hosts []string
-	// unrecordedLeases counts those that a service of release 0.4.0 granted. It did not record their Todos or epochs.
+	// unrecordedLeases counts the lost leases that a service of release 0.4.0 granted. It did not record their Todos
+	// or epochs.
 	unrecordedLeases int64
 }
 
-// LossAfter reads the trail. A trail that cannot be read adds nothing to what seen.json says.
+// LossAfter finds the commits after a cursor in the audit trail. If the trail cannot be read, the result is empty,
+// and only seen.json shows the loss.
 func LossAfter(place authority.Place, cursor authority.Cursor) (l Loss) {
 	commits, _ := CommittedAfter(place, cursor)
 	for _, e := range commits {
@@ -30,7 +33,7 @@ func LossAfter(place authority.Place, cursor authority.Cursor) (l Loss) {
 	return l
 }
 
-// Hosts ends the sentence of a hold with the joined hosts that made the commits. It is empty if there are none.
+// Hosts returns a suffix for a hold's message that names the joined hosts which made the commits, or "" if there are none.
 func (l Loss) Hosts() string {
 	if len(l.hosts) == 0 {
 		return ""

@@ -26,7 +26,7 @@ var recordSeparator = []byte("},{")
 func makePatch(base, text []byte) []byte {
 	var out bytes.Buffer
 	w, _ := flate.NewWriter(&out, flate.BestSpeed) // the level is valid, and writing to a buffer cannot fail
-	var offset, length, literal, at int            // the open step; its own bytes are text[literal:at]
+	var offset, length, literal, at int            // the current step; its literal bytes are text[literal:at]
 	flush := func() {
 		var step []byte
 		for _, n := range []int{offset, length, at - literal} {
@@ -57,8 +57,8 @@ func makePatch(base, text []byte) []byte {
 // errInvalidPatch refuses a patch that is damaged, does not fit its base, or makes a text beyond the limit.
 var errInvalidPatch = errors.New("the patch is damaged or too large")
 
-// applyPatch returns the text of a patch, which may have at most limit bytes. Another base than that
-// of makePatch gives another text, so the caller compares digests.
+// applyPatch returns the text of a patch, which may have at most limit bytes. A base other than the one given to
+// makePatch yields a wrong text, so the caller must compare digests.
 func applyPatch(base, patch []byte, limit int) ([]byte, error) {
 	in := bufio.NewReader(flate.NewReader(bytes.NewReader(patch)))
 	text := make([]byte, 0, min(len(base)+len(patch), limit))

@@ -19,8 +19,8 @@ func Hook() []byte { return slices.Clone(hook) }
 // CanWrite reports whether this user can create files in a directory.
 func CanWrite(dir string) bool { return canWrite(dir) }
 
-// ServeWhileOpen is the gateway that an installed hook starts. It prints the path of its socket, and
-// serves until its input is closed.
+// ServeWhileOpen runs the gateway that an installed hook starts. It prints the path of its socket, and serves until
+// its input is closed.
 func ServeWhileOpen(ctx context.Context, in io.Reader, out io.Writer, c Config) error {
 	if err := ensurePrivateDir(execDir()); err != nil {
 		return err
@@ -36,7 +36,7 @@ func ServeWhileOpen(ctx context.Context, in io.Reader, out io.Writer, c Config) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		_, _ = io.Copy(io.Discard, in) // an error is an end too
+		_, _ = io.Copy(io.Discard, in) // a read error counts as closed input
 		cancel()
 	}()
 	return Serve(ctx, listener, c)

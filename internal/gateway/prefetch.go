@@ -41,7 +41,8 @@ func receiptWithHead(ctx context.Context, store storeReader, arguments canonical
 	return newReply("missing").withPrefetched(prefetchedAnswer("load", head), prefetchedAnswer("receipt", newReply("missing"))), nil
 }
 
-// withReceipt reads back the receipt of an applied commit. If that fails, the host asks for it.
+// withReceipt adds the receipt of an applied commit to the answer. If the receipt cannot be read, the host requests
+// it separately.
 func withReceipt(ctx context.Context, store storeReader, applied object, arguments canonical.Map) object {
 	found, err := answerReceipt(ctx, store, arguments)
 	if err != nil {

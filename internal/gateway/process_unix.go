@@ -24,7 +24,7 @@ func isPrivate(_ string, info fs.FileInfo) bool {
 	return known && file.UID == os.Geteuid() && info.Mode().Perm()&0o022 == 0
 }
 
-// startGateway hands a listening socket to a child, so the command need not wait for it.
+// startGateway passes a listening socket to a child process, so that the command need not wait for the gateway to start.
 func (l Launch) startGateway(path string) (stop func(), err error) {
 	listener, err := Listen(path + ".sock")
 	if err != nil {
@@ -36,7 +36,8 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 		return nil, err
 	}
 	notices := os.Stderr
-	if l.Config.OnUndo == nil { // the descriptor has to be open all the same, or the child would take one of its own files for it
+	// The descriptor must be open anyway, or the child would mistake one of its own files for it.
+	if l.Config.OnUndo == nil {
 		unread, unheard, err := os.Pipe()
 		if err != nil {
 			return nil, errors.Join(err, file.Close())

@@ -21,7 +21,7 @@ func isPrivate(dir string, info fs.FileInfo) bool { return !system.Foreign(dir, 
 
 func peerUser(net.Conn) (int, error) { return 0, Supported() }
 
-// startGateway serves in this process, which stays while the command runs.
+// startGateway runs the gateway in this process, which lives as long as the command.
 func (l Launch) startGateway(path string) (stop func(), err error) {
 	listener, err := listenLoopback(path + portSuffix)
 	if err != nil {
@@ -37,7 +37,7 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 
 // execCommand runs the command as a child, because Windows cannot replace a process.
 func execCommand(path string, argv, env []string) (status int, err error) {
-	// The console sends Ctrl-C to both, and it is the command's to answer.
+	// The console sends Ctrl-C to both processes; only the command should react to it.
 	signal.Reset(os.Interrupt)
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	child := &exec.Cmd{Path: path, Args: append([]string{path}, argv[1:]...), Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}

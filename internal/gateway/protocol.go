@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
-// request is one call. Package canonical reads it, because encoding/json would replace the
-// lone surrogates that JavaScript strings can hold.
+// request is one parsed call. It is parsed with package canonical, because encoding/json would replace the lone
+// surrogates that JavaScript strings can hold.
 type request struct {
 	method, root, goal, tenant string
 	identity                   authority.Identity
@@ -76,7 +76,7 @@ func send(out io.Writer, o object) error {
 	return err
 }
 
-// refuse is a failure that wrote nothing.
+// refuse returns the error of a call that failed without writing anything.
 func refuse(reason authority.Reason, format string, args ...any) *authority.Error {
 	return &authority.Error{Class: authority.ClassFailed, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
@@ -90,8 +90,8 @@ func (s *server) sendError(out io.Writer, r request, err error) error {
 	return send(out, answer)
 }
 
-// errorReply is an error in the shapes of LoopX's store interface. e is nil for the ordinary
-// answers that there is a conflict or that something is missing.
+// errorReply converts an error to an answer in the format of LoopX's store interface. e is nil for the two ordinary
+// answers, "conflict" and "missing".
 func errorReply(r request, err error) (answer object, e *authority.Error) {
 	e, is := errors.AsType[*authority.Error](err)
 	if !is {

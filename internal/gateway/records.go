@@ -28,13 +28,13 @@ func recordPath(place authority.Place, name string) string {
 	return filepath.Join(place.Migration(), "service", name)
 }
 
-// header begins each of those files but the trail.
+// header has the first fields of each of the files above, except the audit trail.
 type header struct {
 	Schema string `json:"schema_version"`
 	GoalID string `json:"goal_id"`
 }
 
-// readRecord fails with fs.ErrNotExist if there is none.
+// readRecord decodes one of a Goal's service files. It fails with fs.ErrNotExist if the file is missing.
 func readRecord(place authority.Place, name, schema string, record any) error {
 	path := recordPath(place, name)
 	text, err := system.ReadFile(path)
@@ -62,8 +62,8 @@ func writeRecord(place authority.Place, name string, record interface{ schema() 
 	return versioned.Format{Schema: record.schema()}.Write(recordPath(place, name), record)
 }
 
-// ensureSecretDir creates a directory for its owner alone. In a runtime root that others may write to,
-// new directories and files otherwise inherit that access.
+// ensureSecretDir creates a directory that only its owner can access. In a runtime root that others may write to, new
+// directories and files would otherwise inherit that access.
 func ensureSecretDir(dir string) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -71,12 +71,12 @@ func ensureSecretDir(dir string) error {
 	return os.Chmod(dir, 0o700)
 }
 
-// goalsWithRecord lists the Goals of a runtime root that have a record.
+// goalsWithRecord lists the Goals of a runtime root that have the named service file.
 func goalsWithRecord(root, name string) (places []authority.Place) {
 	for _, path := range glob(root, "authority-transition/loopx-migrate/*/service/"+name) {
 		var found header
 		if text, err := system.ReadFile(path); err != nil || json.Unmarshal(text, &found) != nil {
-			continue // its agents and status are told why
+			continue // the Goal's agents and the status command report the error
 		}
 		if place, err := authority.NewPlace(root, found.GoalID); err == nil {
 			places = append(places, place)

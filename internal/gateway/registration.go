@@ -27,14 +27,15 @@ const (
 	agentLogName   = "registered-agents.json" // on the serving host
 	agentLogSchema = "loopx_migrate_service_registered_agents_v1"
 
-	// maxHostAgents counts the agents that a host has added and the Goal still lists. Each session of an agent may add one.
+	// maxHostAgents limits the agents that one host has added and that the Goal still lists. It is high because each
+	// session of an agent may add one.
 	maxHostAgents    = 1000
 	maxAgentsPerCall = 100
-	// registerLimit leaves most of fetchLimit to the installation of a stop.
+	// registerLimit is shorter than fetchLimit, so that time remains to install the owner's stop of the Goal.
 	registerLimit = 3 * time.Second
 )
 
-// agentID is what LoopX accepts without respelling it.
+// agentID matches the ids that LoopX accepts without normalizing them.
 var agentID = regexp.MustCompile(`^[a-z][a-z0-9_.:@-]{0,79}$`)
 
 // IsAgentID reports whether LoopX would register an id as it is.
@@ -45,7 +46,7 @@ type agentLog struct {
 	header
 	// Listed has every agent that the service has seen in the registry. One that is no longer there was removed by the owner.
 	Listed []string `json:"listed"`
-	// Requests are by agent.
+	// Requests says, by agent id, which host asked to register the agent.
 	Requests map[string]agentRequest `json:"requests"`
 }
 
@@ -64,7 +65,7 @@ func loadAgentLog(place authority.Place) (l agentLog, err error) {
 	return l, err
 }
 
-// addListed reports whether any of the agents was new to the log.
+// addListed adds agents to Listed, and reports whether any of them was new.
 func (l *agentLog) addListed(agents []string) bool {
 	known := make(map[string]bool, len(l.Listed))
 	for _, agent := range l.Listed {
@@ -79,7 +80,7 @@ func (l *agentLog) addListed(agents []string) bool {
 	return len(l.Listed) > before
 }
 
-// groupByHost groups those of some agents that hosts have asked for.
+// groupByHost groups agents by the host that registered them. Agents that no joined host registered are omitted.
 func (l *agentLog) groupByHost(agents []string) map[string][]string {
 	grouped := map[string][]string{}
 	for _, agent := range agents {
@@ -96,7 +97,8 @@ func AgentsByHost(place authority.Place, agents []string) (map[string][]string, 
 	return l.groupByHost(agents), err
 }
 
-// withAgentLog holds the lock of the hosts, under which invite has LoopX replace the whole list of agents.
+// withAgentLog calls use while it holds the lock of hosts.json. The invite command holds the same lock while LoopX
+// replaces the whole list of agents.
 func (g *servedGoal) withAgentLog(ctx context.Context, wait time.Duration, use func(*agentLog) error) (err error) {
 	lock, err := lockfile.AcquireKernel(ctx, recordPath(g.place, hostsName), wait, "loopx-migrate gateway")
 	if err != nil {
@@ -110,10 +112,11 @@ func (g *servedGoal) withAgentLog(ctx context.Context, wait time.Duration, use f
 	return use(&l)
 }
 
-// recordListedAgents records the agents that a host is about to learn of, so that an old copy of its registry cannot bring one back.
+// recordListedAgents logs the agents that a host is about to receive, so that an old copy of that host's registry
+// cannot register an agent again after the owner has removed it.
 func (g *servedGoal) recordListedAgents(ctx context.Context, agents []string) {
 	if l, err := loadAgentLog(g.place); err != nil || !l.addListed(agents) {
-		return // status names a file that cannot be read
+		return // status reports an unreadable file
 	}
 	err := g.withAgentLog(ctx, 0, func(l *agentLog) error {
 		l.addListed(agents)
@@ -177,8 +180,8 @@ func (g *servedGoal) addAgents(ctx context.Context, c caller, l *agentLog, agent
 	if added == nil {
 		return refused, nil
 	}
-	// The request is on record before the agent exists, and the agent counts as listed only afterwards.
-	// A crash in between then neither hides the host nor passes for the owner's removal.
+	// Log the request before registering the agent, and mark the agent as listed only afterwards. A crash in between
+	// then neither loses the host's name nor looks like a removal by the owner.
 	if err := writeRecord(g.place, agentLogName, l); err != nil {
 		return nil, err
 	}
@@ -192,7 +195,8 @@ func (g *servedGoal) addAgents(ctx context.Context, c caller, l *agentLog, agent
 
 // registerAgents asks the service to add agents. It returns the reasons of those that it refuses.
 func (j joinedGoal) registerAgents(ctx context.Context, d Description, agents []string) (refused map[string]string, err error) {
-	agents, refused = agents[:min(len(agents), maxAgentsPerCall)], map[string]string{} // the next round takes the rest
+	// The next poll sends the remaining agents.
+	agents, refused = agents[:min(len(agents), maxAgentsPerCall)], map[string]string{}
 	if !d.AddsAgents {
 		for _, agent := range agents {
 			refused[agent] = reasonOlderService
@@ -223,7 +227,8 @@ type unregisteredError struct{ text string }
 
 func (e *unregisteredError) Error() string { return e.text }
 
-// followAgents is all that follows from a service of release 0.4. This host's own agents stay, and are named in the error.
+// followAgents installs the list of agents, which is all that a service of release 0.4 sends. Agents that only this
+// host lists are kept, and are named in the error.
 func (j joinedGoal) followAgents(ctx context.Context, d Description) error {
 	registration, err := j.host.ReadRegistration()
 	if err == nil {
@@ -240,8 +245,8 @@ func (j joinedGoal) followAgents(ctx context.Context, d Description) error {
 		decisions.AskOwnerToRegister(j.GoalID(), d.Glance.LeadName, unlisted))}
 }
 
-// commitWithRegistration repeats a commit that the service refused because it had not heard of an agent yet. In
-// a shell under exec, an agent can register and claim between two rounds of following.
+// commitWithRegistration sends a commit. If the service refuses it because of an unknown agent, it registers this
+// host's new agents and retries. In a shell under exec, an agent can register and claim between two polls.
 func (l Link) commitWithRegistration(ctx context.Context, place authority.Place, request canonical.Map) (text []byte, sent bool, err error) {
 	text, sent, err = l.commit(ctx, place, request)
 	if err != nil || parseObject(text).Text("reason_code") != reasonAgentNotListed {
@@ -251,7 +256,7 @@ func (l Link) commitWithRegistration(ctx context.Context, place authority.Place,
 	if err != nil {
 		return text, sent, nil
 	}
-	// Another process may have asked meanwhile, so the commit is repeated whether or not this one does.
+	// Another process may have registered the agent meanwhile, so retry the commit even if this call registers none.
 	if f, err := j.registerAndFetchDecisions(ctx, false); err != nil || !f.AddsAgents {
 		return text, sent, nil
 	}

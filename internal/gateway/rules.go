@@ -12,7 +12,7 @@ import (
 // maxSkew bounds how early a host can see a lease as expired.
 const maxSkew = 30 * time.Second
 
-// checkClock takes the service's time minus the host's.
+// checkClock refuses a clock skew beyond maxSkew. skew is the service's time minus the host's.
 func checkClock(skew time.Duration) error {
 	if skew > maxSkew || skew < -maxSkew {
 		return refuse("clock_skew", "this host's clock is %s from the service's, and the limit is %s; synchronize them", skew.Abs().Round(time.Second), maxSkew)
@@ -22,8 +22,9 @@ func checkClock(skew time.Duration) error {
 
 const reasonAgentNotListed = "agent_not_listed"
 
-// checkChange applies the rules that need none of LoopX's decisions. agents is called only if
-// the commit gives a lease or a claim to somebody.
+// checkChange refuses a commit that drops the list of Todos or leases, lowers a lease's epoch or version, or gives a
+// lease or claim to an unregistered agent. These checks need none of LoopX's logic. agents is called only if the
+// commit grants a lease or a claim.
 func checkChange(before, after authority.Canonical, agents func() ([]string, error)) error {
 	if canonical.Kind(after) != canonical.Object {
 		return refuse(authority.ReasonInvalidCommit, "the next state is not an object")
@@ -68,7 +69,8 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 	return nil
 }
 
-// recordsByTodoID are the Todos or leases of a state by Todo id; nil if they are no such list.
+// recordsByTodoID indexes a state's list of Todos or leases by Todo id. It returns nil if the list is missing,
+// malformed or has a duplicate id.
 func recordsByTodoID(state authority.Canonical, name string) map[string][]byte {
 	list := canonical.Member(state, name)
 	if len(list) == 0 || !canonical.IsObjectList(list) {
@@ -91,7 +93,7 @@ func textField(record []byte, name string) string {
 	return canonical.Text(canonical.Member(record, name))
 }
 
-// leaseCounter is 1 in a lease that lacks it, as LoopX reads an epoch.
+// leaseCounter returns an integer field of a lease. A missing field counts as 1, as a missing epoch does in LoopX.
 func leaseCounter(lease []byte, name string) int64 {
 	if n, is := canonical.Integer(canonical.Member(lease, name)); is {
 		return n

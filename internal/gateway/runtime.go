@@ -17,8 +17,8 @@ import (
 // other agent would then use it. Removing its locator makes the next command start a new one;
 // the old process finishes its requests and ends when it has been idle.
 
-// unhookedLocators lists the locators of running background processes that lack the hook. tmp is a
-// TMPDIR that prepare made.
+// unhookedLocators lists the locators of running background processes that lack the hook. tmp is a TMPDIR that
+// prepareHookDir created.
 func unhookedLocators(tmp string) (locators []string) {
 	if _, err := os.Lstat(filepath.Join(filepath.Dir(tmp), settingsName)); err != nil {
 		return nil // the hook of an earlier release does not announce itself
@@ -42,8 +42,9 @@ func unhookedLocators(tmp string) (locators []string) {
 	return locators
 }
 
-// evictUnhooked removes those locators. The command that started the process polls for its
-// locator and keeps all others waiting until it has seen it, so a new one is left for a moment.
+// evictUnhooked removes the locators of background processes that lack the hook. A new locator gets a short grace
+// period, because the command that started the process polls for it and blocks all other commands until it has seen
+// it.
 func evictUnhooked(tmp string) {
 	const grace = 400 * time.Millisecond
 	for _, path := range unhookedLocators(tmp) {
@@ -53,7 +54,7 @@ func evictUnhooked(tmp string) {
 		}
 		time.Sleep(min(grace, grace-time.Since(before.ModTime())))
 		if now, err := os.Lstat(path); err == nil && now.ModTime().Equal(before.ModTime()) {
-			_ = os.Remove(path) // status reports one that stays
+			_ = os.Remove(path) // if this fails, status reports the process
 		}
 	}
 }
@@ -67,7 +68,7 @@ func agentTempDirs() []string {
 	return dirs
 }
 
-// Unhooked reports whether agents of this user would meet a background process without the hook.
+// Unhooked reports whether agents of this user would use a background process without the hook.
 func Unhooked() bool {
 	for _, tmp := range agentTempDirs() {
 		if len(unhookedLocators(tmp)) > 0 {
@@ -77,7 +78,8 @@ func Unhooked() bool {
 	return false
 }
 
-// GuardAgents evicts such processes until ctx ends. It is for a gateway service, whose agents do not run exec.
+// GuardAgents removes the locators of background processes without the hook, until ctx ends. A long-running gateway
+// needs it, because its agents do not run exec.
 func GuardAgents(ctx context.Context) {
 	repeatEvery(ctx, 500*time.Millisecond, func() {
 		for _, tmp := range agentTempDirs() {

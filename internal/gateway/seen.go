@@ -17,9 +17,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Both ends of a link keep the newest commit in seen.json, where status, adopt and restore look
-// for it. Neither replaces a commit that the store has lost: only adopt and restore do, after a
-// person has accepted the loss.
+// The serving host and each joined host record the newest commit in seen.json, where status, adopt and restore look
+// for it. Neither overwrites the entry of a commit that the store has lost: only adopt and restore do, after a person
+// has accepted the loss.
 
 var errCommitsMissing = refuse(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
 
@@ -27,8 +27,8 @@ func (g *servedGoal) sideGoal(ref side.Ref) *side.Goal {
 	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}
 }
 
-// checkSeen returns errCommitsMissing if the store lacks the commit in seen.json, since it would
-// issue lease epochs a second time. Any other error means that this is unknown.
+// checkSeen returns errCommitsMissing if the store lacks the commit in seen.json, since it would issue lease epochs a
+// second time. Any other error means that the check could not be made.
 func (g *servedGoal) checkSeen(ctx context.Context, ref side.Ref) error {
 	goal := g.sideGoal(ref)
 	seen, err := goal.Folder.Seen()
@@ -40,7 +40,7 @@ func (g *servedGoal) checkSeen(ctx context.Context, ref side.Ref) error {
 	if err != nil {
 		return err
 	}
-	if now.Mark == "" && ref.Tenant != "" { // the rows have no seals, or this role cannot read them
+	if now.Mark == "" && ref.Tenant != "" { // the rows have no checksums, or this role cannot read them
 		seen.Mark, seen.Operations = "", nil
 	}
 	missing, _, err := side.Missing(ctx, goal, ref, now, seen)
@@ -63,9 +63,9 @@ func (g *servedGoal) recordHeadAsSeen(ctx context.Context, ref side.Ref, state a
 	return side.Remember(ctx, g.sideGoal(ref), newest)
 }
 
-// RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote
-// only the trail. identity is that of the selected store, if known. A commit from before
-// seen.json was last written is either covered by it, or its loss was accepted.
+// RecordOldTrail adds to seen.json the last commit of a service of release 0.4.0, which wrote only the audit trail.
+// identity is the selected store's identity, if known. A commit that is older than seen.json is skipped: either the
+// file covers it, or its loss was accepted.
 func RecordOldTrail(place authority.Place, identity authority.Identity) error {
 	trail, err := os.Stat(recordPath(place, trailName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -138,7 +138,8 @@ func rememberCommit(ctx context.Context, place authority.Place, c *client, newes
 	if seen.Identity != newest.Identity {
 		seen = manifest.Seen{}
 	}
-	// Follow can record an agent's commit before the relay does, which alone knows its epochs.
+	// Merge the epochs: the background poll can record an agent's commit before relayCommit does, and only
+	// relayCommit knows the commit's lease epochs.
 	epochs := map[string]int64{}
 	maps.Copy(epochs, seen.Epochs)
 	for todo, epoch := range newest.Epochs {
@@ -154,7 +155,7 @@ func rememberCommit(ctx context.Context, place authority.Place, c *client, newes
 // linkedStores read a joined Goal from its service.
 type linkedStores struct{ *routedStores }
 
-// Glance adds the marks by which a replaced commit is noticed.
+// Glance also fetches the OperationMark of the newest and of the marked commit, so that a replaced commit is detected.
 func (l linkedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
 	now, err := l.routedStores.Glance(ctx, ref)
 	if err != nil || !l.usesGateway(ctx, ref) || now.End.Cursor == 0 {

@@ -25,7 +25,7 @@ import (
 // lockWait is how long a call waits for other writers. It is then told to try again.
 const lockWait = 5 * time.Second
 
-// servedGoal is a Goal of this runtime root as other hosts use it. Each method reads the selector,
+// servedGoal is a Goal of this runtime root that the service offers to other hosts. Each method reads the selector,
 // opens the store that it names and closes it again, so no handle outlives a freeze.
 type servedGoal struct {
 	*server
@@ -87,8 +87,8 @@ func selectedStore(place authority.Place, selector fence.SelectorView, server st
 	return ref, err
 }
 
-// withStore runs do on the selected store. If the selector changed meanwhile, whatever was read or
-// refused may be of a retired store, and the host is told to ask again. method is that of the call.
+// withStore calls do with the selected store. If the selector changed meanwhile, the result or error may come from a
+// retired store, so the host is told to retry. method is the protocol method being served.
 func (g *servedGoal) withStore(ctx context.Context, method string, do func(side.Ref, authority.Store) error) error {
 	selector := fence.ReadSelector(g.place)
 	ref, err := selectedStore(g.place, selector, g.Server)
@@ -101,7 +101,7 @@ func (g *servedGoal) withStore(ctx context.Context, method string, do func(side.
 	if ref.Tenant == "" {
 		g.files.Lock()
 		defer g.files.Unlock()
-		if !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) { // while this call waited
+		if !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) { // it changed while this call waited for the mutex
 			return errFrozen
 		}
 	}
@@ -116,7 +116,8 @@ func (g *servedGoal) withStore(ctx context.Context, method string, do func(side.
 	return err
 }
 
-// openAndCheckIdentity checks the store's identity, which the alias hides from joined hosts.
+// openAndCheckIdentity opens a store, checks its identity and calls do. Joined hosts cannot make that check, because
+// they know only the alias.
 func (g *servedGoal) openAndCheckIdentity(ctx context.Context, ref side.Ref, do func(authority.Store) error) error {
 	store, err := g.Stores.Open(ctx, ref)
 	if err != nil {
@@ -162,7 +163,7 @@ func (g *servedGoal) Scan(ctx context.Context, after authority.Cursor, limit int
 	return page, err
 }
 
-// commit applies a joined host's commit. It is given up if ctx ends while it waits, but not once it has begun.
+// commit applies a joined host's commit. The commit is abandoned if ctx ends while it waits, but not once it has begun.
 func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.Map) (authority.Applied, error) {
 	for deadline := time.Now().Add(min(g.Timeout, callTimeout) / 2); ; {
 		locked, release, err := g.lockForCommit(ctx)
@@ -188,7 +189,7 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 	request, inTrail := parseCommit(arguments), false
 	err = g.withStore(ctx, "commit", func(ref side.Ref, store authority.Store) error {
 		if ref.Tenant == "" && !locked {
-			return errFrozen // it has just left PostgreSQL
+			return errFrozen // the Goal left PostgreSQL after lockForCommit looked
 		}
 		unchecked := g.checkSeen(ctx, ref)
 		if errors.Is(unchecked, errCommitsMissing) {
@@ -222,7 +223,8 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		}
 		return nil
 	})
-	// Other refusals are recorded with their answer. These are ordinary, but the trail has announced the commit.
+	// answerError records the other refusals. It skips these two as normal, but the audit trail already lists the
+	// commit, so record that it failed.
 	if class, reason := authority.ReasonOf(err); inTrail && (class == authority.ClassConflict || reason == errFrozen.Reason) {
 		g.recordEvent(Event{Host: c.name, Event: "refused", OperationID: request.OperationID, Reason: reason})
 	}
@@ -236,7 +238,8 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 // checkCommit applies the service's rules to a commit that is to follow head, and returns its state.
 func (g *servedGoal) checkCommit(c caller, head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
 	current := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
-	if head.Revision != parseCommit(arguments).Expected { // also that of the store before a move, which this one would call malformed
+	// This also catches a revision from before a migration, which this store would reject as malformed.
+	if head.Revision != parseCommit(arguments).Expected {
 		return nil, conflictError(current)
 	}
 	state, err := nextState(head, arguments)
@@ -259,8 +262,8 @@ func conflictError(current authority.Applied) error {
 	return &authority.Error{Class: authority.ClassConflict, Reason: authority.ReasonRevisionMismatch, Current: current}
 }
 
-// lockForCommit waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's
-// maintenance lock. Plain LoopX on this host does not repeat a write that lost a collision.
+// lockForCommit waits for other remote commits and, unless the Goal is in PostgreSQL, for LoopX's maintenance lock.
+// That lock is needed because LoopX without the hook does not retry a write after a conflict.
 func (g *servedGoal) lockForCommit(ctx context.Context) (locked bool, release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, lockWait)
 	defer cancel()
@@ -299,7 +302,7 @@ func acquireMaintenanceLock(ctx context.Context, place authority.Place) (*lockfi
 func (g *servedGoal) readRegistration(hosts Hosts) (fence.Registration, error) {
 	registration, err := fence.ReadRegistry(hosts.Registry, g.place.GoalID())
 	if err != nil {
-		if _, err := Servable(g.place, g.Server); errors.Is(err, errHandedOver) { // which also unregisters the Goal
+		if _, err := Servable(g.place, g.Server); errors.Is(err, errHandedOver) { // a hand-over also unregisters the Goal
 			return registration, err
 		}
 		return registration, refuse("gateway_goal_not_served", "on the serving host, %s", hold.AsRefusal(err).Sentence)
@@ -307,7 +310,7 @@ func (g *servedGoal) readRegistration(hosts Hosts) (fence.Registration, error) {
 	return registration, nil
 }
 
-// recordEvent adds an event that does not hold up its call.
+// recordEvent appends an event to the audit trail. A failure is only logged, and does not fail the call.
 func (g *servedGoal) recordEvent(e Event) {
 	if err := g.trail.append(e); err != nil {
 		g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)

@@ -21,7 +21,7 @@ import (
 const (
 	maxRequest     = 17 << 20 // LoopX's largest commit, 16 MiB, and its envelope
 	maxCalls       = 8        // served at once; each holds a request and a head in memory
-	maxConnections = 256      // served or waiting
+	maxConnections = 256      // being served or waiting
 	callTimeout    = 10 * time.Second
 )
 
@@ -33,8 +33,8 @@ type Config struct {
 	// Root is the runtime root whose selectors name the Goals to serve. If empty, each request
 	// names its own root, which suits only a gateway that admits no other user.
 	Root string
-	// Follow is a runtime root whose joined Goals follow their services. So do Root and the
-	// roots of agents' calls.
+	// Follow is a runtime root whose joined Goals the gateway keeps current. It does the same for Root and for the
+	// roots that agents' calls name.
 	Follow string
 	// Users are the user ids admitted in addition to the gateway's own.
 	Users []int
@@ -42,25 +42,26 @@ type Config struct {
 	Timeout time.Duration
 	// Log receives refusals and failures, never a Goal's content. It may be nil.
 	Log *slog.Logger
-	// OnUndo gets a line for each local change to a joined Goal that the gateway undoes. If it is nil, Log does.
+	// OnUndo receives a message for each local change to a joined Goal that the gateway undoes. If it is nil, the
+	// messages go to Log.
 	OnUndo func(line string)
 	// Now is the service's clock for the expiry of leases. Nil is time.Now.
 	Now func() time.Time
 
-	checking bool // it serves a check of LoopX, which changes no file
+	checking bool // the gateway serves only a check of LoopX, and changes no file
 }
 
 type server struct {
 	Config
 	calls chan struct{}
-	roots sync.Map // runtime roots to follow
-	// The rest belongs to the service.
-	goals            sync.Map // *served by Goal id
-	semaphores       sync.Map // like calls, for each host
+	roots sync.Map // runtime roots whose joined Goals are kept current
+	// Only the service uses the remaining fields.
+	goals            sync.Map // *servedGoal by Goal id
+	semaphores       sync.Map // by name; see semaphore
 	committed        chan struct{}
 	recordsMu        sync.Mutex // guards wanted, and the files of offered commands and outdated hosts
 	wanted           map[authority.Place]wantedCacheEntry
-	lastThrottledLog atomic.Int64 // the second in which one was logged
+	lastThrottledLog atomic.Int64 // Unix time of the last message that throttleLog let through
 }
 
 func newServer(c Config) *server {

@@ -12,7 +12,7 @@ import (
 // SystemSocket is the socket in the runtime directory of a system unit.
 const SystemSocket = "/run/loopx-gateway/gateway.sock"
 
-// stateDir outlasts a reboot, as a scheduler's environment does.
+// stateDir returns the directory for files that must survive a reboot, because a scheduler's environment names them.
 func stateDir() (string, error) {
 	home, err := os.UserHomeDir()
 	return filepath.Join(home, ".local", "state", "loopx-migrate"), err
@@ -56,8 +56,8 @@ func EnvironmentFile(env []string, socket string) (string, error) {
 	return text.String(), nil
 }
 
-// Unit is a systemd unit that runs argv: a system unit for an account, or else a user unit. It keeps
-// trying, since the address to listen at may come up long after the boot.
+// Unit returns a systemd unit that runs argv: a system unit if account is given, or else a user unit. The unit
+// restarts indefinitely, since the address to listen at may appear long after the boot.
 func Unit(argv []string, account string) string {
 	settings := []string{"RestartSec=1", "RestartPreventExitStatus=2", "NoNewPrivileges=yes"}
 	if account == "" {

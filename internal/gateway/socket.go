@@ -35,8 +35,8 @@ func CheckSocketPath(path string) error {
 	return nil
 }
 
-// Listen creates the socket, replacing one that a killed gateway left. Every user can connect to
-// it; Serve asks the kernel who did.
+// Listen creates the socket, replacing one that a killed gateway left. Every user can connect to it; Serve gets the
+// peer's user id from the kernel.
 func Listen(path string) (*net.UnixListener, error) {
 	if err := CheckSocketPath(path); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func removeStale(path string) {
 		return
 	}
 	if err := ping(path); errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errGatewayExited) {
-		_ = os.Remove(path) // one that stays is skipped by the hook and reported by Listen
+		_ = os.Remove(path) // if this fails, the hook skips the socket and Listen reports it
 	}
 }
 
@@ -123,7 +123,7 @@ func Start(c Config, env []string) (_ []string, stop func() error, err error) {
 	}
 	parent := shortTempDir()
 	if len(c.Users) > 0 {
-		parent = "/tmp" // our own may be closed to them
+		parent = "/tmp" // other users may have no access to this user's temporary directory
 	}
 	dir, err := os.MkdirTemp(parent, "loopx-gateway-")
 	if err != nil {

@@ -93,7 +93,8 @@ func (s *server) authorize(r request) (authority.Place, side.Ref, error) {
 	return place, ref, err
 }
 
-// identity is called whenever LoopX opens the store, and its reason reaches the user.
+// identity returns the store's identity, or an error if the Goal is being migrated. LoopX asks for the identity
+// whenever it opens the store, and shows the error's reason to the user.
 func (s *server) identity(ctx context.Context, ref side.Ref) (authority.Identity, error) {
 	seen, err := s.Stores.Glance(ctx, ref)
 	if err != nil {
@@ -127,14 +128,14 @@ func (s *server) describeStore(ctx context.Context, store authority.Store, ref s
 func (s *server) writability(ctx context.Context, place authority.Place, ref side.Ref, head authority.Head) (writable.Report, error) {
 	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
 	live := manifest.Binding{Kind: ref.Kind, Identity: ref.Identity, Tenant: ref.Tenant}
-	if ref.Tenant != "" { // its runtime root may be a read-only copy
+	if ref.Tenant != "" { // skip the local files: the gateway's runtime root may be a read-only copy
 		return writable.Server(ctx, g, live)
 	}
 	return writable.Check(ctx, g, live, head)
 }
 
-// checkNotMigrating refuses rows that may not be the Goal's current state. A cutover out of PostgreSQL
-// leaves them behind its fence, and the runtime role cannot see whether it has finished.
+// checkNotMigrating refuses a Goal whose rows in PostgreSQL may not be its current state. A cutover out of PostgreSQL
+// leaves the rows behind a fence, and the agents' database role cannot see whether the cutover has finished.
 func checkNotMigrating(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
@@ -156,8 +157,8 @@ func byOwnerSuffix(seen authority.Glance) string {
 	return " by " + seen.LeadName
 }
 
-// explainByMigration replaces an error whose cause is a migration. In particular, a receipt that moved
-// with its Goal must not be reported as missing.
+// explainByMigration replaces a store error by a clearer one if a migration caused it. In particular, a receipt that
+// moved with its Goal must not be reported as missing.
 func (s *server) explainByMigration(ctx context.Context, ref side.Ref, r request, err error) error {
 	class, reason := authority.ReasonOf(err)
 	if class != authority.ClassMissing && class != authority.ClassConflict && reason != authority.ReasonTransactionFailed {
@@ -177,7 +178,7 @@ func (s *server) explainByMigration(ctx context.Context, ref side.Ref, r request
 	return err
 }
 
-// storeReader is a store, or a served Goal.
+// storeReader has the read methods that a store and a servedGoal share.
 type storeReader interface {
 	Load(context.Context) (authority.Head, error)
 	Receipt(ctx context.Context, operation string) (authority.Receipt, error)

@@ -16,10 +16,11 @@ type earlyTakeover struct {
 
 func (e *earlyTakeover) Error() string { return "the lease has not expired on the service's clock" }
 
-// takeoverTime is when a commit may be applied, or zero for now. The host and the service disagree
-// only about leases that expire between now and stated, the host's time. If the commit grants a
-// lease on the Todo of such a lease, or if both have write scopes, it has to wait for that expiry.
-// A lease that the host saw running too was transferred by LoopX's own rules, and delays nothing.
+// takeoverTime returns the earliest time at which a commit may be applied, or zero for at once. The host and the
+// service disagree only about leases that expire between now and stated, the time on the host's clock. The commit
+// must wait for the expiry of such a lease if it grants a lease on the same Todo, or if both leases have write
+// scopes. A lease that was still running on the host's clock too was transferred by LoopX's own rules, and delays
+// nothing.
 func takeoverTime(before, after authority.Canonical, now, stated time.Time) (until time.Time) {
 	if !stated.After(now) {
 		return until

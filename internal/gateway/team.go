@@ -18,12 +18,12 @@ const (
 	contactsSchema = "loopx_migrate_service_contacts_v1"
 	// contactEvery is how often a host's calls are recorded.
 	contactEvery = time.Minute
-	// runningName is the target of the lock that a service holds while it runs.
+	// runningName is the file that a service keeps locked while it runs.
 	runningName = "running"
 )
 
-// contacts is what the service has learned of its hosts. It is apart from hosts.json, which a
-// service of 0.4.0 has to read.
+// contacts records when each host last called, and which key it accepts. It is a separate file because a service of
+// 0.4.0 must still be able to read hosts.json.
 type contacts struct {
 	header
 	Hosts map[string]contact `json:"hosts"` // by the digest of the invitation
@@ -31,7 +31,7 @@ type contacts struct {
 
 type contact struct {
 	LastSeen time.Time `json:"last_seen,omitzero"`
-	// Pin is the key that the host accepts. It is recorded when the service takes another one.
+	// Pin identifies the key that the host accepts. It is recorded when the service changes its key.
 	Pin authority.Digest `json:"public_key_sha256,omitzero"`
 }
 
@@ -69,11 +69,11 @@ func (g *servedGoal) recordContact(ctx context.Context, host *Host) {
 	}
 }
 
-// Member is the latest host of a name.
+// Member is the most recently invited host of a name, with its last contact.
 type Member struct {
 	Host
 	LastSeen time.Time // zero if the service has recorded no call
-	// LockedOut is set if it has joined or may still join, but accepts only another key than the service's.
+	// LockedOut is set if the host has joined or may still join, but has pinned a key that the service no longer uses.
 	LockedOut bool
 }
 
@@ -111,7 +111,7 @@ type Lockout struct {
 func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lockout, err error) {
 	places := goalsWithRecord(root, hostsName)
 	if len(places) > 0 {
-		// If the previous key is unknown, so is which hosts accept it.
+		// If the previous key is unknown, there is no way to tell which hosts accept it.
 		if previous, err := Pin(root); err == nil && previous != pinOf(c.Leaf) {
 			for _, place := range places {
 				if err := recordPin(ctx, place, previous); err != nil {
@@ -141,9 +141,9 @@ func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lo
 	return lockouts, nil
 }
 
-// recordPin notes the outgoing key for each host that has no older one.
+// recordPin records the service's previous key for each host that has no recorded key yet.
 func recordPin(ctx context.Context, place authority.Place, pin authority.Digest) error {
-	hosts, _ := LoadHosts(place) // if it cannot be read, every host is refused anyway
+	hosts, _ := LoadHosts(place) // if the file cannot be read, every host is refused anyway
 	return updateContacts(ctx, place, func(known map[string]contact) {
 		for _, host := range hosts.Hosts {
 			if c := known[host.Invitation.String()]; c.Pin.IsZero() {
@@ -158,7 +158,7 @@ func recordPin(ctx context.Context, place authority.Place, pin authority.Digest)
 // A second service of the runtime root takes it when the first has ended.
 func (s *server) holdRunningLock(ctx context.Context) {
 	repeatEvery(ctx, followEvery, func() {
-		// If it cannot be taken, status says that the service has stopped; hosts are served all the same.
+		// Without the lock, status says that the service has stopped, but hosts are still served.
 		if lock, err := lockfile.AcquireKernel(ctx, certificatePath(s.Root, runningName), 0, "loopx-migrate gateway"); err == nil {
 			<-ctx.Done()
 			_ = lock.Release() // the process is about to end
@@ -170,11 +170,11 @@ func (s *server) holdRunningLock(ctx context.Context) {
 const (
 	ServiceRunning = "running"
 	ServiceStopped = "stopped"
-	// ServiceUnknown: the last service was one of 0.4.0, which does not say whether it runs.
+	// ServiceUnknown means that the last service was of release 0.4.0, which does not record whether it runs.
 	ServiceUnknown = "unknown"
 )
 
-// ServiceState returns one of those.
+// ServiceState returns the state of a runtime root's service, such as ServiceRunning.
 func ServiceState(root string) string {
 	if lockfile.Running(certificatePath(root, runningName)).PID != 0 {
 		return ServiceRunning

@@ -17,13 +17,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// trailSchema is the version of each line. Those of release 0.4.0 have none.
+// trailSchema is the version of each line of the audit trail. Lines written by release 0.4.0 have none.
 const trailSchema = "loopx_migrate_service_trail_v1"
 
-// maxTrail is the size at which the trail is renamed, replacing the previous one. That is about 50,000 commits.
+// maxTrail is the size at which the audit trail is rotated, about 50,000 commits. One older file is kept.
 const maxTrail = 8 << 20
 
-// Event is a line of the trail. It holds no secret and none of the Goal's content.
+// Event is a line of the service's audit trail. It holds no secret and none of the Goal's content.
 type Event struct {
 	At   time.Time `json:"at"`
 	Host string    `json:"host"`
@@ -43,11 +43,11 @@ type trailLine struct {
 	Event
 }
 
-// trail appends the events of one Goal.
+// trail writes one Goal's audit trail, the log of what joined hosts did.
 type trail struct {
 	path    string
 	mu      sync.Mutex
-	refused map[[2]string]time.Time // by host and reason
+	refused map[[2]string]time.Time // the time of the last recorded refusal, by host and reason
 }
 
 func (t *trail) append(e Event) error {
@@ -69,7 +69,7 @@ func (t *trail) append(e Event) error {
 	}
 	if info, err := file.Stat(); err == nil && info.Size() > 0 {
 		last := make([]byte, 1)
-		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash tore the previous line
+		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash left a partial line
 			line = append([]byte{'\n'}, line...)
 		}
 	}
@@ -77,7 +77,8 @@ func (t *trail) append(e Event) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// isRepeatedRefusal reports whether the host had the same refusal within a minute. A revoked host keeps polling.
+// isRepeatedRefusal reports whether the host had the same refusal within the last minute. This keeps a revoked host,
+// which goes on polling, from flooding the audit trail.
 func (t *trail) isRepeatedRefusal(host string, reason authority.Reason) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,7 +105,7 @@ func Trail(place authority.Place) (events []Event, err error) {
 					return nil, hold.Refuse(hold.KindRefused, "service_file_unusable", "%s", newer)
 				}
 			}
-			if l.Versioned = l.Schema != ""; err == nil { // a torn line preceded no commit
+			if l.Versioned = l.Schema != ""; err == nil { // skip a partial line: its commit was never applied
 				events = append(events, l.Event)
 			}
 		}
@@ -112,8 +113,8 @@ func Trail(place authority.Place) (events []Event, err error) {
 	return events, nil
 }
 
-// servedCommits returns the commits of the trail that were not refused afterwards, by cursor. A
-// cursor that recurs belongs to a later history, which replaces the earlier one from there on.
+// servedCommits returns the commits of the audit trail that were not refused afterwards, by cursor. A cursor that
+// recurs belongs to a later history, which replaces the earlier one from there on.
 func servedCommits(place authority.Place) (commits []Event, err error) {
 	events, err := Trail(place)
 	for _, e := range events {
@@ -132,7 +133,7 @@ func servedCommits(place authority.Place) (commits []Event, err error) {
 	return commits, err
 }
 
-// CommittedAfter returns the trail's commits after a cursor.
+// CommittedAfter returns the audit trail's commits after a cursor.
 func CommittedAfter(place authority.Place, cursor authority.Cursor) ([]Event, error) {
 	commits, err := servedCommits(place)
 	return slices.DeleteFunc(commits, func(e Event) bool { return e.Cursor <= cursor }), err

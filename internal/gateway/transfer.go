@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A transfer between a host and its service may pause for one timeout, and last transferTimeouts of them.
+// A transfer between a host and its service may pause for one timeout, and may take transferTimeouts times as long in
+// total.
 const (
 	transferTimeouts = 12
 	transferPiece    = 16 << 10 // the least that has to arrive within one timeout
@@ -39,7 +40,7 @@ func withIdleTimeout(ctx context.Context, timeout time.Duration) (_ context.Cont
 	return ctx, func() error { idle.Reset(timeout); return nil }, func() { idle.Stop(); cancel() }
 }
 
-// receive reads a request's body, up to one byte beyond the largest.
+// receive reads a request's body, up to maxRequest+1 bytes so that the caller can detect one that is too large.
 func (w timedWriter) receive(body io.Reader) ([]byte, error) {
 	end := time.Now().Add(transferTimeouts * w.timeout)
 	return io.ReadAll(progressReader{io.LimitReader(body, maxRequest+1), func() error {
@@ -68,7 +69,7 @@ func sendCompressed(header http.Header, r *http.Request, out io.Writer, write fu
 	return compressor.Close()
 }
 
-// piecewiseWriter gives each piece of an answer the whole timeout, until the end.
+// piecewiseWriter writes an answer in pieces. Each piece gets the whole timeout, and end is the deadline for all of them.
 type piecewiseWriter struct {
 	timedWriter
 	end time.Time
@@ -78,7 +79,7 @@ func (w timedWriter) piecewise() io.Writer {
 	return piecewiseWriter{w, time.Now().Add(transferTimeouts * w.timeout)}
 }
 
-// Write fails when a piece does, or after the end.
+// Write fails if a piece fails, or after the overall deadline.
 func (w piecewiseWriter) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		if time.Now().After(w.end) {

@@ -13,14 +13,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// argTurn makes describe the hook's question whether an agent may start a turn. Its value is when LoopX
-// read the registry, in Unix milliseconds. An older gateway passes it on to the service, which ignores it.
+// argTurn is the argument of describe with which the hook asks whether an agent may start a turn. Its value is when
+// LoopX read the registry, in Unix milliseconds. An older gateway forwards it to the service, which ignores it.
 const argTurn = "registry_read_at_ms"
 
 // DecisionsPending is the reason code of a joined host on which the owner's decisions are not in force.
 const DecisionsPending = "decisions_pending"
 
-// confirmTurn answers "described" only if LoopX has decided on the owner's current decisions.
+// confirmTurn allows an agent's turn, by answering "described", only if the owner's current decisions were already
+// installed when LoopX read the registry.
 func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority.Place, r request) error {
 	if s.Root != "" && !pathname.Same(s.Root, r.root) { // another user's gateway installs nothing for the agents
 		return send(out, newReply("described"))
@@ -36,8 +37,8 @@ func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority
 	return send(out, newReply("described"))
 }
 
-// withDecisions fetches the owner's decisions for use, and again if another process installed newer ones
-// meanwhile. A failure on this host has the reason DecisionsPending.
+// withDecisions fetches the owner's decisions and passes them to use. It retries if another process installed newer
+// ones meanwhile. A failure on this host has the reason DecisionsPending.
 func withDecisions(ctx context.Context, place authority.Place, fetch func(joinedGoal, context.Context, bool) (fetchResult, error),
 	use func(decisions.Host, decisions.Update) error) error {
 	if isJoiningOrLeaving(place) {
@@ -73,14 +74,14 @@ func EnforceDecisions(ctx context.Context, place authority.Place) error {
 	return withDecisions(ctx, place, joinedGoal.registerAndFetchDecisions, func(h decisions.Host, u decisions.Update) error { return h.Enforce(ctx, u) })
 }
 
-// IsDecisionsPending reports whether an error has that reason.
+// IsDecisionsPending reports whether an error has the reason DecisionsPending.
 func IsDecisionsPending(err error) bool {
 	refusal, is := errors.AsType[*hold.Refusal](err)
 	return is && refusal.Reason == DecisionsPending
 }
 
-// awaitNextSecond lets the second of the last installation end. LoopX tells only in whole seconds when
-// it read the registry, so a command that starts earlier would get no turn.
+// awaitNextSecond sleeps until the next full second after the last installation. LoopX reports only in whole seconds
+// when it read the registry, so a command that starts earlier would be refused its turn.
 func awaitNextSecond(h decisions.Host) {
 	if wait := time.Until(h.InstalledAt().Truncate(time.Second).Add(time.Second)); wait <= time.Second {
 		time.Sleep(wait)

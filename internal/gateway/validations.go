@@ -15,9 +15,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/validation"
 )
 
-// The service carries validation commands between hosts. It names those that it lacks in its
-// description, and a host that has them offers them with the method "validations". The same method
-// fetches them. The service keeps offers where LoopX does not look, so no host installs one by itself.
+// The service passes validation commands between hosts. Its description lists the commands that it lacks, and a host
+// that has them offers them with the method "validations". The same method fetches them. The service stores offers
+// where LoopX does not look, so that no command is installed without a person's consent.
 
 const (
 	offeredName   = "offered.json" // on the serving host
@@ -31,7 +31,8 @@ type offeredCommands struct {
 	Commands []validation.Command `json:"commands"`
 }
 
-// OfferedValidations returns the commands that joined hosts have offered to this host's service, as far as they are wanted.
+// OfferedValidations returns the commands that joined hosts have offered to this host's service and whose digests are
+// in wanted.
 func OfferedValidations(place authority.Place, wanted []string) (map[string]validation.Command, error) {
 	var offered offeredCommands
 	err := readRecord(place, offeredName, offeredSchema, &offered)
@@ -45,7 +46,7 @@ func OfferedValidations(place authority.Place, wanted []string) (map[string]vali
 func KeepOffers(place authority.Place, commands []validation.Command) error {
 	var offered offeredCommands
 	if err := readRecord(place, offeredName, offeredSchema, &offered); err != nil {
-		offered.Commands = nil // as in exchangeValidations
+		offered.Commands = nil // a damaged file is replaced, and the hosts offer again
 	}
 	has, order := map[string]validation.Command{}, []string{}
 	for _, c := range slices.Concat(commands, offered.Commands) {
@@ -56,7 +57,7 @@ func KeepOffers(place authority.Place, commands []validation.Command) error {
 	return writeRecord(place, offeredName, offeredCommands{header{offeredSchema, place.GoalID()}, selectCommands(has, order)})
 }
 
-// selectCommands returns the wanted ones of some commands, within maxOffered.
+// selectCommands returns the commands with the wanted digests, as many as fit in maxOffered bytes.
 func selectCommands(commands map[string]validation.Command, wanted []string) []validation.Command {
 	picked, left := []validation.Command{}, maxOffered
 	for _, digest := range wanted {
@@ -73,7 +74,7 @@ type wantedCacheEntry struct {
 	digests  []string
 }
 
-// wantedValidations lists the commands of a head that the service cannot pass on.
+// wantedValidations returns the digests of the validation commands that a head needs and the service lacks.
 func (g *servedGoal) wantedValidations(stateFile string, head authority.Head) []string {
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()
@@ -81,7 +82,7 @@ func (g *servedGoal) wantedValidations(stateFile string, head authority.Head) []
 		return known.digests
 	}
 	needs := validation.Needs(head.Projection)
-	if len(needs) > 0 { // what cannot be read is asked for again
+	if len(needs) > 0 { // read errors are ignored: the commands are then requested again
 		installed, _ := validation.Installed(g.place, stateFile)
 		offered, _ := OfferedValidations(g.place, validation.Digests(needs))
 		needs = validation.Missing(validation.Missing(needs, installed), offered)
@@ -90,7 +91,8 @@ func (g *servedGoal) wantedValidations(stateFile string, head authority.Head) []
 	return validation.Digests(needs)
 }
 
-// exchangeValidations keeps the offered commands that Todos of the Goal have, and answers with the wanted ones.
+// exchangeValidations stores those offered commands that the Goal's Todos need, and answers with the commands that
+// the host wants.
 func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
 	var offers []validation.Command
 	var wanted []string
@@ -101,7 +103,7 @@ func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, argument
 	if err != nil {
 		return nil, err
 	}
-	// The head is read under the lock, or an older one would drop what was offered for a newer one.
+	// Read the head under the lock. With an older head, this call would drop commands that were offered for a newer one.
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()
 	head, err := g.Load(ctx)
@@ -144,7 +146,8 @@ func (c *client) exchangeValidations(ctx context.Context, offered []validation.C
 	return validation.Verified(commands, wanted), err
 }
 
-// Validations fetches the wanted commands that the service has, by digest. It fails with ErrServiceOutdated if it carries none.
+// Validations fetches the wanted commands that the service has, by digest. It fails with ErrServiceOutdated if the
+// service's release cannot pass on commands.
 func (c *client) Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error) {
 	// An older service would record the method as a refusal of this host.
 	d, err := c.describe(ctx, 0)
@@ -157,7 +160,7 @@ func (c *client) Validations(ctx context.Context, wanted []string) (map[string]v
 	return c.exchangeValidations(ctx, nil, wanted)
 }
 
-// offerValidations sends the service those of its wanted commands that this host has.
+// offerValidations sends the service each wanted command that this host has.
 func (j joinedGoal) offerValidations(ctx context.Context, wanted []string) error {
 	if len(wanted) == 0 {
 		return nil
@@ -173,8 +176,8 @@ func (j joinedGoal) offerValidations(ctx context.Context, wanted []string) error
 	return err
 }
 
-// offerAfterCommit runs when an agent has the answer to a commit. The command that made it may end
-// before the next round of following, and this host may then be away for long.
+// offerAfterCommit offers validation commands right after an agent's commit was answered. The agent's command may end
+// before the next poll, and this host may then be offline for a long time.
 func (s *server) offerAfterCommit(ctx context.Context, r request) {
 	place, _, err := s.authorize(r)
 	if err != nil || !pathname.Exists(validation.Dir(place)) {
@@ -184,6 +187,6 @@ func (s *server) offerAfterCommit(ctx context.Context, r request) {
 	defer cancel()
 	if j, err := openJoined(place); err == nil {
 		d, _ := j.describe(ctx, 0)
-		_ = j.offerValidations(ctx, d.WantedValidations) // the next round tries again
+		_ = j.offerValidations(ctx, d.WantedValidations) // the next poll tries again
 	}
 }
