@@ -27,14 +27,14 @@ func RuntimeOf(as *system.Account) AgentsRuntime {
 }
 
 // Idle reports whether the next command of LoopX would start a new background process.
-func (r AgentsRuntime) Idle() bool { return !r.foreign() && len(r.processes()) == 0 }
+func (r AgentsRuntime) Idle() bool { return !r.ownedByOtherUser() && len(r.runningPIDs()) == 0 }
 
 // Fault explains a failure of LoopX that its own message does not. Both texts are empty if nothing is wrong here.
 func (r AgentsRuntime) Fault() (cause, remedy string) {
-	if r.foreign() {
+	if r.ownedByOtherUser() {
 		return "the directory of its background process belongs to another user", "remove " + r.dir
 	}
-	for _, pid := range r.processes() {
+	for _, pid := range r.runningPIDs() {
 		if system.Stopped(pid) {
 			return fmt.Sprintf("its background process %d is stopped", pid), fmt.Sprintf("run `kill -CONT %d`", pid)
 		}
@@ -42,7 +42,7 @@ func (r AgentsRuntime) Fault() (cause, remedy string) {
 	return "", ""
 }
 
-func (r AgentsRuntime) foreign() bool {
+func (r AgentsRuntime) ownedByOtherUser() bool {
 	info, err := os.Stat(r.dir)
 	if err != nil || r.uid == 0 {
 		return false
@@ -51,8 +51,8 @@ func (r AgentsRuntime) foreign() bool {
 	return known && file.UID != r.uid
 }
 
-// processes has one for each installation of LoopX that is in use.
-func (r AgentsRuntime) processes() (pids []int) {
+// runningPIDs has one for each installation of LoopX that is in use.
+func (r AgentsRuntime) runningPIDs() (pids []int) {
 	for _, path := range glob(r.dir, "runtime-*.json") {
 		var l locator
 		if text, err := system.ReadFile(path); err == nil && json.Unmarshal(text, &l) == nil && l.PID > 0 && system.Alive(l.PID) {

@@ -30,12 +30,12 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if i.Program == None {
 		return Reply{}, &RunError{Why: "--loopx none keeps it from being run"}
 	}
-	launcher, err := i.locate()
+	launcher, err := i.findLauncher()
 	if err != nil {
 		return Reply{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
-	s := (&Session{command: []string{launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: Owner(c.Root), orderly: &atomic.Bool{}}).For(i)
-	s.Env = slices.Concat(environment(s.as), []string{"PATH=" + i.search(), "PYTHONUTF8=1", "LOOPX_USAGE_PING=0"}, c.Env)
+	s := (&Session{command: []string{launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: Owner(c.Root), needsCleanShutdown: &atomic.Bool{}}).For(i)
+	s.Env = slices.Concat(userEnvironment(s.as), []string{"PATH=" + i.searchPath(), "PYTHONUTF8=1", "LOOPX_USAGE_PING=0"}, c.Env)
 	args := []string{"--format=json"}
 	if c.Registry != "" {
 		args = append(args, "--registry="+c.Registry)
@@ -43,5 +43,5 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if c.Root != "" {
 		args = append(args, "--runtime-root="+c.Root)
 	}
-	return s.reply(ctx, Verb(c.Args), append(args, c.Args...))
+	return s.runAndDecode(ctx, Verb(c.Args), append(args, c.Args...))
 }

@@ -29,7 +29,7 @@ func (c Copy) StateFile() string { return filepath.Join(c.Project, stateFile) }
 // with the copy's paths.
 func (c Copy) Register(source []byte) (Goal, error) {
 	g := Goal{Registry: filepath.Join(c.Project, ".loopx", "registry.json"), Place: c.Place}
-	text, err := c.registry(source)
+	text, err := c.buildRegistry(source)
 	if err != nil {
 		return g, err
 	}
@@ -39,12 +39,12 @@ func (c Copy) Register(source []byte) (Goal, error) {
 	return g, atomicfile.Replace(g.Registry, 0o600, text)
 }
 
-// kept are the members of a Goal's registry entry that travel to a copy. All others may
+// copiedEntryKeys are the members of a Goal's registry entry that travel to a copy. All others may
 // hold paths, and none of those may lead back to the source.
-var kept = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile",
+var copiedEntryKeys = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile",
 	"goal_instance_id", "quota"}
 
-func (c Copy) registry(source []byte) ([]byte, error) {
+func (c Copy) buildRegistry(source []byte) ([]byte, error) {
 	goal := c.Place.GoalID()
 	parsed, err := registry.Parse(source)
 	if err != nil {
@@ -55,7 +55,7 @@ func (c Copy) registry(source []byte) ([]byte, error) {
 		return nil, &fence.RegistryError{Reason: "goal_not_registered", Detail: "the registry has no goal " + goal}
 	}
 	entry := map[string]any{"repo": c.Project, "state_file": stateFile}
-	for _, key := range kept {
+	for _, key := range copiedEntryKeys {
 		if original.Get(key) != nil {
 			entry[key] = original.Get(key)
 		}

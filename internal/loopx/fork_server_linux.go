@@ -54,7 +54,7 @@ func (s *Session) startForkServer(python []string) (*forkServer, error) {
 
 // run runs a command until it or ctx ends. If it reports false, LoopX was not started.
 func (f *forkServer) run(ctx context.Context, args []string, out *output) (started bool) {
-	pipes, err := f.request(args)
+	pipes, err := f.sendRequest(args)
 	if err != nil {
 		return false
 	}
@@ -91,8 +91,8 @@ func (f *forkServer) run(ctx context.Context, args []string, out *output) (start
 	return true
 }
 
-// request asks for a command, and returns the pipes of its output, its error output and its report.
-func (f *forkServer) request(args []string) (pipes []*os.File, err error) {
+// sendRequest asks for a command, and returns the pipes of its output, its error output and its report.
+func (f *forkServer) sendRequest(args []string) (pipes []*os.File, err error) {
 	var descriptors []int
 	for range 3 {
 		read, write, err := os.Pipe()

@@ -90,7 +90,7 @@ func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
 	if sharesImports(t, s) || !sharesImports(t, s) || !sharesImports(t, s) {
 		t.Error("only the first command should import")
 	}
-	if out, err := s.run(t.Context(), "crash"); err != nil || out.exit != 1 || out.complaint() != "KeyError: 'broken'" {
+	if out, err := s.run(t.Context(), "crash"); err != nil || out.exit != 1 || out.errorLine() != "KeyError: 'broken'" {
 		t.Errorf("a crash gave %+v, %v", out, err)
 	}
 	if sharesImports(t, s.AsTyped()) {

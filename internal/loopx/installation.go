@@ -48,17 +48,17 @@ type Installation struct {
 
 	project string // "" is the working directory
 	once    sync.Once
-	shared  *lookups
+	shared  *lookupCache
 }
 
-// lookups are remembered for all projects of one Installation.
-type lookups struct {
+// lookupCache are remembered for all projects of one Installation.
+type lookupCache struct {
 	projects sync.Map // *lookup by project
 	// entryPoints are the same in every project.
 	entryPoints sync.Map // Program by path
 }
 
-type lookup struct {
+type projectCache struct {
 	sync.Mutex
 	program *Program
 	node    *Node
@@ -74,7 +74,7 @@ type Program struct {
 	launcher    string          // what agents type
 	entryPoint  bool            // the launcher is the script that pip writes
 	interpreter string          // the Python that this script names
-	python      *python         // what the launcher started; nil if it is LoopX's script itself, or hides it
+	python      *pythonProcess  // what the launcher started; nil if it is LoopX's script itself, or hides it
 	as          *system.Account // who asked the launcher, if not this process's user
 }
 
@@ -109,25 +109,25 @@ func (i *Installation) With(policy DryRuns) *Installation {
 func (i *Installation) Knowing(other *Installation) *Installation {
 	knowing := i.clone()
 	if other != nil && cmp.Or(other.Program, "loopx") == cmp.Or(i.Program, "loopx") && other.Search == i.Search {
-		knowing.shared = other.lookups()
+		knowing.shared = other.sharedCache()
 	}
 	return knowing
 }
 
 func (i *Installation) clone() *Installation {
 	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, DryRuns: i.DryRuns, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
-		project: i.project, shared: i.lookups()}
+		project: i.project, shared: i.sharedCache()}
 }
 
-func (i *Installation) lookups() *lookups {
-	i.once.Do(func() { i.shared = cmp.Or(i.shared, &lookups{}) })
+func (i *Installation) sharedCache() *lookupCache {
+	i.once.Do(func() { i.shared = cmp.Or(i.shared, &lookupCache{}) })
 	return i.shared
 }
 
-// lock returns what is known of this project, locked.
-func (i *Installation) lock() *lookup {
-	stored, _ := i.lookups().projects.LoadOrStore(i.project, &lookup{})
-	l := stored.(*lookup)
+// lockProjectCache returns what is known of this project, locked.
+func (i *Installation) lockProjectCache() *projectCache {
+	stored, _ := i.sharedCache().projects.LoadOrStore(i.project, &projectCache{})
+	l := stored.(*projectCache)
 	l.Lock()
 	return l
 }
@@ -135,28 +135,28 @@ func (i *Installation) lock() *lookup {
 // Dir is the working directory of a program that this process starts as its own user. For root
 // that is never another user's project, whose files can tell a shim to run anything.
 func (i *Installation) Dir() string {
-	if dir := i.dir(); Owner(dir) == nil {
+	if dir := i.projectDir(); Owner(dir) == nil {
 		return dir
 	}
 	return string(filepath.Separator)
 }
 
-func (i *Installation) dir() string {
+func (i *Installation) projectDir() string {
 	if info, err := os.Stat(i.project); err == nil && info.IsDir() {
 		return i.project
 	}
 	return "."
 }
 
-// accounts are those to ask a program as, in turn: the project's owner, then this process's user (nil).
-func (i *Installation) accounts() []*system.Account {
-	if owner := Owner(i.dir()); owner != nil {
+// accountsToTry are those to ask a program as, in turn: the project's owner, then this process's user (nil).
+func (i *Installation) accountsToTry() []*system.Account {
+	if owner := Owner(i.projectDir()); owner != nil {
 		return []*system.Account{owner, nil}
 	}
 	return []*system.Account{nil}
 }
 
-func (i *Installation) search() string { return cmp.Or(i.Search, os.Getenv("PATH")) }
+func (i *Installation) searchPath() string { return cmp.Or(i.Search, os.Getenv("PATH")) }
 
 // lookPath finds a program as a shell in the project would.
 func (i *Installation) lookPath(name, search string) (string, error) {
@@ -180,11 +180,11 @@ func (i *Installation) lookPath(name, search string) (string, error) {
 	return "", &exec.Error{Name: name, Err: exec.ErrNotFound}
 }
 
-// locate finds what starts LoopX.
-func (i *Installation) locate() (string, error) {
-	path, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.search())
+// findLauncher finds what starts LoopX.
+func (i *Installation) findLauncher() (string, error) {
+	path, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.searchPath())
 	if err != nil && i.Program == "" && i.Search == "" {
-		if path := userInstall(); path != "" {
+		if path := findUserInstall(); path != "" {
 			return path, nil
 		}
 	}
@@ -197,7 +197,7 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	if i == nil || i.Program == None {
 		return Program{Missing: "LoopX is ignored"}, nil
 	}
-	l := i.lock()
+	l := i.lockProjectCache()
 	defer l.Unlock()
 	if l.program != nil {
 		return *l.program, nil
@@ -222,7 +222,7 @@ func (i *Installation) Found() Release {
 	if i == nil {
 		return ""
 	}
-	l := i.lock()
+	l := i.lockProjectCache()
 	defer l.Unlock()
 	if l.program == nil {
 		return ""
@@ -233,7 +233,7 @@ func (i *Installation) Found() Release {
 // TestWrite is the command by which a named LoopX tries to write behind a fence. It is to run in Dir.
 func (i *Installation) TestWrite(g Goal) []string {
 	program := i.Program
-	if path, err := i.lookPath(program, i.search()); err == nil {
+	if path, err := i.lookPath(program, i.searchPath()); err == nil {
 		program = path
 	}
 	return append([]string{program}, g.Args("todo", "add", "--role", "agent", "--text", "[P4] loopx-migrate negative probe", "--task-class", "advancement_task")...)

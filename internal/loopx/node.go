@@ -45,10 +45,10 @@ func (n Node) describeFailure() (cause, remedy string) {
 // Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.
 func (i *Installation) Node(ctx context.Context) Node {
 	p, _ := i.Find(ctx) // without LoopX it is the first on the user's PATH
-	l := i.lock()
+	l := i.lockProjectCache()
 	defer l.Unlock()
 	if l.node == nil {
-		node := i.findNode(ctx, i.pathOf(p))
+		node := i.findNode(ctx, i.processSearchPath(p))
 		if ctx.Err() != nil {
 			return node
 		}
@@ -57,15 +57,15 @@ func (i *Installation) Node(ctx context.Context) Node {
 	return *l.node
 }
 
-// executables are the answers of each Node.js that is no shim, by path. They hold in every project.
-var executables sync.Map
+// nodeCache are the answers of each Node.js that is no shim, by path. They hold in every project.
+var nodeCache sync.Map
 
-type executable struct {
+type cachedNode struct {
 	file os.FileInfo // as it was before it answered
 	node Node
 }
 
-func unchanged(a, b os.FileInfo) bool {
+func isUnchangedFile(a, b os.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
@@ -78,17 +78,17 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 	if err != nil {
 		return node
 	}
-	if known, is := executables.Load(path); is && unchanged(known.(executable).file, file) {
-		return known.(executable).node
+	if known, is := nodeCache.Load(path); is && isUnchangedFile(known.(cachedNode).file, file) {
+		return known.(cachedNode).node
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
 	defer cancel()
-	for _, as := range i.accounts() {
+	for _, as := range i.accountsToTry() {
 		var answered string
-		node, answered = askNode(ctx, path, func(cmd *exec.Cmd) {
-			cmd.Dir, cmd.Env = i.Dir(), append(environment(as), "PATH="+search)
+		node, answered = queryNode(ctx, path, func(cmd *exec.Cmd) {
+			cmd.Dir, cmd.Env = i.Dir(), append(userEnvironment(as), "PATH="+search)
 			if as != nil {
-				cmd.Dir = i.dir()
+				cmd.Dir = i.projectDir()
 				system.As(cmd, *as)
 			}
 		})
@@ -96,7 +96,7 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 		case node.Version == "":
 			continue
 		case sameFile(path, answered):
-			executables.Store(path, executable{file, node})
+			nodeCache.Store(path, cachedNode{file, node})
 		case answered != "":
 			node.behindShim, node.as = answered, as
 		}
@@ -113,16 +113,16 @@ func sameFile(a, b string) bool {
 
 // AskNode asks one Node.js for its version and that of its SQLite.
 func AskNode(ctx context.Context, path string) Node {
-	node, _ := askNode(ctx, path, func(*exec.Cmd) {})
+	node, _ := queryNode(ctx, path, func(*exec.Cmd) {})
 	return node
 }
 
-// nodeQuestion runs on every release. Those before 22 have no SQLite.
-const nodeQuestion = "[process.version, process.versions.sqlite || 'none', process.execPath].join(' ')"
+// nodeVersionScript runs on every release. Those before 22 have no SQLite.
+const nodeVersionScript = "[process.version, process.versions.sqlite || 'none', process.execPath].join(' ')"
 
-// askNode starts one process. It also returns the executable that answered.
-func askNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, answered string) {
-	cmd := exec.CommandContext(ctx, path, "-p", nodeQuestion)
+// queryNode starts one process. It also returns the executable that answered.
+func queryNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, answered string) {
+	cmd := exec.CommandContext(ctx, path, "-p", nodeVersionScript)
 	cmd.WaitDelay = time.Second
 	prepare(cmd)
 	cmd.Env = append(cmd.Environ(), "NODE_EXTRA_CA_CERTS=") // loading them doubles the time of a start

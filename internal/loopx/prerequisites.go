@@ -45,13 +45,13 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 	return "", ""
 }
 
-// versions are the answers to --version, by path. They last as long as the process, which may serve a whole fleet.
-var versions sync.Map
+// nodeVersionCache are the answers to --version, by path. They last as long as the process, which may serve a whole fleet.
+var nodeVersionCache sync.Map
 
 // nodeVersion is Node, perhaps without its SQLite. An executable answers --version without starting its
 // engine, in a tenth of the time, and alike in every project.
 func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
-	path, err := i.lookPath("node", i.pathOf(p))
+	path, err := i.lookPath("node", i.processSearchPath(p))
 	if err != nil {
 		return Node{}
 	}
@@ -59,12 +59,12 @@ func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 	if err != nil {
 		return Node{}
 	}
-	for _, answers := range []*sync.Map{&executables, &versions} {
-		if known, is := answers.Load(path); is && unchanged(known.(executable).file, file) {
-			return known.(executable).node
+	for _, answers := range []*sync.Map{&nodeCache, &nodeVersionCache} {
+		if known, is := answers.Load(path); is && isUnchangedFile(known.(cachedNode).file, file) {
+			return known.(cachedNode).node
 		}
 	}
-	if Owner(i.dir()) != nil || !isNodeItself(path) {
+	if Owner(i.projectDir()) != nil || !isNodeItself(path) {
 		return i.Node(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
@@ -74,7 +74,7 @@ func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 		return failedNode(ctx, err)
 	}
 	node := Node{Path: path, Version: strings.TrimPrefix(strings.TrimSpace(string(out)), "v")}
-	versions.Store(path, executable{file, node})
+	nodeVersionCache.Store(path, cachedNode{file, node})
 	return node
 }
 
@@ -84,7 +84,7 @@ func isNodeItself(path string) bool {
 	if err != nil || !strings.HasPrefix(filepath.Base(real), "node") || filepath.Base(filepath.Dir(path)) == "shims" {
 		return false
 	}
-	return !bytes.HasPrefix(beginning(real), []byte("#!"))
+	return !bytes.HasPrefix(readFirstBytes(real), []byte("#!"))
 }
 
 // interpreterOf is the Python that the script which pip writes names. A path that does not fit into

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// layPip writes a script and its metadata as pip does, and returns the directory of the script.
-func layPip(t *testing.T, prefix, release, firstLines string) string {
+// writePipInstall writes a script and its metadata as pip does, and returns the directory of the script.
+func writePipInstall(t *testing.T, prefix, release, firstLines string) string {
 	t.Helper()
 	bin := filepath.Join(prefix, "bin")
 	for _, dir := range []string{bin, filepath.Join(prefix, "lib", "python", "site-packages", "loopx-"+release+".dist-info")} {
@@ -17,7 +17,7 @@ func layPip(t *testing.T, prefix, release, firstLines string) string {
 			t.Fatal(err)
 		}
 	}
-	return lay(t, bin, "loopx", firstLines+"\nfrom loopx.entrypoint import main\n")
+	return writeFile(t, bin, "loopx", firstLines+"\nfrom loopx.entrypoint import main\n")
 }
 
 func TestLacksPythonOrNode(t *testing.T) {
@@ -33,9 +33,9 @@ func TestLacksPythonOrNode(t *testing.T) {
 		{"2.1.1", "#!/bin/sh\n'''exec' \"/gone/my env/python\" \"$0\" \"$@\"\n' '''", "24.1.0", "is gone"},
 		{"2.1.1", "#!/bin/sh\n'''exec' '/bin/sh' \"$0\" \"$@\"\n' '''", "24.1.0", ""},
 	} {
-		bin := layPip(t, t.TempDir(), c.release, c.firstLines)
+		bin := writePipInstall(t, t.TempDir(), c.release, c.firstLines)
 		if c.node != "" {
-			lay(t, bin, "node", "#!/bin/sh\necho v"+c.node+" none \"$0\"\n")
+			writeFile(t, bin, "node", "#!/bin/sh\necho v"+c.node+" none \"$0\"\n")
 		}
 		i := &Installation{Search: bin, AdmitsSQLite: func(string) bool { return true }}
 		p, err := i.Find(t.Context())
@@ -47,7 +47,7 @@ func TestLacksPythonOrNode(t *testing.T) {
 
 // It may start LoopX in a container, with another Node.js.
 func TestWrapperLacksNothing(t *testing.T) {
-	i := &Installation{Search: lay(t, t.TempDir(), "loopx", "#!/bin/sh\necho loopx 2.1.1\n"), AdmitsSQLite: func(string) bool { return true }}
+	i := &Installation{Search: writeFile(t, t.TempDir(), "loopx", "#!/bin/sh\necho loopx 2.1.1\n"), AdmitsSQLite: func(string) bool { return true }}
 	p, err := i.Find(t.Context())
 	if cause, _ := i.Lacks(t.Context(), p); err != nil || p.Release != "2.1.1" || cause != "" {
 		t.Errorf("%+v: %q, %v", p, cause, err)
@@ -66,16 +66,16 @@ func TestUserInstallIsFoundOffPath(t *testing.T) {
 		}
 	}
 	found("")
-	old := filepath.Join(layPip(t, filepath.Join(home, ".local"), "1.2.0", "#!/bin/sh"), "loopx")
+	old := filepath.Join(writePipInstall(t, filepath.Join(home, ".local"), "1.2.0", "#!/bin/sh"), "loopx")
 	found("1.2.0")
 	if err := os.Chtimes(old, time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	layPip(t, filepath.Join(home, "Library", "Python", "3.12"), "2.1.1", "#!/bin/sh")
+	writePipInstall(t, filepath.Join(home, "Library", "Python", "3.12"), "2.1.1", "#!/bin/sh")
 	found("2.1.1")
-	t.Setenv("PYTHONUSERBASE", filepath.Dir(layPip(t, t.TempDir(), "2.0.0", "#!/bin/sh")))
+	t.Setenv("PYTHONUSERBASE", filepath.Dir(writePipInstall(t, t.TempDir(), "2.0.0", "#!/bin/sh")))
 	found("2.0.0")
-	t.Setenv("PATH", layPip(t, t.TempDir(), "1.4.2", "#!/bin/sh"))
+	t.Setenv("PATH", writePipInstall(t, t.TempDir(), "1.4.2", "#!/bin/sh"))
 	found("1.4.2")
 }
 

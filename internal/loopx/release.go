@@ -21,41 +21,41 @@ type Release string
 // its capabilities, except as the table says, until a trial shows otherwise.
 const Newest Release = "2.1.1"
 
-// span is the releases from since up to, but not including, until.
-type span struct{ since, until Release }
+// releaseRange is the releases from since up to, but not including, until.
+type releaseRange struct{ since, until Release }
 
 // The table of releases. docs/loopx-releases.md shows it by release, and the
 // matrix in package interop holds it against the released packages.
 var (
-	writesLegacy = span{until: "2.0.0"}
-	readsLegacy  = span{until: "2.2.0"}
-	obeysFence   = span{since: "1.0.0"}
-	obeysFreeze  = span{since: "1.0.4"}
+	writesLegacy = releaseRange{until: "2.0.0"}
+	readsLegacy  = releaseRange{until: "2.2.0"}
+	obeysFence   = releaseRange{since: "1.0.0"}
+	obeysFreeze  = releaseRange{since: "1.0.4"}
 	// Earlier releases open the store, but their commands reject its answers.
-	usesPostgreSQL = span{since: "2.0.0"}
-	storeLeases    = span{since: "1.1.0"}
-	namesLockHost  = span{since: "1.2.0"}
+	usesPostgreSQL = releaseRange{since: "2.0.0"}
+	storeLeases    = releaseRange{since: "1.1.0"}
+	namesLockHost  = releaseRange{since: "1.2.0"}
 	// What makes quota should-run refuse a turn.
-	needsStateFile = span{since: "2.0.0"}
-	needsWholeRuns = span{since: "0.5.4"}
-	limitsRequests = span{since: "2.0.0", until: "2.2.0"}
+	needsStateFile = releaseRange{since: "2.0.0"}
+	needsWholeRuns = releaseRange{since: "0.5.4"}
+	limitsRequests = releaseRange{since: "2.0.0", until: "2.2.0"}
 
-	journals = map[authority.Format]span{
+	journalReleases = map[authority.Format]releaseRange{
 		authority.FormatFileV0: {since: "1.0.0", until: "1.2.1"},
 		authority.FormatFileV1: {since: "1.2.1"},
 	}
-	selectors = map[authority.Kind]Release{
+	selectorSince = map[authority.Kind]Release{
 		authority.KindSQLite:     "1.0.4",
 		authority.KindPostgreSQL: "1.0.4",
 		authority.KindFile:       "1.2.2",
 	}
-	fences = map[string]Release{
+	fenceSince = map[string]Release{
 		fence.WriterFenceSchema:     "1.0.0",
 		fence.NewGoalFenceSchema:    "1.3.0",
 		fence.ColdImportFenceSchema: "1.4.0",
 	}
 	// The Todo fields that 1.0.0 did not have.
-	fields = map[string]Release{
+	todoFieldSince = map[string]Release{
 		"completion_validation_sha256":           "1.0.2",
 		"completion_validation_revision":         "1.2.0",
 		"completion_validation_revision_history": "1.2.0",
@@ -63,12 +63,12 @@ var (
 		"completion_receipt_id":                  "1.3.0",
 	}
 	// The last patch release of each series.
-	series = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
+	testedSeries = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
 
 	// The rest of the table is read from LoopX's source and release notes, and has not been run.
-	seriesRead = []Release{"2.2.0", "2.3.0", "2.4.1"}
+	seriesFromSource = []Release{"2.2.0", "2.3.0", "2.4.1"}
 	// That these came with 2.3 is inferred, so they are not held against 2.2: its trial decides.
-	fieldsRead = map[string]Release{"material_change_scope": "2.3.0", "material_change_scope_generations": "2.3.0"}
+	fieldsFromSource = map[string]Release{"material_change_scope": "2.3.0", "material_change_scope_generations": "2.3.0"}
 )
 
 // numbers are major, minor and patch. A suffix such as "rc1" is ignored.
@@ -88,13 +88,15 @@ func (r Release) numbers() []int {
 
 func (r Release) before(other Release) bool { return slices.Compare(r.numbers(), other.numbers()) < 0 }
 
-func (r Release) in(s span) bool { return !r.before(s.since) && (s.until == "" || r.before(s.until)) }
+func (r Release) inRange(s releaseRange) bool {
+	return !r.before(s.since) && (s.until == "" || r.before(s.until))
+}
 
 // Known reports whether the table is tested for the release, so that it needs no trial.
-func (r Release) Known() bool { return r.among(series) || r.plain() && r.numbers()[0] == 0 }
+func (r Release) Known() bool { return r.inSeries(testedSeries) || r.isFinal() && r.numbers()[0] == 0 }
 
 // Read reports whether the table has the release from LoopX's source alone.
-func (r Release) Read() bool { return r.among(seriesRead) }
+func (r Release) Read() bool { return r.inSeries(seriesFromSource) }
 
 // Untested says why a release that is not Known gets a trial.
 func (r Release) Untested() string {
@@ -104,44 +106,44 @@ func (r Release) Untested() string {
 	return "LoopX " + string(r) + " is not a known release"
 }
 
-// plain is false for pre-releases and development builds.
-func (r Release) plain() bool {
+// isFinal is false for pre-releases and development builds.
+func (r Release) isFinal() bool {
 	n := r.numbers()
 	return string(r) == fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2])
 }
 
-func (r Release) among(lastPatches []Release) bool {
-	return r.plain() && slices.ContainsFunc(lastPatches, func(last Release) bool {
+func (r Release) inSeries(lastPatches []Release) bool {
+	return r.isFinal() && slices.ContainsFunc(lastPatches, func(last Release) bool {
 		return slices.Equal(r.numbers()[:2], last.numbers()[:2]) && !last.before(r)
 	})
 }
 
 // IgnoresSelector reports whether the release can write to a frozen Goal.
-func (r Release) IgnoresSelector() bool { return !r.in(obeysFreeze) }
+func (r Release) IgnoresSelector() bool { return !r.inRange(obeysFreeze) }
 
 // ReadsLegacy reports whether the release lists a Goal in the legacy files.
-func (r Release) ReadsLegacy() bool { return r.in(readsLegacy) }
+func (r Release) ReadsLegacy() bool { return r.inRange(readsLegacy) }
 
 // NamesHostInLocks reports whether the release writes its host name into a lock's record.
-func (r Release) NamesHostInLocks() bool { return r.in(namesLockHost) }
+func (r Release) NamesHostInLocks() bool { return r.inRange(namesLockHost) }
 
 // NeedsStateFile reports whether the release gives no turn on a Goal in a store whose state file is missing.
-func (r Release) NeedsStateFile() bool { return r.in(needsStateFile) }
+func (r Release) NeedsStateFile() bool { return r.inRange(needsStateFile) }
 
 // NeedsWholeRunHistory reports whether the release gives no turn if a line of the run history is no JSON.
-func (r Release) NeedsWholeRunHistory() bool { return r.in(needsWholeRuns) }
+func (r Release) NeedsWholeRunHistory() bool { return r.inRange(needsWholeRuns) }
 
 // LimitsRequests reports whether the release has the limit of hold.PlanningLimit.
-func (r Release) LimitsRequests() bool { return r.in(limitsRequests) }
+func (r Release) LimitsRequests() bool { return r.inRange(limitsRequests) }
 
 // NeedsOldestFormats reports whether the release cannot read the writer fence
 // or the field list that LoopX's own import writes.
-func (r Release) NeedsOldestFormats() bool { return r.before(fences[fence.ColdImportFenceSchema]) }
+func (r Release) NeedsOldestFormats() bool { return r.before(fenceSince[fence.ColdImportFenceSchema]) }
 
 // Journal is the one journal format that the release opens, or "" for none.
 func (r Release) Journal() authority.Format {
-	for format, readers := range journals {
-		if r.in(readers) {
+	for format, readers := range journalReleases {
+		if r.inRange(readers) {
 			return format
 		}
 	}
@@ -180,7 +182,7 @@ func IsProblem(code string) bool { return reason.Of(code).OfLoopX }
 func (r Release) Problem(l Layout) *Problem {
 	problem := func(code, detail string) *Problem { return &Problem{code, "LoopX " + string(r) + " " + detail} }
 	switch {
-	case l.Kind == authority.KindLegacy && r.in(writesLegacy):
+	case l.Kind == authority.KindLegacy && r.inRange(writesLegacy):
 		return nil
 	case l.Kind == authority.KindLegacy && r.ReadsLegacy():
 		return problem(LegacyReadOnly, "only reads a Goal in the Markdown files; LoopX 1.4.2 or earlier can write to it")
@@ -190,16 +192,16 @@ func (r Release) Problem(l Layout) *Problem {
 		return problem(JournalOutdated, "cannot open a journal in format v0; migrate the Goal to SQLite, or run loopx authority-archive upgrade --execute")
 	}
 	if unknown := unknownFields(l.Fields); len(unknown) > 0 && r.Known() {
-		if since := fieldsRead[unknown[0]]; since != "" && !slices.ContainsFunc(unknown, func(field string) bool { return fieldsRead[field] == "" }) {
+		if since := fieldsFromSource[unknown[0]]; since != "" && !slices.ContainsFunc(unknown, func(field string) bool { return fieldsFromSource[field] == "" }) {
 			return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade LoopX to "+string(since)+" or later")
 		}
 		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
 	}
 	// The first unmet need is the reason; the remedy has to meet all of them.
 	lack, needed := "", r
-	for _, n := range l.needs() {
+	for _, n := range l.requirements() {
 		if lack == "" && r.before(n.since) {
-			lack = n.lack
+			lack = n.limitation
 		}
 		if needed.before(n.since) {
 			needed = n.since
@@ -211,30 +213,30 @@ func (r Release) Problem(l Layout) *Problem {
 	return problem(TooOld, lack+"; upgrade LoopX to "+string(needed)+" or later")
 }
 
-type need struct {
-	since Release
-	lack  string // what earlier releases do
+type requirement struct {
+	since      Release
+	limitation string // what earlier releases do
 }
 
-func (l Layout) needs() []need {
-	all := []need{{obeysFence.since, "has no stores and keeps writing to the Markdown files"}}
+func (l Layout) requirements() []requirement {
+	all := []requirement{{obeysFence.since, "has no stores and keeps writing to the Markdown files"}}
 	if l.Kind != authority.KindFile {
-		all = append(all, need{selectors[l.Kind], "ignores the selector and cannot open a database"})
+		all = append(all, requirement{selectorSince[l.Kind], "ignores the selector and cannot open a database"})
 	}
 	if l.Kind == authority.KindPostgreSQL {
-		all = append(all, need{usesPostgreSQL.since, "cannot use a Goal in PostgreSQL"})
+		all = append(all, requirement{usesPostgreSQL.since, "cannot use a Goal in PostgreSQL"})
 	}
-	all = append(all, need{journals[l.Format].since, "cannot open a journal in format " + strings.TrimPrefix(string(l.Format), "file-")})
+	all = append(all, requirement{journalReleases[l.Format].since, "cannot open a journal in format " + strings.TrimPrefix(string(l.Format), "file-")})
 	if l.Selected {
-		all = append(all, need{selectors[l.Kind], "refuses a selector that names a journal"})
+		all = append(all, requirement{selectorSince[l.Kind], "refuses a selector that names a journal"})
 	}
 	for _, field := range l.Fields {
-		if since, added := fields[field]; added {
-			all = append(all, need{since, "does not know the Todo field " + field})
+		if since, added := todoFieldSince[field]; added {
+			all = append(all, requirement{since, "does not know the Todo field " + field})
 		}
 	}
-	return append(all, need{storeLeases.since, "cannot take leases in a store"},
-		need{fences[l.Fence], "cannot read this Goal's writer fence, and so cannot take leases"})
+	return append(all, requirement{storeLeases.since, "cannot take leases in a store"},
+		requirement{fenceSince[l.Fence], "cannot read this Goal's writer fence, and so cannot take leases"})
 }
 
 func unknownFields(declared []string) []string {

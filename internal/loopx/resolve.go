@@ -19,8 +19,8 @@ import (
 //go:embed sitecustomize.py
 var sitecustomize []byte
 
-// python is the process in which a launcher ran LoopX, as sitecustomize.py reports it.
-type python struct {
+// pythonProcess is the process in which a launcher ran LoopX, as sitecustomize.py reports it.
+type pythonProcess struct {
 	Command []string          `json:"command"` // without LoopX's own arguments
 	Env     map[string]string `json:"env"`     // what it needs to find its packages and Node.js
 	Package string            `json:"package"` // the folder of LoopX's package
@@ -28,22 +28,22 @@ type python struct {
 
 // resolve finds what `loopx` is in the project. Its Path is empty only if there is no such program.
 func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
-	if p.launcher, err = i.locate(); err != nil {
+	if p.launcher, err = i.findLauncher(); err != nil {
 		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
 	p.Path = p.launcher
-	if known, is := i.lookups().entryPoints.Load(p.launcher); is {
+	if known, is := i.sharedCache().entryPoints.Load(p.launcher); is {
 		return known.(Program), nil
 	}
-	if script := beginning(p.launcher); isEntryPoint(script) {
+	if script := readFirstBytes(p.launcher); isEntryPoint(script) {
 		p.entryPoint, p.interpreter = true, interpreterOf(script)
 		if p.Release = Packaged(p.launcher); p.Release != "" {
-			i.lookups().entryPoints.Store(p.launcher, p)
+			i.sharedCache().entryPoints.Store(p.launcher, p)
 			return p, nil
 		}
 	}
-	for _, p.as = range i.accounts() {
-		if err = i.askLauncher(ctx, &p); err == nil {
+	for _, p.as = range i.accountsToTry() {
+		if err = i.probeLauncher(ctx, &p); err == nil {
 			break
 		}
 	}
@@ -55,8 +55,8 @@ func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 	return p, err
 }
 
-// beginning is the start of a program, which may be a large executable. It is empty if that cannot be read.
-func beginning(path string) []byte {
+// readFirstBytes is the start of a program, which may be a large executable. It is empty if that cannot be read.
+func readFirstBytes(path string) []byte {
 	file, err := system.Open(path)
 	if err != nil {
 		return nil
@@ -76,18 +76,18 @@ func isEntryPoint(script []byte) bool {
 
 // Wrapped reports whether the program is neither LoopX's own script nor a version manager's shim, and
 // so may do more than start LoopX.
-func (p Program) Wrapped() bool { return !p.shim() && !p.entryPoint }
+func (p Program) Wrapped() bool { return !p.isShim() && !p.entryPoint }
 
-func (p Program) shim() bool { return filepath.Base(filepath.Dir(p.launcher)) == "shims" }
+func (p Program) isShim() bool { return filepath.Base(filepath.Dir(p.launcher)) == "shims" }
 
-// askLauncher runs the launcher as an agent would, and watches what it starts.
-func (i *Installation) askLauncher(ctx context.Context, p *Program) (err error) {
+// probeLauncher runs the launcher as an agent would, and watches what it starts.
+func (i *Installation) probeLauncher(ctx context.Context, p *Program) (err error) {
 	s, err := i.Session(*p, p.as)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	if p.Release, p.python, err = s.identify(ctx); err != nil || p.python != nil {
+	if p.Release, p.python, err = s.identifyPython(ctx); err != nil || p.python != nil {
 		return err
 	}
 	// mise installs through pipx, whose scripts make Python ignore PYTHONPATH.
@@ -95,7 +95,7 @@ func (i *Installation) askLauncher(ctx context.Context, p *Program) (err error) 
 		s.command = []string{mise}
 		out, err := s.run(ctx, "which", filepath.Base(p.launcher))
 		if err == nil && out.exit == 0 {
-			p.python = &python{Command: []string{strings.TrimSpace(out.stdout.text.String())}}
+			p.python = &pythonProcess{Command: []string{strings.TrimSpace(out.stdout.text.String())}}
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func (s *Session) Version(ctx context.Context) (Release, error) {
 	found := regexp.MustCompile(`^loopx(?:-core)? (\d[0-9A-Za-z.+-]{0,40})\s*$`).FindSubmatch(out.stdout.text.Bytes())
 	if out.exit != 0 || found == nil {
 		failed := &RunError{Why: "it is not LoopX: --version does not print its name"}
-		if complaint := out.complaint(); complaint != "" {
+		if complaint := out.errorLine(); complaint != "" {
 			failed.Err = errors.New(complaint)
 		}
 		return "", failed
@@ -118,10 +118,10 @@ func (s *Session) Version(ctx context.Context) (Release, error) {
 	return Release(found[1]), nil
 }
 
-// identify is Version, and also returns the Python process that answered, if one can be seen.
-func (s *Session) identify(ctx context.Context) (Release, *python, error) {
+// identifyPython is Version, and also returns the Python process that answered, if one can be seen.
+func (s *Session) identifyPython(ctx context.Context) (Release, *pythonProcess, error) {
 	dir := filepath.Join(s.Dir, "identify")
-	if err := s.put(dir, map[string][]byte{"sitecustomize.py": sitecustomize}); err != nil {
+	if err := s.writeFolder(dir, map[string][]byte{"sitecustomize.py": sitecustomize}); err != nil {
 		return "", nil, err
 	}
 	watched, path := *s, dir
@@ -130,7 +130,7 @@ func (s *Session) identify(ctx context.Context) (Release, *python, error) {
 	}
 	watched.Env = append(slices.Clone(s.Env), "PYTHONPATH="+path)
 	release, err := watched.Version(ctx)
-	var seen python
+	var seen pythonProcess
 	if text, unread := system.ReadFile(filepath.Join(dir, "python.json")); unread != nil || json.Unmarshal(text, &seen) != nil || len(seen.Command) == 0 {
 		return release, nil, err
 	}
@@ -168,29 +168,29 @@ func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
 	}
 	seen := p.python
 	if seen == nil && p.entryPoint { // only its Python knows where pip install --user keeps packages
-		_, seen, _ = s.identify(ctx) // a LoopX that does not start fails its first command, with the cause
+		_, seen, _ = s.identifyPython(ctx) // a LoopX that does not start fails its first command, with the cause
 	}
-	s.isolate(i.pathOf(p), seen, node)
-	s.Package, s.node = packageOf(p, seen), cmp.Or(node.behindShim, node.Path)
+	s.isolate(i.processSearchPath(p), seen, node)
+	s.Package, s.node = findPackageDir(p, seen), cmp.Or(node.behindShim, node.Path)
 	if err := s.chooseCommand(ctx, p); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-// pathOf is the PATH of LoopX's own process, to which a shim has added the project's tools.
-func (i *Installation) pathOf(p Program) string {
+// processSearchPath is the PATH of LoopX's own process, to which a shim has added the project's tools.
+func (i *Installation) processSearchPath(p Program) string {
 	if p.python != nil && p.python.Env["PATH"] != "" {
 		return p.python.Env["PATH"]
 	}
-	return i.search()
+	return i.searchPath()
 }
 
-func (s *Session) isolate(path string, seen *python, node Node) {
+func (s *Session) isolate(path string, seen *pythonProcess, node Node) {
 	if node.behindShim != "" {
 		path = filepath.Dir(node.behindShim) + string(os.PathListSeparator) + path
 	}
-	env := append(s.settings(), "HOME="+s.home, "USERPROFILE="+s.home, "LANG=C.UTF-8")
+	env := append(s.fixedEnv(), "HOME="+s.home, "USERPROFILE="+s.home, "LANG=C.UTF-8")
 	if home := getenv(s.Env, "HOME"); home != "" && seen == nil { // a wrapper hides its Python, so this is a guess
 		env = append(env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
 	}
@@ -213,8 +213,8 @@ func (s *Session) chooseCommand(ctx context.Context, p Program) error {
 	if p.entryPoint && p.python == nil {
 		return nil
 	}
-	if p.python == nil || !p.shim() {
-		release, seen, err := s.identify(ctx)
+	if p.python == nil || !p.isShim() {
+		release, seen, err := s.identifyPython(ctx)
 		if err == nil && release == p.Release && (p.python == nil || seen != nil && slices.Equal(seen.Command, p.python.Command)) {
 			return nil
 		}

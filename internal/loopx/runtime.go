@@ -43,12 +43,12 @@ func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Acc
 func (s *Session) BorrowCompileCache() {
 	agents := RuntimeOf(s.as)
 	cache := filepath.Join(agents.dir, "compile-cache")
-	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(cache) && privateTo(agents.uid, agents.dir) && privateTo(agents.uid, cache) { // it holds code
+	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(cache) && isPrivateTo(agents.uid, agents.dir) && isPrivateTo(agents.uid, cache) { // it holds code
 		s.Env = append(s.Env, compileCache+"="+cache)
 	}
 }
 
-func privateTo(uid int, dir string) bool {
+func isPrivateTo(uid int, dir string) bool {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return false
@@ -64,13 +64,13 @@ effect_runtime_request("coordination.local_authority.todo_list", {})`
 // StartRuntime has LoopX start its background process. LoopX has no command for that, and any other command
 // first imports four times as much Python. A failure only leaves the start to the next command.
 func (s *Session) StartRuntime(ctx context.Context, p Program) {
-	interpreter := interpreterOf(beginning(p.Path))
+	interpreter := interpreterOf(readFirstBytes(p.Path))
 	if interpreter == "" {
 		return
 	}
 	apart := *s
-	apart.command, apart.orderly = []string{interpreter}, &atomic.Bool{} // nothing that it leaves undone matters
-	if p.python != nil && p.python.Env["PATH"] != "" {                   // a version manager's shim may choose Node.js
+	apart.command, apart.needsCleanShutdown = []string{interpreter}, &atomic.Bool{} // nothing that it leaves undone matters
+	if p.python != nil && p.python.Env["PATH"] != "" {                              // a version manager's shim may choose Node.js
 		apart.Env = append(slices.Clone(s.Env), "PATH="+p.python.Env["PATH"])
 	}
 	// -E and -P import nothing from the project's folder or PYTHONPATH, which LoopX's script may ignore too.
@@ -90,8 +90,8 @@ type locator struct {
 // orderly end takes 0.2 s to write a compile cache.
 func (s *Session) stopRuntimes() error {
 	locators := glob(s.home, "loopx-effect-runtime-*/runtime-*.json")
-	pids := processesOf(s.Dir)
-	if len(locators) == 0 || len(pids) > 0 && !s.orderly.Load() {
+	pids := findSessionProcesses(s.Dir)
+	if len(locators) == 0 || len(pids) > 0 && !s.needsCleanShutdown.Load() {
 		return kill(pids)
 	}
 	for _, path := range locators {
@@ -103,7 +103,7 @@ func (s *Session) stopRuntimes() error {
 			awaitExit(l.PID)
 		}
 	}
-	return kill(processesOf(s.Dir)) // one that hangs
+	return kill(findSessionProcesses(s.Dir)) // one that hangs
 }
 
 func kill(pids []int) (failed error) {
@@ -138,9 +138,9 @@ func (l locator) shutdown() (err error) {
 	return err
 }
 
-// processesOf are the processes whose arguments name a locator in that folder, or a registry: one that
+// findSessionProcesses are the processes whose arguments name a locator in that folder, or a registry: one that
 // is forked and not yet Node.js has its parent's. Without /proc it finds none, and LoopX's idle limit ends them.
-func processesOf(folder string) (pids []int) {
+func findSessionProcesses(folder string) (pids []int) {
 	below := "\x00" + folder + string(filepath.Separator)
 	for _, dir := range glob("/proc", "[0-9]*") {
 		args, err := system.ReadFile(filepath.Join(dir, "cmdline"))

@@ -14,7 +14,7 @@ import (
 // nothing but run that script. It is nil for a wrapper.
 func (s *Session) consoleScript() []string {
 	script := s.command[len(s.command)-1]
-	text := beginning(script)
+	text := readFirstBytes(script)
 	switch {
 	case !isEntryPoint(text):
 		return nil
@@ -46,13 +46,13 @@ func (s *Session) AsTyped() *Session {
 	return &typed
 }
 
-// packageOf is the folder of LoopX's Python package, or "" if the program hides it.
-func packageOf(p Program, seen *python) string {
+// findPackageDir is the folder of LoopX's Python package, or "" if the program hides it.
+func findPackageDir(p Program, seen *pythonProcess) string {
 	if seen != nil && seen.Package != "" {
 		return seen.Package
 	}
 	path, err := filepath.EvalSymlinks(p.Path)
-	if err != nil || !isEntryPoint(beginning(path)) {
+	if err != nil || !isEntryPoint(readFirstBytes(path)) {
 		return ""
 	}
 	prefix := filepath.Dir(filepath.Dir(path))

@@ -50,9 +50,9 @@ type Session struct {
 	workDir string
 	timeout time.Duration
 	as      *system.Account
-	// orderly is set if the background process may have something left to do: a command of the session
+	// needsCleanShutdown is set if the background process may have something left to do: a command of the session
 	// did not succeed, or the user has Node.js keep a compile cache, which it writes at its end.
-	orderly *atomic.Bool
+	needsCleanShutdown *atomic.Bool
 }
 
 // RunError says that LoopX gave no answer.
@@ -100,7 +100,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := (&Session{command: []string{p.launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as), orderly: &atomic.Bool{}}).For(i)
+	s := (&Session{command: []string{p.launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: cmp.Or(as, p.as), needsCleanShutdown: &atomic.Bool{}}).For(i)
 	if s.Dir, err = filepath.Abs(dir); err == nil {
 		s.home = filepath.Join(s.Dir, "home")
 		err = s.makeHome()
@@ -108,8 +108,8 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	if err != nil {
 		return nil, errors.Join(err, system.RemoveAll(dir))
 	}
-	s.Env = slices.Concat([]string{"HOME=" + s.home}, environment(s.as), []string{"PATH=" + i.search()}, s.settings())
-	s.orderly.Store(getenv(s.Env, compileCache) != "")
+	s.Env = slices.Concat([]string{"HOME=" + s.home}, userEnvironment(s.as), []string{"PATH=" + i.searchPath()}, s.fixedEnv())
+	s.needsCleanShutdown.Store(getenv(s.Env, compileCache) != "")
 	return s, nil
 }
 
@@ -117,7 +117,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 func (s *Session) For(i *Installation) *Session {
 	in := *s
 	if in.workDir = i.Dir(); s.as != nil {
-		in.workDir = i.dir()
+		in.workDir = i.projectDir()
 	}
 	return &in
 }
@@ -130,9 +130,9 @@ func (s *Session) makeHome() error {
 	return s.Give(s.home)
 }
 
-// environment is the user's, without this program's settings and credentials. Another account gets
+// userEnvironment is the user's, without this program's settings and credentials. Another account gets
 // only its home, through which pip --user and version managers find their files: the rest may hold root's secrets.
-func environment(as *system.Account) []string {
+func userEnvironment(as *system.Account) []string {
 	if as == nil {
 		return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "LOOPX_MIGRATE_") })
 	}
@@ -162,8 +162,8 @@ func (s *Session) Give(dir string) error {
 	return errors.Join(err, os.Chmod(filepath.Dir(dir), 0o711))
 }
 
-// put makes a new folder of the session, with files that are named relative to it.
-func (s *Session) put(dir string, files map[string][]byte) error {
+// writeFolder makes a new folder of the session, with files that are named relative to it.
+func (s *Session) writeFolder(dir string, files map[string][]byte) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (s *Session) put(dir string, files map[string][]byte) error {
 	return s.Give(dir)
 }
 
-func (s *Session) settings() []string {
+func (s *Session) fixedEnv() []string {
 	return []string{"TMPDIR=" + s.home, "TEMP=" + s.home, "TMP=" + s.home, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
 		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + idleMillis,
 		"LOOPX_MIGRATE_HOOK=off"} // a session that needs the hook brings its own
@@ -191,12 +191,12 @@ func (s *Session) Close() error {
 }
 
 type output struct {
-	stdout, stderr bounded
+	stdout, stderr boundedBuffer
 	exit           int
 }
 
-// complaint is the line of the error output that says most. Version managers follow theirs with advice.
-func (o *output) complaint() string {
+// errorLine is the line of the error output that says most. Version managers follow theirs with advice.
+func (o *output) errorLine() string {
 	lines := strings.Split(strings.TrimSpace(o.stderr.text.String()), "\n")
 	if strings.HasPrefix(lines[0], "pyenv:") || strings.HasPrefix(lines[0], "mise ") {
 		return lines[0]
@@ -207,13 +207,13 @@ func (o *output) complaint() string {
 func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	limited, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	out := &output{stdout: bounded{left: answerLimit}, stderr: bounded{left: stderrLimit}}
+	out := &output{stdout: boundedBuffer{left: answerLimit}, stderr: boundedBuffer{left: stderrLimit}}
 	var err error
 	if s.forks == nil || !s.forks.run(limited, args, out) {
 		err = s.execute(limited, args, out)
 	}
 	if err != nil || out.exit != 0 || limited.Err() != nil {
-		s.orderly.Store(true)
+		s.needsCleanShutdown.Store(true)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -314,10 +314,10 @@ func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, er
 	if err != nil {
 		return Reply{}, err
 	}
-	return s.reply(ctx, Verb(command), Goal{registry, g.Place}.Args(command...))
+	return s.runAndDecode(ctx, Verb(command), Goal{registry, g.Place}.Args(command...))
 }
 
-func (s *Session) reply(ctx context.Context, verb string, args []string) (Reply, error) {
+func (s *Session) runAndDecode(ctx context.Context, verb string, args []string) (Reply, error) {
 	out, err := s.run(ctx, args...)
 	if err != nil {
 		return Reply{}, err
@@ -325,19 +325,19 @@ func (s *Session) reply(ctx context.Context, verb string, args []string) (Reply,
 	r := Reply{Text: out.stdout.text.Bytes()}
 	if err := json.Unmarshal(r.Text, &r); err != nil || r.OK == nil || *r.OK != (out.exit == 0) {
 		return r, &RunError{Why: "to " + verb + " it gave no answer that can be read", Unreadable: true,
-			Err: errors.New(cmp.Or(out.complaint(), fmt.Sprintf("exit status %d", out.exit)))}
+			Err: errors.New(cmp.Or(out.errorLine(), fmt.Sprintf("exit status %d", out.exit)))}
 	}
 	return r, nil
 }
 
-// bounded keeps the beginning of what is written to it.
-type bounded struct {
+// boundedBuffer keeps the beginning of what is written to it.
+type boundedBuffer struct {
 	text bytes.Buffer
 	left int
 }
 
 // Write never fails, so that a program which prints too much is not blocked.
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *boundedBuffer) Write(p []byte) (int, error) {
 	n := min(len(p), b.left)
 	b.left -= n
 	b.text.Write(p[:n])

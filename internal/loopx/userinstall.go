@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// userInstall finds a LoopX that `pip install --user` has put outside PATH, as it does on macOS and
+// findUserInstall finds a LoopX that `pip install --user` has put outside PATH, as it does on macOS and
 // Windows. Each release of Python has a directory of its own there; the latest installation counts.
-func userInstall() (newest string) {
+func findUserInstall() (newest string) {
 	var dirs []string
 	if base := os.Getenv("PYTHONUSERBASE"); base != "" {
 		dirs = append(glob(base, "bin"), glob(base, "Python*/Scripts")...)

@@ -22,7 +22,7 @@ type answer struct {
 	partial bool // LoopX says that it counted only some Todos
 }
 
-func (a answer) at(names ...string) any {
+func (a answer) valueAt(names ...string) any {
 	value := a.value
 	for _, name := range names {
 		object, _ := value.(map[string]any)
@@ -76,23 +76,23 @@ type Difference struct {
 	WantText, GotText string
 }
 
-// keep drops the differences that a second comparison does not repeat.
-func (c *Comparison) keep(again Comparison) {
+// keepRepeated drops the differences that a second comparison does not repeat.
+func (c *Comparison) keepRepeated(again Comparison) {
 	was := len(c.Differences)
 	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return !slices.Contains(again.Differences, d) })
 	if len(c.Differences) < was {
-		c.except(byTheClock)
+		c.noteException(exceptClock)
 	}
 }
 
-func (c *Comparison) except(reason string) {
+func (c *Comparison) noteException(reason string) {
 	if !slices.Contains(c.Excepted, reason) {
 		c.Excepted = append(c.Excepted, reason)
 	}
 }
 
-// member is a place in an answer.
-type member struct {
+// memberPath is a place in an answer.
+type memberPath struct {
 	names []string // the keys that lead to it
 	field string   // the same with the positions in lists
 	todo  string   // the Todo that it belongs to
@@ -108,37 +108,37 @@ type comparer struct {
 	partial bool
 }
 
-func compare(reader Reader, across Across, want, got answer) Comparison {
+func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 	switch {
 	case want.refusal != got.refusal:
 		return Comparison{Differences: []Difference{{Field: "error", Want: want.refusal, Got: got.refusal}}}
 	case want.refusal != "":
 		return Comparison{Refusal: want.refusal}
-	case across == FromMarkdown && want.at("not_found") == true && got.at("todo", "archive_state") == "archive":
-		return Comparison{Excepted: []string{withoutRole}}
+	case across == FromMarkdown && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
+		return Comparison{Excepted: []string{exceptNoRole}}
 	}
 	c := comparer{reader: reader, across: across, partial: want.partial}
-	c.walk(member{}, want.value, got.value)
+	c.compareValues(memberPath{}, want.value, got.value)
 	return c.Comparison
 }
 
-func (c *comparer) walk(at member, want, got any) {
+func (c *comparer) compareValues(at memberPath, want, got any) {
 	if reflect.DeepEqual(want, got) {
 		return
 	}
-	if reason := c.exception(at.names, want, got); reason != "" {
-		c.except(reason)
+	if reason := c.exceptionFor(at.names, want, got); reason != "" {
+		c.noteException(reason)
 		return
 	}
 	switch w := want.(type) {
 	case map[string]any:
 		if g, is := got.(map[string]any); is {
-			c.objects(at, w, g)
+			c.compareObjects(at, w, g)
 			return
 		}
 	case []any:
 		if g, is := got.([]any); is && len(g) == len(w) {
-			c.lists(at, w, g)
+			c.compareLists(at, w, g)
 			return
 		}
 	}
@@ -149,7 +149,7 @@ func (c *comparer) walk(at member, want, got any) {
 
 var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)
 
-func (c *comparer) objects(at member, want, got map[string]any) {
+func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 	if id := todoID(want); id != "" {
 		if at.todo = id; id != todoID(got) { // all other members differ because of that
 			want, got = map[string]any{"todo_id": id}, map[string]any{"todo_id": todoID(got)}
@@ -168,24 +168,24 @@ func (c *comparer) objects(at member, want, got map[string]any) {
 		if !plainName.MatchString(name) { // it may be the user's text
 			label = authority.DigestOf([]byte(name)).String()[:12]
 		}
-		c.walk(member{append(slices.Clip(at.names), name), strings.TrimPrefix(at.field+"."+label, "."), at.todo}, value(want), value(got))
+		c.compareValues(memberPath{append(slices.Clip(at.names), name), strings.TrimPrefix(at.field+"."+label, "."), at.todo}, value(want), value(got))
 	}
 }
 
-func (c *comparer) lists(at member, want, got []any) {
+func (c *comparer) compareLists(at memberPath, want, got []any) {
 	if c.across == FromMarkdown {
 		before := slices.Clone(got)
-		if want, got = doneByID(want), doneByID(got); !reflect.DeepEqual(before, got) {
-			c.except(orderOfDone)
+		if want, got = sortDoneByID(want), sortDoneByID(got); !reflect.DeepEqual(before, got) {
+			c.noteException(exceptDoneOrder)
 		}
 	}
 	for i := range want {
-		c.walk(member{at.names, at.field + "[" + strconv.Itoa(i) + "]", at.todo}, want[i], got[i])
+		c.compareValues(memberPath{at.names, at.field + "[" + strconv.Itoa(i) + "]", at.todo}, want[i], got[i])
 	}
 }
 
-// doneByID sorts the completed Todos of a list among the positions that they have.
-func doneByID(list []any) []any {
+// sortDoneByID sorts the completed Todos of a list among the positions that they have.
+func sortDoneByID(list []any) []any {
 	isDone := func(item any) bool { todo, _ := item.(map[string]any); return todo["status"] == "done" }
 	done := slices.DeleteFunc(slices.Clone(list), func(item any) bool { return !isDone(item) })
 	slices.SortStableFunc(done, func(a, b any) int { return cmp.Compare(todoID(a), todoID(b)) })

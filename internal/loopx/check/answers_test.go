@@ -46,7 +46,7 @@ func TestWhichDifferencesCount(t *testing.T) {
 				t.Fatal(name, err)
 			}
 		}
-		found := compare(c.reader, c.across, answers[0], answers[1])
+		found := compareAnswers(c.reader, c.across, answers[0], answers[1])
 		var fields []string
 		for _, d := range found.Differences {
 			fields = append(fields, d.Field)
@@ -58,7 +58,7 @@ func TestWhichDifferencesCount(t *testing.T) {
 }
 
 func TestDifferencesHoldNoText(t *testing.T) {
-	found := compare(Status, BetweenStores, answer{value: map[string]any{"Secret plan": "secret"}}, answer{value: map[string]any{"Secret plan": []any{"secret"}}})
+	found := compareAnswers(Status, BetweenStores, answer{value: map[string]any{"Secret plan": "secret"}}, answer{value: map[string]any{"Secret plan": []any{"secret"}}})
 	if d := found.Differences; len(d) != 1 || strings.Contains(d[0].Field+d[0].Want+d[0].Got, "ecret") {
 		t.Errorf("%+v", d)
 	}

@@ -57,17 +57,17 @@ func (c Checker) AskAhead(ctx context.Context, kind authority.Kind) (wait func()
 // Planned says why LoopX could not work on the Goal once its head is stored in that layout, or nil
 // if nothing known says so. The head is nil where it cannot be read yet. It does not run LoopX on it; Try does.
 func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authority.Canonical) (*loopx.Problem, error) {
-	if problem := c.problem(planned(l, projection)); problem != nil || l.Kind != authority.KindSQLite {
+	if problem := c.layoutProblem(plannedLayout(l, projection)); problem != nil || l.Kind != authority.KindSQLite {
 		return problem, nil
 	}
 	return c.Installation.NodeProblem(ctx), ctx.Err()
 }
 
-func planned(l loopx.Layout, projection authority.Canonical) loopx.Layout {
+func plannedLayout(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 	if l.Kind == authority.KindFile && l.Format == "" {
 		l.Format = authority.FormatFileV1 // of every new journal
 	}
-	l.Fields = declared(projection)
+	l.Fields = declaredTodoFields(projection)
 	return l
 }
 
@@ -76,11 +76,11 @@ func planned(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Observation) (*loopx.Problem, error) {
 	l := loopx.Layout{Kind: live.Kind, Selected: o.Selector.State == fence.SelectorSelection, Fence: o.WriterFence.Schema}
 	if live.Kind == authority.KindLegacy {
-		return c.problem(l), nil
+		return c.layoutProblem(l), nil
 	}
 	projection, err := c.Head, error(nil)
 	if projection == nil || live.Kind == authority.KindFile { // a journal has a format too
-		projection, err = read(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
+		projection, err = readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
 			if journal, is := store.(peeker); is {
 				l.Format, projection, err = journal.Peek(ctx)
 				return projection, err
@@ -92,8 +92,8 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	if err != nil {
 		return nil, err
 	}
-	l.Fields = declared(projection)
-	if problem := c.problem(l); problem != nil || l.Kind != authority.KindSQLite {
+	l.Fields = declaredTodoFields(projection)
+	if problem := c.layoutProblem(l); problem != nil || l.Kind != authority.KindSQLite {
 		return problem, nil
 	}
 	return c.Installation.NodeProblem(ctx), nil
@@ -104,7 +104,7 @@ type peeker interface {
 	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
 
-func (c Checker) problem(l loopx.Layout) *loopx.Problem {
+func (c Checker) layoutProblem(l loopx.Layout) *loopx.Problem {
 	if problem := c.Release.Problem(l); problem != nil {
 		return problem
 	}
@@ -116,7 +116,7 @@ func (c Checker) problem(l loopx.Layout) *loopx.Problem {
 	if l.Kind == authority.KindLegacy || c.Goal.Registration.Path == "" { // a rehearsal's copy has no registry, and always another path
 		return nil
 	}
-	return movedShadow(c.Goal.Place)
+	return checkShadowRoot(c.Goal.Place)
 }
 
 // Hook says why exec would refuse this LoopX, or nil if it would not.
@@ -128,11 +128,11 @@ func (c Checker) Hook() *loopx.Problem {
 		Detail: c.Name() + " lacks the interface through which loopx-migrate exec gives it PostgreSQL, so no agent can use the Goal there"}
 }
 
-func declared(projection authority.Canonical) []string {
+func declaredTodoFields(projection authority.Canonical) []string {
 	return canonical.Texts(canonical.Member(canonical.Member(projection, "todo_read_model"), "contract_fields"))
 }
 
-// read asks a store that agents may be writing to.
-func read[T any](ctx context.Context, g *side.Goal, live manifest.Binding, ask func(side.History, context.Context) (T, error)) (T, error) {
+// readLiveStore asks a store that agents may be writing to.
+func readLiveStore[T any](ctx context.Context, g *side.Goal, live manifest.Binding, ask func(side.History, context.Context) (T, error)) (T, error) {
 	return side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (T, error) { return side.Ask(ctx, g.Stores, ref, ask) })
 }

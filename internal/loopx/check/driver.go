@@ -22,9 +22,9 @@ const LeaseSeconds = 600
 // Advancement is the class of ordinary work.
 const Advancement = "advancement_task"
 
-// classes are tried in turn. Acceptance checks with the scope all_advancement refuse ordinary
+// taskClasses are tried in turn. Acceptance checks with the scope all_advancement refuse ordinary
 // work that the owner has not bound, but do not apply to a blocker.
-var classes = []string{Advancement, "blocker"}
+var taskClasses = []string{Advancement, "blocker"}
 
 // Driver gives LoopX's commands to one disposable copy of a Goal.
 type Driver struct {
@@ -74,17 +74,17 @@ type Work struct {
 // no acceptance check, so LoopX runs none of the Goal's commands.
 func (d Driver) Work(ctx context.Context, projection authority.Canonical) (w Work, err error) {
 	h := head.Of(projection)
-	for _, class := range classes {
+	for _, class := range taskClasses {
 		title := "Try the migrated Goal as " + class
 		for n := 2; bytes.Contains(projection, []byte(title)); n++ { // LoopX would answer with the Todo that has this text
 			title = "Try the migrated Goal " + strconv.Itoa(n) + " as " + class
 		}
 		a := attempt{Driver: d, work: &w, leased: h.Members.Text("handoff_mode") != "soft_claim", version: 1}
-		a.todo = a.do(ctx, "todo", "add", "--role", "agent", "--task-class", class, "--text", "[P2] "+title).TodoID
+		a.todo = a.runStep(ctx, "todo", "add", "--role", "agent", "--task-class", class, "--text", "[P2] "+title).TodoID
 		if h.Todos.Text(a.todo) != nil {
 			return w, &loopx.RunError{Why: "todo add answered with " + a.todo + ", which the Goal already had"}
 		}
-		if a.finish(ctx); a.err != nil {
+		if a.claimAndComplete(ctx); a.err != nil {
 			return w, a.err
 		}
 		if !a.refused {
@@ -106,21 +106,21 @@ type attempt struct {
 	err     error
 }
 
-func (a *attempt) finish(ctx context.Context) {
+func (a *attempt) claimAndComplete(ctx context.Context) {
 	lease := []string{"--todo-id", a.todo, "--owner", Agent, "--idempotency-key", Agent, "--ttl-seconds", strconv.Itoa(LeaseSeconds)}
 	complete := []string{"todo", "complete", "--todo-id", a.todo, "--agent-id", Agent, "--evidence", "tried", "--no-follow-up"}
 	if a.leased {
-		a.do(ctx, append([]string{"task-lease", "acquire"}, lease...)...)
+		a.runStep(ctx, append([]string{"task-lease", "acquire"}, lease...)...)
 	}
-	a.do(ctx, "todo", "claim", "--todo-id", a.todo, "--claimed-by", Agent, "--agent-id", Agent)
+	a.runStep(ctx, "todo", "claim", "--todo-id", a.todo, "--claimed-by", Agent, "--agent-id", Agent)
 	if a.leased {
-		a.do(ctx, append([]string{"task-lease", "renew", "--expected-version", strconv.Itoa(a.version)}, lease...)...)
+		a.runStep(ctx, append([]string{"task-lease", "renew", "--expected-version", strconv.Itoa(a.version)}, lease...)...)
 		complete = append(complete, "--task-lease-idempotency-key", Agent, "--task-lease-expected-version", strconv.Itoa(a.version))
 	}
-	a.do(ctx, complete...)
+	a.runStep(ctx, complete...)
 }
 
-func (a *attempt) do(ctx context.Context, command ...string) (reply loopx.Reply) {
+func (a *attempt) runStep(ctx context.Context, command ...string) (reply loopx.Reply) {
 	if a.refused || a.err != nil {
 		return reply
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func lay(t *testing.T, path, text string) string {
+func writeTestFile(t *testing.T, path, text string) string {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -22,10 +22,10 @@ func lay(t *testing.T, path, text string) string {
 	return path
 }
 
-// scripted is a driver whose LoopX is a shell script. Package interop drives the real one.
-func scripted(t *testing.T, script string) Driver {
+// scriptedDriver is a driver whose LoopX is a shell script. Package interop drives the real one.
+func scriptedDriver(t *testing.T, script string) Driver {
 	t.Helper()
-	path := lay(t, filepath.Join(t.TempDir(), "loopx"), "#!/bin/sh\n[ $1 = --version ] && echo loopx 2.4.1 && exit\n"+script)
+	path := writeTestFile(t, filepath.Join(t.TempDir(), "loopx"), "#!/bin/sh\n[ $1 = --version ] && echo loopx 2.4.1 && exit\n"+script)
 	s, err := (&loopx.Installation{Program: path}).Isolated(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func scripted(t *testing.T, script string) Driver {
 
 func TestRefusalCountsUnlessTheControlSharesIt(t *testing.T) {
 	work := func(refused, head string) *Work {
-		w, err := scripted(t, `case "$*" in *" todo add "*blocker*) id=todo_b;; *) id=todo_a;; esac
+		w, err := scriptedDriver(t, `case "$*" in *" todo add "*blocker*) id=todo_b;; *) id=todo_a;; esac
 case "$*" in `+refused+`) echo '{"ok":false,"error_code":"no","error":"not todo_a in '$4'"}'; exit 1; esac
 echo '{"ok":true,"todo_id":"'$id'"}'`).Work(t.Context(), []byte(head))
 		if err != nil {
@@ -71,15 +71,15 @@ echo '{"ok":true,"todo_id":"'$id'"}'`).Work(t.Context(), []byte(head))
 
 // Completing it could run its validation command.
 func TestTodoOfTheGoalIsNotCompleted(t *testing.T) {
-	w, err := scripted(t, `echo '{"ok":true,"todo_id":"todo_old"}'`).Work(t.Context(), []byte(`{"todos":[{"todo_id":"todo_old"}]}`))
+	w, err := scriptedDriver(t, `echo '{"ok":true,"todo_id":"todo_old"}'`).Work(t.Context(), []byte(`{"todos":[{"todo_id":"todo_old"}]}`))
 	if err == nil || len(w.Steps) != 1 {
 		t.Errorf("%+v, %v", w, err)
 	}
 }
 
 func TestOnlyADifferenceThatIsRepeatedCounts(t *testing.T) {
-	steady := scripted(t, `echo '{"ok":true,"due":true,"n":1}'`)
-	late := scripted(t, `[ -e asked ] && due=true || due=false; touch asked; echo '{"ok":true,"due":'$due',"n":2}'`)
+	steady := scriptedDriver(t, `echo '{"ok":true,"due":true,"n":1}'`)
+	late := scriptedDriver(t, `[ -e asked ] && due=true || due=false; touch asked; echo '{"ok":true,"due":'$due',"n":2}'`)
 	found, err := Ask(t.Context(), Question{Status, []string{"status"}}, []Driver{steady, late}, []Pair{{Want: 0, Got: 1}})
 	if err != nil || len(found[0].Differences) != 1 || found[0].Differences[0] != (Difference{Field: "n", Want: "1", Got: "2", WantText: "1", GotText: "2"}) {
 		t.Errorf("%+v, %v", found, err)
@@ -88,8 +88,8 @@ func TestOnlyADifferenceThatIsRepeatedCounts(t *testing.T) {
 
 func TestReleaseThatExecRefusesHoldsPostgreSQL(t *testing.T) {
 	prefix := t.TempDir()
-	lay(t, filepath.Join(prefix, "lib/python3.11/site-packages/loopx/__init__.py"), "")
-	c := Checker{Program: loopx.Program{Path: lay(t, filepath.Join(prefix, "bin/loopx"), ""), Release: "2.4.1"}, Goal: &side.Goal{}}
+	writeTestFile(t, filepath.Join(prefix, "lib/python3.11/site-packages/loopx/__init__.py"), "")
+	c := Checker{Program: loopx.Program{Path: writeTestFile(t, filepath.Join(prefix, "bin/loopx"), ""), Release: "2.4.1"}, Goal: &side.Goal{}}
 	if p, err := c.Planned(t.Context(), loopx.Layout{Kind: authority.KindPostgreSQL}, nil); err != nil || p == nil || p.Code != "loopx_hook_mismatch" {
 		t.Errorf("PostgreSQL: %+v, %v", p, err)
 	}

@@ -26,24 +26,24 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 		return nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	run, asUser := c.runAsUser, c.asUser(ctx, kind)
+	run, asUser := c.runAsUser, c.usesAgentsRuntime(ctx, kind)
 	if !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {
 		l, err := c.openLister(ctx, kind)
 		if err != nil {
 			return nil
 		}
 		defer func() { _ = l.close() }() // that says nothing about the Goal
-		if l.unable != "" {
+		if l.unusableReason != "" {
 			return nil
 		}
 		if !asUser {
 			run = l.session.Run
 		}
 	}
-	passed, err := c.askBothQuestions(ctx, run, kind)
+	passed, err := c.checkWriteAndTurn(ctx, run, kind)
 	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+passed)
 	if err != nil {
-		report = c.failure(ctx, kind, err)
+		report = c.failureReport(ctx, kind, err)
 	}
 	report.Plain = asUser
 	return report
@@ -63,10 +63,10 @@ func (c Checker) canDryRun(kind authority.Kind) bool {
 	return kind != authority.KindPostgreSQL || c.Installation.DryRuns == loopx.DryRunEachGoal
 }
 
-// asUser reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one
+// usesAgentsRuntime reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one
 // that agents then inherit with its Node.js and environment, so only the user's own status may do that.
 // Without exec and the hook, that process cannot open PostgreSQL.
-func (c Checker) asUser(ctx context.Context, kind authority.Kind) bool {
+func (c Checker) usesAgentsRuntime(ctx context.Context, kind authority.Kind) bool {
 	owner := loopx.Owner(c.Goal.Place.Root())
 	if kind == authority.KindPostgreSQL {
 		if reach := plain.FindReach(ctx, c.Installation); owner != nil || !reach.UnderExec && !reach.ByHook() {
@@ -96,8 +96,8 @@ func (c Checker) goal() loopx.Goal {
 	return loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
 }
 
-// askBothQuestions makes the dry run and, for status, asks for a turn beside it. passed says what LoopX did.
-func (c Checker) askBothQuestions(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
+// checkWriteAndTurn makes the dry run and, for status, asks for a turn beside it. passed says what LoopX did.
+func (c Checker) checkWriteAndTurn(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
 	run = c.withTimeLimit(run)
 	var turn string
 	var noTurn error
@@ -125,14 +125,14 @@ func (c Checker) dryRun(ctx context.Context, run runner, args []string) error {
 	if err == nil && reply.Code() == "authority_source_changed" { // the registry was rewritten meanwhile
 		reply, err = run(ctx, goal, args...)
 	}
-	if err == nil && reply.Code() != "" && !byPolicy(reply) {
+	if err == nil && reply.Code() != "" && !refusedByPolicy(reply) {
 		err = refusalError(strings.TrimPrefix(reply.Refusal(), "refused: "))
 	}
 	return err
 }
 
-// byPolicy reports whether LoopX reached the store, and the Goal's own rules refused this Todo.
-func byPolicy(reply loopx.Reply) bool {
+// refusedByPolicy reports whether LoopX reached the store, and the Goal's own rules refused this Todo.
+func refusedByPolicy(reply loopx.Reply) bool {
 	var decision struct {
 		Code        string `json:"code"` // only a rejection repeats its error_code here
 		FailureKind string `json:"failure_kind"`

@@ -19,38 +19,38 @@ const (
 
 // The exceptions: the only reasons for which answers may differ. docs/rehearsal.md lists them.
 const (
-	byTheClock  = "times: no two commands run at the same moment"
-	byTheStore  = "the store's name and revision"
-	byThePlace  = "digests: they cover the copy's paths, its state file or its revision"
-	orderOfDone = "the order of completed Todos: LoopX lists those of a store by time"
-	withoutRole = "archived Todos without a role: LoopX does not find them in Markdown files"
-	summaries   = "summaries: for Markdown files LoopX shortens or omits them"
-	partialView = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
-	missingFile = "health and prose: LoopX reports the missing state file"
+	exceptClock            = "times: no two commands run at the same moment"
+	exceptStore            = "the store's name and revision"
+	exceptDigests          = "digests: they cover the copy's paths, its state file or its revision"
+	exceptDoneOrder        = "the order of completed Todos: LoopX lists those of a store by time"
+	exceptNoRole           = "archived Todos without a role: LoopX does not find them in Markdown files"
+	exceptSummaries        = "summaries: for Markdown files LoopX shortens or omits them"
+	exceptPartialView      = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
+	exceptMissingStateFile = "health and prose: LoopX reports the missing state file"
 )
 
 var (
-	clockMembers = []string{"generated_at", "projection_envelope", "rollout_event"}
-	storeMembers = []string{"source_authority", "provider_revision"}
-	digest       = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+	clockMembers  = []string{"generated_at", "projection_envelope", "rollout_event"}
+	storeMembers  = []string{"source_authority", "provider_revision"}
+	digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
-// paths name members of an answer by their keys, with * for any one.
-type paths []string
+// pathPatterns name members of an answer by their keys, with * for any one.
+type pathPatterns []string
 
-// totals are compared even where the rest of an answer cannot be.
-var totals = map[Reader]paths{
+// totalPaths are compared even where the rest of an answer cannot be.
+var totalPaths = map[Reader]pathPatterns{
 	TodoList: {"ok", "todo_count", "todos", "todo", "matched", "relations", "*.total_count", "*.open_count", "*.done_count", "*.deferred_count"},
 	Leases:   {"ok", "lease", "handoff_mode"},
 	Status:   {"goal_count"},
 	Quota:    {"*.total_count", "*.done_count", "*.deferred_count", "*.monitor_due_count"},
 }
 
-// fromTheStore is what else LoopX answers from a store alone. The empty path is the whole answer.
-var fromTheStore = map[Reader]paths{TodoList: {""}, Leases: {""}, Status: {"todo_index"}, Quota: {"*.open_count", "*.work_counts"}}
+// storeOnlyPaths is what else LoopX answers from a store alone. The empty path is the whole answer.
+var storeOnlyPaths = map[Reader]pathPatterns{TodoList: {""}, Leases: {""}, Status: {"todo_index"}, Quota: {"*.open_count", "*.work_counts"}}
 
-// decisions are compared between Markdown files and a store, besides the totals.
-var decisions = map[Reader]paths{
+// decisionPaths are compared between Markdown files and a store, besides the totals.
+var decisionPaths = map[Reader]pathPatterns{
 	Status: {"ok", "attention_queue.items.status", "attention_queue.items.waiting_on", "attention_queue.items.quota.state",
 		"attention_queue.items.*.total_count", "attention_queue.items.*.open_count", "attention_queue.items.*.done_count",
 		"attention_queue.items.*.claimed_open_count", "attention_queue.items.*.monitor_due_count", "attention_queue.items.*.resume_blocked_count",
@@ -59,9 +59,9 @@ var decisions = map[Reader]paths{
 		"agent_lane_next_action.todo_id", "user_todo_summary.gate_open_items.todo_id"},
 }
 
-// cover reports whether a member is on one of the paths: within what it names, or on the way there.
+// covers reports whether a member is on one of the paths: within what it names, or on the way there.
 // A wildcard at the member's own place matches only if the member can hold what follows.
-func (all paths) cover(names []string, holds bool) bool {
+func (all pathPatterns) covers(names []string, holds bool) bool {
 	return slices.ContainsFunc(all, func(path string) bool {
 		keys := strings.FieldsFunc(path, func(r rune) bool { return r == '.' })
 		for i := range min(len(keys), len(names)) {
@@ -73,8 +73,8 @@ func (all paths) cover(names []string, holds bool) bool {
 	})
 }
 
-// exception is the reason why a member may differ, or "" if it may not.
-func (c *comparer) exception(names []string, want, got any) string {
+// exceptionFor is the reason why a member may differ, or "" if it may not.
+func (c *comparer) exceptionFor(names []string, want, got any) string {
 	if len(names) == 0 {
 		return ""
 	}
@@ -85,23 +85,23 @@ func (c *comparer) exception(names []string, want, got any) string {
 	holds := wantObject != nil && gotObject != nil || wantObject["total_count"] != nil || gotObject["total_count"] != nil
 	switch name := names[len(names)-1]; {
 	case slices.Contains(clockMembers, name):
-		return byTheClock
+		return exceptClock
 	case slices.Contains(storeMembers, name):
-		return byTheStore
-	case digest.MatchString(wantText) && digest.MatchString(gotText):
-		return byThePlace
+		return exceptStore
+	case digestPattern.MatchString(wantText) && digestPattern.MatchString(gotText):
+		return exceptDigests
 	case c.across == FromMarkdown && wantObject == nil && gotObject["total_count"] == json.Number("0"):
-		return summaries // of a section without Todos
-	case c.across == BetweenStores, totals[c.reader].cover(names, holds):
+		return exceptSummaries // of a section without Todos
+	case c.across == BetweenStores, totalPaths[c.reader].covers(names, holds):
 		return ""
-	case c.across == WithoutStateFile && fromTheStore[c.reader].cover(names, holds):
+	case c.across == WithoutStateFile && storeOnlyPaths[c.reader].covers(names, holds):
 		return ""
 	case c.across == WithoutStateFile:
-		return missingFile
-	case !decisions[c.reader].cover(names, holds):
-		return summaries
+		return exceptMissingStateFile
+	case !decisionPaths[c.reader].covers(names, holds):
+		return exceptSummaries
 	case c.partial && c.reader == Quota:
-		return partialView
+		return exceptPartialView
 	}
 	return ""
 }

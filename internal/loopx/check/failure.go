@@ -54,8 +54,8 @@ func (c Checker) withTimeLimit(run runner) runner {
 	}
 }
 
-// failure reports a failed check. A cause that is known here replaces LoopX's message, which is then about a symptom.
-func (c Checker) failure(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
+// failureReport reports a failed check. A cause that is known here replaces LoopX's message, which is then about a symptom.
+func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
 	failed := func(summary, remedy string) *loopx.Report {
 		report := c.Report(loopx.Failed, loopx.CheckFailed, summary)
 		report.Remedy = remedy
@@ -78,7 +78,7 @@ func (c Checker) failure(ctx context.Context, kind authority.Kind, err error) *l
 		report := c.NotChecked(why)
 		report.Reason, report.Doubt, report.TimedOut = loopx.CheckFailed, why, true
 		return report
-	case kind == authority.KindLegacy && fault == "" && c.blamesFiles(ctx, err):
+	case kind == authority.KindLegacy && fault == "" && c.isCausedByMarkdown(ctx, err):
 		why := fmt.Sprintf("the Markdown files have a defect, which inspect names, and %s cannot list them (%s)", c.Name(), cause)
 		report := c.NotChecked(why)
 		report.Reason, report.Doubt = legacy.CodeStateUnreadable, why
@@ -90,12 +90,12 @@ func (c Checker) failure(ctx context.Context, kind authority.Kind, err error) *l
 	}
 }
 
-// blamesFiles reports whether LoopX refuses Markdown files that this program refuses too. It may still write
+// isCausedByMarkdown reports whether LoopX refuses Markdown files that this program refuses too. It may still write
 // them, as with a row that was pasted twice.
-func (c Checker) blamesFiles(ctx context.Context, err error) bool {
+func (c Checker) isCausedByMarkdown(ctx context.Context, err error) bool {
 	if _, refused := errors.AsType[refusalError](err); !refused {
 		return false
 	}
-	_, err = read(ctx, c.Goal, manifest.Binding{Kind: authority.KindLegacy}, side.History.Load)
+	_, err = readLiveStore(ctx, c.Goal, manifest.Binding{Kind: authority.KindLegacy}, side.History.Load)
 	return err != nil
 }

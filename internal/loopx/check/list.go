@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// listings is how often legacy files are listed while they keep changing.
-const listings = 3
+// maxListings is how often legacy files are listed while they keep changing.
+const maxListings = 3
 
 // List has LoopX list the Goal, and compares the answer with the head at the
 // revision that LoopX read. A dry run goes with it as the installation's policy says. It commits nothing.
@@ -23,21 +23,21 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	report, err := c.list(ctx, live)
+	report, err := c.listWithPool(ctx, live)
 	if err != nil {
-		report = c.failure(ctx, live.Kind, err)
+		report = c.failureReport(ctx, live.Kind, err)
 	}
-	report.Plain = live.Kind == authority.KindPostgreSQL && c.canDryRun(live.Kind) && c.asUser(ctx, live.Kind)
+	report.Plain = live.Kind == authority.KindPostgreSQL && c.canDryRun(live.Kind) && c.usesAgentsRuntime(ctx, live.Kind)
 	return report
 }
 
-// list uses the background process that the command's Goals share. A failure there may be the work of
+// listWithPool uses the background process that the command's Goals share. A failure there may be the work of
 // another Goal, such as a time-out behind a long read, so a process of the Goal's own has the last word.
-func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
+func (c Checker) listWithPool(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
 	ctx, end := Share(ctx)
 	defer func() { err = errors.Join(err, end()) }()
 	p := poolOf(ctx)
-	r, passed, err := p.take(ctx, c, live.Kind)
+	r, passed, err := p.acquire(ctx, c, live.Kind)
 	if err != nil {
 		return nil, err
 	}
@@ -47,22 +47,22 @@ func (c Checker) list(ctx context.Context, live manifest.Binding) (report *loopx
 	var refused error
 	var dryRun sync.WaitGroup
 	if run := c.dryRunner(ctx, r.lister, live.Kind); run != nil && (!passed || c.Installation.DryRuns == loopx.DryRunEachGoal) {
-		dryRun.Go(func() { _, refused = c.askBothQuestions(ctx, run, live.Kind) })
+		dryRun.Go(func() { _, refused = c.checkWriteAndTurn(ctx, run, live.Kind) })
 	}
-	report, err = c.listIn(ctx, r.lister, live)
+	report, err = c.listAndCompare(ctx, r.lister, live)
 	dryRun.Wait()
-	if alone := p.give(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
+	if alone := p.release(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
 		return report, cmp.Or(err, refused)
 	}
-	return c.list(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
+	return c.listWithPool(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
 }
 
 // dryRunner is what makes the dry run beside a listing, or nil if none is made.
 func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
 	switch {
-	case l.unable != "" || !c.canDryRun(kind):
+	case l.unusableReason != "" || !c.canDryRun(kind):
 		return nil
-	case c.asUser(ctx, kind):
+	case c.usesAgentsRuntime(ctx, kind):
 		return c.runAsUser
 	}
 	return l.session.For(c.Installation).Run
@@ -76,13 +76,13 @@ func WhenRoutine(ctx context.Context, call func()) context.Context {
 	return context.WithValue(ctx, routineKey{}, call)
 }
 
-func (c Checker) listIn(ctx context.Context, r *lister, live manifest.Binding) (report *loopx.Report, err error) {
-	if r.unable != "" {
-		return c.NotChecked(r.unable), ctx.Err()
+func (c Checker) listAndCompare(ctx context.Context, r *lister, live manifest.Binding) (report *loopx.Report, err error) {
+	if r.unusableReason != "" {
+		return c.NotChecked(r.unusableReason), ctx.Err()
 	}
 	s := r.session.For(c.Installation)
-	for range listings {
-		reply, at, err := c.listing(ctx, s, live)
+	for range maxListings {
+		reply, at, err := c.fetchListingAndHead(ctx, s, live)
 		if errors.Is(err, errChanged) {
 			continue
 		}
@@ -110,9 +110,9 @@ var errChanged = errors.New("the files changed")
 // errNoHead: Markdown files that LoopX works on can have a hold against their import. That is no failure of LoopX.
 var errNoHead = errors.New("its answer was not compared: the Markdown files cannot be migrated as they are; inspect says why")
 
-// listing returns LoopX's answer and the head that it has to agree with.
-func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Binding) (loopx.Reply, authority.Head, error) {
-	at, unread := read(ctx, c.Goal, live, side.History.Load)
+// fetchListingAndHead returns LoopX's answer and the head that it has to agree with.
+func (c Checker) fetchListingAndHead(ctx context.Context, s *loopx.Session, live manifest.Binding) (loopx.Reply, authority.Head, error) {
+	at, unread := readLiveStore(ctx, c.Goal, live, side.History.Load)
 	if unread != nil && live.Kind != authority.KindLegacy {
 		return loopx.Reply{}, at, unread
 	}
@@ -127,14 +127,14 @@ func (c Checker) listing(ctx context.Context, s *loopx.Session, live manifest.Bi
 		return reply, at, errNoHead
 	}
 	if live.Kind == authority.KindLegacy {
-		after, err := read(ctx, c.Goal, live, side.History.Load)
+		after, err := readLiveStore(ctx, c.Goal, live, side.History.Load)
 		if err != nil || !bytes.Equal(after.Projection, at.Projection) {
 			err = errChanged
 		}
 		return reply, at, err
 	}
 	if cursor, err := authority.ParseCursor(reply.Read.Cursor); err == nil && cursor > at.Cursor { // agents committed meanwhile
-		page, err := read(ctx, c.Goal, live, func(store side.History, ctx context.Context) (authority.Page, error) {
+		page, err := readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (authority.Page, error) {
 			return store.Scan(ctx, cursor-1, 1)
 		})
 		if err != nil {

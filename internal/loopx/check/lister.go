@@ -14,9 +14,9 @@ import (
 
 // lister is a session in which LoopX lists Goals, with its background process and, for PostgreSQL, its gateway.
 type lister struct {
-	session *loopx.Session
-	unable  string   // why it can check nothing
-	stores  sync.Map // side.Stores by Goal id
+	session        *loopx.Session
+	unusableReason string   // why it can check nothing
+	stores         sync.Map // side.Stores by Goal id
 
 	stopGateway func() error
 	stopStart   func()
@@ -31,7 +31,7 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 	l, config := &lister{session: s}, gateway.Config{Server: c.Goal.Server, Root: c.Goal.Place.Root()}
 	if owner := s.Account(); owner != nil {
 		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
-			l.unable = fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)
+			l.unusableReason = fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)
 			return l, nil
 		}
 		config.Users = []int{owner.UID}
@@ -39,7 +39,7 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 	switch {
 	case kind != authority.KindPostgreSQL:
 	case gateway.Supported() != nil:
-		l.unable = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
+		l.unusableReason = "LoopX opens PostgreSQL through the gateway, which does not run on this system"
 	default:
 		config.Stores = storesByGoal{c.Goal.Stores, &l.stores}
 		if s.Env, l.stopGateway, err = gateway.Start(config, s.Env); err != nil {
@@ -51,7 +51,7 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 
 // start starts the background process once, and does not wait for it.
 func (l *lister) start(ctx context.Context, p loopx.Program) {
-	if l.stopStart != nil || l.unable != "" {
+	if l.stopStart != nil || l.unusableReason != "" {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it can outlive the step that asked for it
@@ -79,7 +79,7 @@ type storesByGoal struct {
 	own *sync.Map
 }
 
-func (s storesByGoal) of(ref side.Ref) side.Stores {
+func (s storesByGoal) storesFor(ref side.Ref) side.Stores {
 	if own, is := s.own.Load(ref.Goal); is {
 		return own.(side.Stores)
 	}
@@ -88,10 +88,10 @@ func (s storesByGoal) of(ref side.Ref) side.Stores {
 
 // Open implements side.Stores.
 func (s storesByGoal) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	return s.of(ref).Open(ctx, ref)
+	return s.storesFor(ref).Open(ctx, ref)
 }
 
 // Glance implements side.Stores.
 func (s storesByGoal) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	return s.of(ref).Glance(ctx, ref)
+	return s.storesFor(ref).Glance(ctx, ref)
 }

@@ -17,11 +17,11 @@ const poolSize = 4
 // pool holds the background processes of one command.
 type pool struct {
 	mu      sync.Mutex
-	listers []*pooled // the one that was used last comes last
-	failed  error     // of ending one
+	listers []*pooledLister // the one that was used last comes last
+	failed  error           // of ending one
 }
 
-type pooled struct {
+type pooledLister struct {
 	*lister
 	key    string
 	users  int              // listings that are running
@@ -62,44 +62,44 @@ func (c Checker) Prepare(ctx context.Context, kind authority.Kind) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if r, err := p.find(ctx, c, kind); err == nil && r.uses == 0 {
+	if r, err := p.findOrOpen(ctx, c, kind); err == nil && r.uses == 0 {
 		r.start(ctx, c.Program)
 	}
 }
 
-// find returns the lister that serves the Goal, and opens it if there is none.
-func (p *pool) find(ctx context.Context, c Checker, kind authority.Kind) (*pooled, error) {
+// findOrOpen returns the lister that serves the Goal, and opens it if there is none.
+func (p *pool) findOrOpen(ctx context.Context, c Checker, kind authority.Kind) (*pooledLister, error) {
 	key := c.Installation.RuntimeKey(ctx, c.Program, loopx.Owner(c.Goal.Place.Root()))
 	if kind == authority.KindPostgreSQL { // the process is tied to its gateway
 		key += fmt.Sprintf("%q %q", c.Goal.Place.Root(), c.Goal.Server)
 	}
-	if i := slices.IndexFunc(p.listers, func(r *pooled) bool { return r.key == key }); i >= 0 {
+	if i := slices.IndexFunc(p.listers, func(r *pooledLister) bool { return r.key == key }); i >= 0 {
 		r := p.listers[i]
 		p.listers = append(slices.Delete(p.listers, i, i+1), r)
 		return r, nil
 	}
-	if idle := slices.IndexFunc(p.listers, func(r *pooled) bool { return r.users == 0 }); idle >= 0 && len(p.listers) >= poolSize {
+	if idle := slices.IndexFunc(p.listers, func(r *pooledLister) bool { return r.users == 0 }); idle >= 0 && len(p.listers) >= poolSize {
 		p.drop(p.listers[idle])
 	}
 	opened, err := c.openLister(ctx, kind)
 	if err != nil {
 		return nil, err
 	}
-	r := &pooled{lister: opened, key: key}
+	r := &pooledLister{lister: opened, key: key}
 	p.listers = append(p.listers, r)
 	return r, nil
 }
 
-func (p *pool) drop(r *pooled) {
-	p.listers = slices.DeleteFunc(p.listers, func(other *pooled) bool { return other == r })
+func (p *pool) drop(r *pooledLister) {
+	p.listers = slices.DeleteFunc(p.listers, func(other *pooledLister) bool { return other == r })
 	p.failed = errors.Join(p.failed, r.close())
 }
 
-// take returns the lister for a listing, and whether one in that kind of store has passed there.
-func (p *pool) take(ctx context.Context, c Checker, kind authority.Kind) (_ *pooled, passed bool, err error) {
+// acquire returns the lister for a listing, and whether one in that kind of store has passed there.
+func (p *pool) acquire(ctx context.Context, c Checker, kind authority.Kind) (_ *pooledLister, passed bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r, err := p.find(ctx, c, kind)
+	r, err := p.findOrOpen(ctx, c, kind)
 	if err != nil {
 		return nil, false, err
 	}
@@ -108,12 +108,12 @@ func (p *pool) take(ctx context.Context, c Checker, kind authority.Kind) (_ *poo
 	return r, slices.Contains(r.passed, kind), nil
 }
 
-// give ends a listing, whose report is nil if it failed. It reports whether the lister has served no other.
-func (p *pool) give(r *pooled, kind authority.Kind, report *loopx.Report) (alone bool) {
+// release ends a listing, whose report is nil if it failed. It reports whether the lister has served no other.
+func (p *pool) release(r *pooledLister, kind authority.Kind, report *loopx.Report) (alone bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case report == nil || r.unable != "":
+	case report == nil || r.unusableReason != "":
 		r.key = "" // it may hang, so later listings get a new one
 	case report.Status == loopx.Checked && !slices.Contains(r.passed, kind):
 		r.passed = append(r.passed, kind)

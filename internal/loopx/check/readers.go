@@ -39,8 +39,8 @@ type Question struct {
 // Filtered reports whether the question lists only some Todos.
 func (q Question) Filtered() bool { return q.Reader == TodoList && len(q.Command) > 2 }
 
-// sampled is how many archived Todos and ended leases are asked for: each takes a command of its own.
-const sampled = 3
+// sampleSize is how many archived Todos and ended leases are asked for: each takes a command of its own.
+const sampleSize = 3
 
 // Questions are the commands for a head and its agents. left says what was only sampled.
 func Questions(projection authority.Canonical, agents []string) (all []Question, left []string) {
@@ -48,10 +48,10 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 	ask := func(r Reader, command ...string) { all = append(all, Question{r, command}) }
 	list := func(filters ...string) { ask(TodoList, append([]string{"todo", "list"}, filters...)...) }
 	sample := func(ids []string, what string) []string {
-		if len(ids) <= sampled {
+		if len(ids) <= sampleSize {
 			return ids
 		}
-		left = append(left, fmt.Sprintf("%d of %d %s", len(ids)-sampled, len(ids), what))
+		left = append(left, fmt.Sprintf("%d of %d %s", len(ids)-sampleSize, len(ids), what))
 		return []string{ids[0], ids[len(ids)/2], ids[len(ids)-1]}
 	}
 
@@ -120,7 +120,7 @@ func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comp
 		return nil, err
 	}
 	for i := range found {
-		found[i].keep(again[i])
+		found[i].keepRepeated(again[i])
 	}
 	return found, nil
 }
@@ -135,7 +135,7 @@ func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]
 		}
 		slots <- struct{}{}
 		group.Go(func() {
-			answers[i], failures[i] = d.answer(ctx, q)
+			answers[i], failures[i] = d.askQuestion(ctx, q)
 			<-slots
 		})
 	}
@@ -145,13 +145,13 @@ func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]
 	}
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
-		found[i] = compare(q.Reader, p.Across, answers[p.Want], answers[p.Got])
+		found[i] = compareAnswers(q.Reader, p.Across, answers[p.Want], answers[p.Got])
 	}
 	return found, nil
 }
 
-// answer takes a crash or a usage message for a refusal: a release may lack a flag on every copy alike.
-func (d Driver) answer(ctx context.Context, q Question) (answer, error) {
+// askQuestion takes a crash or a usage message for a refusal: a release may lack a flag on every copy alike.
+func (d Driver) askQuestion(ctx context.Context, q Question) (answer, error) {
 	reply, err := d.run(ctx, q.Command...)
 	if run, is := errors.AsType[*loopx.RunError](err); is && run.Unreadable {
 		return answer{value: map[string]any{"ok": false, "error": run.Err.Error()}, refusal: run.Err.Error()}, nil

@@ -10,15 +10,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// movedShadow finds a Goal that LoopX promoted under another runtime root.
+// checkShadowRoot finds a Goal that LoopX promoted under another runtime root.
 // LoopX binds the state of its shadow to the root's path. Elsewhere it still
 // lists the Goal, so no listing shows that it refuses every write.
-func movedShadow(place authority.Place) *loopx.Problem {
+func checkShadowRoot(place authority.Place) *loopx.Problem {
 	var state struct {
 		Root string `json:"source_root_digest"`
 	}
 	path := filepath.Join(place.ShadowManagement(), "state.json")
-	if !decode(path, &state) || state.Root == "" || state.Root == "sha256:"+authority.DigestOf([]byte(place.Root())).String() {
+	if !readJSONFile(path, &state) || state.Root == "" || state.Root == "sha256:"+authority.DigestOf([]byte(place.Root())).String() {
 		return nil
 	}
 	// LoopX also accepts a root to which the original path still leads.
@@ -30,7 +30,7 @@ func movedShadow(place authority.Place) *loopx.Problem {
 				Root string `json:"runtime_root"`
 			} `json:"request"`
 		}
-		if decode(filepath.Join(operations, entry.Name(), "manifest.json"), &operation) {
+		if readJSONFile(filepath.Join(operations, entry.Name(), "manifest.json"), &operation) {
 			if real, err := filepath.EvalSymlinks(operation.Request.Root); err == nil && real == place.Root() {
 				return nil
 			}
@@ -40,7 +40,7 @@ func movedShadow(place authority.Place) *loopx.Problem {
 		"move " + place.Rel(path) + " out of this one"}
 }
 
-func decode(path string, into any) bool {
+func readJSONFile(path string, into any) bool {
 	text, err := system.ReadFile(path)
 	return err == nil && json.Unmarshal(text, into) == nil
 }

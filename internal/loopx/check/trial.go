@@ -42,22 +42,22 @@ type Trial struct {
 // has no control: LoopX has never written to it, so no refusal can be put down to the Goal.
 func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	l = planned(l, projection)
+	l = plannedLayout(l, projection)
 	s, err := c.Installation.Isolated(ctx)
 	if err != nil {
-		return c.failed(ctx, l, err)
+		return c.trialFailure(ctx, l, err)
 	}
 	defer side.Closing(s, &err)
 	work, err := c.workOnCopy(ctx, s, l, projection)
 	if err != nil {
-		return c.failed(ctx, l, err)
+		return c.trialFailure(ctx, l, err)
 	}
 	var control *Work
 	if !imported && work.Refused() != nil {
 		control = c.Control(ctx, s, l, projection)
 	}
 	if mismatch := work.Compare(control); mismatch != nil {
-		return c.failed(ctx, l, &loopx.RunError{Why: mismatch.String()})
+		return c.trialFailure(ctx, l, &loopx.RunError{Why: mismatch.String()})
 	}
 	return Trial{Untried: work.Untried()}, ctx.Err()
 }
@@ -76,8 +76,8 @@ func (c Checker) Control(ctx context.Context, s *loopx.Session, l loopx.Layout, 
 	return &work
 }
 
-// failed turns a failure of LoopX into a Problem. Any other error stays one.
-func (c Checker) failed(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
+// trialFailure turns a failure of LoopX into a Problem. Any other error stays one.
+func (c Checker) trialFailure(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
 	if _, is := errors.AsType[*loopx.RunError](err); !is || ctx.Err() != nil {
 		return Trial{}, cmp.Or(ctx.Err(), err)
 	}
@@ -133,7 +133,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 	for source, to := range map[string]string{from.Registration.StateFile: copied.StateFile(), from.Place.WriterFence(): place.WriterFence()} {
 		text, err := system.ReadFile(source)
 		if err == nil {
-			err = put(to, text)
+			err = writeFile(to, text)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return goal, err
@@ -152,7 +152,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 	}
 }
 
-func put(path string, text []byte) error {
+func writeFile(path string, text []byte) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600))
 }
 

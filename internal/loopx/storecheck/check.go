@@ -103,16 +103,16 @@ func (r *Runner) Read(ctx context.Context, s *loopx.Session, store Store) (Resul
 // checker makes calls and compares their answers. After the first difference or error it does nothing.
 type checker struct {
 	Result
-	err     error
-	process *process
-	store   Store
-	at      location
-	batches bool // the store has readReceipts
+	err          error
+	process      *process
+	store        Store
+	location     location
+	hasBatchRead bool // the store has readReceipts
 }
 
 func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
-	c := &checker{store: store, at: location{Goal: store.Goal, Tenant: store.Tenant}}
-	if err := c.locate(s.Package); err != nil {
+	c := &checker{store: store, location: location{Goal: store.Goal, Tenant: store.Tenant}}
+	if err := c.locateStoreCode(s.Package); err != nil {
 		return c.Result, err
 	}
 	if c.process, err = r.takeProcess(ctx, s); err != nil {
@@ -124,7 +124,7 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 		}
 	}()
 	if store.Kind == authority.KindPostgreSQL && store.GatewayRoot == "" {
-		c.process.relay = &relay{db: store.Database, taken: map[int]*sql.Conn{}}
+		c.process.relay = &relay{db: store.Database, conns: map[int]*sql.Conn{}}
 	}
 	described := canonical.MapOf(c.call("describe"))
 	problem := described.Text("reason")
@@ -138,35 +138,35 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 		problem, _, _ = strings.Cut(problem, "\n")
 		return c.Result, &UnavailableError{c.Code + " cannot be loaded: " + strings.ReplaceAll(problem, cmp.Or(s.Package, "loopx"), "loopx")}
 	}
-	c.batches = string(described["batches"]) == "true"
+	c.hasBatchRead = string(described["batches"]) == "true"
 	check(c)
 	return c.Result, cmp.Or(ctx.Err(), c.err)
 }
 
-// locate chooses the code that opens the store.
-func (c *checker) locate(pythonPackage string) error {
+// locateStoreCode chooses the code that opens the store.
+func (c *checker) locateStoreCode(pythonPackage string) error {
 	if root := c.store.GatewayRoot; root != "" {
-		c.Code, c.at.Directory, c.at.Identity = "the gateway", root, string(c.store.Identity)
+		c.Code, c.location.Directory, c.location.Identity = "the gateway", root, string(c.store.Identity)
 		return nil
 	}
 	file, class := modules[c.store.Kind][0], modules[c.store.Kind][1]
-	c.Code, c.at.Class, c.at.Module = class, class, filepath.Join(pythonPackage, "control_plane", "coordination", file)
+	c.Code, c.location.Class, c.location.Module = class, class, filepath.Join(pythonPackage, "control_plane", "coordination", file)
 	if c.store.Path != "" {
-		c.at.Directory, c.at.Tenant = filepath.Dir(c.store.Path), ""
+		c.location.Directory, c.location.Tenant = filepath.Dir(c.store.Path), ""
 	}
 	if pythonPackage == "" {
 		return &UnavailableError{"the program does not show where LoopX's package is; name LoopX's own script with --loopx"}
 	}
-	if _, err := os.Stat(c.at.Module); err != nil {
+	if _, err := os.Stat(c.location.Module); err != nil {
 		return &UnavailableError{"this LoopX has no control_plane/coordination/" + file}
 	}
 	return nil
 }
 
-func (c *checker) ended() bool { return c.err != nil || c.Difference != nil }
+func (c *checker) stopped() bool { return c.err != nil || c.Difference != nil }
 
 func (c *checker) fail(err error) {
-	if !c.ended() {
+	if !c.stopped() {
 		c.err = err
 	}
 }
@@ -175,28 +175,28 @@ func (c *checker) skip(what, why string) { c.Skipped = append(c.Skipped, Skipped
 
 // call returns the answer of a method in canonical form, or nil once the check has ended.
 func (c *checker) call(method string, args ...any) []byte {
-	return c.callTogether(call{Method: method, Args: args})[0]
+	return c.callConcurrently(call{Method: method, Args: args})[0]
 }
 
-func (c *checker) callTogether(calls ...call) [][]byte {
+func (c *checker) callConcurrently(calls ...call) [][]byte {
 	none := make([][]byte, len(calls))
-	if c.ended() {
+	if c.stopped() {
 		return none
 	}
 	for i := range calls {
-		calls[i].Store, calls[i].Args = c.at, append([]any{}, calls[i].Args...)
+		calls[i].Store, calls[i].Args = c.location, append([]any{}, calls[i].Args...)
 	}
 	answers, err := c.process.run(calls...)
 	if relay := c.process.relay; relay != nil {
 		leaked, failure := relay.finish()
 		if err = cmp.Or(err, failure); err == nil && leaked {
-			c.differ(subject{about: calls[0].Method}, "connection", "released", "kept, or released inside a transaction")
+			c.recordDifference(subject{about: calls[0].Method}, "connection", "released", "kept, or released inside a transaction")
 		}
 	}
 	for i := 0; i < len(answers) && err == nil; i++ {
 		answers[i], err = canonical.Append(nil, answers[i])
 	}
-	if c.fail(err); c.ended() {
+	if c.fail(err); c.stopped() {
 		return none
 	}
 	return answers
@@ -220,25 +220,25 @@ type member struct {
 	value []byte
 }
 
-func text[T ~string](name string, value T) member {
+func textMember[T ~string](name string, value T) member {
 	return member{name, canonical.AppendString(nil, string(value))}
 }
 
-func status(value string) member { return text("status", value) }
+func statusMember(value string) member { return textMember("status", value) }
 
-// position is a cursor and a revision, which are null before the first commit.
-func position(prefix string, cursor authority.Cursor, revision authority.Revision) []member {
+// positionMembers is a cursor and a revision, which are null before the first commit.
+func positionMembers(prefix string, cursor authority.Cursor, revision authority.Revision) []member {
 	if cursor == 0 {
 		return []member{{prefix + "cursor", null}, {prefix + "provider_revision", null}}
 	}
-	return []member{text(prefix+"cursor", cursor.String()), text(prefix+"provider_revision", revision)}
+	return []member{textMember(prefix+"cursor", cursor.String()), textMember(prefix+"provider_revision", revision)}
 }
 
 var null = []byte("null")
 
 // expect compares members of an answer, in their order. Others are ignored: a later release may add some.
 func (c *checker) expect(s subject, answer []byte, want ...member) {
-	if c.ended() {
+	if c.stopped() {
 		return
 	}
 	c.Compared++
@@ -250,11 +250,11 @@ func (c *checker) expect(s subject, answer []byte, want ...member) {
 		at := jsondiff.First(m.value, got[m.name])
 		field := m.name + strings.TrimSuffix("."+at.Path, ".")
 		field = strings.Replace(field, ".[", "[", 1)
-		c.differ(s, field, jsondiff.Shareable(field, at.Left), jsondiff.Shareable(field, at.Right))
+		c.recordDifference(s, field, jsondiff.Shareable(field, at.Left), jsondiff.Shareable(field, at.Right))
 		by := cmp.Or(s.by, "loopx")
 		c.Difference.TodoID, c.Difference.Readable = at.Todo, map[string]string{"expected": jsondiff.Readable(at.Left), by: jsondiff.Readable(at.Right)}
 		if m.name == "status" {
-			c.Difference.Readable = map[string]string{by: describe(got)}
+			c.Difference.Readable = map[string]string{by: describeStatus(got)}
 			c.Difference.Values[by] = strings.TrimSpace(c.Difference.Values[by] + " " + refusalCode(got))
 		}
 		return
@@ -268,10 +268,10 @@ func (c *checker) expectRefusal(s subject, answer []byte) {
 		c.expect(s, answer)
 		return
 	}
-	if c.ended() {
+	if c.stopped() {
 		return
 	}
-	if c.expect(s, answer, status("failed")); c.ended() {
+	if c.expect(s, answer, statusMember("failed")); c.stopped() {
 		c.Difference.Values["expected"] = "failed or unavailable"
 	}
 }
@@ -283,8 +283,8 @@ func refusalCode(answer canonical.Map) string {
 	return ""
 }
 
-// describe words the status of an answer with LoopX's own reason, which may hold a path.
-func describe(answer canonical.Map) string {
+// describeStatus words the status of an answer with LoopX's own reason, which may hold a path.
+func describeStatus(answer canonical.Map) string {
 	said := strings.TrimSpace(cmp.Or(answer.Text("status"), jsondiff.Absent) + " " + refusalCode(answer))
 	if reason := answer.Text("reason"); reason != "" {
 		said += ": " + jsondiff.Readable([]byte(reason))
@@ -292,9 +292,9 @@ func describe(answer canonical.Map) string {
 	return said
 }
 
-// differ records a difference between two values that hold no text of a Todo.
-func (c *checker) differ(s subject, field string, want, got any) {
-	if !c.ended() {
+// recordDifference records a difference between two values that hold no text of a Todo.
+func (c *checker) recordDifference(s subject, field string, want, got any) {
+	if !c.stopped() {
 		c.Difference = &parity.Difference{Code: "loopx_differs", Cursor: s.cursor, OperationID: s.operation, Field: s.about + ": " + field,
 			Values: map[string]string{"expected": fmt.Sprint(want), cmp.Or(s.by, "loopx"): fmt.Sprint(got)}}
 	}

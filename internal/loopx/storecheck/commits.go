@@ -9,13 +9,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// awkward has values that a careless codec changes or drops. All three stores can hold them.
-const awkward = `{"empty":[{},[],""],"falsy":[null,false,0],"nothing":null,"numbers":[-1,0.1,1e21,1.5e-7,9007199254740991],"digits":"007",` +
+// edgeCaseValues has values that a careless codec changes or drops. All three stores can hold them.
+const edgeCaseValues = `{"empty":[{},[],""],"falsy":[null,false,0],"nothing":null,"numbers":[-1,0.1,1e21,1.5e-7,9007199254740991],"digits":"007",` +
 	`"text":" \u00e9 e\u0301 \ud83d\ude00 \u2028 \"'\\ \n\t%_ ","keys":{"10":1,"9":2,"B":3,"a":4,"\uffff":5,"\ud83d\ude00":6,"a.b/c":7,"":8},"deep":[[[{"a":[[3,1,2,1]]}]]]}`
 
-// states follow each other in the store of the trial Goal. They add, change, reorder and remove members.
-var states = []string{
-	`"value":` + awkward,
+// syntheticStates follow each other in the store of the trial Goal. They add, change, reorder and remove members.
+var syntheticStates = []string{
+	`"value":` + edgeCaseValues,
 	`"list":[{"id":"b"},{"id":"a"},{"id":"c"}],"nested":{"kept":1,"removed":2},"value":null`,
 	`"list":[{"id":"c"},{"id":"b","new":true}],"nested":{"kept":1}`,
 	`"list":[{"id":"c"},{"id":"b","new":true}],"nested":{"kept":1}`,
@@ -26,12 +26,12 @@ var states = []string{
 // listLengths are the numbers of events and receipts in turn. From 11 on, indexes sort differently as text.
 var listLengths = [][2]int{{2, 2}, {12, 12}, {0, 1}, {1, 0}, {0, 0}, {3, 3}, {1, 1}}
 
-// madeUpCommit is the nth commit of a trial, counted from 0, with the given state or else a made-up one.
-func madeUpCommit(n int, goal string, state authority.Canonical) authority.Transaction {
+// syntheticCommit is the nth commit of a trial, counted from 0, with the given state or else a made-up one.
+func syntheticCommit(n int, goal string, state authority.Canonical) authority.Transaction {
 	if state == nil {
 		members := fmt.Sprintf(`"commit":%d`, n)
-		if n < len(states) {
-			members = states[n]
+		if n < len(syntheticStates) {
+			members = syntheticStates[n]
 		}
 		state = mustCanonical(fmt.Sprintf(`{"goal_id":%s,%s}`, idJSON(goal), members))
 	}
@@ -41,7 +41,7 @@ func madeUpCommit(n int, goal string, state authority.Canonical) authority.Trans
 			items[i] = fmt.Sprintf(`{"kind":%q,"commit":%d,"rank":%d}`, kind, n, length-i)
 		}
 		if length == 3 { // with a repeated item
-			items[1], items[2] = fmt.Sprintf(`{"kind":%q,"value":%s}`, kind, awkward), items[0]
+			items[1], items[2] = fmt.Sprintf(`{"kind":%q,"value":%s}`, kind, edgeCaseValues), items[0]
 		}
 		return mustCanonical("[" + strings.Join(items, ",") + "]")
 	}

@@ -10,21 +10,21 @@ import (
 )
 
 // tryOutages breaks the PostgreSQL adapter's connection before, during and after a commit.
-func (w *writing) tryOutages() {
+func (w *writeCheck) tryOutages() {
 	relay := w.process.relay
-	if relay == nil || w.ended() {
+	if relay == nil || w.stopped() {
 		return
 	}
 	commitDuring := func(o outage, about, want string) (t authority.Transaction, hit bool) {
-		t = w.nextMadeUp()
-		relay.outage, relay.imitated = o, false
-		answer := w.call("commitAuthority", requestFor(t, w.last().Revision))
-		if relay.outage = noOutage; !relay.imitated { // the adapter has no such statement
+		t = w.nextSyntheticCommit()
+		relay.outage, relay.outageHit = o, false
+		answer := w.call("commitAuthority", requestFor(t, w.lastCommit().Revision))
+		if relay.outage = noOutage; !relay.outageHit { // the adapter has no such statement
 			w.expectApplied(about, t, answer)
 			w.skip(about, "the adapter has no statement at which the connection could be broken")
 			return t, false
 		}
-		w.expect(subject{about: about, cursor: w.last().Cursor + 1, operation: t.OperationID}, answer, status(want))
+		w.expect(subject{about: about, cursor: w.lastCommit().Cursor + 1, operation: t.OperationID}, answer, statusMember(want))
 		return t, true
 	}
 	relay.outage = unreachable
@@ -35,26 +35,26 @@ func (w *writing) tryOutages() {
 	}
 	if t, hit := commitDuring(commitIsLost, "commitAuthority whose COMMIT is not answered", "ambiguous"); hit {
 		answer := w.call("readReceipt", idJSON(t.OperationID))
-		t.Cursor, t.Revision = w.last().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
-		w.expect(aboutCommit("readReceipt of an ambiguous commit", t), answer, receiptOf(t)...)
+		t.Cursor, t.Revision = w.lastCommit().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
+		w.expect(aboutCommit("readReceipt of an ambiguous commit", t), answer, receiptMembers(t)...)
 		w.commits = append(w.commits, t)
 	}
 }
 
 // expectReadsRefused requires that a store which cannot be read is not taken for an empty one.
-func (w *writing) expectReadsRefused(when string) {
-	id := idJSON(w.last().OperationID)
+func (w *writeCheck) expectReadsRefused(when string) {
+	id := idJSON(w.lastCommit().OperationID)
 	w.expectRefusal(subject{about: "loadAuthority " + when}, w.call("loadAuthority"))
 	w.expectRefusal(subject{about: "readReceipt " + when}, w.call("readReceipt", id))
 	w.expectRefusal(subject{about: "scanCommitted " + when}, w.call("scanCommitted", nil, 1))
-	if w.batches {
+	if w.hasBatchRead {
 		w.expectRefusal(subject{about: "readReceipts " + when}, w.call("readReceipts", []any{id}))
 	}
 }
 
 // tryDamage changes the receipts in the trial Goal's file, and then destroys the file.
-func (w *writing) tryDamage() {
-	if w.store.Path == "" || w.ended() {
+func (w *writeCheck) tryDamage() {
+	if w.store.Path == "" || w.stopped() {
 		return
 	}
 	content, err := system.ReadFile(w.store.Path)
@@ -68,5 +68,5 @@ func (w *writing) tryDamage() {
 	}
 	replace(bytes.Repeat([]byte("damaged "), 1<<10))
 	w.expectReadsRefused("of a damaged store")
-	w.expect(subject{about: "commitAuthority to a damaged store"}, w.call("commitAuthority", requestFor(w.nextMadeUp(), "")), status("failed"))
+	w.expect(subject{about: "commitAuthority to a damaged store"}, w.call("commitAuthority", requestFor(w.nextSyntheticCommit(), "")), statusMember("failed"))
 }

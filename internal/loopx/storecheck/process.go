@@ -114,7 +114,7 @@ func (p *process) run(calls ...call) ([][]byte, error) {
 	for due := len(calls); due > 0; {
 		line, err := p.stdout.ReadBytes('\n')
 		if err != nil {
-			return nil, p.explainEnd(calls[0].Method)
+			return nil, p.exitError(calls[0].Method)
 		}
 		var m message
 		switch {
@@ -130,7 +130,7 @@ func (p *process) run(calls ...call) ([][]byte, error) {
 	return answers, nil
 }
 
-func (p *process) explainEnd(method string) error {
+func (p *process) exitError(method string) error {
 	cause := context.Cause(p.killed)
 	p.stop()
 	switch said := p.stderr.text.String(); {

@@ -25,8 +25,8 @@ const (
 	singleReceipts = 16
 )
 
-// reading is a comparison of the commits after a cursor with this program's view of the same store.
-type reading struct {
+// readCheck is a comparison of the commits after a cursor with this program's view of the same store.
+type readCheck struct {
 	*checker
 	ours  authority.View
 	after authority.Cursor
@@ -36,13 +36,13 @@ type reading struct {
 }
 
 // readHistory compares the identity, the head, and the commits after a cursor with their receipts.
-func (c *checker) readHistory(ctx context.Context, ours authority.View, after authority.Cursor) reading {
+func (c *checker) readHistory(ctx context.Context, ours authority.View, after authority.Cursor) readCheck {
 	head, err := ours.Load(ctx)
 	c.fail(err)
-	r := reading{checker: c, ours: ours, after: after, head: head, callCost: c.callCost(ours.Lineage().Format, len(head.Projection))}
-	c.expect(subject{about: "storeIdentity"}, c.call("storeIdentity"), status("available"), text("store_identity", ours.Lineage().Identity))
+	r := readCheck{checker: c, ours: ours, after: after, head: head, callCost: c.callCost(ours.Lineage().Format, len(head.Projection))}
+	c.expect(subject{about: "storeIdentity"}, c.call("storeIdentity"), statusMember("available"), textMember("store_identity", ours.Lineage().Identity))
 	c.expectHead("loadAuthority", head)
-	if !c.ended() {
+	if !c.stopped() {
 		r.readPages(ctx)
 		r.readSingleReceipts(ctx)
 	}
@@ -50,8 +50,8 @@ func (c *checker) readHistory(ctx context.Context, ours authority.View, after au
 }
 
 // readEdgeCases makes the reads that depend on the code more than on the history.
-func (r reading) readEdgeCases(ctx context.Context) {
-	if r.ended() {
+func (r readCheck) readEdgeCases(ctx context.Context) {
+	if r.stopped() {
 		return
 	}
 	if r.callCost > readBudget/4 {
@@ -59,7 +59,7 @@ func (r reading) readEdgeCases(ctx context.Context) {
 		return
 	}
 	r.readSmallPages(ctx)
-	r.readInvalid()
+	r.tryInvalidReads()
 	r.readUnknownReceipts(ctx)
 }
 
@@ -86,14 +86,14 @@ func (c *checker) journalBytes() int {
 func (c *checker) expectHead(about string, head authority.Head) {
 	s, answer := subject{about: about, cursor: head.Cursor}, c.call("loadAuthority")
 	if head.Cursor == 0 {
-		c.expect(s, answer, status("missing"))
+		c.expect(s, answer, statusMember("missing"))
 		return
 	}
-	c.expect(s, answer, slices.Concat([]member{status("loaded")}, position("", head.Cursor, head.Revision), []member{{"head", head.Projection}})...)
+	c.expect(s, answer, slices.Concat([]member{statusMember("loaded")}, positionMembers("", head.Cursor, head.Revision), []member{{"head", head.Projection}})...)
 }
 
-// spread picks at most n of the numbers below total, evenly, with the first and the last.
-func spread(total, n int) []int {
+// sampleEvenly picks at most n of the numbers below total, evenly, with the first and the last.
+func sampleEvenly(total, n int) []int {
 	picked := make([]int, min(total, n))
 	for i := 1; i < len(picked); i++ {
 		picked[i] = i * (total - 1) / (len(picked) - 1)
@@ -101,68 +101,70 @@ func spread(total, n int) []int {
 	return picked
 }
 
-func (r reading) commits() int { return int(r.head.Cursor - r.after) }
+func (r readCheck) commitCount() int { return int(r.head.Cursor - r.after) }
 
-func (r reading) rowsPerPage() int {
+func (r readCheck) rowsPerPage() int {
 	return max(1, min(checkpointInterval, pageBytes/len(r.head.Projection)))
 }
 
 // readPages reads the history, and the receipts of each page in one batch.
-func (r reading) readPages(ctx context.Context) {
+func (r readCheck) readPages(ctx context.Context) {
 	size, read := r.rowsPerPage(), 0
 	affordable := max(3, readBudget/(2*r.callCost+size*len(r.head.Projection)))
-	for _, n := range spread((r.commits()+size-1)/size, affordable) {
+	for _, n := range sampleEvenly((r.commitCount()+size-1)/size, affordable) {
 		commits := r.readPage(ctx, r.after+authority.Cursor(n*size), size)
-		if read += len(commits); r.batches && len(commits) > 0 {
+		if read += len(commits); r.hasBatchRead && len(commits) > 0 {
 			r.expectBatch("readReceipts", commits)
 		}
 	}
-	if read < r.commits() && !r.ended() {
-		r.skip(fmt.Sprintf("%d of %d commits", r.commits()-read, r.commits()), "the history is large, so its pages were sampled")
+	if read < r.commitCount() && !r.stopped() {
+		r.skip(fmt.Sprintf("%d of %d commits", r.commitCount()-read, r.commitCount()), "the history is large, so its pages were sampled")
 	}
 }
 
 // readPage compares one page, and returns this program's commits.
-func (r reading) readPage(ctx context.Context, after authority.Cursor, limit int) []authority.Transaction {
-	if r.ended() {
+func (r readCheck) readPage(ctx context.Context, after authority.Cursor, limit int) []authority.Transaction {
+	if r.stopped() {
 		return nil
 	}
 	page, err := r.ours.Scan(ctx, after, limit)
 	r.fail(err)
 	s := subject{about: fmt.Sprintf("scanCommitted(%s, %d)", cursorJSON(after), limit), cursor: min(after+1, r.head.Cursor)}
 	answer := r.call("scanCommitted", cursorJSON(after), limit)
-	r.expect(s, answer, status("page"))
+	r.expect(s, answer, statusMember("page"))
 	got := slices.Collect(canonical.Elements(canonical.Member(answer, "transactions")))
 	for i, want := range page.Transactions[:min(len(got), len(page.Transactions))] {
-		r.expect(aboutCommit(s.about, want), got[i], membersOf(want)...)
+		r.expect(aboutCommit(s.about, want), got[i], commitMembers(want)...)
 	}
 	if len(got) != len(page.Transactions) {
-		r.differ(s, "number of transactions", len(page.Transactions), len(got))
+		r.recordDifference(s, "number of transactions", len(page.Transactions), len(got))
 	}
 	r.expect(s, answer, member{"next_cursor", cursorJSON(page.Next)}, member{"has_more", strconv.AppendBool(nil, page.HasMore)})
 	return page.Transactions
 }
 
-func membersOf(t authority.Transaction) []member {
-	return append(position("", t.Cursor, t.Revision), text("operation_id", t.OperationID),
+func commitMembers(t authority.Transaction) []member {
+	return append(positionMembers("", t.Cursor, t.Revision), textMember("operation_id", t.OperationID),
 		member{"events", t.Events}, member{"receipts", t.Receipts}, member{"projection", t.Projection})
 }
 
-func cursorJSON(cursor authority.Cursor) json.RawMessage { return position("", cursor, "")[0].value }
+func cursorJSON(cursor authority.Cursor) json.RawMessage {
+	return positionMembers("", cursor, "")[0].value
+}
 
 // idJSON keeps the lone surrogates that an operation id may have.
 func idJSON(id string) json.RawMessage { return canonical.AppendString(nil, id) }
 
-// receiptOf is the answer for a commit's operation. Without a cursor it was never committed.
-func receiptOf(t authority.Transaction) []member {
+// receiptMembers is the answer for a commit's operation. Without a cursor it was never committed.
+func receiptMembers(t authority.Transaction) []member {
 	if t.Cursor == 0 {
-		return []member{status("missing")}
+		return []member{statusMember("missing")}
 	}
-	return slices.Concat([]member{status("found")}, position("", t.Cursor, t.Revision), []member{{"receipts", t.Receipts}})
+	return slices.Concat([]member{statusMember("found")}, positionMembers("", t.Cursor, t.Revision), []member{{"receipts", t.Receipts}})
 }
 
 func (c *checker) expectReceipt(about string, t authority.Transaction) {
-	c.expect(aboutCommit(about, t), c.call("readReceipt", idJSON(t.OperationID)), receiptOf(t)...)
+	c.expect(aboutCommit(about, t), c.call("readReceipt", idJSON(t.OperationID)), receiptMembers(t)...)
 }
 
 func (c *checker) expectBatch(about string, commits []authority.Transaction) {
@@ -179,19 +181,19 @@ func (c *checker) readBatch(commits []authority.Transaction) []byte {
 
 func (c *checker) compareBatch(about string, commits []authority.Transaction, answer []byte) {
 	s := aboutCommit(about, commits[0])
-	c.expect(s, answer, status("receipts"))
+	c.expect(s, answer, statusMember("receipts"))
 	got := slices.Collect(canonical.Elements(canonical.Member(answer, "results")))
 	if len(got) != len(commits) {
-		c.differ(s, "number of results", len(commits), len(got))
+		c.recordDifference(s, "number of results", len(commits), len(got))
 		return
 	}
 	for i, t := range commits {
-		c.expect(aboutCommit(about, t), got[i], receiptOf(t)...)
+		c.expect(aboutCommit(about, t), got[i], receiptMembers(t)...)
 	}
 }
 
 // commitAt is one of this program's commits, or none after a failure.
-func (r reading) commitAt(ctx context.Context, cursor authority.Cursor) authority.Transaction {
+func (r readCheck) commitAt(ctx context.Context, cursor authority.Cursor) authority.Transaction {
 	page, err := r.ours.Scan(ctx, cursor-1, 1)
 	if r.fail(err); len(page.Transactions) == 0 {
 		return authority.Transaction{}
@@ -199,23 +201,23 @@ func (r reading) commitAt(ctx context.Context, cursor authority.Cursor) authorit
 	return page.Transactions[0]
 }
 
-func (r reading) readSingleReceipts(ctx context.Context) {
+func (r readCheck) readSingleReceipts(ctx context.Context) {
 	affordable := max(3, readBudget/r.callCost)
-	if r.batches {
+	if r.hasBatchRead {
 		affordable = min(affordable, singleReceipts)
 	}
-	for _, n := range spread(r.commits(), affordable) {
-		if !r.ended() {
+	for _, n := range sampleEvenly(r.commitCount(), affordable) {
+		if !r.stopped() {
 			r.expectReceipt("readReceipt", r.commitAt(ctx, r.after+authority.Cursor(n+1)))
 		}
 	}
-	if !r.batches && affordable < r.commits() && !r.ended() {
-		r.skip(fmt.Sprintf("%d of %d receipts", r.commits()-affordable, r.commits()), "each takes a call that reads much of the store, so they were sampled")
+	if !r.hasBatchRead && affordable < r.commitCount() && !r.stopped() {
+		r.skip(fmt.Sprintf("%d of %d receipts", r.commitCount()-affordable, r.commitCount()), "each takes a call that reads much of the store, so they were sampled")
 	}
 }
 
 // readSmallPages asks for the sizes that package parity tries: at the start, across a checkpoint and at the end.
-func (r reading) readSmallPages(ctx context.Context) {
+func (r readCheck) readSmallPages(ctx context.Context) {
 	end := r.head.Cursor
 	before := func(cursor authority.Cursor, n int) authority.Cursor {
 		return cursor - min(cursor, authority.Cursor(n))
@@ -233,11 +235,11 @@ func (r reading) readSmallPages(ctx context.Context) {
 	r.readPage(ctx, before(end, min(2*checkpointInterval+2, max(1, pageBytes/len(r.head.Projection)))), 1000)
 }
 
-// readInvalid makes the requests that every store must refuse.
-func (r reading) readInvalid() {
+// tryInvalidReads makes the requests that every store must refuse.
+func (r readCheck) tryInvalidReads() {
 	beyond := cursorJSON(r.head.Cursor + 1)
 	refused := func(reason authority.Reason, after json.RawMessage, limit float64) {
-		r.expect(subject{about: fmt.Sprintf("scanCommitted(%s, %v)", after, limit)}, r.call("scanCommitted", after, limit), status("failed"), text("reason_code", reason))
+		r.expect(subject{about: fmt.Sprintf("scanCommitted(%s, %v)", after, limit)}, r.call("scanCommitted", after, limit), statusMember("failed"), textMember("reason_code", reason))
 	}
 	refused(authority.ReasonScanRange, beyond, 1)
 	refused(authority.ReasonScanRange, cursorJSON(r.head.Cursor+1000), 7)
@@ -248,15 +250,15 @@ func (r reading) readInvalid() {
 		refused(authority.ReasonInvalidScan, idJSON(cursor), 1)
 	}
 	for _, id := range []string{"", " padded "} {
-		r.expect(subject{about: "readReceipt of an invalid id"}, r.call("readReceipt", id), status("failed"))
-		if r.batches {
-			r.expect(subject{about: "readReceipts of an invalid id"}, r.call("readReceipts", []string{id}), status("failed"))
+		r.expect(subject{about: "readReceipt of an invalid id"}, r.call("readReceipt", id), statusMember("failed"))
+		if r.hasBatchRead {
+			r.expect(subject{about: "readReceipts of an invalid id"}, r.call("readReceipts", []string{id}), statusMember("failed"))
 		}
 	}
 }
 
 // readUnknownReceipts asks for ids that were never committed, some of them close to one that was.
-func (r reading) readUnknownReceipts(ctx context.Context) {
+func (r readCheck) readUnknownReceipts(ctx context.Context) {
 	first, last := r.commitAt(ctx, 1), r.commitAt(ctx, r.head.Cursor)
 	batch := []authority.Transaction{last}
 	for _, id := range []string{"loopx-migrate-absent", "%", last.OperationID + "x", strings.ToUpper(last.OperationID), last.OperationID[:len(last.OperationID)/2]} {
@@ -268,7 +270,7 @@ func (r reading) readUnknownReceipts(ctx context.Context) {
 			r.expectReceipt("readReceipt of an unknown id", batch[len(batch)-1])
 		}
 	}
-	if !r.batches {
+	if !r.hasBatchRead {
 		return
 	}
 	r.expectBatch("readReceipts with unknown and repeated ids", append(batch, first, last, first))

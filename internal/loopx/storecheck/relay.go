@@ -47,20 +47,20 @@ const (
 type relay struct {
 	db *sql.DB
 
-	mu       sync.Mutex
-	taken    map[int]*sql.Conn
-	outage   outage
-	imitated bool  // the outage has hit a statement
-	leaked   bool  // a connection was kept, or given back inside a transaction
-	failure  error // a real failure of the server, which says nothing about the adapter
+	mu        sync.Mutex
+	conns     map[int]*sql.Conn
+	outage    outage
+	outageHit bool  // the outage has hit a statement
+	leaked    bool  // a connection was kept, or given back inside a transaction
+	failure   error // a real failure of the server, which says nothing about the adapter
 }
 
 func (r *relay) execute(ctx context.Context, s statement) rows {
 	verb, _, _ := strings.Cut(strings.ToUpper(strings.TrimSpace(s.Text)), " ")
 	r.mu.Lock()
-	outage, conn := r.outage, r.taken[s.Connection]
+	outage, conn := r.outage, r.conns[s.Connection]
 	hit := outage == unreachable || outage == updateFails && verb == "UPDATE" || outage == commitIsLost && verb == "COMMIT"
-	r.imitated = r.imitated || hit
+	r.outageHit = r.outageHit || hit
 	r.mu.Unlock()
 	lost := rows{Query: s.Query, Error: "connection terminated unexpectedly", Code: "08006"}
 	if hit && outage != commitIsLost {
@@ -77,7 +77,7 @@ func (r *relay) execute(ctx context.Context, s statement) rows {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if conn != nil {
-		r.taken[s.Connection] = conn
+		r.conns[s.Connection] = conn
 	}
 	if result.Err == nil && hit {
 		return lost
@@ -142,11 +142,11 @@ func decodeRows(result *pgconn.Result) []map[string]any {
 func (r *relay) release(id int, broken bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	conn := r.taken[id]
+	conn := r.conns[id]
 	if conn == nil {
 		return
 	}
-	delete(r.taken, id)
+	delete(r.conns, id)
 	_ = withPgConn(conn, func(pg *pgconn.PgConn) { // one that is closed needs nothing
 		inTransaction := pg.TxStatus() != 'I'
 		r.leaked = r.leaked || inTransaction && !broken
@@ -159,8 +159,8 @@ func (r *relay) release(id int, broken bool) {
 
 // finish ends a call. It closes the connections that the adapter has kept.
 func (r *relay) finish() (leaked bool, failure error) {
-	kept := len(r.taken) > 0
-	for id := range r.taken {
+	kept := len(r.conns) > 0
+	for id := range r.conns {
 		r.release(id, true)
 	}
 	return kept || r.leaked, r.failure

@@ -12,48 +12,48 @@ import (
 )
 
 // tryRetriesAndConflicts offers the commits that a store must not append. It needs three commits.
-func (w *writing) tryRetriesAndConflicts() {
-	if w.ended() {
+func (w *writeCheck) tryRetriesAndConflicts() {
+	if w.stopped() {
 		return
 	}
 	newest := len(w.commits) - 1
-	w.retry("of the newest commit", w.commits[newest], w.commits[newest-1].Revision)
-	w.retry("of an old commit", w.commits[1], w.commits[0].Revision)
-	w.retry("on the newest revision", w.commits[0], w.last().Revision) // on a copy, LoopX did not write that one
+	w.retryCommit("of the newest commit", w.commits[newest], w.commits[newest-1].Revision)
+	w.retryCommit("of an old commit", w.commits[1], w.commits[0].Revision)
+	w.retryCommit("on the newest revision", w.commits[0], w.lastCommit().Revision) // on a copy, LoopX did not write that one
 	w.reuseOperationID(w.commits[0])
 	w.reuseOperationID(w.commits[newest])
-	refused := w.nextMadeUp()
+	refused := w.nextSyntheticCommit()
 	w.commitOnWrongRevisions(refused)
 	w.commitInvalidRequests(refused)
 	w.expectHead("loadAuthority after refused commits", w.head())
 	w.expectReceipt("readReceipt of a refused commit", refused)
 	w.commit("commitAuthority with the id of a refused commit", refused)
-	w.race()
+	w.raceTwoWriters()
 	w.expectHead("loadAuthority after two commits at once", w.head())
 }
 
-// retry repeats a commit. Releases up to 1.2.0 and the PostgreSQL adapter answer with a conflict, the others
+// retryCommit repeats a commit. Releases up to 1.2.0 and the PostgreSQL adapter answer with a conflict, the others
 // with the original result. None may append it again.
-func (w *writing) retry(which string, t authority.Transaction, expected authority.Revision) {
+func (w *writeCheck) retryCommit(which string, t authority.Transaction, expected authority.Revision) {
 	s := aboutCommit("commitAuthority, a retry "+which, t)
 	answer := w.call("commitAuthority", requestFor(t, expected))
 	if w.Retry = cmp.Or(w.Retry, canonical.MapOf(answer).Text("status")); w.Retry == "conflict" {
 		w.compareConflict(s, answer, w.conflictKinds(expected)...)
 		return
 	}
-	w.expect(s, answer, append([]member{status("applied")}, position("", t.Cursor, t.Revision)...)...)
+	w.expect(s, answer, append([]member{statusMember("applied")}, positionMembers("", t.Cursor, t.Revision)...)...)
 }
 
 // conflictKinds are the answers to a known operation id. With an old revision, either check may come first.
-func (w *writing) conflictKinds(expected authority.Revision) []authority.Reason {
-	if expected == w.last().Revision {
+func (w *writeCheck) conflictKinds(expected authority.Revision) []authority.Reason {
+	if expected == w.lastCommit().Revision {
 		return []authority.Reason{authority.ReasonOperationExists}
 	}
 	return []authority.Reason{authority.ReasonOperationExists, authority.ReasonRevisionMismatch}
 }
 
 // reuseOperationID offers a commit's id with content that differs in one part only.
-func (w *writing) reuseOperationID(t authority.Transaction) {
+func (w *writeCheck) reuseOperationID(t authority.Transaction) {
 	longer := func(list []byte) []byte {
 		return canonical.List(append(slices.Collect(canonical.Elements(list)), []byte(`{"kind":"other"}`))...)
 	}
@@ -64,7 +64,7 @@ func (w *writing) reuseOperationID(t authority.Transaction) {
 	state.Projection = members.Spell()
 	for i, other := range []authority.Transaction{events, receipts, state} {
 		about := "commitAuthority with a used id and " + []string{"other events", "other receipts", "another state"}[i]
-		w.expectConflict(about, other, w.last().Revision, authority.ReasonOperationExists)
+		w.expectConflict(about, other, w.lastCommit().Revision, authority.ReasonOperationExists)
 	}
 	stale := w.commits[len(w.commits)-2].Revision
 	w.expectConflict("commitAuthority with a used id, other events and an old revision", events, stale, w.conflictKinds(stale)...)
@@ -73,58 +73,58 @@ func (w *writing) reuseOperationID(t authority.Transaction) {
 // storeDigits are the part of a revision that belongs to one store or one history.
 var storeDigits = regexp.MustCompile(`[0-9a-f]{24,32}`)
 
-func (w *writing) commitOnWrongRevisions(t authority.Transaction) {
+func (w *writeCheck) commitOnWrongRevisions(t authority.Transaction) {
 	try := func(which string, expected authority.Revision) {
-		if expected != w.last().Revision {
+		if expected != w.lastCommit().Revision {
 			w.expectConflict("commitAuthority on "+which, t, expected, authority.ReasonRevisionMismatch)
 		}
 	}
-	newest := string(w.last().Revision)
+	newest := string(w.lastCommit().Revision)
 	try("the revision before the newest", w.commits[len(w.commits)-2].Revision)
 	try("an old revision", w.commits[0].Revision)
 	try("no revision", "")
 	try("another store's revision", authority.Revision(storeDigits.ReplaceAllStringFunc(newest, func(digits string) string { return strings.Repeat("0", len(digits)) })))
-	if cursor := ":" + w.last().Cursor.String(); strings.HasSuffix(newest, cursor) {
-		try("a future revision", authority.Revision(strings.TrimSuffix(newest, cursor)+":"+(w.last().Cursor+1).String()))
+	if cursor := ":" + w.lastCommit().Cursor.String(); strings.HasSuffix(newest, cursor) {
+		try("a future revision", authority.Revision(strings.TrimSuffix(newest, cursor)+":"+(w.lastCommit().Cursor+1).String()))
 	}
 }
 
-func (w *writing) expectConflict(about string, t authority.Transaction, expected authority.Revision, kinds ...authority.Reason) {
-	s := subject{about: about, cursor: cmp.Or(t.Cursor, w.last().Cursor+1), operation: t.OperationID}
+func (w *writeCheck) expectConflict(about string, t authority.Transaction, expected authority.Revision, kinds ...authority.Reason) {
+	s := subject{about: about, cursor: cmp.Or(t.Cursor, w.lastCommit().Cursor+1), operation: t.OperationID}
 	w.compareConflict(s, w.call("commitAuthority", requestFor(t, expected)), kinds...)
 }
 
-func (w *writing) compareConflict(s subject, answer []byte, kinds ...authority.Reason) {
+func (w *writeCheck) compareConflict(s subject, answer []byte, kinds ...authority.Reason) {
 	kind := authority.Reason(canonical.MapOf(answer).Text("conflict_kind"))
 	if !slices.Contains(kinds, kind) {
 		kind = kinds[0]
 	}
-	w.expect(s, answer, append([]member{status("conflict"), text("conflict_kind", kind)}, position("current_", w.last().Cursor, w.last().Revision)...)...)
+	w.expect(s, answer, append([]member{statusMember("conflict"), textMember("conflict_kind", kind)}, positionMembers("current_", w.lastCommit().Cursor, w.lastCommit().Revision)...)...)
 }
 
-func (w *writing) commitInvalidRequests(t authority.Transaction) {
-	want := []member{status("failed"), text("reason_code", authority.ReasonInvalidCommit)}
+func (w *writeCheck) commitInvalidRequests(t authority.Transaction) {
+	want := []member{statusMember("failed"), textMember("reason_code", authority.ReasonInvalidCommit)}
 	if w.store.GatewayRoot != "" { // it refuses some with a code of its own
 		want = want[:1]
 	}
 	for _, invalid := range [][2]string{{"operation_id", `""`}, {"operation_id", `" padded "`}, {"expected_provider_revision", `""`},
 		{"events", `{}`}, {"events", `[1]`}, {"receipts", `null`}, {"receipts", `[[]]`}, {"next_projection", `[]`}} {
-		r := requestFor(t, w.last().Revision)
+		r := requestFor(t, w.lastCommit().Revision)
 		r[invalid[0]] = json.RawMessage(invalid[1])
-		w.expect(subject{about: "commitAuthority with " + invalid[0] + " " + invalid[1], cursor: w.last().Cursor + 1}, w.call("commitAuthority", r), want...)
+		w.expect(subject{about: "commitAuthority with " + invalid[0] + " " + invalid[1], cursor: w.lastCommit().Cursor + 1}, w.call("commitAuthority", r), want...)
 	}
 }
 
-// race has two writers commit on the same revision at once. Exactly one must win.
-func (w *writing) race() {
+// raceTwoWriters has two writers commit on the same revision at once. Exactly one must win.
+func (w *writeCheck) raceTwoWriters() {
 	const about = "commitAuthority by two writers at once"
-	commits := []authority.Transaction{w.nextMadeUp(), w.nextMadeUp()}
-	answers := w.callTogether(call{Method: "commitAuthority", Args: []any{requestFor(commits[0], w.last().Revision)}},
-		call{Handle: 1, Method: "commitAuthority", Args: []any{requestFor(commits[1], w.last().Revision)}})
+	commits := []authority.Transaction{w.nextSyntheticCommit(), w.nextSyntheticCommit()}
+	answers := w.callConcurrently(call{Method: "commitAuthority", Args: []any{requestFor(commits[0], w.lastCommit().Revision)}},
+		call{Handle: 1, Method: "commitAuthority", Args: []any{requestFor(commits[1], w.lastCommit().Revision)}})
 	winner, loser := 0, 1
 	if canonical.MapOf(answers[0]).Text("status") != "applied" {
 		winner, loser = 1, 0
 	}
 	w.expectApplied(about, commits[winner], answers[winner])
-	w.compareConflict(subject{about: about, cursor: w.last().Cursor, operation: commits[loser].OperationID}, answers[loser], authority.ReasonRevisionMismatch)
+	w.compareConflict(subject{about: about, cursor: w.lastCommit().Cursor, operation: commits[loser].OperationID}, answers[loser], authority.ReasonRevisionMismatch)
 }
