@@ -13,15 +13,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// LoopX tells each new agent to register itself, which changes only its own host's registry. Such an agent
-// stays there until the service has either added it to the owner's list or refused it.
+// LoopX tells each new agent to register itself, which changes only its own host's registry. Such an agent stays in
+// the local registry until the service has either added it to the owner's list or refused it.
 
 const (
 	keyCoordination = "coordination"
 	keyAgents       = "registered_agents"
 	keyAgentModel   = "agent_model"
 	peerModel       = "peer_v1"
-	// undoneAgents is the key in record.Undone for registrations that the service refused.
+	// undoneAgents is the key in followRecord.Undone for registrations that the service refused.
 	undoneAgents = "agents"
 )
 
@@ -49,7 +49,7 @@ func withAgents(entry registry.Object, agents []string) registry.Object {
 	coordination, _ := registry.ParseObject(entry.Get(keyCoordination))
 	var listed []json.RawMessage
 	if value := coordination.Get(keyAgents); value != nil && json.Unmarshal(value, &listed) != nil {
-		listed = []json.RawMessage{value} // LoopX takes one value for a list of one
+		listed = []json.RawMessage{value} // LoopX treats a single value as a list of one
 	}
 	for _, agent := range agents {
 		listed = append(listed, registry.Quote(agent))
@@ -63,7 +63,7 @@ func withAgents(entry registry.Object, agents []string) registry.Object {
 	return entry
 }
 
-// withoutRegistrations takes back what loopx register-agent has changed in a policy since it was the former one.
+// withoutRegistrations returns policy without the changes that loopx register-agent has made to it since former.
 func withoutRegistrations(policy, former registry.Object) registry.Object {
 	coordination, err := registry.ParseObject(policy.Get(keyCoordination))
 	if err != nil || len(subtract(listedAgents(former), listedAgents(policy))) > 0 {
@@ -80,8 +80,8 @@ func withoutRegistrations(policy, former registry.Object) registry.Object {
 	return policy
 }
 
-// RegisterAgents adds agents to this host's registries. The service does so for joined hosts, and a joined
-// host for a service of release 0.4, from which nothing else follows.
+// RegisterAgents adds agents to this host's registries. The service calls it on behalf of joined hosts. A joined host
+// calls it if its service runs release 0.4, which sends only the list of agents.
 func (h Host) RegisterAgents(ctx context.Context, agents []string) error {
 	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
 	if agents = subtract(agents, registration.Agents); err != nil || len(agents) == 0 {
@@ -91,8 +91,8 @@ func (h Host) RegisterAgents(ctx context.Context, agents []string) error {
 	return err
 }
 
-// RoomForAgents is how many agents can be added on the serving host while its policy stays far below the
-// size at which settings no longer follow.
+// RoomForAgents returns how many agents can still be added on the serving host. The limit keeps the policy far below
+// the size at which settings are withheld.
 func (h Host) RoomForAgents() (int, error) {
 	const perAgent = 100 // the longest id, quoted and indented
 	r, err := registry.Read(h.Registry)
@@ -103,14 +103,14 @@ func (h Host) RoomForAgents() (int, error) {
 func (h Host) NewAgents(u Update) []string {
 	r, err := h.newSyncRound(u, false)
 	if err != nil {
-		return nil // Install reports it
+		return nil // Install reports the error
 	}
-	local, _ := registry.Read(r.registration.Path) // as above
+	local, _ := registry.Read(r.registration.Path) // Install reports this error too
 	return r.newAgents(local.Entry(h.Place.GoalID()))
 }
 
-// newAgents leaves out those that the owner has just removed. Before the first installation, nothing tells
-// a new agent from one that the owner removed long ago.
+// newAgents returns the agents that only the local entry lists, except those that the owner has just removed. It
+// returns none before the first installation, when a new agent looks like one that the owner removed long ago.
 func (r *syncRound) newAgents(local registry.Object) []string {
 	if r.formerPolicy == nil || settingsDigest(local) == r.Installed[partPolicy] {
 		return nil
@@ -135,7 +135,7 @@ func (r *syncRound) reportRefusedAgents(local registry.Object) {
 	}
 }
 
-// AskOwnerToRegister is the remedy for agents that the service does not add.
+// AskOwnerToRegister returns the advice to print for agents that the service does not add.
 func AskOwnerToRegister(goal, servingHost string, agents []string) string {
 	words := []string{"loopx", "register-agent", "--goal-id", goal}
 	for _, agent := range agents {

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Cadence is the owner's minimum intervals between automated turns, with the keys of LoopX's file.
+// Cadence holds the minimum intervals between automated turns that the owner has set. Its JSON keys are those of
+// LoopX's file.
 type Cadence struct {
 	Revision uint32        `json:"revision"`
 	Rules    []CadenceRule `json:"rules"`
@@ -41,7 +42,7 @@ type cadenceFile struct {
 	Schema string `json:"schema_version"`
 	GoalID string `json:"goal_id"`
 	Cadence
-	// Starts are the times at which this host's agents last began.
+	// Starts are the times at which this host's agents last started a turn.
 	Starts []json.RawMessage `json:"starts"`
 }
 
@@ -69,7 +70,8 @@ func (s *Set) readCadence(place authority.Place) {
 	}
 }
 
-// filterCadence withholds rules that LoopX would refuse, because it then admits no automated turn.
+// filterCadence withholds a cadence with rules that LoopX would refuse, because LoopX would then allow no automated
+// turn at all.
 func (s *Set) filterCadence(cadence *Cadence) {
 	if cadence == nil {
 		return

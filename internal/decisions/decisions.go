@@ -1,9 +1,10 @@
-// Package decisions carries what a Goal's owner has decided from the serving host to a joined host:
-// the policy in the registry entry, the operator gate in force, the cadence and the prose.
+// Package decisions copies the decisions of a Goal's owner from the serving host to a joined host: the policy (the
+// settings in the registry entry, including a stop of the Goal), the current operator gate, the cadence of automated
+// turns, and the prose (the text of the state file outside its Todos).
 //
-// The serving host calls Read, and a joined host calls Host.Install with the result. Both apply the
-// same filters, so a host does not rely on the service to keep commands and paths out. Package
-// parts says what follows. This package uses neither the network nor LoopX.
+// The serving host calls Read, and a joined host calls Host.Install with the result. Both apply the same filters, so
+// a host does not rely on the service to keep commands and paths out. Package parts defines what is copied. This
+// package uses neither the network nor LoopX.
 package decisions
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// The parts that follow, as messages and records name them.
+// The parts that are copied, as messages and stored files name them.
 const (
 	partPolicy  = "policy"
 	partGate    = "operator gate"
@@ -28,21 +29,22 @@ const (
 	partProse   = "prose"
 )
 
-// Set is the owner's decisions. A joined host leaves a part alone that is empty here.
+// Set holds the owner's decisions. If a part is empty, a joined host keeps its own.
 type Set struct {
-	// Policy is a JSON object. It is sent as a string to keep its spelling, since many projects track the registry.
+	// Policy is a JSON object. It is sent as a string to keep its formatting, since many projects track the registry
+	// in git.
 	Policy  string   `json:"policy,omitempty"`
 	History *History `json:"history,omitempty"`
 	Cadence *Cadence `json:"cadence,omitempty"`
 	// Prose is the state file without its Todos and without the text of its local sections.
 	Prose string `json:"prose,omitempty"`
-	// Withheld is what the owner has and a joined host does not get.
+	// Withheld lists what the serving host has but does not send.
 	Withheld []Withheld `json:"withheld,omitempty"`
-	// allWithheld is Withheld without its limits, for the owner. It is not sent.
+	// allWithheld is Withheld without the limits on count and length, for reports to the owner. It is not sent.
 	allWithheld []Withheld
 }
 
-// Withheld names something that does not follow, and why.
+// Withheld names something that is not sent to joined hosts, and why.
 type Withheld struct {
 	Name   string `json:"name"` // a part, or the path of a key in the registry entry
 	Reason string `json:"reason"`
@@ -73,15 +75,16 @@ func (s *Set) withholdUnreadable(part string, err error) {
 
 var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root `)
 
-// Read gathers the decisions on the serving host. A part that cannot be read is withheld, so that it
-// does not keep a stop from arriving.
+// Read gathers the decisions on the serving host. A part that cannot be read is withheld instead of causing an error,
+// so that a stop of the Goal still reaches joined hosts.
 func Read(place authority.Place, registration fence.Registration) Set {
 	var s Set
 	if r, err := registry.Read(registration.Path); err != nil {
 		s.withholdUnreadable(partPolicy, err)
 	} else if entry := r.Entry(place.GoalID()); entry != nil {
 		s.Policy = string(entry.JSON())
-		// Every host has a probe, and the one that loopx bootstrap writes differs only in its paths.
+		// Every host has a next_probe command. The default one from loopx bootstrap differs only in its paths, so it
+		// is not reported as withheld.
 		if probe := entry.Text("next_probe"); probe != "" && !defaultProbe.MatchString(probe) {
 			s.withhold("next_probe", reasonPrivate)
 		}
@@ -101,7 +104,7 @@ func Read(place authority.Place, registration fence.Registration) Set {
 	return s.filtered()
 }
 
-// filtered returns the set without anything that may not follow.
+// filtered returns the set without anything that must stay on the serving host.
 func (s Set) filtered() Set {
 	var f Set
 	f.filterPolicy(s.Policy)
@@ -114,10 +117,10 @@ func (s Set) filtered() Set {
 	return f
 }
 
-// Digest changes with any decision.
+// Digest returns a digest of all decisions.
 func (s Set) Digest() string { return digestOf(s) }
 
-// digestOf is for plain values, which can always be encoded.
+// digestOf returns the digest of a value's JSON. The value must be a simple one, whose encoding cannot fail.
 func digestOf(value any) string {
 	text, _ := json.Marshal(value)
 	return authority.DigestOf(text).String()

@@ -15,9 +15,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 )
 
-// LoopX goes by the newest run of a Goal. An operator gate is a run, so it is in force until the next one.
+// LoopX acts on the newest entry (a "run") of a Goal's run history. An operator gate is a run, so it is in force
+// until the next run.
 
-// History is what the serving host's runs decide.
+// History is the part of the serving host's run history that affects agents' turns.
 type History struct {
 	// HasRun matters because LoopX ignores waiting_on until a host has a run.
 	HasRun bool `json:"has_run"`
@@ -25,7 +26,7 @@ type History struct {
 	Gate *Gate `json:"gate,omitempty"`
 }
 
-// Gate is an operator's decision, with the keys of LoopX's record. It has no field for the gate's command.
+// Gate is an operator's decision. Its JSON keys are those of LoopX's run record, but the gate's command is left out.
 type Gate struct {
 	RecordedAt string `json:"recorded_at"`
 	Name       string `json:"gate"`
@@ -33,7 +34,7 @@ type Gate struct {
 	Question   string `json:"operator_question"`
 	Reason     string `json:"reason_summary"`
 	FollowUp   string `json:"follow_up,omitempty"`
-	// Action and RunAt are those of the run.
+	// Action and RunAt come from the run that contains the gate.
 	Action string `json:"recommended_action,omitempty"`
 	RunAt  string `json:"generated_at,omitempty"`
 }
@@ -60,7 +61,7 @@ func (s *Set) readHistory(place authority.Place) {
 	gate := newest.Gate.Gate
 	gate.Action, gate.RunAt = newest.Action, newest.At
 	if newest.Gate.Command != "" {
-		gate.Action = "" // it tells the agent to run the command
+		gate.Action = "" // the action tells the agent to run the withheld command
 		s.withhold("the operator gate's command", reasonPrivate)
 	}
 	s.History.Gate = &gate
@@ -76,7 +77,7 @@ func (s *Set) filterHistory(history *History) {
 		s.withhold(partGate, "this release does not know its decision")
 		return
 	}
-	// The decision follows also if a text does not.
+	// The decision is sent even if one of its texts is withheld.
 	for _, text := range []*string{&gate.RecordedAt, &gate.Name, &gate.Question, &gate.Reason, &gate.FollowUp, &gate.Action, &gate.RunAt} {
 		switch {
 		case len(*text) > maxGateText:
@@ -91,7 +92,7 @@ func (s *Set) filterHistory(history *History) {
 	s.History = &History{HasRun: true, Gate: &gate}
 }
 
-// missingRun returns the run that makes this host's history decide as the serving host's does, or nil.
+// missingRun returns the run to append so that this host's run history has the same effect as the serving host's, or nil.
 func (h History) missingRun(local runSummary) *run {
 	if h.Gate == nil {
 		if local.newest == nil && !h.HasRun || local.newest != nil && local.newest.Followed == "" {
@@ -99,7 +100,7 @@ func (h History) missingRun(local runSummary) *run {
 		}
 		return &run{Classification: classificationRefreshed, Action: "continue with the Goal's Todos; the serving host has no operator gate in force"}
 	}
-	// A rejection is repeated after a run of this host has displaced it. An approval is needed once.
+	// Append a rejection or deferral again if a run of this host has superseded it. An approval is needed only once.
 	id := digestOf(h.Gate)
 	if local.newest != nil && local.newest.Followed == id || h.Gate.Decision == decisionApprove && local.lastFollowed == id {
 		return nil
@@ -122,7 +123,7 @@ func (r *syncRound) syncGate(ctx context.Context) (differs bool, err error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(index), 0o700); err != nil {
 		return true, err
 	}
-	// Unlike LoopX's other files, the index is locked kernel first.
+	// Unlike LoopX's other files, the index takes the kernel lock first and the marker file second.
 	kernel, err := lockfile.AcquireKernel(ctx, index, lockWait, "loopx-migrate follow")
 	if err != nil {
 		return true, err
@@ -146,11 +147,11 @@ func (r *syncRound) syncGate(ctx context.Context) (differs bool, err error) {
 	return true, r.addRun(*missing, local)
 }
 
-// addRun writes a run as the newest. LoopX distrusts one that lacks its two files.
+// addRun appends a run as the newest, with its JSON and Markdown files, without which LoopX does not trust it.
 func (r *syncRound) addRun(added run, local runSummary) error {
 	at := time.Now().UTC().Truncate(time.Second)
 	if at.Before(local.newestAt) {
-		at = local.newestAt // of equal times the later line is the newer
+		at = local.newestAt // if times are equal, LoopX takes the later line as the newer
 	}
 	added.At, added.GoalID = at.Format("2006-01-02T15:04:05.999999-07:00"), r.Place.GoalID()
 	added.HealthCheck = "followed from the serving host by loopx-migrate"

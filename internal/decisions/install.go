@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// RecordName is the file in Host.Dir that remembers what was received and installed.
+	// RecordName is the file in Host.Dir that stores the followRecord.
 	RecordName = "followed.json"
 	// copiesName is the folder in Host.Dir for local changes that the owner's decisions replaced.
 	copiesName = "replaced"
@@ -38,13 +38,13 @@ var recordFormat = versioned.Format{Schema: "loopx_migrate_service_followed_v1"}
 // ErrSuperseded says that another process installed other decisions while these were being fetched.
 var ErrSuperseded = errors.New("the owner's decisions changed meanwhile")
 
-// Host is a Goal on a joined host.
+// Host gives access to the local files of one Goal on a joined host.
 type Host struct {
 	Place    authority.Place
-	Registry string // the project's
+	Registry string // the path of the project's registry
 	Dir      string // for this package's files
-	Stamp    string // a file whose modification time is InstalledAt
-	// OnUndo may be nil. It gets each line that TakeNotices will return, when the change is undone.
+	Stamp    string // a file whose modification time gives InstalledAt
+	// OnUndo, if not nil, is called when a local change is undone, with the message that TakeNotices will return.
 	OnUndo func(line string)
 }
 
@@ -53,21 +53,23 @@ type Update struct {
 	Known, Digest string
 	// Set is nil if the digests are equal.
 	Set *Set
-	// InitialProse is for a host that joins: the result of InitialProse on the serving host.
+	// InitialProse is sent only to a joining host. It is the result of InitialProse on the serving host.
 	InitialProse string
-	// ServingHost is its name, for people.
+	// ServingHost is the serving host's name, for display.
 	ServingHost string
-	// Refused has the service's reason for each of NewAgents that it does not add. The others stay registered here.
+	// Refused has the service's reason for each new agent (see NewAgents) that it refused. Other new agents stay
+	// registered on this host.
 	Refused map[string]string
 }
 
+// followRecord is what a joined host has received from its service and installed.
 type followRecord struct {
 	Schema string `json:"schema_version"`
 	GoalID string `json:"goal_id"`
 	Digest string `json:"decisions_sha256"` // as the service gave it
 	Set    Set    `json:"decisions"`
-	// Installed has the digest of each local part as it was when it last agreed with the owner's.
-	// A part with another digest was changed on this host.
+	// Installed has each local part's digest from when it last matched the owner's. A part with a different digest
+	// was changed on this host.
 	Installed map[string]string `json:"installed"`
 	// OwnerStops are the digests of the latest stops that came from the owner. Any other stop is this host's own.
 	OwnerStops []string                `json:"owner_stops,omitempty"`
@@ -84,7 +86,8 @@ type undoneChange struct {
 
 func (h Host) recordPath() string { return filepath.Join(h.Dir, RecordName) }
 
-// loadRecord takes a damaged record for none. Every stop then counts as this host's own, and every replaced text is kept.
+// loadRecord reads the followRecord, and treats a damaged one as missing. Every stop then counts as this host's own,
+// and every replaced text is backed up.
 func (h Host) loadRecord() (followRecord, error) {
 	var r followRecord
 	err := recordFormat.Read(h.recordPath(), &r)
@@ -101,7 +104,8 @@ func (h Host) loadRecord() (followRecord, error) {
 
 var sentenceKeyPattern = regexp.MustCompile(`^(guards\[\d+\]|objective( in the state file)?)$`)
 
-// sentencesWithheldByMistake reports whether release 0.5.0 wrote the record, and took a sentence that it was sent for a path.
+// sentencesWithheldByMistake reports whether release 0.5.0 wrote the followRecord, and withheld an objective or a
+// guard because it mistook that sentence for a path.
 func sentencesWithheldByMistake(r followRecord) bool {
 	return slices.ContainsFunc(r.Set.Withheld, func(w Withheld) bool { return sentenceKeyPattern.MatchString(w.Name) }) && r.Set.Digest() != r.Digest
 }
@@ -119,7 +123,7 @@ func (h Host) Known() string {
 	return r.Digest
 }
 
-// syncRound compares this host's files with the owner's decisions once, and changes them if write is set.
+// syncRound is one comparison of this host's files with the owner's decisions. It also updates the files if write is set.
 type syncRound struct {
 	Host
 	followRecord
@@ -127,20 +131,21 @@ type syncRound struct {
 	update       Update
 	initialProse string
 	write        bool
-	// formerPolicy is the owner's as it was received before. It is nil until one has been installed.
+	// formerPolicy is the owner's policy before this update. It is nil until one has been installed.
 	formerPolicy registry.Object
 
 	storedDigest   string   // the digest of the record on disk
-	differingParts []string // parts
+	differingParts []string // the parts that differed from the owner's
 	ownStop        bool
 	// unregistered are the agents of this host that the service has neither added nor refused.
 	unregistered []string
-	// failedBefore is why the last installation left parts out.
+	// failedBefore has the errors of the previous installation, by part.
 	failedBefore map[string]string
 }
 
-// ReadRegistration refuses a registry that git has removed, or put back to another host's. A write to that
-// one would make the next git pull fail, and its agents are not this host's.
+// ReadRegistration reads the Goal's registry entry. It refuses a registry that git has removed, or reverted to
+// another host's version: a write to that version would make the next git pull fail, and its agents are not this
+// host's.
 func (h Host) ReadRegistration() (fence.Registration, error) {
 	const remedy = "; run loopx-migrate join in the project"
 	registration, err := fence.ReadRegistry(h.Registry, h.Place.GoalID())
@@ -179,7 +184,7 @@ func (h Host) newSyncRound(u Update, write bool) (*syncRound, error) {
 	return r, nil
 }
 
-// syncParts goes on after a part has failed. The policy comes first, because it has the stop.
+// syncParts processes all parts, even after one has failed. The policy comes first, because it contains the stop.
 func (r *syncRound) syncParts(ctx context.Context) {
 	for _, part := range []struct {
 		name   string
@@ -214,7 +219,7 @@ func (r *syncRound) saveRecord() error {
 	return nil
 }
 
-// backUpIfChanged stores a copy of a local part that is about to be replaced, unless it is as it was installed.
+// backUpIfChanged stores a copy of a local part that is about to be replaced, if it was changed since its installation.
 func (r *syncRound) backUpIfChanged(part, digest, what, extension string, content []byte) error {
 	if r.Installed[part] == digest {
 		return nil
@@ -250,10 +255,10 @@ func (h Host) Install(ctx context.Context, u Update) (err error) {
 		return err
 	}
 	if turnDiffers {
-		end, unstamped := h.stampInstallation() // a stop is installed all the same
+		end, unstamped := h.stampInstallation() // a stop is installed even if this fails
 		defer func() { err = errors.Join(err, unstamped, end()) }()
 	}
-	r.syncParts(context.WithoutCancel(ctx)) // each wait is short, and an interruption would go on record as a failure
+	r.syncParts(context.WithoutCancel(ctx)) // each wait is short, and an interruption would be recorded as a failure
 	return errors.Join(r.combinedError(), r.saveRecord())
 }
 

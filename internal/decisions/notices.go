@@ -14,11 +14,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
-// A local change is often undone by a gateway in the background, whose output nobody reads. The line that
-// reports it therefore waits in a file until a command has printed it.
+// A local change is often undone by a gateway in the background, whose output nobody reads. The message that reports
+// it is therefore kept in a file until a command has printed it.
 
 const (
-	// NoticesName is that file, in Host.Dir. It is apart from the record, which release 0.5.0 has to read.
+	// NoticesName is the file of notices in Host.Dir. It is separate from RecordName, which release 0.5.0 must still
+	// be able to read.
 	NoticesName = "notices.json"
 	maxNotices  = 20
 )
@@ -36,12 +37,12 @@ func (h Host) noticesPath() string { return filepath.Join(h.Dir, NoticesName) }
 func (h Host) readNotices() []string {
 	var n notices
 	if noticesFormat.Read(h.noticesPath(), &n) != nil {
-		return nil // status names the changes too, from the record
+		return nil // status also reports the changes, from the followRecord
 	}
 	return n.Lines
 }
 
-// TakeNotices returns the lines about undone changes that no command has printed yet.
+// TakeNotices returns the messages about undone changes that no command has printed yet, and deletes them.
 func (h Host) TakeNotices(ctx context.Context) []string {
 	if !pathname.Exists(h.noticesPath()) {
 		return nil
@@ -49,18 +50,20 @@ func (h Host) TakeNotices(ctx context.Context) []string {
 	lock, err := lockfile.AcquireKernel(context.WithoutCancel(ctx), h.recordPath(), lockWait, "loopx-migrate follow")
 	lines := h.readNotices()
 	if err == nil {
-		_ = errors.Join(noticesFormat.Remove(h.noticesPath()), lock.Release()) // at worst they are printed again
+		_ = errors.Join(noticesFormat.Remove(h.noticesPath()), lock.Release()) // at worst the notices are printed again
 	}
 	return lines
 }
 
-// notify runs under the record's lock and before the change, so that no crash leaves a change unreported.
+// notify stores a notice. Call it under the followRecord's lock and before the change, so that no crash leaves a
+// change unreported.
 func (r *syncRound) notify(text string) {
 	line := screen.Clean("Goal " + r.Place.GoalID() + ": " + text)
 	lines := r.readNotices()
 	if !slices.Contains(lines, line) {
 		lines = append(lines[max(0, len(lines)+1-maxNotices):], line)
-		_ = noticesFormat.Write(r.noticesPath(), notices{noticesFormat.Schema, r.Place.GoalID(), lines}) // a full disk must not keep a stop out
+		// Ignore errors: a full disk must not prevent the installation of a stop.
+		_ = noticesFormat.Write(r.noticesPath(), notices{noticesFormat.Schema, r.Place.GoalID(), lines})
 	}
 	if r.OnUndo != nil {
 		r.OnUndo(line)
@@ -71,9 +74,9 @@ func (r *syncRound) recordUndone(part, what, copy string) {
 	r.Undone[part] = undoneChange{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
 }
 
-// reportUndone reports a local change that is about to be replaced. copy is the path of what was kept of it, or "".
+// reportUndone reports a local change that is about to be replaced. copy is the path of its backup, or "".
 func (r *syncRound) reportUndone(part, what, copy string) {
-	if r.initialProse != "" { // a host that joins has only LoopX's defaults, or a clone's files
+	if r.initialProse != "" { // a joining host has only LoopX's defaults or a clone's files, so report nothing
 		return
 	}
 	text := "the serving host's version replaced " + what + "."

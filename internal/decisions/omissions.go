@@ -12,13 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Omissions are what the serving host has and joined hosts do not get.
+// Omissions lists what the serving host has but does not send to joined hosts.
 type Omissions struct {
-	// Settings has every one, although a joined host is told only of the first few.
+	// Settings lists all withheld settings; a joined host is told only of the first few.
 	Settings []Withheld
-	// Lines are those of the state file's prose.
+	// Lines are the withheld lines of the state file's prose.
 	Lines []OmittedLines
-	// Prose says why none of the prose follows, or is empty.
+	// Prose says why all of the prose is withheld, or is empty.
 	Prose string
 }
 
@@ -29,13 +29,13 @@ type OmittedLines struct {
 	Reason string `json:"reason"`
 }
 
-// ReasonLocalSection is that of the lines which stay by design, and which nearly every state file has.
+// ReasonLocalSection is the reason for lines that are withheld by design. Nearly every state file has some.
 const ReasonLocalSection = "each host writes its own Next Action and Progress Ledger"
 
-// StopsTurns reports whether agents of joined hosts get no turn without what is withheld.
+// StopsTurns reports whether agents on joined hosts need the withheld part to get a turn.
 func (w Withheld) StopsTurns() bool { return slices.Contains(turnParts, w.Name) }
 
-// minimalStateFile has the sections of every joined host, which an open code fence can hide in the owner's file.
+// minimalStateFile has the sections that every joined host has. An unclosed code fence can hide them in the owner's file.
 const minimalStateFile = `## User Todo / Owner Review Reading Queue
 <!-- loopx:todo-region-v0 role=user begin -->
 <!-- loopx:todo-region-v0 role=user end -->
@@ -48,7 +48,8 @@ const minimalStateFile = `## User Todo / Owner Review Reading Queue
 ## Progress Ledger
 `
 
-// FindOmissions examines the serving host's files as the service and then a joined host do.
+// FindOmissions applies the service's filters and then a joined host's to the serving host's files, and returns what
+// they drop.
 func FindOmissions(place authority.Place, registration fence.Registration) (o Omissions) {
 	stateFile := registration.StateFile
 	registration.StateFile = ""
@@ -111,8 +112,8 @@ func checkProseInstallable(prose, state string) error {
 	if err != nil {
 		return fmt.Errorf("the state file is malformed without the lines that stay: %w", err)
 	}
-	own, _ := splitStateFile(state)              // reduceProse has read it
-	plain, _ := splitStateFile(minimalStateFile) // and this is well-formed
+	own, _ := splitStateFile(state)              // reduceProse has already parsed it
+	plain, _ := splitStateFile(minimalStateFile) // this constant is well-formed
 	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
 	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
 	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })

@@ -20,11 +20,12 @@ import (
 const (
 	maxPolicy     = 256 << 10
 	maxPolicyKeys = 200
-	// maxActivationText is room for the 600 characters that LoopX allows a reason, all escaped.
+	// maxActivationText fits the reason for a stop, which LoopX limits to 600 characters, even if all are escaped.
 	maxActivationText = 8 << 10
-	// maxOwnerStops covers old stops that come back when git checks out a tracked registry.
+	// maxOwnerStops is how many of the owner's stops are remembered. An old stop can reappear when git checks out a
+	// tracked registry.
 	maxOwnerStops = 100
-	// installedStop is the key in record.Installed for the owner's stop that is in force here.
+	// installedStop is the key in followRecord.Installed for the owner's stop that is in force here.
 	installedStop = "stop"
 )
 
@@ -42,7 +43,7 @@ func (s *Set) filterPolicy(text string) {
 	}
 	policy, private := parts.PolicyOf(entry)
 	if activation, err := registry.ParseObject(policy.Get("activation")); err == nil {
-		// A stop arrives without a text that cannot follow.
+		// Drop only the fields that cannot be sent, so that the stop itself still arrives.
 		activation = slices.DeleteFunc(activation, func(f registry.Field) bool {
 			unfit := len(f.Value) > maxActivationText || !safeForPython(registry.Object{f}.JSON())
 			if unfit {
@@ -52,7 +53,7 @@ func (s *Set) filterPolicy(text string) {
 		})
 		policy.Set("activation", activation.JSON())
 	}
-	// The stop goes first, and then the smallest keys, so that one large value displaces no other.
+	// Admit the stop first and then the smallest keys, so that one large value displaces no other.
 	left := maxPolicy
 	size := func(f registry.Field) int { return len(f.Key) + len(f.Value) }
 	rank := func(f registry.Field) int {
@@ -90,7 +91,7 @@ func safeForPython(text json.RawMessage) bool {
 	return bytes.Count(again, []byte("\ufffd")) <= bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`))
 }
 
-// stopDigest identifies the stop in an entry. It is empty for an active Goal.
+// stopDigest identifies the stop in a registry entry. It is empty if the Goal is not stopped.
 func stopDigest(entry registry.Object) string {
 	activation, _ := registry.ParseObject(entry.Get("activation"))
 	if !strings.EqualFold(strings.TrimSpace(cmp.Or(entry.Text("activation_state"), activation.Text("state"))), "stopped") {
@@ -99,7 +100,7 @@ func stopDigest(entry registry.Object) string {
 	return valueDigest(withKeysOf(nil, entry, activationKeys...).JSON())
 }
 
-// withKeysOf returns o with some keys as they are in another object, present or absent.
+// withKeysOf returns a copy of o in which the given keys have other's values. Keys that other lacks are deleted.
 func withKeysOf(o, other registry.Object, keys ...string) registry.Object {
 	o = slices.Clone(o)
 	for _, key := range keys {
@@ -112,12 +113,14 @@ func withKeysOf(o, other registry.Object, keys ...string) registry.Object {
 	return o
 }
 
-// withPolicy replaces the activation as a whole. With a local text left in it, the owner's stop would pass for this host's own.
+// withPolicy returns local with the wanted policy. It replaces the activation as a whole: if a local field stayed in
+// it, the owner's stop would be mistaken for this host's own.
 func withPolicy(local, wanted registry.Object) registry.Object {
 	return withKeysOf(parts.WithPolicy(local, wanted), wanted, activationKeys...)
 }
 
-// valueDigest ignores the order of keys and the spelling, which change whenever LoopX rewrites a registry.
+// valueDigest returns a digest of a JSON value that ignores key order and formatting, which change whenever LoopX
+// rewrites a registry.
 func valueDigest(text json.RawMessage) string {
 	var value any
 	if json.Unmarshal(text, &value) != nil {
@@ -126,7 +129,7 @@ func valueDigest(text json.RawMessage) string {
 	return digestOf(value)
 }
 
-// settingsDigest covers the policy without the stop, which a host may change.
+// settingsDigest returns a digest of an entry's policy without the stop, since a host may stop the Goal for itself.
 func settingsDigest(entry registry.Object) string {
 	policy, _ := parts.PolicyOf(entry)
 	policy.Delete(activationKeys...)
@@ -150,12 +153,12 @@ func (r *syncRound) syncPolicy(ctx context.Context) (differs bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// The stop goes on record first. After a crash it would otherwise pass for this host's own.
+	// Record the owner's stop before installing it. After a crash it would otherwise be mistaken for this host's own.
 	var unsaved error
 	stop := stopDigest(owners)
 	if stop != "" && !slices.Contains(r.OwnerStops, stop) {
 		r.OwnerStops = append(r.OwnerStops[max(0, len(r.OwnerStops)+1-maxOwnerStops):], stop)
-		unsaved = r.saveRecord() // the host stops all the same
+		unsaved = r.saveRecord() // the stop is installed even if this fails
 	}
 	var installed registry.Object
 	differs, err = r.editEntries(ctx, r.registration, r.write, func(local registry.Object) registry.Object {
@@ -190,7 +193,8 @@ func (r *syncRound) replacedSettings(local, changed registry.Object) []string {
 	return slices.DeleteFunc(keys, func(key string) bool { return !slices.Contains(own, key) })
 }
 
-// wantedPolicy is the owner's, but for this host's own stop and for keys that were too large to be sent.
+// wantedPolicy returns the owner's policy, except that it keeps this host's own stop and the keys that were too large
+// to be sent.
 func (r *syncRound) wantedPolicy(owners, local registry.Object) registry.Object {
 	var kept []string
 	stop := stopDigest(local)
@@ -205,8 +209,9 @@ func (r *syncRound) wantedPolicy(owners, local registry.Object) registry.Object 
 	return withKeysOf(owners, local, kept...)
 }
 
-// editEntries changes the Goal's entry in the project's registry, and copies its policy to the machine's
-// registry, which LoopX reads outside the project. before may be nil; its error cancels the change.
+// editEntries changes the Goal's entry in the project's registry, and copies its policy to the machine's registry,
+// which LoopX reads outside the project. before, if not nil, is called ahead of the change, and its error cancels the
+// change.
 func (h Host) editEntries(ctx context.Context, registration fence.Registration, write bool,
 	change func(registry.Object) registry.Object, before func(local, changed registry.Object) error) (differs bool, err error) {
 	goal := h.Place.GoalID()
@@ -219,7 +224,7 @@ func (h Host) editEntries(ctx context.Context, registration fence.Registration, 
 		project, err := registry.Read(registration.Path)
 		source := project.Entry(goal)
 		if err != nil || source == nil || !pathname.Same(pathname.Resolve(entry.Text("source_registry"), ""), registration.Path) {
-			return entry // also that of another project with this Goal id
+			return entry // the entry may belong to another project with this Goal id
 		}
 		var summarized []string
 		for _, field := range slices.Concat(entry, source) {
@@ -228,7 +233,7 @@ func (h Host) editEntries(ctx context.Context, registration fence.Registration, 
 			}
 		}
 		synced := withPolicy(entry, withKeysOf(source, entry, summarized...))
-		if differs && write && entry.Get("synced_at") != nil { // or LoopX's dashboard asks for sync-global
+		if differs && write && entry.Get("synced_at") != nil { // otherwise LoopX's dashboard asks for sync-global
 			synced.SetText("synced_at", time.Now().UTC().Format("2006-01-02T15:04:05-07:00"))
 		}
 		return synced
@@ -236,7 +241,8 @@ func (h Host) editEntries(ctx context.Context, registration fence.Registration, 
 	return differs || globalDiffers, err
 }
 
-// editEntry takes LoopX's locks only if the entry has to change. It does nothing where the Goal has none.
+// editEntry applies change to a Goal's entry in one registry, if there is such an entry. It takes LoopX's locks only
+// if the entry has to change.
 func editEntry(ctx context.Context, path, goal string, write bool,
 	change func(registry.Object) registry.Object, before func(local, changed registry.Object) error) (differs bool, err error) {
 	plan := func(r registry.Registry) (local, changed registry.Object) {

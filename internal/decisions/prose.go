@@ -31,7 +31,7 @@ const (
 	todoSection
 )
 
-// piece is a line of the front matter or a block of a state file. One that is not the owner's has a name.
+// piece is a line of the front matter or a block of a state file. Every kind except ownersText has a name.
 type piece struct {
 	kind       pieceKind
 	name, text string
@@ -68,26 +68,27 @@ func isPrivate(key, value string) bool {
 }
 
 var (
-	// lineBreak has all that Python ends a line at, so that no line is hidden from the filters.
+	// lineBreak matches Python's line endings other than LF, so that no line is hidden from the filters.
 	lineBreak    = regexp.MustCompile(`\r\n|[\v\f\r\x1c-\x1e\x{85}\x{2028}\x{2029}]`)
 	anyLineBreak = regexp.MustCompile(`\n|` + lineBreak.String())
 	regionMarker = regexp.MustCompile(`^<!-- loopx:todo-region-v0 role=\w+ (begin|end) -->\n?$`)
-	// renderedLine matches, with the line after it, what LoopX writes into a Todo section. Someone has typed any other line there.
+	// renderedLine matches a line that LoopX wrote into a Todo section; its input is that line and the next. Any
+	// other line there was typed by a person.
 	renderedLine = regexp.MustCompile(`^[ \t]*(\n|$|<!-- loopx:|[-*] \[.\].*\n\s*<!-- loopx:todo )`)
-	// todoMetadata can hold a validation command, which LoopX would take from the file and run.
+	// todoMetadata matches a Todo's metadata comment. That can hold a validation command, which LoopX would run.
 	todoMetadata = regexp.MustCompile(`(?i)<!--.*validation[_-]command|<!--\s*loopx:todo(\s|-section)`)
 )
 
-// InitialProse is Set.Prose with the text of the local sections, which a host takes once, when it joins.
+// InitialProse returns Set.Prose plus the text of the local sections, which a host copies only once, when it joins.
 // It is empty if the file cannot be sent.
 func InitialProse(stateFile string) string {
-	state, _ := system.ReadFile(stateFile) // Read says why
+	state, _ := system.ReadFile(stateFile) // Read reports the error
 	return new(Set).extractSharedProse(string(state), true)
 }
 
 func (s *Set) filterProse(state string) { s.Prose = s.extractSharedProse(state, false) }
 
-// extractSharedProse reduces a state file to what follows, and withholds the rest.
+// extractSharedProse returns the part of a state file that is sent to joined hosts, and records the rest as withheld.
 func (s *Set) extractSharedProse(state string, withLocalSections bool) string {
 	kept, dropped, err := reduceProse(numberLines(state), withLocalSections)
 	if errors.Is(err, errProseTooLarge) {
@@ -103,13 +104,14 @@ func (s *Set) extractSharedProse(state string, withLocalSections bool) string {
 	return joinLines(kept)
 }
 
-// proseLine ends in LF, unless it is the last. Its number is that which an editor shows in the owner's file.
+// proseLine is one line, which ends in LF unless it is the last. Its number is the one that an editor shows in the
+// owner's file.
 type proseLine struct {
 	number int
 	text   string
 }
 
-// droppedLine does not follow. name is what a joined host is told, if anything.
+// droppedLine is a line that is not sent to joined hosts. name, if set, is reported to them as withheld.
 type droppedLine struct {
 	number       int
 	name, reason string
@@ -140,8 +142,8 @@ func joinLines(lines []proseLine) string {
 
 var errProseTooLarge = errors.New("it is larger than 1 MiB")
 
-// reduceProse separates the lines that follow from the prose that does not. Todo sections and local pieces
-// stay as empty slots, which say where they belong.
+// reduceProse separates the lines that are sent to joined hosts from those that are not. Todo sections and local
+// pieces remain as empty slots, which mark their positions.
 func reduceProse(lines []proseLine, withLocalSections bool) (kept []proseLine, dropped []droppedLine, err error) {
 	if i := slices.IndexFunc(lines, func(l proseLine) bool { return strings.HasPrefix(l.text, "<<<<<<< ") }); i >= 0 {
 		return nil, nil, fmt.Errorf("the state file has a merge conflict in line %d", lines[i].number)
@@ -186,7 +188,8 @@ func reduceProse(lines []proseLine, withLocalSections bool) (kept []proseLine, d
 	return kept, append(dropped, rows...), nil
 }
 
-// withoutTodos drops the metadata first, since an open comment would hide rows.
+// withoutTodos removes Todo rows and their metadata. It drops the metadata first, since an unclosed comment would
+// hide rows.
 func withoutTodos(lines []proseLine) (kept []proseLine, dropped []droppedLine) {
 	drop := func(line proseLine) {
 		dropped = append(dropped, droppedLine{line.number, "Todo rows outside the Todo sections", reasonRendered})
@@ -218,7 +221,8 @@ func todoRows(state string) (rows []*legacy.Row) {
 	return rows
 }
 
-// textDigest covers the pieces of some kinds. It ignores line ends and the blank lines between pieces.
+// textDigest returns a digest of the pieces of the given kinds. It ignores line endings and the blank lines between
+// pieces.
 func textDigest(pieces []piece, kinds ...pieceKind) string {
 	var texts []string
 	for _, p := range pieces {
@@ -229,7 +233,8 @@ func textDigest(pieces []piece, kinds ...pieceKind) string {
 	return digestOf(strings.Join(texts, "\n"))
 }
 
-// mergePieces puts the local pieces into the slots of the owner's text. The owner's pieces of the replaced kinds are taken.
+// mergePieces puts the local pieces into the slots of the owner's text. For the kinds in replaced, it takes the
+// owner's pieces instead.
 func mergePieces(owners, local []piece, replaced []pieceKind) (merged []piece) {
 	local = slices.DeleteFunc(slices.Clone(local), func(p piece) bool {
 		return p.kind == ownersText || slices.Contains(replaced, p.kind) && slices.ContainsFunc(owners, p.sameSlot)
@@ -247,7 +252,7 @@ func mergePieces(owners, local []piece, replaced []pieceKind) (merged []piece) {
 			afterTodos = len(merged)
 		}
 	}
-	var keys, todos, sections []piece // that have no slot
+	var keys, todos, sections []piece // local pieces without a slot
 	for _, p := range local {
 		switch p.kind {
 		case localKey:

@@ -20,7 +20,7 @@ type Report struct {
 	OwnStop  bool
 	// Obstacle says why agents of this host get no turn, if that is known without an installation.
 	Obstacle error
-	// Warnings say all that and why, and name the local changes that were undone lately.
+	// Warnings describe the fields above for users, and name the local changes that were undone recently.
 	Warnings []string
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// run is a line of LoopX's run index, as far as it decides.
+// run is a line of LoopX's run index, with the fields that affect agents' turns.
 type run struct {
 	At             string        `json:"generated_at"`
 	GoalID         string        `json:"goal_id"`
@@ -38,7 +38,8 @@ type recordedGate struct {
 	Command string `json:"agent_command,omitempty"`
 }
 
-// isNeutral is the test of latest_status_run in LoopX's history.py.
+// isNeutral reports whether LoopX skips the run when it looks for the newest. It mirrors latest_status_run in LoopX's
+// history.py.
 func (r run) isNeutral() bool {
 	return r.Scope == "agent_lane" ||
 		slices.Contains([]string{"quota_slot_spent", "quota_slot_voided", "quota_monitor_poll", "canary_promotion_readiness_smoke_group"}, r.Classification)
@@ -46,7 +47,7 @@ func (r run) isNeutral() bool {
 
 // runSummary summarizes a run index.
 type runSummary struct {
-	newest       *run // that is not neutral
+	newest       *run // ignoring neutral runs
 	newestAt     time.Time
 	lastFollowed string // the last gate that was copied from the serving host
 	size         int64
@@ -56,7 +57,8 @@ func runIndexPath(place authority.Place) string {
 	return filepath.Join(place.Root(), filepath.FromSlash(parts.Runs.Path(place.GoalID())), "index.jsonl")
 }
 
-// summaryCache has a summary by the path of each index. An index grows without limit, and is asked for every two seconds.
+// summaryCache holds a cachedSummary by the path of each index, because an index grows without limit and is read
+// every two seconds.
 var summaryCache sync.Map
 
 type cachedSummary struct {
@@ -88,7 +90,8 @@ func readRuns(place authority.Place) (runSummary, error) {
 	return found, err
 }
 
-// summarizeRuns follows LoopX: it skips what is no JSON object, and a line with the time and the paths of an earlier one amends that.
+// summarizeRuns reads an index as LoopX does: it skips lines that are not JSON objects, and a line with the same time
+// and paths as an earlier one amends that line.
 func summarizeRuns(index io.Reader) (found runSummary, err error) {
 	var all []*run
 	byKey := map[[3]string]*run{}
@@ -119,7 +122,7 @@ func summarizeRuns(index io.Reader) (found runSummary, err error) {
 	return found, lines.Err()
 }
 
-// appendRun needs the locks of the index.
+// appendRun appends a run to the index. The caller must hold the index's locks.
 func appendRun(place authority.Place, r run) error {
 	line, err := json.Marshal(r)
 	if err != nil {
@@ -131,7 +134,7 @@ func appendRun(place authority.Place, r run) error {
 	}
 	if info, err := file.Stat(); err == nil && info.Size() > 0 {
 		last := make([]byte, 1)
-		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash tore the previous line
+		if _, err := file.ReadAt(last, info.Size()-1); err != nil || last[0] != '\n' { // a crash left a partial line
 			line = append([]byte{'\n'}, line...)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// turnParts decide whether an agent gets a turn. The prose does not.
+// turnParts are the parts that determine whether an agent gets a turn. The prose is not one of them.
 var turnParts = []string{partPolicy, partGate, partCadence}
 
 // ErrArrivedLate says that LoopX read this host's files before the owner's newest decisions were in them.
 var ErrArrivedLate = errors.New("they arrived while the command was running; run it again")
 
-// installationBound is more than an installation waits for all its locks.
+// installationBound exceeds the longest time that an installation can wait for its locks.
 const installationBound = 30 * time.Second
 
 // ConfirmInForce fails unless the owner's stop, settings, gate and cadence are in force, and were so
@@ -40,7 +40,7 @@ func (h Host) ConfirmInForce(ctx context.Context, u Update, readAt time.Time) er
 	return nil
 }
 
-// Enforce is Install, but fails only if a part that decides a turn is not in force afterwards.
+// Enforce calls Install, but fails only if the policy, the gate or the cadence is not in force afterwards.
 func (h Host) Enforce(ctx context.Context, u Update) error {
 	failed := h.Install(ctx, u)
 	r, err := h.newSyncRound(u, false)
@@ -58,8 +58,8 @@ func (r *syncRound) turnPartsDiffer() bool {
 	return slices.ContainsFunc(r.differingParts, func(part string) bool { return slices.Contains(turnParts, part) })
 }
 
-// findObstacle returns why a part that decides a turn cannot be in force. failures, by part, are those of
-// an earlier installation; they count where the part still differs.
+// findObstacle returns why one of the turnParts cannot be installed, or nil. failures has an earlier installation's
+// errors by part; they count only if the part still differs.
 func (r *syncRound) findObstacle(failures map[string]string) error {
 	sent := map[string]bool{partPolicy: r.Set.Policy != "", partGate: r.Set.History != nil, partCadence: r.Set.Cadence != nil}
 	for _, part := range turnParts {
@@ -80,8 +80,8 @@ func (r *syncRound) findObstacle(failures map[string]string) error {
 	return nil
 }
 
-// InstalledAt is when a part that decides a turn was last changed on this host. It lies in the
-// future during an installation.
+// InstalledAt returns when one of the turnParts was last changed on this host. During an installation, the time is in
+// the future.
 func (h Host) InstalledAt() time.Time {
 	info, err := os.Stat(h.Stamp)
 	if err != nil || time.Until(info.ModTime()) > installationBound { // the clock was set back
@@ -90,8 +90,8 @@ func (h Host) InstalledAt() time.Time {
 	return info.ModTime()
 }
 
-// stampInstallation records for all processes that the parts which decide a turn are changing, and
-// with end, that they have. Setting a file's time needs no free space.
+// stampInstallation tells other processes, through the time of the Stamp file, that the turnParts are changing. end
+// records that the change is complete. Setting a file's time works even on a full disk.
 func (h Host) stampInstallation() (end func() error, err error) {
 	if h.Stamp == "" {
 		return func() error { return nil }, nil

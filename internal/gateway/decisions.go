@@ -149,7 +149,8 @@ func FollowDecisions(ctx context.Context, root string, goals ...string) (warning
 	return warnings
 }
 
-// CompareDecisions reports how this host differs from the owner's decisions, or fails with ErrServiceOutdated. It writes nothing.
+// CompareDecisions reports how this host's files differ from the owner's decisions, and writes nothing. With a
+// service of release 0.4 it fails with ErrServiceOutdated.
 func CompareDecisions(ctx context.Context, place authority.Place) (report decisions.Report, err error) {
 	fetchOnly := func(j joinedGoal, ctx context.Context, joining bool) (f fetchResult, err error) {
 		f.Description, f.update, err = j.fetchDecisions(ctx, joining)

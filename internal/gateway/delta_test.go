@@ -37,7 +37,7 @@ type recordingProxy struct {
 	old   atomic.Bool  // it drops the fields that a service of 0.4.0 ignores
 }
 
-// joinThroughProxy returns a joined host whose calls pass a tap, and the function by which its agents call.
+// joinThroughProxy returns a joined host whose calls pass a recordingProxy, and the function by which its agents call.
 func (r *serviceRig) joinThroughProxy() (place authority.Place, wire *recordingProxy, ask func(method string, changes ...fields) canonical.Map) {
 	wire = &recordingProxy{}
 	between := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {

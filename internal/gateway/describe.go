@@ -98,7 +98,7 @@ func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()
 	var list outdatedHosts
-	_ = readRecord(g.place, outdatedName, outdatedSchema, &list) // the hosts' next calls rebuild it
+	_ = readRecord(g.place, outdatedName, outdatedSchema, &list) // if the file is unreadable, the hosts' next calls rebuild it
 	if slices.Contains(list.Hosts, host) == outdated {
 		return nil
 	}

@@ -41,7 +41,7 @@ func writeIfChanged(path string, content []byte) error {
 	if err := atomicfile.Replace(path, 0o644, content); err != nil {
 		return err
 	}
-	return os.Chmod(path, 0o644) // whatever the umask: Start may serve another user
+	return os.Chmod(path, 0o644) // regardless of the umask, since Start may serve another user
 }
 
 // hookVariables returns the environment variables that preload the hook. Unlike --import, --require does not change

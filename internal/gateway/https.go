@@ -195,7 +195,7 @@ func (g *servedGoal) answerInvitedHost(r *http.Request, out io.Writer, c caller,
 	return abortIfUnsent(send(out, newReply("joined")))
 }
 
-// answerLeave revokes the host that has a token.
+// answerLeave revokes the access of the host that presented the token.
 func (g *servedGoal) answerLeave(ctx context.Context, out io.Writer, token string) error {
 	var name string
 	err := UpdateHosts(ctx, g.place, lockWait, func(hosts *Hosts) error {

@@ -82,12 +82,12 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		return nil, nil, err
 	}
 	for _, path := range listSockets(dir) {
-		// A new socket also refuses connections, between its bind and its listen.
+		// Remove only old sockets: a new one also refuses connections, between its bind and its listen.
 		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
 			removeStale(path)
 		}
 	}
-	// Names sort by age. The hook prefers the oldest gateway, so that only one needs connections.
+	// Socket names sort by age. The hook prefers the oldest gateway, so that only one needs database connections.
 	stop, err = l.startGateway(filepath.Join(dir, strconv.FormatInt(time.Now().Unix(), 36)+rand.Text()[:5]))
 	return agentVariables(l.Env, dir, dir), stop, err
 }
@@ -151,7 +151,7 @@ func admitsUser(socket string) bool {
 // Until then it reports undone changes on the standard error that it has inherited too.
 func ServeParent(ctx context.Context, parent int, c Config) error {
 	parentStderr := os.NewFile(4, "standard error of the command")
-	c.OnUndo = func(line string) { _, _ = fmt.Fprintln(parentStderr, line) } // the next command prints it too
+	c.OnUndo = func(line string) { _, _ = fmt.Fprintln(parentStderr, line) } // on failure, the next command still prints it
 	file := os.NewFile(3, "gateway socket")
 	inherited, err := net.FileListener(file)
 	if err != nil {
@@ -165,7 +165,7 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 		return err
 	}
 	listener.SetUnlinkOnClose(true)
-	// A service manager signals all processes at once, and the command may still want to commit.
+	// Ignore cancellation: a service manager signals all processes at once, and the command may still want to commit.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	go func() {

@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// The service's limits, besides those of every gateway.
+// Limits of the service, in addition to those in server.go that apply to every gateway.
 const (
 	maxUnauthenticated           = 256 // connections that have presented no token
 	maxUnauthenticatedPerAddress = 64

@@ -29,14 +29,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// ServiceTenant marks the selector of a joined host.
+// ServiceTenant is the tenant name in a selector that points to a service, as on a joined host.
 const ServiceTenant = storename.ServiceTenant
 
 const (
 	linkSchema     = "loopx_migrate_service_link_v1"
 	connectTimeout = 5 * time.Second
-	idleTimeout    = 30 * time.Second // half the service's, so that it never closes a connection in use
-	// commitTimeout covers all that the service may wait for, and ends before the hook gives up.
+	idleTimeout    = 30 * time.Second // half the service's, so that it never closes a connection about to be reused
+	// commitTimeout is longer than all of the service's waits together, and shorter than the hook's own timeout.
 	commitTimeout = 25 * time.Second
 )
 
@@ -153,7 +153,8 @@ var errCertificate = refuse("certificate_mismatch", "the service presents anothe
 // transports keep connections open, by Endpoint.
 var transports sync.Map
 
-// transport uses no proxy and no certificate authority: the pinned key alone identifies the service.
+// transport returns the endpoint's HTTP transport. It uses no proxy and no certificate authority: the pinned key
+// alone identifies the service.
 func (e Endpoint) transport() *http.Transport {
 	t, _ := transports.LoadOrStore(e, &http.Transport{
 		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
@@ -180,7 +181,7 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 		return nil, false, refuse("service_file_unusable", "the service's address %q is not HOST:PORT", e.Address)
 	}
 	r.Header.Set("Authorization", "Bearer "+secret)
-	r.Header.Set("User-Agent", "") // none is sent
+	r.Header.Set("User-Agent", "") // omits the header
 	r.Header.Set(timeHeader, strconv.FormatInt(time.Now().UnixMilli(), 10))
 	response, err := e.transport().RoundTrip(r)
 	if err == nil && response.Header.Get("Content-Type") != contentType {
@@ -281,7 +282,7 @@ func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority
 		return s.sendError(out, r, err)
 	}
 	_, err = out.Write(text)
-	// The agent has its answer, and does not wait for this.
+	// Record the commit after answering, so that the agent does not wait for that.
 	if answer := parseObject(text); answer.Text("status") == "applied" {
 		cursor, _ := cursorAndRevision(answer)
 		commit := parseCommit(r.arguments)

@@ -41,7 +41,7 @@ func (l Loss) Hosts() string {
 	return ", also on " + strings.Join(l.hosts, ", ")
 }
 
-// Epochs returns the highest epoch that unrecorded leases can have given each open Todo of a head.
+// Epochs returns, for each open Todo of a head, the highest epoch that the unrecorded lost leases can have reached.
 func (l Loss) Epochs(state authority.Canonical) map[string]int64 {
 	if l.unrecordedLeases == 0 {
 		return nil

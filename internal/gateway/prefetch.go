@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// A LoopX write calls receipt, load, receipt, commit and receipt, one after the other. On request
-// the service sends the answers to the calls that follow along with the first receipt and with the
-// commit, which saves three round trips. The hook uses each once, in order, within that write.
+// A LoopX write makes five calls in sequence: receipt, load, receipt, commit and receipt. On request, the service
+// attaches the answers of the following calls to those of the first receipt and of the commit, which saves three
+// round trips. The hook uses each prefetched answer once, in order, and only within that write.
 
 func (r request) wantsPrefetch() bool { return string(r.arguments["prefetch"]) == "true" }
 

@@ -55,7 +55,7 @@ func readRecord(place authority.Place, name, schema string, record any) error {
 	return nil
 }
 
-// schema lets writeRecord take any record that embeds a header.
+// schema returns the file's schema version. It lets writeRecord accept any type that embeds a header.
 func (h header) schema() string { return h.Schema }
 
 func writeRecord(place authority.Place, name string, record interface{ schema() string }) error {

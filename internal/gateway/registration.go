@@ -91,7 +91,7 @@ func (l *agentLog) groupByHost(agents []string) map[string][]string {
 	return grouped
 }
 
-// AgentsByHost returns those of a Goal's agents that joined hosts have registered, by the hosts' names.
+// AgentsByHost groups the given agents by the joined host that registered them. Other agents are omitted.
 func AgentsByHost(place authority.Place, agents []string) (map[string][]string, error) {
 	l, err := loadAgentLog(place)
 	return l.groupByHost(agents), err
@@ -193,7 +193,7 @@ func (g *servedGoal) addAgents(ctx context.Context, c caller, l *agentLog, agent
 	return refused, writeRecord(g.place, agentLogName, l)
 }
 
-// registerAgents asks the service to add agents. It returns the reasons of those that it refuses.
+// registerAgents asks the service to add agents. It returns the service's reason for each refused agent.
 func (j joinedGoal) registerAgents(ctx context.Context, d Description, agents []string) (refused map[string]string, err error) {
 	// The next poll sends the remaining agents.
 	agents, refused = agents[:min(len(agents), maxAgentsPerCall)], map[string]string{}

@@ -181,7 +181,7 @@ func (l linkedStores) Open(ctx context.Context, ref side.Ref) (side.History, err
 
 type linkedStore struct{ *client }
 
-// Commit sends only the commit by which adopt skips the lease epochs of lost commits.
+// Commit accepts only the commit with which adopt raises lease epochs above those of lost commits, and refuses all others.
 func (l linkedStore) Commit(ctx context.Context, r authority.CommitRequest) (applied authority.Applied, err error) {
 	if !strings.HasPrefix(r.OperationID, "loopx-migrate:lease-epochs:") {
 		return l.client.Commit(ctx, r)

@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// lockWait is how long a call waits for other writers. It is then told to try again.
+// lockWait is how long a call waits for other writers before the caller is told to try again.
 const lockWait = 5 * time.Second
 
 // servedGoal is a Goal of this runtime root that the service offers to other hosts. Each method reads the selector,
@@ -176,7 +176,8 @@ func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.M
 		if !is {
 			return applied, err
 		}
-		if err := g.awaitTakeover(ctx, early, deadline); err != nil { // without the lock, so that the holder can renew
+		// Waits without the lock, so that the lease's holder can renew it.
+		if err := g.awaitTakeover(ctx, early, deadline); err != nil {
 			return authority.Applied{}, err
 		}
 	}

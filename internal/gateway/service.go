@@ -27,7 +27,8 @@ func UserSocket() (string, error) {
 	return filepath.Join(dir, "gateway.sock"), ensurePrivateDir(dir)
 }
 
-// serviceVariables installs the hook under base for this user's agents of the service at a socket.
+// serviceVariables installs the hook under base, and returns the environment variables that lead this user's agents
+// to the gateway at socket.
 func serviceVariables(env []string, base, socket string) ([]string, error) {
 	host, err := os.Hostname() // hosts can share a home, but not LoopX's background process
 	if err != nil {

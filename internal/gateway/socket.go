@@ -19,7 +19,8 @@ import (
 // maxSocketPath is the limit of macOS; that of Linux is 107 bytes.
 const maxSocketPath = 103
 
-// Supported refuses a gateway on a Unix socket on Windows, where Node.js cannot connect to one. Launch does not need it.
+// Supported returns an error on Windows, where Node.js cannot connect to a gateway's Unix socket. Launch works there
+// anyway, through a loopback port.
 func Supported() error {
 	if runtime.GOOS == "windows" {
 		return hold.Refuse(hold.KindRefused, "gateway_unsupported", "the gateway service does not run on Windows; use exec without --socket, or WSL")
@@ -99,8 +100,8 @@ func listSockets(address string) (paths []string) {
 	return paths
 }
 
-// shortTempDir is the temporary directory, unless its name is long. The agents' TMPDIR is about
-// 35 bytes longer, and their tools put sockets there.
+// shortTempDir returns the temporary directory, or /tmp if its name is long. The agents' TMPDIR is about 35 bytes
+// longer, and their tools create sockets there, whose paths are limited in length.
 func shortTempDir() string {
 	const short = 20
 	dir := os.TempDir()

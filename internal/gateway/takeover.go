@@ -8,7 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// earlyTakeover is a commit that relies on the expiry of a lease which still runs on the service's clock.
+// earlyTakeover is the error for a commit that takes over a lease which has not yet expired on the service's clock.
 type earlyTakeover struct {
 	until   time.Time // that lease's expiry
 	current authority.Applied

@@ -149,7 +149,7 @@ func (c *client) exchangeValidations(ctx context.Context, offered []validation.C
 // Validations fetches the wanted commands that the service has, by digest. It fails with ErrServiceOutdated if the
 // service's release cannot pass on commands.
 func (c *client) Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error) {
-	// An older service would record the method as a refusal of this host.
+	// Check for support first: an older service would record the unknown method as a refusal in its audit trail.
 	d, err := c.describe(ctx, 0)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ type AgentsRuntime struct {
 	dir string
 }
 
-// RuntimeOf is the runtime of an account, or of this process's user if that is nil.
+// RuntimeOf returns the AgentsRuntime of an account, or of this process's user if the account is nil.
 func RuntimeOf(as *system.Account) AgentsRuntime {
 	uid := os.Geteuid()
 	if as != nil {
@@ -29,7 +29,8 @@ func RuntimeOf(as *system.Account) AgentsRuntime {
 // Idle reports whether the next command of LoopX would start a new background process.
 func (r AgentsRuntime) Idle() bool { return !r.ownedByOtherUser() && len(r.runningPIDs()) == 0 }
 
-// Fault explains a failure of LoopX that its own message does not. Both texts are empty if nothing is wrong here.
+// Fault returns a problem with the background process that LoopX's own error message would not explain. Both strings
+// are empty if there is none.
 func (r AgentsRuntime) Fault() (cause, remedy string) {
 	if r.ownedByOtherUser() {
 		return "the directory of its background process belongs to another user", "remove " + r.dir
@@ -51,7 +52,7 @@ func (r AgentsRuntime) ownedByOtherUser() bool {
 	return known && file.UID != r.uid
 }
 
-// runningPIDs has one for each installation of LoopX that is in use.
+// runningPIDs returns the ids of the running background processes, one for each installation of LoopX in use.
 func (r AgentsRuntime) runningPIDs() (pids []int) {
 	for _, path := range glob(r.dir, "runtime-*.json") {
 		var l locator

@@ -17,15 +17,15 @@ type Command struct {
 	Env []string
 }
 
-// Command is a command on the Goal.
+// Command returns a LoopX command on the Goal.
 func (g Goal) Command(args ...string) Command {
 	return Command{Registry: g.Registry, Root: g.Place.Root(), Args: append(slices.Clone(args), "--goal-id="+g.Place.GoalID())}
 }
 
-// Run runs a command with the user's home, environment and background process, but without this
-// program's settings and credentials. Unlike a Session, it shares that process with the agents and leaves
-// it running. Root runs the command as the owner of c.Root. A refusal is a Reply; an error is a *RunError,
-// or that of ctx.
+// Run runs a command with the user's home, environment and background process, but without this program's settings
+// and credentials. Unlike a Session, it shares that process with the agents and leaves it running. If this process is
+// root, the command runs as the owner of c.Root. A refusal by LoopX is returned as a Reply. An error is a *RunError
+// or the error of ctx.
 func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	if i.Program == None {
 		return Reply{}, &RunError{Why: "--loopx none keeps it from being run"}

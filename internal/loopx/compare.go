@@ -12,7 +12,7 @@ import (
 // ListedFields are the fields of a Todo that a listing must show as they are stored.
 var ListedFields = []string{"role", "status", "done", "claimed_by"}
 
-// Listed are the Todos of a listing by id.
+// Listed returns the Todos in a reply to todo list, by id.
 func (r Reply) Listed() map[string]canonical.Map {
 	listed := map[string]canonical.Map{}
 	for _, todo := range r.Todos {
@@ -29,8 +29,7 @@ func SameField(a, b canonical.Map, field string) bool {
 	return string(a[field]) == string(b[field]) || head.Absent(a[field]) && head.Absent(b[field])
 }
 
-// Difference names the first way in which a listing differs from a head, or
-// returns "". It holds no text of a Todo.
+// Difference names the first way in which a listing differs from a head, or returns "". The result contains no Todo text.
 func (r Reply) Difference(kind authority.Kind, at authority.Head) string {
 	h := head.Of(at.Projection)
 	switch {

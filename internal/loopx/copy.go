@@ -39,8 +39,8 @@ func (c Copy) Register(source []byte) (Goal, error) {
 	return g, atomicfile.Replace(g.Registry, 0o600, text)
 }
 
-// copiedEntryKeys are the members of a Goal's registry entry that travel to a copy. All others may
-// hold paths, and none of those may lead back to the source.
+// copiedEntryKeys are the keys of a Goal's registry entry that a copy gets. Any other key may hold a path, and no
+// path in a copy may lead back to the source.
 var copiedEntryKeys = []string{"id", "domain", "status", "activation", "role", "parent_goal_id", "registered_agents", "spawn_policy", "execution_profile",
 	"goal_instance_id", "quota"}
 
@@ -60,7 +60,7 @@ func (c Copy) buildRegistry(source []byte) ([]byte, error) {
 			entry[key] = original.Get(key)
 		}
 	}
-	var adapter struct { // status and quota decide nothing for a Goal without one
+	var adapter struct { // LoopX's status and quota skip a Goal without an adapter
 		Kind   string `json:"kind"`
 		Status string `json:"status"`
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Fingerprint changes when the project's LoopX, or what starts it, is replaced.
+// Fingerprint returns a digest that changes when the project's LoopX or its launcher is replaced.
 func (i *Installation) Fingerprint(ctx context.Context) string {
-	p, _ := i.Find(ctx) // its absence is a state too
+	p, _ := i.Find(ctx) // a missing LoopX has a fingerprint too
 	text := []byte(p.Release)
 	for _, path := range []string{p.Path, p.launcher} {
 		if real, err := filepath.EvalSymlinks(path); err == nil {

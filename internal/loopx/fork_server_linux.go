@@ -17,16 +17,17 @@ import (
 //go:embed fork_server.py
 var forkServerScript string
 
-// forkServer is a Python that forks for each command, which saves most of the command's time: the imports.
+// forkServer is a Python process that forks for each LoopX command. This skips the imports, which take most of a
+// command's time.
 type forkServer struct {
 	requests *net.UnixConn
-	stop     func() // ends the server, but no command
+	stop     func() // ends the server, but not running commands
 
 	mu      sync.Mutex
-	imports []string // what commands have imported since the last request
+	imports []string // the modules that commands have imported since the last request
 }
 
-// startForkServer takes the interpreter, its options and the script.
+// startForkServer starts a forkServer. python is the interpreter, its options and LoopX's script.
 func (s *Session) startForkServer(python []string) (*forkServer, error) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_SEQPACKET|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -91,7 +92,8 @@ func (f *forkServer) run(ctx context.Context, args []string, out *output) (start
 	return true
 }
 
-// sendRequest asks for a command, and returns the pipes of its output, its error output and its report.
+// sendRequest asks the server to run a command. It returns the pipes of the command's standard output, standard error
+// and report.
 func (f *forkServer) sendRequest(args []string) (pipes []*os.File, err error) {
 	var descriptors []int
 	for range 3 {

@@ -20,28 +20,27 @@ const DefaultTimeout = time.Minute
 // None is the Program that makes a command ignore any installed LoopX.
 const None = "none"
 
-// DryRuns says when LoopX is asked whether it would take a write.
+// DryRuns says when a check includes a dry run of a write by LoopX.
 type DryRuns int
 
-// The policies.
+// The values of DryRuns.
 const (
 	DryRunAfterMove DryRuns = iota // with the listing of the first Goal that a command has moved to a kind of store
 	DryRunEachGoal                 // with every listing, and in every status
 	NoDryRun
 )
 
-// Installation is the LoopX that has to work on a Goal. Version managers choose a release by the
-// working directory, so it is looked up in the Goal's project (see In), and not before it is needed.
+// Installation is the installed LoopX that agents use for a Goal. Version managers choose a release by the working
+// directory, so it is looked up in the Goal's project (see In), and only when it is needed.
 type Installation struct {
 	// Program is a path or a name on PATH; "" means "loopx".
 	Program string
-	// SkipCheck keeps LoopX from being run on a Goal. The table still applies.
+	// SkipCheck keeps LoopX from being run on a Goal. The table of releases still applies.
 	SkipCheck bool
 	DryRuns   DryRuns
 	// Timeout limits each command of LoopX; zero means DefaultTimeout.
 	Timeout time.Duration
-	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite
-	// library. If it is nil, Node.js is not judged.
+	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite library. If it is nil, Node.js is not checked.
 	AdmitsSQLite func(version string) bool
 	// Search replaces the PATH of this process.
 	Search string
@@ -51,10 +50,10 @@ type Installation struct {
 	shared  *lookupCache
 }
 
-// lookupCache are remembered for all projects of one Installation.
+// lookupCache holds what an Installation and its copies have found out, for all projects.
 type lookupCache struct {
-	projects sync.Map // *lookup by project
-	// entryPoints are the same in every project.
+	projects sync.Map // *projectCache by project
+	// entryPoints caches the scripts that pip wrote, which start the same LoopX in every project.
 	entryPoints sync.Map // Program by path
 }
 
@@ -71,14 +70,14 @@ type Program struct {
 	Release Release // "" if none was found
 	Missing string  // why none was found
 
-	launcher    string          // what agents type
+	launcher    string          // the program that agents run
 	entryPoint  bool            // the launcher is the script that pip writes
 	interpreter string          // the Python that this script names
-	python      *pythonProcess  // what the launcher started; nil if it is LoopX's script itself, or hides it
-	as          *system.Account // who asked the launcher, if not this process's user
+	python      *pythonProcess  // nil if the launcher is LoopX's own script, or hides what it starts
+	as          *system.Account // the account that ran the launcher, if not this process's user
 }
 
-// In is the installation as it resolves in a project. An empty project changes nothing.
+// In returns the installation as it is found from a project's folder. An empty project changes nothing.
 func (i *Installation) In(project string) *Installation {
 	if i == nil || project == "" || project == i.project {
 		return i
@@ -88,14 +87,14 @@ func (i *Installation) In(project string) *Installation {
 	return in
 }
 
-// ByTable is the same installation, which is not run on a Goal.
+// ByTable returns a copy that is checked only against the table of releases, and never run on a Goal.
 func (i *Installation) ByTable() *Installation {
 	unchecked := i.clone()
 	unchecked.SkipCheck = true
 	return unchecked
 }
 
-// With is the same installation with another policy of dry runs. NoDryRun is never replaced.
+// With returns a copy with another policy for dry runs. NoDryRun is never replaced.
 func (i *Installation) With(policy DryRuns) *Installation {
 	if i == nil || i.DryRuns == NoDryRun {
 		return i
@@ -105,7 +104,7 @@ func (i *Installation) With(policy DryRuns) *Installation {
 	return with
 }
 
-// Knowing is the same installation with the answers of another, if that names the same program.
+// Knowing returns a copy that shares other's cached lookups, if both name the same program.
 func (i *Installation) Knowing(other *Installation) *Installation {
 	knowing := i.clone()
 	if other != nil && cmp.Or(other.Program, "loopx") == cmp.Or(i.Program, "loopx") && other.Search == i.Search {
@@ -124,7 +123,7 @@ func (i *Installation) sharedCache() *lookupCache {
 	return i.shared
 }
 
-// lockProjectCache returns what is known of this project, locked.
+// lockProjectCache locks and returns the cache of this installation's project.
 func (i *Installation) lockProjectCache() *projectCache {
 	stored, _ := i.sharedCache().projects.LoadOrStore(i.project, &projectCache{})
 	l := stored.(*projectCache)
@@ -132,8 +131,8 @@ func (i *Installation) lockProjectCache() *projectCache {
 	return l
 }
 
-// Dir is the working directory of a program that this process starts as its own user. For root
-// that is never another user's project, whose files can tell a shim to run anything.
+// Dir returns the working directory for a program that runs as this process's user. For root it is never another
+// user's project, whose files could make a version manager's shim run anything.
 func (i *Installation) Dir() string {
 	if dir := i.projectDir(); Owner(dir) == nil {
 		return dir
@@ -148,7 +147,7 @@ func (i *Installation) projectDir() string {
 	return "."
 }
 
-// accountsToTry are those to ask a program as, in turn: the project's owner, then this process's user (nil).
+// accountsToTry returns the accounts to run a program as, in order: the project's owner, then this process's user (nil).
 func (i *Installation) accountsToTry() []*system.Account {
 	if owner := Owner(i.projectDir()); owner != nil {
 		return []*system.Account{owner, nil}
@@ -180,7 +179,7 @@ func (i *Installation) lookPath(name, search string) (string, error) {
 	return "", &exec.Error{Name: name, Err: exec.ErrNotFound}
 }
 
-// findLauncher finds what starts LoopX.
+// findLauncher returns the path of the program that starts LoopX.
 func (i *Installation) findLauncher() (string, error) {
 	path, err := i.lookPath(cmp.Or(i.Program, "loopx"), i.searchPath())
 	if err != nil && i.Program == "" && i.Search == "" {
@@ -217,7 +216,7 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	return p, nil
 }
 
-// Found is the release that an earlier Find learnt, or "".
+// Found is the release that an earlier Find detected, or "".
 func (i *Installation) Found() Release {
 	if i == nil {
 		return ""
@@ -230,7 +229,7 @@ func (i *Installation) Found() Release {
 	return l.program.Release
 }
 
-// TestWrite is the command by which a named LoopX tries to write behind a fence. It is to run in Dir.
+// TestWrite returns the command with which this LoopX tries to write to a fenced Goal. Run it in Dir.
 func (i *Installation) TestWrite(g Goal) []string {
 	program := i.Program
 	if path, err := i.lookPath(program, i.searchPath()); err == nil {

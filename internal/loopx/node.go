@@ -15,20 +15,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Node is a Node.js. Its Version is empty if there is none that works.
+// Node describes a Node.js installation. Version is empty if no working one was found.
 type Node struct {
 	Path    string // as found on PATH
 	Version string
-	SQLite  string // the library in it, or "none"
+	SQLite  string // the version of its SQLite library, or "none"
 
 	behindShim string          // the executable, if Path is a shim or a wrapper
-	as         *system.Account // who asked that shim, if not this process's user
+	as         *system.Account // the account that ran the shim, if not this process's user
 
 	// These say why it has no Version.
 	timedOut, badOptions bool
 }
 
-// failedNode is the Node.js whose command has ended with err.
+// failedNode returns the Node for a version query that failed with err.
 func failedNode(ctx context.Context, err error) Node {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	return Node{timedOut: ctx.Err() != nil, badOptions: exited && os.Getenv("NODE_OPTIONS") != "" &&
@@ -57,11 +57,11 @@ func (i *Installation) Node(ctx context.Context) Node {
 	return *l.node
 }
 
-// nodeCache are the answers of each Node.js that is no shim, by path. They hold in every project.
+// nodeCache holds a cachedNode by path for each Node.js that is not a shim. Its entries are valid in every project.
 var nodeCache sync.Map
 
 type cachedNode struct {
-	file os.FileInfo // as it was before it answered
+	file os.FileInfo // from before the query
 	node Node
 }
 
@@ -117,15 +117,15 @@ func AskNode(ctx context.Context, path string) Node {
 	return node
 }
 
-// nodeVersionScript runs on every release. Those before 22 have no SQLite.
+// nodeVersionScript works in every release of Node.js. Those before 22 have no SQLite.
 const nodeVersionScript = "[process.version, process.versions.sqlite || 'none', process.execPath].join(' ')"
 
-// queryNode starts one process. It also returns the executable that answered.
+// queryNode runs nodeVersionScript. It also returns the path of the executable that answered, which may be behind a shim.
 func queryNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Node, answered string) {
 	cmd := exec.CommandContext(ctx, path, "-p", nodeVersionScript)
 	cmd.WaitDelay = time.Second
 	prepare(cmd)
-	cmd.Env = append(cmd.Environ(), "NODE_EXTRA_CA_CERTS=") // loading them doubles the time of a start
+	cmd.Env = append(cmd.Environ(), "NODE_EXTRA_CA_CERTS=") // loading certificates doubles the start-up time
 	out, err := cmd.Output()
 	// A shim or a preloaded script may print more.
 	found := regexp.MustCompile(`(?m)^v(\d\S*) (\S+) ([^\r\n]*)`).FindStringSubmatch(string(out))
@@ -142,7 +142,7 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	}
 	const remedy = "; put a current Node.js 24 first on PATH"
 	switch node := i.Node(ctx); {
-	case node.timedOut: // that shows nothing
+	case node.timedOut: // a timeout is no evidence of a problem
 	case node.Version == "":
 		cause, first := node.describeFailure()
 		return &Problem{NodeTooOld, "LoopX needs Node.js to open SQLite, and " + cause + "; " + first}

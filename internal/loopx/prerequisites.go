@@ -18,8 +18,8 @@ import (
 // minimumNode is the oldest Node.js that LoopX starts its background process with, newest release first.
 var minimumNode = []struct{ since, node Release }{{"1.2.0", "22.22.3"}, {"0.5.2", "22.6.0"}}
 
-// Lacks says which program LoopX needs for any store and does not have: its Python or its Node.js.
-// It returns empty texts if both are there, or if a wrapper hides where LoopX runs. LoopX is not run.
+// Lacks reports a missing or outdated prerequisite of LoopX: its Python or its Node.js. It returns empty strings if
+// both are usable, or if a wrapper hides which ones LoopX uses. It does not run LoopX.
 func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy string) {
 	name := "LoopX " + string(p.Release)
 	if p.python == nil && p.interpreter == "" {
@@ -45,11 +45,12 @@ func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy stri
 	return "", ""
 }
 
-// nodeVersionCache are the answers to --version, by path. They last as long as the process, which may serve a whole fleet.
+// nodeVersionCache holds the results of node --version by path. It lasts as long as the process, which may serve a
+// whole fleet.
 var nodeVersionCache sync.Map
 
-// nodeVersion is Node, perhaps without its SQLite. An executable answers --version without starting its
-// engine, in a tenth of the time, and alike in every project.
+// nodeVersion is a faster Node that may leave SQLite empty. A real executable answers --version without starting its
+// engine, in a tenth of the time, and gives the same answer in every project.
 func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 	path, err := i.lookPath("node", i.processSearchPath(p))
 	if err != nil {
@@ -87,8 +88,8 @@ func isNodeItself(path string) bool {
 	return !bytes.HasPrefix(readFirstBytes(real), []byte("#!"))
 }
 
-// interpreterOf is the Python that the script which pip writes names. A path that does not fit into
-// the first line stands in the second, behind #!/bin/sh.
+// interpreterOf returns the Python that a script written by pip names. A path that does not fit on the first line is
+// on the second, after #!/bin/sh.
 func interpreterOf(script []byte) string {
 	found := regexp.MustCompile(`^#! ?(?:/bin/sh\n'''exec' (?:"([^"\n]+)"|'([^'\n]+)'|(/\S+))|(/\S+))`).FindSubmatch(script)
 	if found == nil {

@@ -1,5 +1,4 @@
-// Package loopx knows what each LoopX release can use, finds the installed
-// release, and runs it.
+// Package loopx finds and runs the installed LoopX, and has a table of the stores and formats that each release supports.
 package loopx
 
 import (
@@ -17,15 +16,15 @@ import (
 // Release is a LoopX version as LoopX prints it, such as "1.2.4".
 type Release string
 
-// Newest is the last release that has been run. Later ones are assumed to keep
-// its capabilities, except as the table says, until a trial shows otherwise.
+// Newest is the newest release that has been tested. Later ones are assumed to keep its capabilities, except as the
+// table of releases says, until a trial on a copy shows otherwise.
 const Newest Release = "2.1.1"
 
 // releaseRange is the releases from since up to, but not including, until.
 type releaseRange struct{ since, until Release }
 
-// The table of releases. docs/loopx-releases.md shows it by release, and the
-// matrix in package interop holds it against the released packages.
+// The table of releases. docs/loopx-releases.md shows it by release, and the matrix in package interop tests it
+// against the released packages.
 var (
 	writesLegacy = releaseRange{until: "2.0.0"}
 	readsLegacy  = releaseRange{until: "2.2.0"}
@@ -67,11 +66,11 @@ var (
 
 	// The rest of the table is read from LoopX's source and release notes, and has not been run.
 	seriesFromSource = []Release{"2.2.0", "2.3.0", "2.4.1"}
-	// That these came with 2.3 is inferred, so they are not held against 2.2: its trial decides.
+	// It is only inferred that these fields are new in 2.3, so 2.2 is not refused for them; a trial on a copy decides.
 	fieldsFromSource = map[string]Release{"material_change_scope": "2.3.0", "material_change_scope_generations": "2.3.0"}
 )
 
-// numbers are major, minor and patch. A suffix such as "rc1" is ignored.
+// numbers returns the major, minor and patch numbers. A suffix such as "rc1" is ignored.
 func (r Release) numbers() []int {
 	plain := string(r)
 	if end := strings.IndexFunc(plain, func(c rune) bool { return c != '.' && (c < '0' || c > '9') }); end >= 0 {
@@ -92,10 +91,10 @@ func (r Release) inRange(s releaseRange) bool {
 	return !r.before(s.since) && (s.until == "" || r.before(s.until))
 }
 
-// Known reports whether the table is tested for the release, so that it needs no trial.
+// Known reports whether the table of releases was tested with this release, so that it needs no trial on a copy.
 func (r Release) Known() bool { return r.inSeries(testedSeries) || r.isFinal() && r.numbers()[0] == 0 }
 
-// Read reports whether the table has the release from LoopX's source alone.
+// Read reports whether the table's entries for this release were derived from LoopX's source, without running it.
 func (r Release) Read() bool { return r.inSeries(seriesFromSource) }
 
 // Untested says why a release that is not Known gets a trial.
@@ -121,7 +120,7 @@ func (r Release) inSeries(lastPatches []Release) bool {
 // IgnoresSelector reports whether the release can write to a frozen Goal.
 func (r Release) IgnoresSelector() bool { return !r.inRange(obeysFreeze) }
 
-// ReadsLegacy reports whether the release lists a Goal in the legacy files.
+// ReadsLegacy reports whether the release lists a Goal in Markdown files.
 func (r Release) ReadsLegacy() bool { return r.inRange(readsLegacy) }
 
 // NamesHostInLocks reports whether the release writes its host name into a lock's record.
@@ -130,7 +129,7 @@ func (r Release) NamesHostInLocks() bool { return r.inRange(namesLockHost) }
 // NeedsStateFile reports whether the release gives no turn on a Goal in a store whose state file is missing.
 func (r Release) NeedsStateFile() bool { return r.inRange(needsStateFile) }
 
-// NeedsWholeRunHistory reports whether the release gives no turn if a line of the run history is no JSON.
+// NeedsWholeRunHistory reports whether the release gives no turn if a line of the run history is not valid JSON.
 func (r Release) NeedsWholeRunHistory() bool { return r.inRange(needsWholeRuns) }
 
 // LimitsRequests reports whether the release has the limit of hold.PlanningLimit.
@@ -150,7 +149,7 @@ func (r Release) Journal() authority.Format {
 	return ""
 }
 
-// Layout is how a Goal is stored. Members that are left empty are not judged.
+// Layout is how a Goal is stored. Members that are left empty are not checked.
 type Layout struct {
 	Kind     authority.Kind
 	Format   authority.Format // of a journal
@@ -178,7 +177,7 @@ const (
 // IsProblem reports whether a hold is about the installed LoopX.
 func IsProblem(code string) bool { return reason.Of(code).OfLoopX }
 
-// Problem says why the release cannot work on a Goal stored so, or nil if it can.
+// Problem says why the release cannot work on a Goal with that layout, or nil if it can.
 func (r Release) Problem(l Layout) *Problem {
 	problem := func(code, detail string) *Problem { return &Problem{code, "LoopX " + string(r) + " " + detail} }
 	switch {
@@ -197,7 +196,7 @@ func (r Release) Problem(l Layout) *Problem {
 		}
 		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
 	}
-	// The first unmet need is the reason; the remedy has to meet all of them.
+	// The first unmet requirement is the reason; the suggested release must meet all of them.
 	lack, needed := "", r
 	for _, n := range l.requirements() {
 		if lack == "" && r.before(n.since) {

@@ -13,12 +13,12 @@ type Report struct {
 	Reason  string           `json:"reason_code,omitempty"`
 	Cursor  authority.Cursor `json:"cursor,omitempty"` // at which the listing was compared
 	Summary string           `json:"summary"`
-	Path    string           `json:"-"` // no path leaves the host
-	// CheckedAt is when this installation last ran on the Goal, as far as that is on record.
+	Path    string           `json:"-"` // omitted, because JSON output must contain no local paths
+	// CheckedAt is the time of the last recorded check of the Goal with this installation.
 	CheckedAt time.Time `json:"checked_at,omitzero"`
-	// Doubt says why nothing is known of an installation that is not deliberately ignored.
+	// Doubt says why the check gave no result, unless LoopX was ignored on purpose.
 	Doubt string `json:"-"`
-	// Remedy is what a person does first about an unusable installation, if that is known.
+	// Remedy is the first step to repair an unusable installation, if one is known.
 	Remedy string `json:"-"`
 	// TimedOut is set if the check has shown nothing because LoopX ran out of time.
 	TimedOut bool `json:"-"`
@@ -31,7 +31,7 @@ const (
 	Compatible   = "compatible"   // by the table, a trial on a copy or a dry run
 	Incompatible = "incompatible" // by the table or a trial
 	Checked      = "checked"      // LoopX listed the Goal as it is stored
-	Failed       = "failed"       // it did not, or it failed a dry run
+	Failed       = "failed"       // the listing differed or failed, or a dry run failed
 	NotChecked   = "not_checked"
 )
 
@@ -41,5 +41,5 @@ func (r *Report) Unusable() bool { return r != nil && (r.Status == Incompatible 
 // Passed reports whether a check that ran LoopX has succeeded.
 func (r *Report) Passed() bool { return r.Status == Compatible || r.Status == Checked }
 
-// Tells reports whether a check has found anything, if only a reason for doubt.
+// Tells reports whether the report has anything to show: a result or a Doubt.
 func (r *Report) Tells() bool { return r.Status != NotChecked || r.Doubt != "" }

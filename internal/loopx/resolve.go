@@ -26,7 +26,7 @@ type pythonProcess struct {
 	Package string            `json:"package"` // the folder of LoopX's package
 }
 
-// resolve finds what `loopx` is in the project. Its Path is empty only if there is no such program.
+// resolve finds out which program and release `loopx` runs in the project. Path is empty only if there is no such program.
 func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 	if p.launcher, err = i.findLauncher(); err != nil {
 		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
@@ -55,7 +55,8 @@ func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
 	return p, err
 }
 
-// readFirstBytes is the start of a program, which may be a large executable. It is empty if that cannot be read.
+// readFirstBytes returns the first 4 KiB of a program, which may be a large executable. It returns nil if the file
+// cannot be read.
 func readFirstBytes(path string) []byte {
 	file, err := system.Open(path)
 	if err != nil {
@@ -80,7 +81,7 @@ func (p Program) Wrapped() bool { return !p.isShim() && !p.entryPoint }
 
 func (p Program) isShim() bool { return filepath.Base(filepath.Dir(p.launcher)) == "shims" }
 
-// probeLauncher runs the launcher as an agent would, and watches what it starts.
+// probeLauncher runs the launcher as an agent would, and records the release and the Python process that it starts.
 func (i *Installation) probeLauncher(ctx context.Context, p *Program) (err error) {
 	s, err := i.Session(*p, p.as)
 	if err != nil {
@@ -137,7 +138,7 @@ func (s *Session) identifyPython(ctx context.Context) (Release, *pythonProcess, 
 	return release, &seen, err
 }
 
-// getenv returns the value that a process would get: the last one.
+// getenv returns the last value of a variable in env, which is the one that a process would get.
 func getenv(env []string, name string) string {
 	for _, entry := range slices.Backward(env) {
 		if value, is := strings.CutPrefix(entry, name+"="); is {
@@ -207,8 +208,8 @@ func (s *Session) isolate(path string, seen *pythonProcess, node Node) {
 	s.Env, s.workDir = append(env, "PATH="+path), s.home
 }
 
-// chooseCommand bypasses a launcher that needs the project or the user's home to find LoopX. Any
-// other wrapper stays, because it may do more than that.
+// chooseCommand bypasses a launcher that needs the project or the user's home to find LoopX. Any other wrapper is
+// kept, because it may do more than start LoopX.
 func (s *Session) chooseCommand(ctx context.Context, p Program) error {
 	if p.entryPoint && p.python == nil {
 		return nil

@@ -25,14 +25,14 @@ const (
 	compileCache  = "NODE_COMPILE_CACHE"
 )
 
-// RuntimeKey is equal for the projects whose commands one background process can serve. LoopX itself
-// ignores which Node.js a running one has, but a check has to try the project's.
+// RuntimeKey returns a key that is equal for projects that can share one background process. The key includes
+// Node.js: LoopX ignores which Node.js a running process uses, but a check must use the project's.
 func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Account) string {
 	node := i.Node(ctx)
 	key := []string{p.launcher, p.Path, string(p.Release), node.Path, node.behindShim, node.Version, fmt.Sprint(cmp.Or(as, p.as))}
 	if p.python != nil {
 		key = append(key, p.python.Command...)
-	} else if !p.entryPoint { // it hides what it starts
+	} else if !p.entryPoint { // a wrapper may start a different LoopX in each project
 		key = append(key, i.project)
 	}
 	return strings.Join(key, "\x00")
@@ -43,7 +43,8 @@ func (i *Installation) RuntimeKey(ctx context.Context, p Program, as *system.Acc
 func (s *Session) BorrowCompileCache() {
 	agents := RuntimeOf(s.as)
 	cache := filepath.Join(agents.dir, "compile-cache")
-	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(cache) && isPrivateTo(agents.uid, agents.dir) && isPrivateTo(agents.uid, cache) { // it holds code
+	// The cache holds code, so it must be private.
+	if getenv(s.Env, compileCache) == "" && filepath.IsAbs(cache) && isPrivateTo(agents.uid, agents.dir) && isPrivateTo(agents.uid, cache) {
 		s.Env = append(s.Env, compileCache+"="+cache)
 	}
 }
@@ -69,12 +70,12 @@ func (s *Session) StartRuntime(ctx context.Context, p Program) {
 		return
 	}
 	apart := *s
-	apart.command, apart.needsCleanShutdown = []string{interpreter}, &atomic.Bool{} // nothing that it leaves undone matters
+	apart.command, apart.needsCleanShutdown = []string{interpreter}, &atomic.Bool{} // its failure needs no clean shutdown
 	if p.python != nil && p.python.Env["PATH"] != "" {                              // a version manager's shim may choose Node.js
 		apart.Env = append(slices.Clone(s.Env), "PATH="+p.python.Env["PATH"])
 	}
-	// -E and -P import nothing from the project's folder or PYTHONPATH, which LoopX's script may ignore too.
-	// The last arguments only mark the process for processesOf.
+	// -E and -P import nothing from the project's folder or PYTHONPATH, which LoopX's script may ignore too. The last
+	// arguments only mark the process for findSessionProcesses.
 	_, _ = apart.run(ctx, "-E", "-P", "-B", "-c", startScript, "--info", s.home)
 }
 
@@ -85,9 +86,9 @@ type locator struct {
 	Token string `json:"token"`
 }
 
-// stopRuntimes ends the background processes that LoopX started for the session. They are out of reach
-// of a signal to a command's process group. One that is idle holds nothing and is killed, because its
-// orderly end takes 0.2 s to write a compile cache.
+// stopRuntimes ends the background processes that LoopX started for the session. They are out of reach of a signal to
+// a command's process group. An idle process holds no locks and is killed, because a clean shutdown takes 0.2 s to
+// write a compile cache.
 func (s *Session) stopRuntimes() error {
 	locators := glob(s.home, "loopx-effect-runtime-*/runtime-*.json")
 	pids := findSessionProcesses(s.Dir)
@@ -103,7 +104,7 @@ func (s *Session) stopRuntimes() error {
 			awaitExit(l.PID)
 		}
 	}
-	return kill(findSessionProcesses(s.Dir)) // one that hangs
+	return kill(findSessionProcesses(s.Dir)) // kill any process that hangs
 }
 
 func kill(pids []int) (failed error) {
@@ -138,8 +139,9 @@ func (l locator) shutdown() (err error) {
 	return err
 }
 
-// findSessionProcesses are the processes whose arguments name a locator in that folder, or a registry: one that
-// is forked and not yet Node.js has its parent's. Without /proc it finds none, and LoopX's idle limit ends them.
+// findSessionProcesses returns the processes whose arguments name a locator or a registry in that folder. The
+// registry finds a process that was forked but has not yet become Node.js, and so still has its parent's arguments.
+// Without /proc it finds none, and LoopX's idle limit ends them.
 func findSessionProcesses(folder string) (pids []int) {
 	below := "\x00" + folder + string(filepath.Separator)
 	for _, dir := range glob("/proc", "[0-9]*") {
@@ -154,7 +156,7 @@ func findSessionProcesses(folder string) (pids []int) {
 	return pids
 }
 
-// awaitExit polls, because the process is not a child of this one.
+// awaitExit waits for a process to end. It polls, because the process is not a child of this one.
 func awaitExit(pid int) {
 	for end := time.Now().Add(shutdownGrace); system.Alive(pid) && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		if stat, err := system.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && bytes.Contains(stat, []byte(") Z ")) {

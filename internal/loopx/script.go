@@ -31,15 +31,15 @@ func (s *Session) consoleScript() []string {
 	return append(python, script)
 }
 
-// ShareImports has the commands of an isolated session run as forks of one Python. They keep starting on
-// their own where LoopX is behind a wrapper, or the system cannot fork. Env must not change afterwards.
+// ShareImports makes an isolated session run its commands as forks of one Python process. It has no effect if LoopX
+// is behind a wrapper, or if the system cannot fork. Env must not change afterwards.
 func (s *Session) ShareImports() {
 	if python := s.consoleScript(); python != nil {
-		s.forks, _ = s.startForkServer(python) // without it the commands are only slower
+		s.forks, _ = s.startForkServer(python) // on failure, commands are only slower
 	}
 }
 
-// AsTyped is the same session, with each command started as an agent would start it.
+// AsTyped returns a copy of the session that starts each command in a new process, as an agent would.
 func (s *Session) AsTyped() *Session {
 	typed := *s
 	typed.forks = nil

@@ -50,8 +50,8 @@ type Session struct {
 	workDir string
 	timeout time.Duration
 	as      *system.Account
-	// needsCleanShutdown is set if the background process may have something left to do: a command of the session
-	// did not succeed, or the user has Node.js keep a compile cache, which it writes at its end.
+	// needsCleanShutdown is set if the background process may have work left: a command of the session failed, or the
+	// user has set a compile cache, which Node.js writes when it exits.
 	needsCleanShutdown *atomic.Bool
 }
 
@@ -59,7 +59,7 @@ type Session struct {
 type RunError struct {
 	Why string
 	Err error
-	// Unreadable says that the command ended, with something else than an answer.
+	// Unreadable says that the command ended, but its output was not a valid answer.
 	Unreadable bool
 	// TimedOut says that the command was ended at its time limit.
 	TimedOut bool
@@ -71,7 +71,7 @@ func (e *RunError) Error() string { return e.Why }
 // Unwrap returns the cause.
 func (e *RunError) Unwrap() error { return e.Err }
 
-// Explain is an error of a session with its cause, which may be LoopX's own message.
+// Explain returns the message of a session's error with its cause, which may be LoopX's own message.
 func Explain(err error) string {
 	why, _, _ := strings.Cut(err.Error(), "\n")
 	if run, is := errors.AsType[*RunError](err); is && run.Err != nil {
@@ -80,8 +80,8 @@ func Explain(err error) string {
 	return why
 }
 
-// Owner is the account that LoopX has to run as so that it leaves no file of
-// root in a folder. It is nil where the current one will do.
+// Owner returns the account that LoopX must run as so that it creates no root-owned files in dir. It is nil if this
+// process's user will do.
 func Owner(dir string) *system.Account {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
@@ -93,8 +93,8 @@ func Owner(dir string) *system.Account {
 	return nil
 }
 
-// Session prepares to run a program as agents do: in the project and with the user's environment.
-// It runs as another account unless that is nil.
+// Session prepares to run a program as agents do: in the project and with the user's environment. The commands run as
+// the account as, unless it is nil.
 func (i *Installation) Session(p Program, as *system.Account) (*Session, error) {
 	dir, err := os.MkdirTemp("", "loopx-migrate-loopx-")
 	if err != nil {
@@ -113,7 +113,7 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 	return s, nil
 }
 
-// For is the same session, with its commands run in the installation's project.
+// For returns a copy of the session that runs its commands in the installation's project.
 func (s *Session) For(i *Installation) *Session {
 	in := *s
 	if in.workDir = i.Dir(); s.as != nil {
@@ -122,7 +122,8 @@ func (s *Session) For(i *Installation) *Session {
 	return &in
 }
 
-// makeHome leaves Dir itself to this process, so that another account cannot redirect what root writes there.
+// makeHome creates the commands' home folder and gives it to their account. Dir itself keeps its owner, so that the
+// account cannot redirect what root writes there.
 func (s *Session) makeHome() error {
 	if err := os.Mkdir(s.home, 0o700); err != nil {
 		return err
@@ -130,8 +131,9 @@ func (s *Session) makeHome() error {
 	return s.Give(s.home)
 }
 
-// userEnvironment is the user's, without this program's settings and credentials. Another account gets
-// only its home, through which pip --user and version managers find their files: the rest may hold root's secrets.
+// userEnvironment returns the user's environment without this program's settings and credentials. Another account
+// gets only its HOME, through which pip --user and version managers find their files; other variables may hold root's
+// secrets.
 func userEnvironment(as *system.Account) []string {
 	if as == nil {
 		return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "LOOPX_MIGRATE_") })
@@ -145,8 +147,9 @@ func userEnvironment(as *system.Account) []string {
 // Account is the account that the commands run as, nil for this process's user.
 func (s *Session) Account() *system.Account { return s.as }
 
-// Give hands a disposable folder to the account that the commands run as, and lets it pass through the
-// parent. The folder itself comes last, so that the account cannot change what is still to be walked.
+// Give changes the owner of a disposable folder to the account that the commands run as, and lets that account
+// traverse the parent. The folder itself is changed last, so that the account cannot alter entries that are still to
+// be processed.
 func (s *Session) Give(dir string) error {
 	if s.as == nil {
 		return nil
@@ -162,7 +165,7 @@ func (s *Session) Give(dir string) error {
 	return errors.Join(err, os.Chmod(filepath.Dir(dir), 0o711))
 }
 
-// writeFolder makes a new folder of the session, with files that are named relative to it.
+// writeFolder creates a folder with the given files, named by relative path, and gives it to the session's account.
 func (s *Session) writeFolder(dir string, files map[string][]byte) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -195,7 +198,8 @@ type output struct {
 	exit           int
 }
 
-// errorLine is the line of the error output that says most. Version managers follow theirs with advice.
+// errorLine returns the most informative line of standard error: the last, or the first for a version manager, which
+// appends advice.
 func (o *output) errorLine() string {
 	lines := strings.Split(strings.TrimSpace(o.stderr.text.String()), "\n")
 	if strings.HasPrefix(lines[0], "pyenv:") || strings.HasPrefix(lines[0], "mise ") {
@@ -308,7 +312,8 @@ func Verb(command []string) string {
 	return strings.Join(command, " ")
 }
 
-// Run runs a command on a Goal: group, verb and flags. A refusal is a Reply.
+// Run runs a command on a Goal. command is the group, the verb and the flags. A refusal by LoopX is returned as a
+// Reply, not as an error.
 func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, error) {
 	registry, err := filepath.Abs(g.Registry)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// findUserInstall finds a LoopX that `pip install --user` has put outside PATH, as it does on macOS and
-// Windows. Each release of Python has a directory of its own there; the latest installation counts.
+// findUserInstall finds a LoopX that `pip install --user` has put outside PATH, as it does on macOS and Windows. Each
+// release of Python has a directory of its own there; the most recent installation is chosen.
 func findUserInstall() (newest string) {
 	var dirs []string
 	if base := os.Getenv("PYTHONUSERBASE"); base != "" {

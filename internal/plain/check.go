@@ -47,7 +47,8 @@ func findHookableSites(p loopx.Program) ([]string, error) {
 	return sites, checkCompatible(p, sites)
 }
 
-// userSite is where Python also looks for lines, unless it runs in a virtual environment.
+// userSite returns the user's site-packages, where Python also looks for .pth files. In a virtual environment it
+// returns site itself.
 func (u User) userSite(site string) string {
 	python := filepath.Dir(site)
 	if pathname.Exists(filepath.Join(python, "..", "..", "pyvenv.cfg")) {
@@ -56,7 +57,8 @@ func (u User) userSite(site string) string {
 	return filepath.Join(u.Home, ".local", "lib", filepath.Base(python), "site-packages")
 }
 
-// requiredSource is in the source of LoopX 2.0 and 2.1, beside the names that gateway.CheckLoopX looks for.
+// requiredSource lists fragments of the source of LoopX 2.0 and 2.1 that the installed hook relies on, in addition to
+// those that gateway.CheckLoopX looks for.
 var requiredSource = []struct{ file, text string }{
 	{"effect_runtime.py", "def _runtime_info_path("},
 	{"effect_runtime.py", "def _runtime_server_path("},
@@ -65,7 +67,7 @@ var requiredSource = []struct{ file, text string }{
 	{"work_items/task_lease_eligibility.ts", "function leaseOwnerRejection(todo"},
 }
 
-// checkCompatible refuses a LoopX that lacks a name which the hook or the loader changes.
+// checkCompatible refuses a LoopX that lacks a name which the hook or the loader patches.
 func checkCompatible(p loopx.Program, sites []string) error {
 	if err := gateway.CheckLoopX(p.Path); err != nil {
 		return err
@@ -86,8 +88,8 @@ func checkCompatible(p loopx.Program, sites []string) error {
 
 const transportVariable = "LOOPX_EFFECT_RUNTIME_TRANSPORT"
 
-// usesStdio reports whether LoopX starts Node.js for each command, in a way that the loader does not change.
-// Releases up to 2.1 ignore the variable.
+// usesStdio reports whether LoopX starts Node.js for each command, in a way that the loader does not patch. Releases
+// up to 2.1 ignore the variable.
 func usesStdio(sites []string) bool {
 	return os.Getenv(transportVariable) == "stdio" && slices.ContainsFunc(sites, func(site string) bool {
 		source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", "effect_runtime.py"))
@@ -130,7 +132,7 @@ func (u User) Check(p loopx.Program) error {
 	return nil
 }
 
-// Probe starts LoopX, and fails unless the loader runs in it and its change fits. The loader then ends the command.
+// Probe starts LoopX, and fails unless the loader runs in it and can patch it. The loader then ends the command.
 func Probe(ctx context.Context, i *loopx.Installation) error {
 	reply, err := i.Run(ctx, loopx.Command{Args: []string{"todo", "list", "--goal-id=loopx-migrate-probe"}, Env: []string{gateway.HookSwitch + "=probe"}})
 	if err != nil {

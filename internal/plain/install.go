@@ -22,7 +22,7 @@ import (
 type Plan struct {
 	// Write and Remove are all files that change.
 	Write, Remove []string
-	// Program and Postgres are what the hook starts a gateway with.
+	// Program is the loopx-migrate that the hook starts as its gateway, and Postgres the URL that it passes.
 	Program, Postgres string
 
 	user     User
@@ -35,7 +35,8 @@ func (p Plan) Digest() authority.Digest {
 	return authority.DigestOf(text)
 }
 
-// PlanInstall plans the installation into a LoopX. program is this one. An empty postgres keeps an earlier URL.
+// PlanInstall plans the installation into a LoopX. program is the path of loopx-migrate. An empty postgres keeps an
+// earlier URL.
 func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, error) {
 	sites, err := findHookableSites(p)
 	if err != nil {
@@ -92,7 +93,7 @@ func (p Plan) Apply() error {
 		_ = faultio.Remove(p.user.dir()) // only if it is empty
 		return nil
 	}
-	// The settings come first, so that no line exists which a removal would not find.
+	// Write the settings first: they list the .pth files, so that a removal can find every one.
 	if err := p.writeStateFiles(); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (p Plan) writeStateFiles() error {
 	return nil
 }
 
-// writeWithMode sets the mode whatever the umask and the folder's own mode are.
+// writeWithMode replaces a file and sets its mode, regardless of the umask and the folder's own mode.
 func writeWithMode(path string, mode fs.FileMode, content []byte) error {
 	if err := atomicfile.Replace(path, mode, content); err != nil {
 		return err
@@ -134,7 +135,7 @@ func writeWithMode(path string, mode fs.FileMode, content []byte) error {
 	return os.Chmod(path, mode)
 }
 
-// Refresh replaces the files that another release has installed, on the same terms. The lines never change.
+// Refresh replaces the files that another release has installed, and keeps the settings. The .pth files never change.
 func (u User) Refresh() error {
 	s, err := u.readSettings()
 	if err != nil || !pathname.Exists(u.path(loaderName)) ||

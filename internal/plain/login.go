@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// ConnectWord makes exec-gateway connect once and print a [Login].
+// ConnectWord is the argument that makes the exec-gateway command connect once and print a [Login].
 const ConnectWord = "connect"
 
 // Login is the outcome of connecting as the hook's gateway does.
@@ -40,8 +40,8 @@ var recentLogins sync.Map
 
 const loginLifetime = 2 * time.Second
 
-// FindLoginFault returns why the installed hook cannot connect for a Goal with the recorded URL. The fault is
-// empty if it can, and if that cannot be tried.
+// FindLoginFault returns why the installed hook cannot connect for a Goal with the recorded URL. Fault is empty if it
+// can connect, or if no attempt was possible.
 func (u User) FindLoginFault(ctx context.Context, recorded string) Login {
 	s, _ := u.readSettings() // Check reports settings that cannot be read
 	url := u.Server(recorded)

@@ -1,7 +1,8 @@
-// Package plain installs the hook into a LoopX installation, so that LoopX reaches shared Goals without exec.
+// Package plain installs the hook into a LoopX installation, so that plain loopx commands reach shared Goals without
+// loopx-migrate exec.
 //
-// One constant line in LoopX's site-packages runs loader.py from the user's state directory. The
-// loader is the consent: without it the line does nothing. It has LoopX's background process load
+// A constant .pth file in LoopX's site-packages runs loader.py from the user's state directory. The loader's presence
+// is the user's consent: without it the .pth file does nothing. The loader makes LoopX's background process load
 // plain.cjs, which loads the gateway's hook and starts a gateway on demand. LoopX supports none of this.
 package plain
 
@@ -34,16 +35,16 @@ const (
 	settingsName = "gateway.json" // the hook reads it too
 )
 
-// finder is what the line runs in every Python process of the installation. It imports nothing, and leaves
-// runLoader uncompiled, until LoopX's control plane is imported. Installed lines outlive upgrades of this
-// program: never change either.
+// finder is the code that the .pth file runs in every Python process of the installation. It imports nothing, and
+// leaves runLoader uncompiled, until LoopX's control plane is imported. Installed .pth files outlive upgrades of this
+// program, so never change finder or runLoader.
 const finder = `class Finder:
  def find_spec(self, name, path=None, target=None):
   if name == "loopx.control_plane": exec(run, {"sys": sys})
 sys.meta_path.insert(0, Finder())
 `
 
-// runLoader runs only a loader that nobody but the user can have written.
+// runLoader runs loader.py, but only if no other user can have written it.
 const runLoader = `try:
  if "loopx_migrate_loader" not in sys.modules:
   import os
@@ -60,33 +61,33 @@ func pthContent() []byte {
 		strconv.Quote(finder) + ", {\"sys\": sys, \"run\": " + strconv.Quote(runLoader) + "})\n")
 }
 
-// hookFile is one that is installed in the user's state directory.
+// hookFile is a file that is installed in the user's state directory.
 type hookFile struct {
 	name    string
 	content []byte
 }
 
-// hookFiles has the loader last, because it puts the others to use.
+// hookFiles lists the files to install. The loader comes last, because it activates the others.
 func hookFiles() []hookFile {
 	return []hookFile{{"hook.cjs", gateway.Hook()}, {"plain.cjs", entryScript}, {loaderName, loader}}
 }
 
 var settingsFormat = versioned.Format{Schema: "loopx_migrate_plain_settings_v1"}
 
-// settings are the terms of the user's consent.
+// settings are the options with which the user installed the hook.
 type settings struct {
 	Schema   string `json:"schema_version"`
-	Program  string `json:"program"` // this one
+	Program  string `json:"program"` // the path of loopx-migrate
 	Home     string `json:"home"`
 	Postgres string `json:"postgres,omitempty"` // without a password; empty for each Goal's own URL
 	Wait     bool   `json:"wait"`               // for the hook: commands wait through a freeze
-	// Lines are the paths of the installed lines.
+	// Lines are the paths of the installed .pth files.
 	Lines []string `json:"lines"`
-	// Files has the digest of each other file, by which damage is told from another release's file.
+	// Files has the digest of each hookFile, so that a damaged file can be told from one that another release installed.
 	Files map[string]authority.Digest `json:"files_sha256"`
 }
 
-// User is the home folder of the user whose LoopX is concerned.
+// User is the user for whom the hook is installed, identified by the home folder.
 type User struct{ Home string }
 
 func (u User) dir() string { return filepath.Join(u.Home, ".local", "state", "loopx-migrate", "plain") }
@@ -98,7 +99,7 @@ func (u User) readSettings() (s settings, err error) {
 	return s, err
 }
 
-// Consented reports whether the user has installed the hook, whatever has become of it.
+// Consented reports whether the user has installed the hook, even if it is now broken.
 func (u User) Consented() bool {
 	return slices.ContainsFunc([]string{settingsName, loaderName}, func(name string) bool {
 		_, err := os.Lstat(u.path(name))

@@ -18,16 +18,16 @@ const (
 	Broken    = "broken"
 )
 
-// Reach is how the agents of this process's user reach shared Goals.
+// Reach says how this user's agents reach shared Goals: through the installed hook, through exec, or not at all.
 type Reach struct {
-	// State is that of the hook. It is empty where there is no LoopX to install it into.
+	// State is the state of the hook. It is empty if there is no LoopX to install it into.
 	State string
 	// Fault says why the hook is Broken. NeedsExec is set if installing it again would not help.
 	Fault     string
 	NeedsExec bool
 	// UnderExec is set if LoopX takes the hook and the gateway of an enclosing exec instead.
 	UnderExec bool
-	// Seen is set once plain LoopX has opened the Goal.
+	// Seen is set once LoopX has opened the Goal without exec.
 	Seen bool
 }
 
@@ -43,7 +43,7 @@ func CurrentUser() User {
 	return User{home}
 }
 
-// FindReach judges by the environment and the files. It does not start LoopX.
+// FindReach determines the Reach from the environment and the installed files. It does not start LoopX.
 func FindReach(ctx context.Context, i *loopx.Installation) (r Reach) {
 	u, env := CurrentUser(), os.Environ()
 	consented := u.Home != "" && u.Consented()

@@ -11,14 +11,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// PlanRemoval plans the removal from every LoopX that has the hook. p may be the zero value.
-// Other users of an installation need its line too, so only the user who wrote a line removes it. It does
-// nothing for a user without the loader.
+// PlanRemoval plans the removal of the hook from every LoopX that has it. p may be the zero value. Other users of an
+// installation may need its .pth file too, so only the user who wrote that file removes it. A remaining .pth file has
+// no effect for a user without the loader.
 func (u User) PlanRemoval(p loopx.Program) Plan {
 	if !pathname.Exists(u.dir()) {
 		return Plan{user: u}
 	}
-	s, _ := u.readSettings() // the line of p is found without them
+	s, _ := u.readSettings() // p's own .pth file is found without the settings
 	for _, site := range sitePackages(p) {
 		s.Lines = append(s.Lines, filepath.Join(site, pthName), filepath.Join(u.userSite(site), pthName))
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Server returns the URL that the hook connects to for a Goal with the recorded one.
+// Server returns the URL that the hook connects to: the one in its settings, or else the Goal's recorded URL.
 func (u User) Server(recorded string) string {
 	s, _ := u.readSettings() // Check reports settings that cannot be read
 	return cmp.Or(s.Postgres, recorded)
 }
 
-// StorePassword puts a line first into ~/.pgpass, since the first match counts. It replaces an earlier
-// line with the same prefix, and keeps all others.
+// StorePassword adds a password at the top of ~/.pgpass, since the first match counts. It replaces an earlier line
+// with the same prefix, and keeps all others.
 func (u User) StorePassword(prefix, secret string) error {
 	path := pathname.Resolve(filepath.Join(u.Home, ".pgpass"), "")
 	earlier, err := system.ReadFile(path)

@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// maxSkew is far more than a synchronized clock drifts, and far less than a lease lasts.
+// maxSkew is the clock difference above which a warning is given. It is far more than a synchronized clock drifts,
+// and far less than a lease lasts.
 const maxSkew = 5 * time.Second
 
 // clockSkewReader is a store that knows its server's time minus this host's.
@@ -27,23 +28,23 @@ type clockSkewReader interface {
 
 // Report is what this host lacks to work on a shared Goal.
 type Report struct {
-	// Reach is set by the caller, who knows the agents' LoopX.
+	// Reach says how agents reach shared Goals. The caller sets it, because only the caller knows which LoopX they use.
 	Reach plain.Reach
 
 	validations Validations
 	directory   string        // of the validation commands, relative to the runtime root
 	skew        time.Duration // the server's clock minus this host's; zero within maxSkew
-	unhooked    bool          // agents would meet a background process of LoopX that lacks the hook
+	unhooked    bool          // agents would use a background process of LoopX that lacks the hook
 
 	decisions       decisions.Report // on a joined host
 	serviceOutdated bool
 	outdatedHosts   []string  // on the serving host
 	omissions       omissions // on the serving host
-	unknowns        []string  // sentences
+	unknowns        []string  // messages about checks that could not be made
 }
 
-// Check examines a Goal that is in PostgreSQL, joined or served. An unreachable store gives an
-// empty report: the command that asks reports that itself.
+// Check examines a Goal that is in PostgreSQL, joined or served. An unreachable store gives an empty report: the
+// calling command reports that error itself.
 func Check(ctx context.Context, g *side.Goal) (r Report) {
 	var head authority.Head
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider == authority.KindPostgreSQL {
@@ -105,10 +106,10 @@ func (r *Report) addUnknown(question string, err error) {
 // DecisionsObstacle says why the owner's decisions cannot be in force on this joined host, or is nil.
 func (r Report) DecisionsObstacle() error { return r.decisions.Obstacle }
 
-// HasOffers reports whether project can install validation commands.
+// HasOffers reports whether the project command can install validation commands.
 func (r Report) HasOffers() bool { return len(r.validations.Offered) > 0 }
 
-// Warnings are the report for people.
+// Warnings returns the report as messages for the user.
 func (r Report) Warnings() []string {
 	warnings := slices.Concat(r.decisions.Warnings, r.omissions.warnings(), r.validations.warnings(r.directory), r.unknowns)
 	if r.serviceOutdated {
@@ -132,12 +133,12 @@ func (r Report) Warnings() []string {
 			"Agents that use that process fail until loopx-migrate exec runs again. Append to NODE_OPTIONS instead.")
 	}
 	for i, warning := range warnings {
-		warnings[i] = screen.Clean(warning) // other hosts wrote parts of them
+		warnings[i] = screen.Clean(warning) // warnings contain text from other hosts
 	}
 	return warnings
 }
 
-// Facts are the report for programs, names before values.
+// Facts returns the report for JSON output, as alternating names and values.
 func (r Report) Facts() (facts []any) {
 	add := func(name string, value any, applies bool) {
 		if applies {

@@ -1,4 +1,5 @@
-// Package sharedgoal tells users what a Goal in PostgreSQL or at a service requires of each host that works on it.
+// Package sharedgoal checks what a host needs to work on a shared Goal, in PostgreSQL or at a service, and produces
+// the warnings about what it lacks.
 package sharedgoal
 
 import "github.com/loopx-project/loopx-migrate/internal/plain"
@@ -6,10 +7,10 @@ import "github.com/loopx-project/loopx-migrate/internal/plain"
 // Note is a labelled row of a preview or a result.
 type Note = struct{ Label, Text string }
 
-// WithoutHook says what plain LoopX cannot do on a machine that has a shared Goal and no hook.
+// WithoutHook is the warning for a machine that has a shared Goal but no hook.
 const WithoutHook = "Plain loopx cannot open shared Goals, and outside a project its status, quota plan and dashboard fail for all your Goals."
 
-// Consequences are for the user who decides whether to put a Goal into PostgreSQL.
+// Consequences returns the notes that a preview shows before a Goal is moved to PostgreSQL.
 func Consequences() (notes []Note) {
 	if u := plain.CurrentUser(); u.Home == "" || !u.Consented() {
 		notes = []Note{

@@ -16,15 +16,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/validation"
 )
 
-// omissions are what the serving host has and joined hosts do not get. Only its owner can act on them.
+// omissions lists what the serving host has but does not send to joined hosts. Only the Goal's owner can act on them.
 type omissions struct {
 	decisions.Omissions
-	obstacles []string // sentences
+	obstacles []string // messages about faults that block joined hosts
 }
 
-// findOmissions reads the registry that the service reads, which need not be that of this command.
+// findOmissions finds what joined hosts do not get. It reads the service's registry, which need not be this command's.
 func findOmissions(place authority.Place, projection authority.Canonical) (o omissions) {
-	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file with the hosts
+	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file in its list of hosts
 	if !slices.ContainsFunc(hosts.Hosts, gateway.Host.HasAccess) {
 		return o
 	}
@@ -35,7 +35,7 @@ func findOmissions(place authority.Place, projection authority.Canonical) (o omi
 		return o
 	}
 	o.Omissions = decisions.FindOmissions(place, registration)
-	scopes, _ := backup.PreferenceScopes(place.Root()) // what cannot be read does not count on this host either
+	scopes, _ := backup.PreferenceScopes(place.Root()) // unreadable preferences have no effect on this host either
 	if slices.ContainsFunc(slices.Collect(maps.Values(scopes)), func(s backup.Scope) bool { return s.GoalID == place.GoalID() }) {
 		o.Settings = append(o.Settings, decisions.Withheld{Name: parts.Preferences.Name, Reason: "LoopX keeps them for each host"})
 	}
@@ -83,7 +83,7 @@ func formatOmission(names []string, reason string) string {
 	return "Joined hosts do not get " + strings.Join(names, ", ") + ", because " + reason + "."
 }
 
-// formatLineRanges names the lines that stay for one reason, or returns "".
+// formatLineRanges names the lines that are withheld for the given reason, or returns "".
 func (o omissions) formatLineRanges(reason string) string {
 	var ranges []string
 	for _, lines := range o.Lines {
@@ -114,8 +114,9 @@ func (o omissions) names() (names []string) {
 	return names
 }
 
-// LocalProse names the lines of a serving host's Next Action and Progress Ledger, or is empty. It is no
-// warning, because they stay by design; but a rule that is appended to the file lands there.
+// LocalProse returns a sentence that names the lines of the serving host's Next Action and Progress Ledger, or "". It
+// is not a warning, because these lines are withheld by design. It is still useful, because a rule that is appended
+// to the file ends up among them.
 func (r Report) LocalProse() string {
 	lines := r.omissions.formatLineRanges(decisions.ReasonLocalSection)
 	if lines == "" {

@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Offer is a validation command from another host. Its digest is that of the Todos.
+// Offer is a validation command from another host, whose digest matches the one in the Todos that need it.
 type Offer struct {
 	validation.Need
 	Command validation.Command
@@ -23,11 +23,11 @@ type Offer struct {
 type Validations struct {
 	Offered     []Offer
 	Unavailable []validation.Need
-	// serviceCanDeliver is set if a service can bring the unavailable ones.
+	// serviceCanDeliver is set if a service can pass on the unavailable commands later.
 	serviceCanDeliver bool
 }
 
-// validationSource is the store of a joined host.
+// validationSource is a joined host's store, which can fetch validation commands from the service.
 type validationSource interface {
 	Validations(ctx context.Context, wanted []string) (map[string]validation.Command, error)
 }
@@ -53,7 +53,7 @@ func FindValidations(ctx context.Context, g *side.Goal, projection authority.Can
 		if v.serviceCanDeliver = !errors.Is(err, gateway.ErrServiceOutdated); !v.serviceCanDeliver {
 			err = nil
 		}
-	} else { // a restore brings offers to a host that serves nobody yet
+	} else { // a restored host can have offers before it serves any other host
 		v.serviceCanDeliver = hasInvitedHosts(g.Place)
 		offered, err = gateway.OfferedValidations(g.Place, validation.Digests(needs))
 	}
@@ -73,7 +73,7 @@ func livePostgresRef(g *side.Goal, tenant string) side.Ref {
 
 // hasInvitedHosts reports whether other hosts were ever invited to the Goal.
 func hasInvitedHosts(place authority.Place) bool {
-	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file with the hosts
+	hosts, _ := gateway.LoadHosts(place) // status reports an unusable file in its list of hosts
 	return len(hosts.Hosts) > 0
 }
 
@@ -88,10 +88,10 @@ func (v Validations) todos() (todos []string) {
 	return todos
 }
 
-// warnings take the folder of the declarations, relative to the runtime root.
+// warnings describes the missing commands. directory is the folder of the commands, relative to the runtime root.
 func (v Validations) warnings(directory string) (warnings []string) {
 	if len(v.Offered) > 0 {
-		// A command may hold a password, and status ends up in logs.
+		// Do not print the commands: they may hold passwords, and the output of status ends up in logs.
 		warnings = append(warnings, "Other hosts offer the validation command of "+abbreviateList(Validations{Offered: v.Offered}.todos())+
 			". Review and accept it with `loopx-migrate project --confirm`. Until then LoopX can neither complete such a Todo here nor update the state file.")
 	}

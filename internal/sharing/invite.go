@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Invite says who is invited.
+// Invite holds the arguments of the invite command.
 type Invite struct {
 	Name     string
 	Address  string // of the service, as that host reaches it
@@ -20,7 +20,7 @@ type Invite struct {
 	Lifetime time.Duration
 }
 
-// Check refuses what no Goal could accept.
+// Check validates the arguments, without reading the Goal.
 func (i Invite) Check() error {
 	switch {
 	case !regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`).MatchString(i.Name):
@@ -48,7 +48,7 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 	if invitation.Pin, err = gateway.Pin(f.Place.Root()); err != nil {
 		return "", expires, err
 	}
-	// LoopX replaces the whole list of agents, so simultaneous invitations take turns here too.
+	// LoopX replaces the whole list of agents, so register them under the lock of the hosts file too.
 	err = gateway.UpdateHosts(ctx, f.Place, f.LockWait, func(hosts *gateway.Hosts) (err error) {
 		hosts.Registry = f.Registration.Path
 		if err := hosts.Free(i.Name); err != nil {
@@ -68,7 +68,7 @@ func (i Invite) Run(ctx context.Context, f *cutover.Flow, l LoopX) (word string,
 	return word, expires, err
 }
 
-// Revoke previews or executes the end of the access of the host that r.Principal names.
+// Revoke previews or executes the revoke command, which ends the access of the host that r.Principal names.
 func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	findActiveHost := func(hosts *gateway.Hosts) (*gateway.Host, error) {
 		if host := hosts.Named(r.Principal); host != nil && host.RevokedAt.IsZero() {
@@ -88,7 +88,7 @@ func Revoke(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 			}
 			host, err := findActiveHost(&hosts)
 			if err == nil {
-				plan.Grants = host.Invitation // not a later host of that name
+				plan.Grants = host.Invitation // so that the plan does not match a later host of that name
 			}
 			return plan, err
 		},

@@ -27,7 +27,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Join makes a project on this host work on another host's Goal.
+// Join holds the arguments of the join command, which connects a project on this host to a Goal that another host serves.
 type Join struct {
 	Invitation gateway.Invitation
 	LoopX      LoopX
@@ -38,7 +38,7 @@ type Join struct {
 	// Open returns the flow of a Goal, which need not exist yet.
 	Open func(goals.Home) *cutover.Flow
 
-	member *Membership // in a repair
+	member *Membership // set only for a repair, which needs no invitation
 }
 
 // Joined is the result of a join.
@@ -47,7 +47,7 @@ type Joined struct {
 	gateway.Description
 	// Kept is the folder with the files that the join replaced, or empty.
 	Kept string
-	// Warnings are for people.
+	// Warnings are messages for the user.
 	Warnings []string
 	// Unfinished is set if a join failed after its first change.
 	Unfinished bool
@@ -63,17 +63,17 @@ type joinRun struct {
 	redeemed       bool // the service accepts the link's token
 	installing     bool
 	oldLink        gateway.Link  // of an earlier join, or zero
-	seen           manifest.Seen // at the old link's service
+	seen           manifest.Seen // the newest commit seen at the old link's service
 	localHeads     []localHead
 	stateFileTodos []string // the Todos of the state file
 	keptDir        string   // where replaced files go
 }
 
-// folderTimeLayout names the folders in quarantine.
+// folderTimeLayout is the time layout of the folder names in the quarantine.
 const folderTimeLayout = "20060102T150405.000Z"
 
-// Run uses the invitation up only when nothing else can refuse. After an interruption the same
-// invitation continues. On a host that has joined before, it replaces the address and the token.
+// Run joins the Goal. It redeems the invitation only after all other checks have passed, and an interrupted join can
+// be repeated with the same invitation. On a host that has joined before, it replaces the address and the token.
 func (j Join) Run(ctx context.Context) (Joined, error) {
 	run := &joinRun{Join: j}
 	if err := run.run(ctx); err != nil {
@@ -124,8 +124,8 @@ func (j *joinRun) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// contactService has the service describe the Goal. An invitation that this host has used serves again
-// after an interruption, and in a project that was deleted and made again.
+// contactService fetches the Goal's description from the service. An invitation that this host has already redeemed
+// works again after an interruption, and in a project that was deleted and created again.
 func (j *joinRun) contactService(ctx context.Context) (err error) {
 	if j.member != nil {
 		j.oldLink, j.link, j.redeemed = j.member.link, j.member.link, true
@@ -155,7 +155,8 @@ func (j *joinRun) contactService(ctx context.Context) (err error) {
 	return cmp.Or(err, CheckAgents(j.description.Agents))
 }
 
-// collectLocalWork gathers what this host has of the Goal.
+// collectLocalWork lists the Todos and commits in this host's own copy of the Goal. It refuses a copy that a join
+// must not replace.
 func (j *joinRun) collectLocalWork(ctx context.Context) (work gateway.Work, err error) {
 	p := &j.project
 	if pathname.Exists(p.Place.Root()) {
@@ -191,8 +192,9 @@ func (j *joinRun) onlyRenewsLink() bool {
 	return s != nil && s.StoreIdentity == j.link.Alias && j.project.isRegistered()
 }
 
-// compareWithService refuses work that the service lacks. A service of 0.4.0 shows its Goal only to a token,
-// so there the invitation is used first, and the pending link lets it serve again on this host.
+// compareWithService refuses the join if this host has work that the service lacks. A service of 0.4.0 allows the
+// comparison only with a token, so the invitation is then redeemed first. The pending link lets this host use that
+// invitation again.
 func (j *joinRun) compareWithService(ctx context.Context, work gateway.Work) error {
 	if work.Todos == nil && work.Commits == nil {
 		return j.refuseUnsharedWork(ctx, work)
@@ -221,8 +223,8 @@ func (j *joinRun) redeemInvitation(ctx context.Context) error {
 	return err
 }
 
-// install can be repeated after an interruption. The registry comes after the selector and the
-// writer fence, so that LoopX never takes the state file for the authority.
+// install makes the join's changes on this host, and can be repeated after an interruption. It writes the registry
+// after the selector and the writer fence, so that LoopX never treats the state file as the authority.
 func (j *joinRun) install(ctx context.Context, t template) (err error) {
 	f, at := j.f, j.project.Registration
 	if err := atomicfile.MkdirAll(f.Folder.Dir(), 0o700); err != nil {
@@ -233,7 +235,7 @@ func (j *joinRun) install(ctx context.Context, t template) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	if err := checkReplaceable(f, j.link.Alias); err != nil { // another command may have had the lock
+	if err := checkReplaceable(f, j.link.Alias); err != nil { // check again: another command may have run before the lock was taken
 		return err
 	}
 	if err := j.redeemInvitation(ctx); err != nil {
@@ -253,13 +255,13 @@ func (j *joinRun) install(ctx context.Context, t template) (err error) {
 		return err
 	}
 	if !pathname.Same(at.Path, filepath.Join(f.Place.Root(), registry.Global)) {
-		// No other project has the Goal, so another route in the machine's registry is a stale one.
+		// No other project has the Goal, so a different entry for it in the machine's registry is stale.
 		if err := j.LoopX.run(ctx, at.Project, at.Path, f.Place.Root(), "sync-global", "--goal-id="+f.Place.GoalID(), "--replace-state"); err != nil {
 			return err
 		}
 	}
 	f.Stores = gateway.Linked(f.Stores, f.Place)
-	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status says what stands in the way
+	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status reports the error
 	return gateway.EndJoin(f.Place)
 }
 
@@ -290,7 +292,7 @@ func (j *joinRun) switchToService(ctx context.Context, state []byte) (err error)
 			return err
 		}
 	}
-	if j.seen.Cursor != 0 { // status goes on to name commits that the new service lacks
+	if j.seen.Cursor != 0 { // so that status still reports commits that the new service lacks
 		j.seen.Identity = j.link.Alias
 		if err := f.Folder.Forget(j.seen); err != nil {
 			return err
@@ -327,7 +329,7 @@ func (j *joinRun) checkUnchanged(ctx context.Context, renews bool) error {
 	return nil
 }
 
-// backUpProjectFiles copies the state file, and a registry whose entry or runtime root is replaced.
+// backUpProjectFiles saves a copy of the state file, and of the registry if the join replaces its entry or runtime root.
 func (j *joinRun) backUpProjectFiles() error {
 	at := j.project.Registration
 	for path, replaced := range map[string]bool{at.StateFile: j.project.state != nil, at.Path: j.project.entry != nil && !j.project.ownsEntry(j.project.entry) || j.project.changesRoot()} {
@@ -360,7 +362,8 @@ func (j *joinRun) selectService(fenced bool) error {
 	return fence.ColdImport{OperationID: j.OperationID, Plan: j.link.Invitation}.EngageOldest(place)
 }
 
-// closeOwnerRecords ends what this host knew as the Goal's owner: its migration, its hosts' access and its hand-over.
+// closeOwnerRecords closes what remains from when this host owned the Goal: its manifest, the access of other hosts,
+// and its hand-over.
 func (j *joinRun) closeOwnerRecords(ctx context.Context) error {
 	f := j.f
 	snap, err := f.Folder.Load()

@@ -24,7 +24,7 @@ import (
 
 const leaveQuarantine = "before-leave"
 
-// Leave previews or executes the removal of a joined Goal from this host. It needs no service.
+// Leave previews or executes the removal of a joined Goal from this host. It works even if the service is unreachable.
 func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(context.Context) (cutover.Plan, error) { return planLeave(f, r) },
@@ -36,8 +36,8 @@ func Leave(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 	return result, err
 }
 
-// FindEarlierLeave returns the Goal on which r has run before and that has left the registries: one
-// with its stored outcome, or one whose leave was interrupted. goal is empty if the flags name none.
+// FindEarlierLeave finds the Goal of a repeated leave command, which the registries no longer list. That Goal has the
+// stored outcome of r, or its leave was interrupted. goal is empty if the flags name none.
 func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bool) {
 	if root == "" || !r.Execute {
 		return authority.Place{}, false
@@ -48,7 +48,7 @@ func FindEarlierLeave(root, goal string, r cutover.Request) (authority.Place, bo
 		}
 	}
 	for _, place := range gateway.JoinedGoals(root) {
-		link, _ := gateway.LoadLink(place) // the plan is then another
+		link, _ := gateway.LoadLink(place) // without a link, the plan does not match
 		plan, err := planLeave(&cutover.Flow{Place: place, Folder: manifest.Open(place)}, r)
 		if err == nil && cutover.SamePlan(plan, r) == nil && !registryListsGoal(link.Registry, place.GoalID()) && cmp.Or(goal, place.GoalID()) == place.GoalID() {
 			return place, true
@@ -63,11 +63,11 @@ func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	if !gateway.Joined(f.Place) {
 		return plan, hold.Refuse(hold.KindRefused, "wrong_phase", "this host has not joined %s with an invitation, and leave removes no other Goal", f.Place.GoalID())
 	}
-	if localStores(f) != nil { // without the selector, LoopX would take it for the authority
+	if localStores(f) != nil { // without the selector, LoopX would use that store as the authority
 		return plan, hold.Refuse(hold.KindRefused, "place_taken", "a local store of %s is here, as after an interrupted join; run join again first", f.Place.GoalID())
 	}
 	link, _ := gateway.LoadLink(f.Place) // a host that has lost its token can leave too
-	plan.Grants = link.Invitation        // not a later join
+	plan.Grants = link.Invitation        // so that the plan does not match a later join
 	plan.Effects = []string{"remove the Goal from LoopX's registries on this host", "ask the service to end this host's access, and delete the token"}
 	plan.Notes = []cutover.Note{
 		{Label: "Stays", Text: "the state file and the run history here, and the Goal on the serving host"},
@@ -78,8 +78,8 @@ func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	return plan, nil
 }
 
-// leave can be repeated after an interruption. The registries go first, so that LoopX never takes
-// the state file for the authority, and the selector goes last.
+// leave removes a joined Goal from this host, and can be repeated after an interruption. It removes the registry
+// entries first, so that LoopX never treats the state file as the authority, and the selector last.
 func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err error) {
 	goal := f.Place.GoalID()
 	link, unlinked := gateway.LoadLink(f.Place)
@@ -108,7 +108,8 @@ func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err err
 	return result, fence.Restore(f.Place, manifest.Selector{})
 }
 
-// unregister leaves a registry alone that now names another runtime root: its Goal is not this one.
+// unregister removes the Goal from a registry. It skips a registry that now names another runtime root, whose Goal is
+// a different one.
 func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 	if !pathname.Exists(path) {
 		return nil
@@ -116,7 +117,7 @@ func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 	if at, err := fence.ReadRegistry(path, f.Place.GoalID()); err == nil && at.RuntimeRoot != "" && !pathname.Same(at.RuntimeRoot, f.Place.Root()) {
 		return nil
 	}
-	// The entry has this host's own paths and commands, which a later join would not bring back.
+	// Keep a copy: the entry has this host's own paths and commands, which a later join would not restore.
 	if registryListsGoal(path, f.Place.GoalID()) && filepath.Base(path) != registry.Global {
 		kept := filepath.Join(f.Folder.Quarantine(leaveQuarantine), f.Now().Format(folderTimeLayout))
 		if err := atomicfile.MkdirAll(kept, 0o700); err != nil {

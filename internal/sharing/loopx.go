@@ -1,4 +1,5 @@
-// Package sharing sets a Goal up for the service: invite and revoke on the serving host, join on the others.
+// Package sharing implements the commands that share a Goal between hosts: invite and revoke on the serving host,
+// join and leave on the other hosts.
 package sharing
 
 import (
@@ -42,7 +43,7 @@ func (l LoopX) run(ctx context.Context, project, registry, root string, words ..
 	return hold.Refuse(hold.KindRefused, "loopx_command_failed", "loopx %s failed: %s", words[0], why)
 }
 
-// CheckAgents refuses ids that LoopX would refuse or respell.
+// CheckAgents refuses ids that LoopX would refuse or normalize.
 func CheckAgents(agents []string) error {
 	for _, agent := range agents {
 		if !gateway.IsAgentID(agent) {
@@ -77,7 +78,7 @@ func (l LoopX) registerAgents(ctx context.Context, place authority.Place, regist
 	return l.run(ctx, registration.Project, registry, place.Root(), words...)
 }
 
-// toRefusal turns a gateway's answer into a refusal that says it in the gateway's words.
+// toRefusal converts a gateway's error to a command's refusal, and keeps the gateway's message.
 func toRefusal(err error) error {
 	answer, is := errors.AsType[*authority.Error](err)
 	if !is {

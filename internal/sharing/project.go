@@ -24,17 +24,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// project is the folder that joins, as it was found. A clone can bring a registry with another
-// machine's paths and an outdated state file, so no path in them is taken on trust.
+// project is the project folder as the join found it. A git clone can contain a registry with another machine's paths
+// and an outdated state file, so no path in them is trusted.
 type project struct {
 	goals.Home
 	registry       registry.Registry
-	entry          registry.Object // the Goal's, or nil
+	entry          registry.Object // the Goal's registry entry, or nil
 	recoveredEntry registry.Object // replaces entry in a repair, or nil
 	state          []byte          // nil without a state file
 }
 
-// findProject changes nothing. Neither the registry nor the runtime root has to exist.
+// findProject locates the project, its registry and its runtime root, and changes nothing. Neither the registry nor
+// the runtime root has to exist.
 func findProject(goal string, c goals.Choice, around fence.Surroundings) (p project, err error) {
 	at := &p.Registration
 	at.Project = pathname.Resolve(around.Folder, "")
@@ -43,7 +44,7 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 		at.Path = pathname.Resolve(enclosing, "")
 	}
 	if pathname.Exists(at.Path) {
-		if _, err := fence.OpenRegistry(at.Path); err != nil { // it says what is wrong
+		if _, err := fence.OpenRegistry(at.Path); err != nil { // its error explains the defect
 			return p, err
 		}
 	}
@@ -70,9 +71,9 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 	return p, p.readStateFile(p.entry)
 }
 
-// displacedGoal is another Goal of this user that a new runtime root would cut off from its store, or "".
-// LoopX would take its state file for the authority. A root that cannot be seen may be an unmounted
-// disk, so it is given up only for one that the user has chosen.
+// displacedGoal returns another Goal of this user that a new runtime root would separate from its store, or "". LoopX
+// would then treat that Goal's state file as the authority. A missing root may be on an unmounted disk, so it is
+// replaced only by a root that the user has chosen.
 func (p *project) displacedGoal(goal string, rootChosen bool) string {
 	if !p.changesRoot() {
 		return ""
@@ -111,7 +112,7 @@ func (p *project) changesRoot() bool {
 	return named != "" && !pathname.Same(named, p.Place.Root())
 }
 
-// chooseRoot follows LoopX, except that it ignores another person's runtime root in the registry.
+// chooseRoot selects the runtime root as LoopX does, except that it ignores another user's runtime root in the registry.
 func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (string, error) {
 	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
 	writtenHere := slices.ContainsFunc(p.registry.IDs(), func(id string) bool { return p.ownsEntry(p.registry.Entry(id)) })
@@ -132,7 +133,8 @@ func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (str
 	return pathname.Resolve(cmp.Or(root, filepath.Join(around.Home, ".loopx")), ""), err
 }
 
-// otherProject is another folder that has the Goal in a runtime root, or "". One that was deleted does not count.
+// otherProject returns another project folder that has the Goal in the given runtime root, or "". A deleted project
+// does not count.
 func (p *project) otherProject(root, goal string) string {
 	other, err := fence.ReadRegistry(filepath.Join(root, registry.Global), goal)
 	if err != nil || pathname.Same(other.Project, p.Registration.Project) || !pathname.Exists(other.StateFile) {
@@ -162,7 +164,8 @@ type template struct {
 	state []byte
 }
 
-// prepareTemplate returns what the project is to have: what it has where that fits, and otherwise LoopX's defaults.
+// prepareTemplate returns the registry entry and the state file to install: the project's own where they are usable,
+// and otherwise LoopX's defaults.
 func (p *project) prepareTemplate(ctx context.Context, l LoopX, objective string) (t template, err error) {
 	if !p.ownsEntry(p.entry) && p.recoveredEntry == nil || p.state == nil {
 		if t, err = p.bootstrap(ctx, l, objective); err != nil {
@@ -173,7 +176,8 @@ func (p *project) prepareTemplate(ctx context.Context, l LoopX, objective string
 		t.state = p.state
 	}
 	if p.recoveredEntry != nil {
-		if t.entry = slices.Clone(p.recoveredEntry); p.state == nil { // the host forgets which stops were the owner's
+		// Drop a stop, because the join discards the list of the owner's stops.
+		if t.entry = slices.Clone(p.recoveredEntry); p.state == nil {
 			t.entry.Delete(activationKeys...)
 		}
 		return t, nil
@@ -192,8 +196,9 @@ func (p *project) prepareTemplate(ctx context.Context, l LoopX, objective string
 // activationKeys say whether a Goal is stopped.
 var activationKeys = []string{"activation", "activation_state"}
 
-// withClonedPolicy takes a clone's policy, because a service of 0.4.0 sends none. It leaves out a stop,
-// which may be outdated: it would count as this host's own, and the owner's resume would never undo it.
+// withClonedPolicy copies the settings from a cloned registry into entry, because a service of 0.4.0 sends none. It
+// leaves out a stop, which may be outdated: it would count as this host's own, and the owner's resume would never
+// undo it.
 func (p *project) withClonedPolicy(entry registry.Object) registry.Object {
 	if p.entry == nil {
 		return entry
@@ -203,8 +208,8 @@ func (p *project) withClonedPolicy(entry registry.Object) registry.Object {
 	return parts.WithPolicy(entry, cloned)
 }
 
-// bootstrap has LoopX create the Goal in a scratch folder. In the project, LoopX would refuse a
-// state file that is there, and would make a second store that takes writes.
+// bootstrap has LoopX create the Goal in a scratch folder. In the project, LoopX would refuse an existing state file,
+// and would make a second store that takes writes.
 func (p *project) bootstrap(ctx context.Context, l LoopX, objective string) (t template, err error) {
 	scratch, err := os.MkdirTemp("", "loopx-join-")
 	if err != nil {
@@ -251,7 +256,7 @@ func (p *project) writeRegistryEntry(ctx context.Context, entry registry.Object,
 	return registry.DropStorageTarget(ctx, at.Path, p.Place.GoalID(), wait)
 }
 
-// displayPath names a path of the project for people.
+// displayPath returns a path for messages, relative to the project if it is inside.
 func (p *project) displayPath(path string) string {
 	if rest, err := filepath.Rel(p.Registration.Project, path); err == nil && filepath.IsLocal(rest) {
 		return rest
@@ -259,7 +264,7 @@ func (p *project) displayPath(path string) string {
 	return path
 }
 
-// warnOfTrackedFiles says what git must not carry between hosts.
+// warnOfTrackedFiles returns warnings if git tracks the registry or the state file, which git must not copy between hosts.
 func (p *project) warnOfTrackedFiles(ctx context.Context) (warnings []string) {
 	if path := p.Registration.Path; git.Tracks(ctx, path) {
 		warnings = append(warnings, "git tracks "+p.displayPath(path)+", so LoopX gives no turn. Stop tracking it on the serving host. "+

@@ -20,17 +20,17 @@ import (
 // git removes or reverts a project's files on a pull or a checkout. The token and the machine's
 // registry are in the runtime root, and a join without an invitation rebuilds the project from them.
 
-// Membership is a Goal that this host has joined and has the token of.
+// Membership is a Goal that this host has joined and still has a token for.
 type Membership struct {
 	place   authority.Place
 	link    gateway.Link
 	project string
-	// entry is the project's, as the machine's registry has copied it, or nil.
+	// entry is the project's registry entry, recovered from its copy in the machine's registry, or nil.
 	entry registry.Object
 }
 
-// FindMemberships returns the joined Goals that a join without an invitation can mean: those that the
-// flags name, or else those of the project around the working directory, or else those in need of repair.
+// FindMemberships returns the joined Goals that a join without an invitation can refer to: those that the flags name,
+// or else those of the project around the working directory, or else those in need of repair.
 func FindMemberships(c goals.Choice, around fence.Surroundings) []Membership {
 	all, named := listMemberships(c, around), pathname.Resolve(cmp.Or(c.Registry, around.Registry), around.Folder)
 	if filepath.Base(named) == registry.Global { // it names a runtime root, and no project
@@ -62,7 +62,7 @@ func FindMemberships(c goals.Choice, around fence.Surroundings) []Membership {
 func listMemberships(c goals.Choice, around fence.Surroundings) (all []Membership) {
 	roots := []string{pathname.Resolve(c.RuntimeRoot, around.Folder)}
 	if c.RuntimeRoot == "" {
-		usual, _ := fence.DefaultRoot(around) // the join reports that
+		usual, _ := fence.DefaultRoot(around) // the join reports the error
 		roots[0] = pathname.Resolve(usual, "")
 		path := pathname.Resolve(cmp.Or(c.Registry, around.Registry, registry.Enclosing(around.Folder)), around.Folder)
 		if r, err := fence.OpenRegistry(path); err == nil && !pathname.Same(r.RuntimeRoot(""), roots[0]) {
@@ -70,7 +70,7 @@ func listMemberships(c goals.Choice, around fence.Surroundings) (all []Membershi
 		}
 	}
 	for _, root := range slices.DeleteFunc(roots, func(root string) bool { return root == "" }) {
-		global, _ := registry.Read(filepath.Join(root, registry.Global)) // LoopX's defaults serve then
+		global, _ := registry.Read(filepath.Join(root, registry.Global)) // if it is unreadable, LoopX's defaults are used
 		for _, place := range gateway.JoinedGoals(root) {
 			link, err := gateway.LoadLink(place)
 			listed := slices.ContainsFunc(all, func(m Membership) bool { return m.place.GoalID() == place.GoalID() })
@@ -91,7 +91,8 @@ func newMembership(place authority.Place, link gateway.Link, copied registry.Obj
 			return group == parts.Derived || parts.Summarized(f.Key)
 		})
 		for _, f := range (decisions.Host{Place: place, Dir: filepath.Dir(gateway.LinkPath(place))}).LastPolicy() {
-			if parts.Summarized(f.Key) { // or their return would be reported as an undone change
+			// Restore these keys, or their reinstallation would be reported as an undone local change.
+			if parts.Summarized(f.Key) {
 				m.entry.Set(f.Key, f.Value)
 			}
 		}
@@ -99,14 +100,16 @@ func newMembership(place authority.Place, link gateway.Link, copied registry.Obj
 	return m
 }
 
-// needsRepair is false for a project that was deleted.
+// needsRepair reports whether the project's registry entry or state file is missing or wrong. It is false for a
+// deleted project.
 func (m Membership) needsRepair() bool {
 	at, err := fence.ReadRegistry(m.link.Registry, m.place.GoalID())
 	return pathname.Exists(m.project) && (err != nil || !pathname.Same(at.Project, m.project) || !pathname.Exists(at.StateFile) ||
 		!pathname.Same(cmp.Or(at.RuntimeRoot, m.place.Root()), m.place.Root()))
 }
 
-// UseToken makes the join a repair of the only one of these Goals, which needs no invitation.
+// UseToken turns the join into a repair, which uses the stored token instead of an invitation. found must have
+// exactly one Goal.
 func (j *Join) UseToken(found []Membership) error {
 	if len(found) != 1 {
 		var ids []string
@@ -123,8 +126,8 @@ func (j *Join) UseToken(found []Membership) error {
 	return nil
 }
 
-// recoverEntry has the project get its own entry back, with the path of its state file, if git has
-// removed it or put another host's in its place.
+// recoverEntry recovers the project's own registry entry, with the path of its state file, if git has removed the
+// entry or replaced it with another host's.
 func (p *project) recoverEntry(m *Membership) error {
 	if !pathname.Same(p.Place.Root(), m.place.Root()) {
 		return hold.Refuse(hold.KindRefused, "two_runtime_roots", "this host joined %s in the runtime root %s, and the project uses %s; give --runtime-root",

@@ -66,7 +66,7 @@ func checkReplaceable(f *cutover.Flow, alias authority.Identity) error {
 	return nil
 }
 
-// localStores are those at LoopX's default locations.
+// localStores returns the SQLite and journal stores that exist at LoopX's default locations.
 func localStores(f *cutover.Flow) (refs []side.Ref) {
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
 		ref := f.Goal().Ref(kind, side.AccessUntouched)
@@ -77,11 +77,11 @@ func localStores(f *cutover.Flow) (refs []side.Ref) {
 	return refs
 }
 
-// localHead is the end of a local store that has a Todo or a lease.
+// localHead is the newest commit of a local store that has a Todo or a lease.
 type localHead struct {
 	gateway.Mark
-	// imported is set if the only commit is the import of Markdown files. The store then has no
-	// more than that state file had: todos, the ids of its Todos that are not archived.
+	// imported is set if the only commit is the import of Markdown files. The store then holds only what the state
+	// file had, and todos lists the ids of its unarchived Todos.
 	imported bool
 	todos    []string
 }
@@ -139,7 +139,8 @@ func unarchivedTodoIDs(state []byte, name string) (ids []string, err error) {
 	return ids, nil
 }
 
-// refuseUnsharedWork refuses work of this host that the service lacks. No advice here may lead to a second authority of one Goal.
+// refuseUnsharedWork refuses the join if this host has Todos or commits that the service lacks. The advice in its
+// errors must never lead to two authorities for one Goal.
 func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) error {
 	const redo = "run join again, and add those that you still need"
 	goal, stateFile := j.Invitation.GoalID, j.project.displayPath(j.project.Registration.StateFile)
@@ -163,8 +164,8 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 	return nil
 }
 
-// adviseOnStore says how to get past a local store with work of its own. Only one that this program
-// has made from Markdown files can be given up, by a rollback; then is what follows it.
+// adviseOnStore returns advice for a local store that has work of its own. Only a store that this program created
+// from Markdown files can be given up, by a rollback. The parameter then is the advice for after that rollback.
 func (j *joinRun) adviseOnStore(then string) string {
 	snap, _ := j.f.Folder.Load() // checkReplaceable has read it
 	if m := snap.Manifest; m != nil && m.Phase == manifest.PhasePromoted && m.Source.Kind == authority.KindLegacy && !m.Final() {
@@ -196,14 +197,15 @@ func describeMissingTodos(todos []string) string {
 	return screen.Count(len(todos), "Todo") + " that the service lacks (" + names + ")"
 }
 
-// changesService reports whether this host has joined a service with another alias.
+// changesService reports whether this host had joined a different service, recognized by its alias.
 func (j *joinRun) changesService() bool {
 	return j.oldLink.Alias != "" && j.oldLink.Alias != j.description.Glance.Identity
 }
 
-// oldServiceMayHaveGoal is true for a service that is only unreachable: it may still have the Goal that this project works on.
+// oldServiceMayHaveGoal reports whether the previously joined service may still have this project's Goal. An
+// unreachable service may.
 func (j *joinRun) oldServiceMayHaveGoal(ctx context.Context) bool {
-	if j.oldLink.Pin == j.Invitation.Pin { // the same one, which has lost its list of hosts
+	if j.oldLink.Pin == j.Invitation.Pin { // the same service, which has lost its list of hosts
 		return false
 	}
 	_, err := j.oldLink.Describe(ctx)

@@ -1,8 +1,8 @@
 // Package validation finds and installs the validation commands of Todos.
 //
-// A Goal's store has only the digest of such a command. LoopX keeps the command on the host that
-// added the Todo, and runs it on the host that completes the Todo. The digest lets any host verify
-// a copy. Whether to install that copy is for a person there to decide.
+// A Goal's store has only the digest of such a command. LoopX keeps the command on the host that added the Todo, and
+// runs it on the host that completes the Todo. The digest lets any host verify a copy. A person on that host decides
+// whether to install it.
 package validation
 
 import (
@@ -25,7 +25,7 @@ import (
 // MaxSize limits the encoded size of a command that is offered, since a person has to read it.
 const MaxSize = 16 << 10
 
-// Command is a declaration in the form that LoopX hashes.
+// Command is the declaration of a validation command, in the form that LoopX hashes.
 type Command struct {
 	Line    *string  `json:"validation_command"`
 	Argv    []string `json:"validation_command_argv"`
@@ -38,13 +38,13 @@ func (c Command) encoded() []byte {
 	return text
 }
 
-// Digest is what a Todo with this command has as completion_validation_sha256.
+// Digest returns the value of completion_validation_sha256 in a Todo with this command.
 func (c Command) Digest() string { return authority.DigestOf(c.encoded()).String() }
 
 // Size is the length of the encoded command.
 func (c Command) Size() int { return len(c.encoded()) }
 
-// String quotes all that LoopX would run. Control characters and invisible ones are escaped.
+// String returns everything that LoopX would run, quoted. Control characters and invisible characters are escaped.
 func (c Command) String() string {
 	var forms []string
 	if c.Line != nil {
@@ -60,7 +60,7 @@ func (c Command) String() string {
 	return strings.Join(forms, " or ")
 }
 
-// Need is a command that Todos of the Goal have.
+// Need is the digest of a validation command, with the Todos that require it.
 type Need struct {
 	Digest string
 	Todos  []string
@@ -86,13 +86,13 @@ func Needs(projection authority.Canonical) (needs []Need) {
 	return needs
 }
 
-// Dir is the folder of a Goal's declarations.
+// Dir returns the folder in which LoopX keeps a Goal's validation commands.
 func Dir(place authority.Place) string {
 	return filepath.Join(place.Root(), filepath.FromSlash(parts.Declarations.Path(place.GoalID())))
 }
 
-// Installed returns this host's commands by digest. Like LoopX, it looks at the declarations and at the
-// rows of the state file, which may be empty.
+// Installed returns this host's commands by digest. Like LoopX, it looks at the declarations and at the rows of the
+// state file. stateFile may be empty.
 func Installed(place authority.Place, stateFile string) (map[string]Command, error) {
 	files, err := legacy.LoadUnlimited(place, stateFile, nil)
 	if err != nil {
@@ -113,7 +113,8 @@ func Installed(place authority.Place, stateFile string) (map[string]Command, err
 	return installed, nil
 }
 
-// commandFromDeclaration loses what LoopX's own commands never write. The digest then differs, and no host takes the result.
+// commandFromDeclaration converts a declaration to a Command. It drops values that LoopX's own commands never write;
+// the digest then differs, and no host accepts the result.
 func commandFromDeclaration(v legacy.Validation) (c Command) {
 	if line := strings.TrimSpace(v.Command); line != "" {
 		c.Line = &line

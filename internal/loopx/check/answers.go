@@ -61,16 +61,16 @@ func decodeAnswer(text []byte, clean func(string) string) (a answer, err error) 
 // Comparison is how two answers to one question differ.
 type Comparison struct {
 	Differences []Difference
-	// Excepted are the reasons of the exceptions that were needed.
+	// Excepted lists the reasons for the differences that were allowed.
 	Excepted []string
-	// Refusal is set if LoopX refused on both copies alike, so that nothing was compared.
+	// Refusal is set if LoopX gave the same refusal on both copies, so that nothing was compared.
 	Refusal string
 }
 
-// Difference is one member of an answer.
+// Difference is a JSON member in which two answers differ.
 type Difference struct {
 	Field, TodoID string
-	// Want and Got hold no text of a Todo: they are LoopX's refusal, or as jsondiff.Shareable words them.
+	// Want and Got contain no Todo text: each is LoopX's refusal, or the value as formatted by jsondiff.Shareable.
 	Want, Got string
 	// WantText and GotText are the values themselves, for the terminal only. They are "" for a refusal.
 	WantText, GotText string
@@ -91,10 +91,10 @@ func (c *Comparison) noteException(reason string) {
 	}
 }
 
-// memberPath is a place in an answer.
+// memberPath is the position of a JSON member in an answer.
 type memberPath struct {
 	names []string // the keys that lead to it
-	field string   // the same with the positions in lists
+	field string   // the path for display, with list indexes
 	todo  string   // the Todo that it belongs to
 }
 
@@ -184,7 +184,7 @@ func (c *comparer) compareLists(at memberPath, want, got []any) {
 	}
 }
 
-// sortDoneByID sorts the completed Todos of a list among the positions that they have.
+// sortDoneByID returns a copy of the list with its completed Todos sorted by id. Other items keep their positions.
 func sortDoneByID(list []any) []any {
 	isDone := func(item any) bool { todo, _ := item.(map[string]any); return todo["status"] == "done" }
 	done := slices.DeleteFunc(slices.Clone(list), func(item any) bool { return !isDone(item) })

@@ -1,5 +1,5 @@
-// Package check holds the installed LoopX against one Goal: by the table of
-// releases, by its work and its answers on copies, and by its listing of the Goal itself.
+// Package check tests whether the installed LoopX can work on a Goal. It consults the table of releases, runs LoopX
+// on disposable copies, and compares LoopX's listing of the live Goal with the store.
 package check
 
 import (
@@ -15,16 +15,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Checker is an installed LoopX and the Goal that it has to work on.
+// Checker checks one installed LoopX against one Goal.
 type Checker struct {
 	loopx.Program
 	Installation *loopx.Installation
 	Goal         *side.Goal
-	// Head is the projection of a live database, if it has just been read. Current then reads none.
+	// Head is the current state of a live database, if the caller has just read it. Current then does not read it again.
 	Head authority.Canonical
 }
 
-// Report is a report on this LoopX.
+// Report returns a report with this LoopX's release and path.
 func (c Checker) Report(status, reason, summary string) *loopx.Report {
 	return &loopx.Report{Status: status, Version: c.Release, Path: c.Path, Reason: reason, Summary: summary}
 }
@@ -37,7 +37,7 @@ func (c Checker) NotChecked(why string) *loopx.Report {
 // Name is "LoopX" with the release.
 func (c Checker) Name() string { return "LoopX " + string(c.Release) }
 
-// Through ends a sentence that says LoopX can use a kind of store.
+// Through returns the suffix for a message that says LoopX can use a kind of store. It is empty except for PostgreSQL.
 func Through(kind authority.Kind) string {
 	if kind == authority.KindPostgreSQL {
 		return " (through the hook or exec)"
@@ -45,7 +45,7 @@ func Through(kind authority.Kind) string {
 	return ""
 }
 
-// AskAhead has Node.js asked meanwhile, if Planned will need its answer for that kind of store.
+// AskAhead queries Node.js in the background, if Planned will need the result for that kind of store.
 func (c Checker) AskAhead(ctx context.Context, kind authority.Kind) (wait func()) {
 	var asking sync.WaitGroup
 	if kind == authority.KindSQLite {
@@ -54,8 +54,8 @@ func (c Checker) AskAhead(ctx context.Context, kind authority.Kind) (wait func()
 	return asking.Wait
 }
 
-// Planned says why LoopX could not work on the Goal once its head is stored in that layout, or nil
-// if nothing known says so. The head is nil where it cannot be read yet. It does not run LoopX on it; Try does.
+// Planned says why LoopX could not work on the Goal once its head is stored in that layout, or returns nil if no
+// problem is known. projection is nil if the head cannot be read yet. Unlike Try, it does not run LoopX on the Goal.
 func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authority.Canonical) (*loopx.Problem, error) {
 	if problem := c.layoutProblem(plannedLayout(l, projection)); problem != nil || l.Kind != authority.KindSQLite {
 		return problem, nil
@@ -65,7 +65,7 @@ func (c Checker) Planned(ctx context.Context, l loopx.Layout, projection authori
 
 func plannedLayout(l loopx.Layout, projection authority.Canonical) loopx.Layout {
 	if l.Kind == authority.KindFile && l.Format == "" {
-		l.Format = authority.FormatFileV1 // of every new journal
+		l.Format = authority.FormatFileV1 // the format of every new journal
 	}
 	l.Fields = declaredTodoFields(projection)
 	return l
@@ -79,7 +79,7 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 		return c.layoutProblem(l), nil
 	}
 	projection, err := c.Head, error(nil)
-	if projection == nil || live.Kind == authority.KindFile { // a journal has a format too
+	if projection == nil || live.Kind == authority.KindFile { // a journal's format must be read too
 		projection, err = readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
 			if journal, is := store.(peeker); is {
 				l.Format, projection, err = journal.Peek(ctx)
@@ -99,7 +99,7 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	return c.Installation.NodeProblem(ctx), nil
 }
 
-// peeker is a journal, whose Load would verify every row.
+// peeker is a journal that can return its head cheaply. Its Load would verify every row.
 type peeker interface {
 	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
@@ -119,7 +119,7 @@ func (c Checker) layoutProblem(l loopx.Layout) *loopx.Problem {
 	return checkShadowRoot(c.Goal.Place)
 }
 
-// Hook says why exec would refuse this LoopX, or nil if it would not.
+// Hook says why the exec command would refuse this LoopX, or returns nil if it would not.
 func (c Checker) Hook() *loopx.Problem {
 	if gateway.CheckLoopX(c.Path) == nil {
 		return nil
@@ -132,7 +132,7 @@ func declaredTodoFields(projection authority.Canonical) []string {
 	return canonical.Texts(canonical.Member(canonical.Member(projection, "todo_read_model"), "contract_fields"))
 }
 
-// readLiveStore asks a store that agents may be writing to.
+// readLiveStore calls ask on a store that agents may be writing to.
 func readLiveStore[T any](ctx context.Context, g *side.Goal, live manifest.Binding, ask func(side.History, context.Context) (T, error)) (T, error) {
 	return side.Patiently(ctx, side.Beside(g, live), func(ref side.Ref) (T, error) { return side.Ask(ctx, g.Stores, ref, ask) })
 }

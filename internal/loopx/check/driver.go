@@ -13,20 +13,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
-// Agent is who works on a copy. The copy's registry has to name it.
+// Agent is the id of the agent that works on a copy. The copy's registry must list it.
 const Agent = "loopx-migrate-trial"
 
 // LeaseSeconds is the length of Agent's lease.
 const LeaseSeconds = 600
 
-// Advancement is the class of ordinary work.
+// Advancement is LoopX's task class for ordinary work.
 const Advancement = "advancement_task"
 
-// taskClasses are tried in turn. Acceptance checks with the scope all_advancement refuse ordinary
+// taskClasses are the task classes to try, in order. Acceptance checks with the scope all_advancement refuse ordinary
 // work that the owner has not bound, but do not apply to a blocker.
 var taskClasses = []string{Advancement, "blocker"}
 
-// Driver gives LoopX's commands to one disposable copy of a Goal.
+// Driver runs LoopX commands on one disposable copy of a Goal.
 type Driver struct {
 	Session *loopx.Session // an isolated one
 	Goal    loopx.Goal
@@ -60,10 +60,11 @@ type Step struct {
 	Refusal string // the code with LoopX's message
 }
 
-// Work is what LoopX made of an agent's commands.
+// Work is the result of Driver.Work.
 type Work struct {
 	Steps []Step
-	// Todo was added, claimed and completed. It is empty if the Goal allowed that for no Class.
+	// Todo is the id of the Todo that was added, claimed and completed, and Class its task class. Both are empty if
+	// the Goal's rules refused every class.
 	Todo, Class string
 }
 
@@ -143,7 +144,7 @@ func (w Work) Refused() *Step {
 	return nil
 }
 
-// Mismatch is a command with another outcome than on the control.
+// Mismatch is a command whose outcome differs from that on the control, a copy of the Goal in another kind of store.
 type Mismatch struct{ Got, Want Step }
 
 // String names the command and both outcomes.
@@ -158,8 +159,8 @@ func (m Mismatch) String() string {
 	return text
 }
 
-// Compare returns the first command whose outcome is not the control's; later ones follow from it.
-// A refusal that both share is the Goal's own policy. Without a control every refusal counts.
+// Compare returns the first command whose outcome differs from the control's; later differences are its consequences.
+// A refusal on both copies comes from the Goal's own rules. Without a control, every refusal is a mismatch.
 func (w Work) Compare(control *Work) *Mismatch {
 	for i, got := range w.Steps {
 		var want Step
@@ -173,7 +174,7 @@ func (w Work) Compare(control *Work) *Mismatch {
 	return nil
 }
 
-// Untried says what refusals kept from being tried, or "" if there was none.
+// Untried describes the writes that could not be tried because LoopX refused a step, or returns "" if it refused none.
 func (w Work) Untried() string {
 	refused := w.Refused()
 	if refused == nil {

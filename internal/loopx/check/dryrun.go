@@ -19,8 +19,8 @@ import (
 // gatewayVariable is set under exec, where LoopX reaches PostgreSQL.
 const gatewayVariable = "LOOPX_MIGRATE_GATEWAY"
 
-// DryRun has LoopX take the path of a write up to its commit, and asks whether it would give a turn. It
-// returns nil if LoopX cannot be asked that way.
+// DryRun has LoopX run a write without committing it, and asks whether it would give an agent a turn. It returns nil
+// if a dry run is not possible.
 func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report {
 	if !c.canDryRun(kind) {
 		return nil
@@ -32,7 +32,7 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 		if err != nil {
 			return nil
 		}
-		defer func() { _ = l.close() }() // that says nothing about the Goal
+		defer func() { _ = l.close() }() // a failure to close says nothing about the Goal
 		if l.unusableReason != "" {
 			return nil
 		}
@@ -49,8 +49,8 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 	return report
 }
 
-// canDryRun is false where the result would say nothing about the agents. Another user than theirs would
-// also leave locks that they cannot read; root can become their user. After a move to PostgreSQL, an
+// canDryRun reports whether a dry run would show what the agents experience. It must run as their user, since another
+// user would also leave locks that they cannot read; root can switch to their user. After a move to PostgreSQL, an
 // enclosing exec may not know that server yet.
 func (c Checker) canDryRun(kind authority.Kind) bool {
 	info, err := os.Stat(c.Goal.Place.Root())
@@ -63,9 +63,9 @@ func (c Checker) canDryRun(kind authority.Kind) bool {
 	return kind != authority.KindPostgreSQL || c.Installation.DryRuns == loopx.DryRunEachGoal
 }
 
-// usesAgentsRuntime reports whether a dry run takes the agents' background process. Where none runs, LoopX starts one
-// that agents then inherit with its Node.js and environment, so only the user's own status may do that.
-// Without exec and the hook, that process cannot open PostgreSQL.
+// usesAgentsRuntime reports whether a dry run uses the agents' own background process. If none is running, LoopX
+// starts one, and agents then inherit its Node.js and environment; only a status command of their own user may cause
+// that. Without exec or the hook, that process cannot open PostgreSQL.
 func (c Checker) usesAgentsRuntime(ctx context.Context, kind authority.Kind) bool {
 	owner := loopx.Owner(c.Goal.Place.Root())
 	if kind == authority.KindPostgreSQL {
@@ -96,7 +96,8 @@ func (c Checker) goal() loopx.Goal {
 	return loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
 }
 
-// checkWriteAndTurn makes the dry run and, for status, asks for a turn beside it. passed says what LoopX did.
+// checkWriteAndTurn makes the dry run. With DryRunEachGoal, as in status, it also asks concurrently whether agents
+// would get a turn. passed describes what LoopX did, for the report.
 func (c Checker) checkWriteAndTurn(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
 	run = c.withTimeLimit(run)
 	var turn string
@@ -118,7 +119,7 @@ func (c Checker) checkWriteAndTurn(ctx context.Context, run runner, kind authori
 	return "", dryRunError{err, failed}
 }
 
-// dryRun returns why LoopX would not take a write, or nil.
+// dryRun returns why LoopX would refuse a write, or nil.
 func (c Checker) dryRun(ctx context.Context, run runner, args []string) error {
 	goal := c.goal()
 	reply, err := run(ctx, goal, args...)

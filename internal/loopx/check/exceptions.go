@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// Across is what two copies differ in. It decides which exceptions apply to their answers.
+// Across says how two compared copies differ. It determines which exceptions apply to their answers.
 type Across int
 
-// The kinds of pair.
+// The values of Across.
 const (
 	BetweenStores    Across = iota
 	FromMarkdown            // Markdown files against a store
@@ -35,10 +35,10 @@ var (
 	digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
-// pathPatterns name members of an answer by their keys, with * for any one.
+// pathPatterns name members of an answer by their dotted keys; * matches any one key.
 type pathPatterns []string
 
-// totalPaths are compared even where the rest of an answer cannot be.
+// totalPaths are the members that are compared even if the rest of an answer cannot be.
 var totalPaths = map[Reader]pathPatterns{
 	TodoList: {"ok", "todo_count", "todos", "todo", "matched", "relations", "*.total_count", "*.open_count", "*.done_count", "*.deferred_count"},
 	Leases:   {"ok", "lease", "handoff_mode"},
@@ -46,10 +46,11 @@ var totalPaths = map[Reader]pathPatterns{
 	Quota:    {"*.total_count", "*.done_count", "*.deferred_count", "*.monitor_due_count"},
 }
 
-// storeOnlyPaths is what else LoopX answers from a store alone. The empty path is the whole answer.
+// storeOnlyPaths are further members that LoopX derives from the store alone, without the state file. The empty path
+// is the whole answer.
 var storeOnlyPaths = map[Reader]pathPatterns{TodoList: {""}, Leases: {""}, Status: {"todo_index"}, Quota: {"*.open_count", "*.work_counts"}}
 
-// decisionPaths are compared between Markdown files and a store, besides the totals.
+// decisionPaths are the members that are compared between Markdown files and a store, in addition to totalPaths.
 var decisionPaths = map[Reader]pathPatterns{
 	Status: {"ok", "attention_queue.items.status", "attention_queue.items.waiting_on", "attention_queue.items.quota.state",
 		"attention_queue.items.*.total_count", "attention_queue.items.*.open_count", "attention_queue.items.*.done_count",
@@ -59,8 +60,9 @@ var decisionPaths = map[Reader]pathPatterns{
 		"agent_lane_next_action.todo_id", "user_todo_summary.gate_open_items.todo_id"},
 }
 
-// covers reports whether a member is on one of the paths: within what it names, or on the way there.
-// A wildcard at the member's own place matches only if the member can hold what follows.
+// covers reports whether a member matches one of the patterns, lies inside a match, or is an ancestor of one. A
+// wildcard in the member's own position matches only if holds is set, which says that the member can contain the rest
+// of the pattern.
 func (all pathPatterns) covers(names []string, holds bool) bool {
 	return slices.ContainsFunc(all, func(path string) bool {
 		keys := strings.FieldsFunc(path, func(r rune) bool { return r == '.' })

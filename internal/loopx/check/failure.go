@@ -14,16 +14,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// refusalError is an answer of LoopX, as opposed to a crash or a time-out.
+// refusalError is a refusal by LoopX, as opposed to a crash or a timeout.
 type refusalError string
 
 // Error is LoopX's code and message.
 func (r refusalError) Error() string { return string(r) }
 
-// dryRunError marks the failure of a dry run, as opposed to that of the listing beside it.
+// dryRunError marks the failure of a dry run, as opposed to that of the concurrent listing.
 type dryRunError struct {
 	error
-	verb string // what LoopX does, as "fails a dry run"
+	verb string // for the message, such as "fails a dry run"
 }
 
 // Unwrap returns the failure.
@@ -54,7 +54,8 @@ func (c Checker) withTimeLimit(run runner) runner {
 	}
 }
 
-// failureReport reports a failed check. A cause that is known here replaces LoopX's message, which is then about a symptom.
+// failureReport returns the report of a failed check. If the root cause is known here, it replaces LoopX's message,
+// which names only a symptom.
 func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err error) *loopx.Report {
 	failed := func(summary, remedy string) *loopx.Report {
 		report := c.Report(loopx.Failed, loopx.CheckFailed, summary)
@@ -90,8 +91,8 @@ func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err err
 	}
 }
 
-// isCausedByMarkdown reports whether LoopX refuses Markdown files that this program refuses too. It may still write
-// them, as with a row that was pasted twice.
+// isCausedByMarkdown reports whether LoopX refuses Markdown files that this program refuses too. LoopX may still be
+// able to write to them, as with a row that was pasted twice.
 func (c Checker) isCausedByMarkdown(ctx context.Context, err error) bool {
 	if _, refused := errors.AsType[refusalError](err); !refused {
 		return false

@@ -13,11 +13,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// maxListings is how often legacy files are listed while they keep changing.
+// maxListings limits the attempts to list Markdown files that keep changing.
 const maxListings = 3
 
-// List has LoopX list the Goal, and compares the answer with the head at the
-// revision that LoopX read. A dry run goes with it as the installation's policy says. It commits nothing.
+// List has LoopX list the Goal, and compares the answer with the head at the revision that LoopX read. It also makes
+// a dry run if Installation.DryRuns asks for one. It commits nothing.
 func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report {
 	if c.Goal.Registration.Path == "" {
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
@@ -31,8 +31,8 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	return report
 }
 
-// listWithPool uses the background process that the command's Goals share. A failure there may be the work of
-// another Goal, such as a time-out behind a long read, so a process of the Goal's own has the last word.
+// listWithPool lists the Goal in the background process that all Goals of the command share. Another Goal may cause a
+// failure there, such as a timeout behind a long read, so a failed listing is repeated in a separate process.
 func (c Checker) listWithPool(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
 	ctx, end := Share(ctx)
 	defer func() { err = errors.Join(err, end()) }()
@@ -57,7 +57,7 @@ func (c Checker) listWithPool(ctx context.Context, live manifest.Binding) (repor
 	return c.listWithPool(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
 }
 
-// dryRunner is what makes the dry run beside a listing, or nil if none is made.
+// dryRunner returns the runner for the dry run that accompanies a listing, or nil if none is made.
 func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
 	switch {
 	case l.unusableReason != "" || !c.canDryRun(kind):
@@ -70,8 +70,8 @@ func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) 
 
 type routineKey struct{}
 
-// WhenRoutine has a function called before a listing whose installation has already passed one in that
-// kind of store, within the same Share.
+// WhenRoutine returns a context that makes List invoke call before a listing, if the same installation has already
+// passed a listing in that kind of store within the same Share.
 func WhenRoutine(ctx context.Context, call func()) context.Context {
 	return context.WithValue(ctx, routineKey{}, call)
 }
@@ -104,10 +104,12 @@ func (c Checker) listAndCompare(ctx context.Context, r *lister, live manifest.Bi
 	return c.NotChecked("LoopX lists the Goal, but the Markdown files changed during each comparison"), nil
 }
 
-// errChanged: legacy files have no revisions, so they must be equal before and after a listing.
+// errChanged says that the Markdown files changed during a listing. They have no revisions, so they must be equal
+// before and after it.
 var errChanged = errors.New("the files changed")
 
-// errNoHead: Markdown files that LoopX works on can have a hold against their import. That is no failure of LoopX.
+// errNoHead says that a hold blocks the import of the Markdown files, so there is no head to compare with. That is
+// not a failure of LoopX.
 var errNoHead = errors.New("its answer was not compared: the Markdown files cannot be migrated as they are; inspect says why")
 
 // fetchListingAndHead returns LoopX's answer and the head that it has to agree with.

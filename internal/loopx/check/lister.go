@@ -15,7 +15,7 @@ import (
 // lister is a session in which LoopX lists Goals, with its background process and, for PostgreSQL, its gateway.
 type lister struct {
 	session        *loopx.Session
-	unusableReason string   // why it can check nothing
+	unusableReason string   // empty if the lister is usable
 	stores         sync.Map // side.Stores by Goal id
 
 	stopGateway func() error
@@ -30,7 +30,7 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 	s.BorrowCompileCache()
 	l, config := &lister{session: s}, gateway.Config{Server: c.Goal.Server, Root: c.Goal.Place.Root()}
 	if owner := s.Account(); owner != nil {
-		if _, err := s.Version(ctx); err != nil { // then it is not the agents' LoopX
+		if _, err := s.Version(ctx); err != nil { // so this cannot be the agents' LoopX
 			l.unusableReason = fmt.Sprintf("the Goal's owner (uid %d) cannot run this LoopX", owner.UID)
 			return l, nil
 		}

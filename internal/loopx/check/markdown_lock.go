@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// mayReplaceLockHolder reports whether a dry run may record itself as the last holder of a Markdown Goal's
-// lock. That record is the evidence for two holds, of a writer that died and of an old LoopX, and a dry
-// run must neither erase nor create one.
+// mayReplaceLockHolder reports whether a dry run may record itself as the last holder of a Markdown Goal's lock. That
+// entry is the evidence for two holds, one about a writer that died and one about an old LoopX. A dry run must
+// neither erase nor create such evidence.
 func (c Checker) mayReplaceLockHolder() bool {
 	last := lockfile.LastHolder(c.Goal.Registration.StateFile)
 	switch {
@@ -22,8 +22,8 @@ func (c Checker) mayReplaceLockHolder() bool {
 	return c.Release.NamesHostInLocks() == (last.Host != "")
 }
 
-// acceptedOldRelease reports whether an earlier migration met an old LoopX. That hold is raised again
-// until LoopX takes the lock. A manifest that cannot be read may have it.
+// acceptedOldRelease reports whether an earlier migration accepted the hold about an old LoopX. That hold is raised
+// again until LoopX takes the lock. An unreadable manifest counts as having accepted it.
 func (c Checker) acceptedOldRelease() bool {
 	accepted := func(snap manifest.Snapshot, err error) bool {
 		return err != nil || snap.Manifest != nil &&

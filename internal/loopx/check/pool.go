@@ -18,7 +18,7 @@ const poolSize = 4
 type pool struct {
 	mu      sync.Mutex
 	listers []*pooledLister // the one that was used last comes last
-	failed  error           // of ending one
+	failed  error           // errors from closing listers
 }
 
 type pooledLister struct {
@@ -26,7 +26,7 @@ type pooledLister struct {
 	key    string
 	users  int              // listings that are running
 	uses   int              // listings that were begun
-	passed []authority.Kind // in which a listing has passed
+	passed []authority.Kind // the kinds of store in which a listing has passed
 }
 
 type poolKey struct{}
@@ -95,7 +95,7 @@ func (p *pool) drop(r *pooledLister) {
 	p.failed = errors.Join(p.failed, r.close())
 }
 
-// acquire returns the lister for a listing, and whether one in that kind of store has passed there.
+// acquire returns the lister for a listing, and whether it has already passed a listing in that kind of store.
 func (p *pool) acquire(ctx context.Context, c Checker, kind authority.Kind) (_ *pooledLister, passed bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,7 +108,7 @@ func (p *pool) acquire(ctx context.Context, c Checker, kind authority.Kind) (_ *
 	return r, slices.Contains(r.passed, kind), nil
 }
 
-// release ends a listing, whose report is nil if it failed. It reports whether the lister has served no other.
+// release ends a listing; report is nil if it failed. It reports whether this was the lister's only listing.
 func (p *pool) release(r *pooledLister, kind authority.Kind, report *loopx.Report) (alone bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

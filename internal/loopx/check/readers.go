@@ -42,7 +42,7 @@ func (q Question) Filtered() bool { return q.Reader == TodoList && len(q.Command
 // sampleSize is how many archived Todos and ended leases are asked for: each takes a command of its own.
 const sampleSize = 3
 
-// Questions are the commands for a head and its agents. left says what was only sampled.
+// Questions returns the read commands to try for a head and its agents. left describes what sampling left out.
 func Questions(projection authority.Canonical, agents []string) (all []Question, left []string) {
 	h := head.Of(projection)
 	ask := func(r Reader, command ...string) { all = append(all, Question{r, command}) }
@@ -84,7 +84,7 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 		list("--todo-id=" + id)
 	}
 	leases := append(active, sample(ended, "ended leases")...)
-	if len(leases) == 0 && len(h.Todos) > 0 { // that there is none is an answer too
+	if len(leases) == 0 && len(h.Todos) > 0 { // the absence of a lease is compared too
 		leases = []string{h.Todos[0].TodoID}
 	}
 	for _, id := range leases {
@@ -106,7 +106,7 @@ type Pair struct {
 	Across    Across
 }
 
-// Ask puts a question to the copies that the pairs name, and returns one Comparison for each pair.
+// Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
 //
 // Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
 // are asked again, and only what then differs in the same way counts.
@@ -150,7 +150,8 @@ func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]
 	return found, nil
 }
 
-// askQuestion takes a crash or a usage message for a refusal: a release may lack a flag on every copy alike.
+// askQuestion runs a question on this copy. A crash or a usage message counts as a refusal, because a release may
+// lack a flag, and then fails alike on every copy.
 func (d Driver) askQuestion(ctx context.Context, q Question) (answer, error) {
 	reply, err := d.run(ctx, q.Command...)
 	if run, is := errors.AsType[*loopx.RunError](err); is && run.Unreadable {

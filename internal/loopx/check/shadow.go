@@ -10,9 +10,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// checkShadowRoot finds a Goal that LoopX promoted under another runtime root.
-// LoopX binds the state of its shadow to the root's path. Elsewhere it still
-// lists the Goal, so no listing shows that it refuses every write.
+// checkShadowRoot reports a Goal that LoopX's own migration promoted under another runtime root. LoopX ties the state
+// of that migration (its "shadow") to the root's path. Under another path it still lists the Goal but refuses every
+// write, so a listing does not reveal the problem.
 func checkShadowRoot(place authority.Place) *loopx.Problem {
 	var state struct {
 		Root string `json:"source_root_digest"`

@@ -21,7 +21,8 @@ func (c Checker) Tries(kind authority.Kind) bool {
 	return !c.Release.Known() && !c.Installation.SkipCheck && (kind == authority.KindFile || kind == authority.KindSQLite)
 }
 
-// Local replaces PostgreSQL in a layout by a journal, in which a trial shows that LoopX can work on the head.
+// Local returns the layout in which to run a trial. For PostgreSQL that is a journal, which suffices to show that
+// LoopX can work on the head.
 func Local(l loopx.Layout) loopx.Layout {
 	if l.Kind == authority.KindPostgreSQL {
 		return loopx.Layout{Kind: authority.KindFile, Fence: l.Fence}
@@ -37,9 +38,9 @@ type Trial struct {
 	Untried string
 }
 
-// Try has LoopX list and work on a disposable copy in the planned layout. The copy holds the head
-// alone, so that its cost does not grow with the history. A head that is imported from Markdown
-// has no control: LoopX has never written to it, so no refusal can be put down to the Goal.
+// Try has LoopX list and work on a disposable copy in the planned layout. The copy holds the head alone, so that its
+// cost does not grow with the history. A head that is imported from Markdown is not compared with a Control: LoopX
+// has never written to it, so no refusal can be attributed to the Goal's rules.
 func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
 	l = plannedLayout(l, projection)
@@ -62,8 +63,8 @@ func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.C
 	return Trial{Untried: work.Untried()}, ctx.Err()
 }
 
-// Control has LoopX work on a head in another kind of store than the layout's. It returns nil
-// if LoopX cannot use that either.
+// Control has LoopX work on the same head in another kind of store, to show which refusals come from the Goal's own
+// rules. It returns nil if LoopX cannot use that store either.
 func (c Checker) Control(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) *Work {
 	other := loopx.Layout{Kind: authority.KindFile, Format: authority.FormatFileV1, Fence: l.Fence}
 	if l.Kind == authority.KindFile {
@@ -76,7 +77,7 @@ func (c Checker) Control(ctx context.Context, s *loopx.Session, l loopx.Layout, 
 	return &work
 }
 
-// trialFailure turns a failure of LoopX into a Problem. Any other error stays one.
+// trialFailure turns a failure of LoopX into a Problem. Any other error is returned as an error.
 func (c Checker) trialFailure(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
 	if _, is := errors.AsType[*loopx.RunError](err); !is || ctx.Err() != nil {
 		return Trial{}, cmp.Or(ctx.Err(), err)

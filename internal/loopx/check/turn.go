@@ -16,8 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Agents ask quota should-run before each turn. That command appends to LoopX's event log, so it is not
-// run here. quota plan writes nothing, and sees most of what it sees.
+// Agents ask quota should-run before each turn. That command appends to LoopX's event log, so it is not run here.
+// quota plan is run instead: it writes nothing, and finds most of the same faults.
 
 // noTurnError says why LoopX would give no agent a turn.
 type noTurnError struct{ cause, remedy string }
@@ -36,8 +36,8 @@ type quotaPlan struct {
 	} `json:"groups"`
 }
 
-// askForTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns
-// the end of a sentence about LoopX, which is empty if the answer has an unknown form.
+// askForTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns a suffix
+// for the report's summary, which is empty if the answer has an unknown form.
 func (c Checker) askForTurn(ctx context.Context, run runner) (string, error) {
 	if err := cmp.Or(c.checkSourceRegistry(), c.checkRunHistory()); err != nil {
 		return "", err
@@ -68,7 +68,7 @@ func (c Checker) askForTurn(ctx context.Context, run runner) (string, error) {
 	return "", nil
 }
 
-// onlyTimeout drops any other error: a LoopX that cannot run at all fails the dry run too.
+// onlyTimeout returns err if it is a timeout, and nil otherwise. A LoopX that cannot run at all fails the dry run too.
 func onlyTimeout(err error) error {
 	if timedOut(err) {
 		return err
@@ -111,7 +111,7 @@ func (c Checker) findHealthFault(ctx context.Context, run runner) error {
 	return noTurnError{"its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: "), "correct what `loopx status` reports"}
 }
 
-// checkSourceRegistry finds a Goal that only the machine's registry still has. quota plan does not mind that.
+// checkSourceRegistry finds a Goal that only the machine's registry still has. quota plan does not detect that.
 func (c Checker) checkSourceRegistry() error {
 	if filepath.Base(c.Goal.Registration.Path) != registry.Global {
 		return nil
@@ -123,7 +123,8 @@ func (c Checker) checkSourceRegistry() error {
 	return nil
 }
 
-// checkRunHistory finds a torn line, as a crash leaves it. quota plan skips such a line, and should-run fails on it.
+// checkRunHistory finds a partial line that a crash left in the run history. quota plan skips such a line, but
+// should-run fails on it.
 func (c Checker) checkRunHistory() error {
 	if !c.Release.NeedsWholeRunHistory() {
 		return nil

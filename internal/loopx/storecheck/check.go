@@ -1,7 +1,7 @@
 // Package storecheck runs the store code of an installed LoopX on a disposable copy of a store, and compares
 // its answers with the store contract and with what this program reads there.
 //
-// The modules and methods are LoopX's private names, so code that cannot be loaded is not a failure.
+// The modules and methods are internal to LoopX, so code that cannot be loaded is not a failure.
 package storecheck
 
 import (
@@ -34,20 +34,20 @@ type Store struct {
 	GatewayRoot string
 	// Identity is the one that the selector names; only the gateway needs it.
 	Identity authority.Identity
-	// Sibling is the path that another Goal's store has beside this one.
+	// Sibling returns the path of another Goal's store in the same location.
 	Sibling func(goal string) string
-	// Read lends this program's verified view of a Goal's store at the same place.
+	// Read calls use with this program's verified view of a Goal's store in the same location.
 	Read func(ctx context.Context, goal string, use func(authority.View) error) error
 }
 
-// Result is the outcome of a check. It ends at its first difference, since later ones follow from that.
+// Result is the outcome of a check. A check stops at the first difference, since later ones are usually its consequences.
 type Result struct {
 	// Code names the code that ran.
 	Code       string
 	Compared   uint64
 	Difference *parity.Difference
 	Skipped    []Skipped
-	// Retry is the status of a commit that is repeated with the same content. Sound releases differ in it.
+	// Retry is the status of a commit that is repeated with the same content. It varies between correct releases.
 	Retry string
 }
 
@@ -66,7 +66,8 @@ var modules = map[authority.Kind][2]string{
 	authority.KindPostgreSQL: {"postgresql_authority_store.ts", "PostgreSqlAuthorityStore"},
 }
 
-// Runner runs one check at a time. Those of local stores share a Node.js process, which saves loading and compiling the code again.
+// Runner runs one check at a time. Checks of local stores share a Node.js process, which saves loading and compiling
+// the code again.
 type Runner struct {
 	idle    *process // nil unless the last check left it usable
 	session *loopx.Session
@@ -202,7 +203,7 @@ func (c *checker) callConcurrently(calls ...call) [][]byte {
 	return answers
 }
 
-// subject is what an answer is about.
+// subject identifies the call that gave an answer, for the report of a difference.
 type subject struct {
 	about     string // the method, and what is special about the call
 	cursor    authority.Cursor
@@ -226,7 +227,7 @@ func textMember[T ~string](name string, value T) member {
 
 func statusMember(value string) member { return textMember("status", value) }
 
-// positionMembers is a cursor and a revision, which are null before the first commit.
+// positionMembers returns the expected cursor and revision, which are null before the first commit.
 func positionMembers(prefix string, cursor authority.Cursor, revision authority.Revision) []member {
 	if cursor == 0 {
 		return []member{{prefix + "cursor", null}, {prefix + "provider_revision", null}}
@@ -261,7 +262,7 @@ func (c *checker) expect(s subject, answer []byte, want ...member) {
 	}
 }
 
-// expectRefusal requires that a store neither answers nor says "missing".
+// expectRefusal requires the status "failed" or "unavailable". The store must neither return data nor say "missing".
 func (c *checker) expectRefusal(s subject, answer []byte) {
 	got := canonical.MapOf(answer)
 	if got.Text("status") == "unavailable" {
@@ -283,7 +284,7 @@ func refusalCode(answer canonical.Map) string {
 	return ""
 }
 
-// describeStatus words the status of an answer with LoopX's own reason, which may hold a path.
+// describeStatus formats the status of an answer with LoopX's own reason, which may contain a path.
 func describeStatus(answer canonical.Map) string {
 	said := strings.TrimSpace(cmp.Or(answer.Text("status"), jsondiff.Absent) + " " + refusalCode(answer))
 	if reason := answer.Text("reason"); reason != "" {
@@ -292,7 +293,7 @@ func describeStatus(answer canonical.Map) string {
 	return said
 }
 
-// recordDifference records a difference between two values that hold no text of a Todo.
+// recordDifference records a difference between two values, which must contain no Todo text.
 func (c *checker) recordDifference(s subject, field string, want, got any) {
 	if !c.stopped() {
 		c.Difference = &parity.Difference{Code: "loopx_differs", Cursor: s.cursor, OperationID: s.operation, Field: s.about + ": " + field,

@@ -13,7 +13,7 @@ import (
 const edgeCaseValues = `{"empty":[{},[],""],"falsy":[null,false,0],"nothing":null,"numbers":[-1,0.1,1e21,1.5e-7,9007199254740991],"digits":"007",` +
 	`"text":" \u00e9 e\u0301 \ud83d\ude00 \u2028 \"'\\ \n\t%_ ","keys":{"10":1,"9":2,"B":3,"a":4,"\uffff":5,"\ud83d\ude00":6,"a.b/c":7,"":8},"deep":[[[{"a":[[3,1,2,1]]}]]]}`
 
-// syntheticStates follow each other in the store of the trial Goal. They add, change, reorder and remove members.
+// syntheticStates are committed in order to the trial Goal's store. They add, change, reorder and remove members.
 var syntheticStates = []string{
 	`"value":` + edgeCaseValues,
 	`"list":[{"id":"b"},{"id":"a"},{"id":"c"}],"nested":{"kept":1,"removed":2},"value":null`,
@@ -23,10 +23,11 @@ var syntheticStates = []string{
 	`"list":{}`,
 }
 
-// listLengths are the numbers of events and receipts in turn. From 11 on, indexes sort differently as text.
+// listLengths are the numbers of events and of receipts in successive commits. Lists of 11 or more expose indexes
+// that are sorted as text.
 var listLengths = [][2]int{{2, 2}, {12, 12}, {0, 1}, {1, 0}, {0, 0}, {3, 3}, {1, 1}}
 
-// syntheticCommit is the nth commit of a trial, counted from 0, with the given state or else a made-up one.
+// syntheticCommit is the nth commit of a trial, counted from 0, with the given state or else a generated one.
 func syntheticCommit(n int, goal string, state authority.Canonical) authority.Transaction {
 	if state == nil {
 		members := fmt.Sprintf(`"commit":%d`, n)

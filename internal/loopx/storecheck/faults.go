@@ -41,7 +41,7 @@ func (w *writeCheck) tryOutages() {
 	}
 }
 
-// expectReadsRefused requires that a store which cannot be read is not taken for an empty one.
+// expectReadsRefused requires that a store which cannot be read does not answer as if it were empty.
 func (w *writeCheck) expectReadsRefused(when string) {
 	id := idJSON(w.lastCommit().OperationID)
 	w.expectRefusal(subject{about: "loadAuthority " + when}, w.call("loadAuthority"))

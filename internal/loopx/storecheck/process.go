@@ -19,7 +19,7 @@ import (
 //go:embed driver.mjs
 var driver string
 
-// process is LoopX's Node.js with driver.mjs in it.
+// process is a Node.js process that runs driver.mjs.
 type process struct {
 	cmd     *exec.Cmd
 	kill    context.CancelCauseFunc
@@ -97,7 +97,7 @@ func (p *process) send(value any) {
 	}
 }
 
-// run makes calls at the same time and returns their answers. An error means that there are none.
+// run makes calls at the same time and returns their answers. After an error, no answer is returned.
 func (p *process) run(calls ...call) ([][]byte, error) {
 	defer time.AfterFunc(p.timeout, func() {
 		p.kill(&loopx.RunError{Why: calls[0].Method + " did not answer within " + p.timeout.String()})

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// checkpointInterval is the distance of LoopX's checkpoints, and also its largest batch of receipts.
+	// checkpointInterval is the number of commits between LoopX's checkpoints, and also its largest batch of receipts.
 	checkpointInterval = 64
 	// pageBytes bounds the states in one page, and so the memory of a check.
 	pageBytes = 4 << 20
 	// readBudget is roughly how many bytes LoopX may process for the pages, and again for single receipts.
 	readBudget = 256 << 20
-	// singleReceipts is how many receipts are also read one by one where batches have read all.
+	// singleReceipts is how many receipts are also read one by one, if the store can read them in batches.
 	singleReceipts = 16
 )
 
@@ -49,7 +49,7 @@ func (c *checker) readHistory(ctx context.Context, ours authority.View, after au
 	return r
 }
 
-// readEdgeCases makes the reads that depend on the code more than on the history.
+// readEdgeCases tries small pages, invalid requests and unknown receipts, which test the code more than the history.
 func (r readCheck) readEdgeCases(ctx context.Context) {
 	if r.stopped() {
 		return
@@ -152,10 +152,10 @@ func cursorJSON(cursor authority.Cursor) json.RawMessage {
 	return positionMembers("", cursor, "")[0].value
 }
 
-// idJSON keeps the lone surrogates that an operation id may have.
+// idJSON encodes an operation id as a JSON string, and keeps any lone surrogates in it.
 func idJSON(id string) json.RawMessage { return canonical.AppendString(nil, id) }
 
-// receiptMembers is the answer for a commit's operation. Without a cursor it was never committed.
+// receiptMembers returns the expected answer to readReceipt for a commit. A commit without a cursor was never stored.
 func receiptMembers(t authority.Transaction) []member {
 	if t.Cursor == 0 {
 		return []member{statusMember("missing")}
@@ -192,7 +192,7 @@ func (c *checker) compareBatch(about string, commits []authority.Transaction, an
 	}
 }
 
-// commitAt is one of this program's commits, or none after a failure.
+// commitAt returns the commit at a cursor as this program reads it, or the zero value after a failure.
 func (r readCheck) commitAt(ctx context.Context, cursor authority.Cursor) authority.Transaction {
 	page, err := r.ours.Scan(ctx, cursor-1, 1)
 	if r.fail(err); len(page.Transactions) == 0 {

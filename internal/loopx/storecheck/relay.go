@@ -32,7 +32,7 @@ type rows struct {
 	Code     string           `json:"code,omitempty"`
 }
 
-// outage is a failure that the relay imitates.
+// outage is a failure that the relay simulates.
 type outage int
 
 const (
@@ -147,7 +147,7 @@ func (r *relay) release(id int, broken bool) {
 		return
 	}
 	delete(r.conns, id)
-	_ = withPgConn(conn, func(pg *pgconn.PgConn) { // one that is closed needs nothing
+	_ = withPgConn(conn, func(pg *pgconn.PgConn) { // a closed connection needs no clean-up
 		inTransaction := pg.TxStatus() != 'I'
 		r.leaked = r.leaked || inTransaction && !broken
 		if inTransaction || broken {

@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// tryRetriesAndConflicts offers the commits that a store must not append. It needs three commits.
+// tryRetriesAndConflicts sends commits that a store must not append. The store must already have three commits.
 func (w *writeCheck) tryRetriesAndConflicts() {
 	if w.stopped() {
 		return
@@ -19,7 +19,7 @@ func (w *writeCheck) tryRetriesAndConflicts() {
 	newest := len(w.commits) - 1
 	w.retryCommit("of the newest commit", w.commits[newest], w.commits[newest-1].Revision)
 	w.retryCommit("of an old commit", w.commits[1], w.commits[0].Revision)
-	w.retryCommit("on the newest revision", w.commits[0], w.lastCommit().Revision) // on a copy, LoopX did not write that one
+	w.retryCommit("on the newest revision", w.commits[0], w.lastCommit().Revision) // on a copy, this commit was not written by LoopX
 	w.reuseOperationID(w.commits[0])
 	w.reuseOperationID(w.commits[newest])
 	refused := w.nextSyntheticCommit()
@@ -44,7 +44,8 @@ func (w *writeCheck) retryCommit(which string, t authority.Transaction, expected
 	w.expect(s, answer, append([]member{statusMember("applied")}, positionMembers("", t.Cursor, t.Revision)...)...)
 }
 
-// conflictKinds are the answers to a known operation id. With an old revision, either check may come first.
+// conflictKinds returns the valid conflict kinds for a reused operation id. With an old revision, either check may
+// fail first.
 func (w *writeCheck) conflictKinds(expected authority.Revision) []authority.Reason {
 	if expected == w.lastCommit().Revision {
 		return []authority.Reason{authority.ReasonOperationExists}
@@ -52,7 +53,7 @@ func (w *writeCheck) conflictKinds(expected authority.Revision) []authority.Reas
 	return []authority.Reason{authority.ReasonOperationExists, authority.ReasonRevisionMismatch}
 }
 
-// reuseOperationID offers a commit's id with content that differs in one part only.
+// reuseOperationID sends a commit's operation id again, with content that differs in one part only.
 func (w *writeCheck) reuseOperationID(t authority.Transaction) {
 	longer := func(list []byte) []byte {
 		return canonical.List(append(slices.Collect(canonical.Elements(list)), []byte(`{"kind":"other"}`))...)
@@ -104,7 +105,7 @@ func (w *writeCheck) compareConflict(s subject, answer []byte, kinds ...authorit
 
 func (w *writeCheck) commitInvalidRequests(t authority.Transaction) {
 	want := []member{statusMember("failed"), textMember("reason_code", authority.ReasonInvalidCommit)}
-	if w.store.GatewayRoot != "" { // it refuses some with a code of its own
+	if w.store.GatewayRoot != "" { // the gateway refuses some with a code of its own
 		want = want[:1]
 	}
 	for _, invalid := range [][2]string{{"operation_id", `""`}, {"operation_id", `" padded "`}, {"expected_provider_revision", `""`},

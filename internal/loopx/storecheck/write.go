@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// trialGoal gets a new store beside the copy's.
+	// trialGoal is the id of the Goal for which a new store is created beside the copy's.
 	trialGoal = "loopx-migrate-trial"
-	// commitLimit is LoopX's for one commit to a database, less room for the request's own members.
+	// commitLimit is LoopX's size limit for one commit to a database, minus room for the request's other members.
 	commitLimit = 16<<20 - 4<<10
 	// maxBytesHeld bounds the commits that are held in memory until they are read back.
 	maxBytesHeld = 16 << 20
@@ -23,7 +23,8 @@ const (
 	writeBudget = 64 << 20
 )
 
-// Workload is the commits that another copy of a store took after the cursor at which this one ends.
+// Workload calls use with a view of another copy of the store. That copy's additional commits are replayed on the
+// store under test.
 type Workload func(ctx context.Context, use func(authority.View) error) error
 
 // Write has LoopX's code commit to a store, and to a new one beside it, and tries retries and conflicts
@@ -54,9 +55,9 @@ func (r *Runner) Write(ctx context.Context, s *loopx.Session, store Store, workl
 type writeCheck struct {
 	*checker
 	identity authority.Identity
-	// commits are those that were applied. On a copy they begin with its newest one.
+	// commits are the commits that were applied. For a copy, they begin with the newest commit that it already had.
 	commits []authority.Transaction
-	// state is that of made-up commits, which make up their own if it is nil.
+	// state is the state to use in synthetic commits. If it is nil, each generates its own.
 	state                     authority.Canonical
 	syntheticCount            int
 	bytesHeld, bytesRewritten int
@@ -139,7 +140,7 @@ func (w *writeCheck) commitWorkload(ctx context.Context, worked authority.View) 
 	return nil
 }
 
-// checkNewStore tries what only an empty store shows, and the states that a Goal's own history lacks.
+// checkNewStore tests an empty store, and then commits synthetic states that a Goal's own history would lack.
 func (w *writeCheck) checkNewStore(ctx context.Context, onCopy *writeCheck) {
 	w.expectHead("loadAuthority of an empty store", authority.Head{})
 	w.expectReceipt("readReceipt of another Goal's operation", authority.Transaction{OperationID: onCopy.lastCommit().OperationID})
@@ -160,7 +161,7 @@ func (w *writeCheck) checkNewStore(ctx context.Context, onCopy *writeCheck) {
 	w.checkSecondStore()
 }
 
-// checkSecondStore commits the least that a store takes: an empty state, without events or receipts.
+// checkSecondStore sends the smallest valid commit to a second new store: an empty state, without events or receipts.
 // A local store gets the same Goal in another folder, and must not share the first one's identity.
 func (w *writeCheck) checkSecondStore() {
 	first := w.location
@@ -196,7 +197,7 @@ func (w *writeCheck) expectApplied(about string, t authority.Transaction, answer
 	}
 }
 
-// readBack compares the commits with what this program reads in the store, and that with what LoopX reads.
+// readBack verifies the commits as this program reads them from the store, and then as LoopX reads them.
 func (w *writeCheck) readBack(ctx context.Context) {
 	w.compareStored(ctx, func(ours authority.View) {
 		if read := w.readHistory(ctx, ours, w.commits[0].Cursor-1); w.location.Goal == trialGoal {
@@ -205,7 +206,8 @@ func (w *writeCheck) readBack(ctx context.Context) {
 	})
 }
 
-// compareStored compares the commits with this program's view of the store, which it then lends to next, unless that is nil.
+// compareStored compares the commits with this program's view of the store, and then passes that view to next, if
+// next is not nil.
 func (w *writeCheck) compareStored(ctx context.Context, next func(authority.View)) {
 	if w.stopped() {
 		return
@@ -236,7 +238,7 @@ func (w *writeCheck) compareStored(ctx context.Context, next func(authority.View
 		}
 		return nil
 	})
-	// The store was sound before LoopX wrote to it.
+	// The store was valid before LoopX wrote to it, so any damage is LoopX's.
 	if defect, is := errors.AsType[*authority.Error](err); is && !w.stopped() && (defect.Class == authority.ClassFailed || defect.Class == authority.ClassMissing) {
 		w.recordDifference(subject{about, defect.Cursor, defect.OperationID, "stored"}, "history", "valid", string(defect.Class)+" ("+string(defect.Reason)+"): "+defect.Detail)
 	}
