@@ -110,7 +110,7 @@ func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 func checkProseInstallable(prose, state string) error {
 	owners, err := splitStateFile(prose)
 	if err != nil {
-		return fmt.Errorf("the state file is malformed without the lines that stay: %w", err)
+		return fmt.Errorf("the state file is malformed without the lines that are withheld: %w", err)
 	}
 	own, _ := splitStateFile(state)              // reduceProse has already parsed it
 	plain, _ := splitStateFile(minimalStateFile) // this constant is well-formed

@@ -132,7 +132,7 @@ func (w *warningLogger) report(ctx context.Context, err error) {
 }
 
 func (s *server) stateFileWarningLogger(place authority.Place) *warningLogger {
-	return &warningLogger{log: s.Log, message: "the state file does not follow other hosts", goal: place.GoalID()}
+	return &warningLogger{log: s.Log, message: "cannot update the state file with changes from other hosts", goal: place.GoalID()}
 }
 
 func (s *server) notifyCommitted() {
@@ -209,7 +209,7 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 			}
 		}
 	})()
-	w := warningLogger{log: s.Log, message: "the owner's decisions do not follow", goal: place.GoalID()}
+	w := warningLogger{log: s.Log, message: "cannot install the owner's decisions", goal: place.GoalID()}
 	repeatEvery(ctx, followEvery, func() {
 		if !Joined(place) || isJoiningOrLeaving(place) { // keep polling: the Goal may be joined again
 			return
