@@ -55,16 +55,16 @@ func ReplaceLeased(path string, perm fs.FileMode, data []byte) (lease *system.Le
 // ReplaceFrom is Replace of what write writes. An error of write is returned
 // wrapped and leaves path as it was.
 func ReplaceFrom(path string, perm fs.FileMode, write func(io.Writer) error) error {
-	return replace(path, perm, buffered(write))
+	return replace(path, perm, withBuffer(write))
 }
 
 // Stage writes and syncs a temporary file beside path, and returns its name. The caller checks the
 // file and then gives it to Move, or removes it. There is none after an error.
 func Stage(path string, perm fs.FileMode, write func(io.Writer) error) (temp string, err error) {
-	return writeTemp(path, perm, buffered(write))
+	return writeTemp(path, perm, withBuffer(write))
 }
 
-func buffered(write func(io.Writer) error) func(*faultio.File) error {
+func withBuffer(write func(io.Writer) error) func(*faultio.File) error {
 	return func(file *faultio.File) error {
 		buffer := bufio.NewWriterSize(file, bufferSize)
 		if err := write(buffer); err != nil {
@@ -75,19 +75,19 @@ func buffered(write func(io.Writer) error) func(*faultio.File) error {
 }
 
 func replace(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
-	if err := replaceUnsettled(path, perm, fill); err != nil {
+	if err := replaceWithoutDirSync(path, perm, fill); err != nil {
 		return err
 	}
-	return settle("replace", path)
+	return syncParentDir("replace", path)
 }
 
-func replaceUnsettled(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
+func replaceWithoutDirSync(path string, perm fs.FileMode, fill func(*faultio.File) error) error {
 	temp, err := writeTemp(path, perm, fill)
 	if err != nil {
 		return fmt.Errorf("replace %s: %w", path, err)
 	}
 	if err := faultio.Rename(temp, path); err != nil {
-		return fmt.Errorf("replace %s: %w", path, errors.Join(err, discard(temp)))
+		return fmt.Errorf("replace %s: %w", path, errors.Join(err, removeTemp(temp)))
 	}
 	return nil
 }
@@ -107,12 +107,12 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 	case system.Unsupported(err):
 		err = faultio.RenameNoReplace(temp, path)
 	case err == nil && faultio.Remove(temp) != nil:
-		_ = discard(temp) // the file is in place, and its second name is only a leftover
+		_ = removeTemp(temp) // the file is in place, and its second name is only a leftover
 	}
 	if err != nil {
-		return fmt.Errorf("create %s: %w", path, errors.Join(err, discard(temp)))
+		return fmt.Errorf("create %s: %w", path, errors.Join(err, removeTemp(temp)))
 	}
-	return settle("create", path)
+	return syncParentDir("create", path)
 }
 
 // writeTemp returns the path of a synced temporary file beside path. There is none
@@ -128,12 +128,12 @@ func writeTemp(path string, perm fs.FileMode, fill func(*faultio.File) error) (s
 		err = file.Sync()
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
-		return "", errors.Join(err, discard(temp))
+		return "", errors.Join(err, removeTemp(temp))
 	}
 	return temp, nil
 }
 
-func discard(temp string) error {
+func removeTemp(temp string) error {
 	err := faultio.Remove(temp)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -142,10 +142,10 @@ func discard(temp string) error {
 }
 
 // Settle syncs the directory of a file that ReplaceUnsettled has written.
-func Settle(path string) error { return settle("replace", path) }
+func Settle(path string) error { return syncParentDir("replace", path) }
 
-// settle syncs the directory of a change that is visible already.
-func settle(act, path string) error {
+// syncParentDir syncs the directory of a change that is visible already.
+func syncParentDir(act, path string) error {
 	if err := faultio.SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("%s %s: %w: %w", act, path, ErrUnsettled, err)
 	}
@@ -157,7 +157,7 @@ func Remove(path string) error {
 	if err := faultio.Remove(path); err != nil {
 		return fmt.Errorf("remove: %w", err)
 	}
-	return settle("remove", path)
+	return syncParentDir("remove", path)
 }
 
 // Move renames a file or directory within one file system and syncs both
@@ -168,13 +168,13 @@ func Move(from, to string) error {
 		return fmt.Errorf("move: %w", err)
 	}
 	// The destination first: after a power loss in between, two names are better than none.
-	if err := settle("move to", to); err != nil {
+	if err := syncParentDir("move to", to); err != nil {
 		return err
 	}
 	if filepath.Dir(from) == filepath.Dir(to) {
 		return nil
 	}
-	return settle("move from", from)
+	return syncParentDir("move from", from)
 }
 
 // MkdirAll makes path and the directories above it that are missing, and syncs the
@@ -197,5 +197,5 @@ func MkdirAll(path string, perm fs.FileMode) error {
 	if err := faultio.Mkdir(path, perm); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make directory: %w", err)
 	}
-	return settle("make directory", path)
+	return syncParentDir("make directory", path)
 }

@@ -93,7 +93,7 @@ func run(t *testing.T, name, dir, fault string) (status syscall.WaitStatus, trac
 	return command.ProcessState.Sys().(syscall.WaitStatus), strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-func each(t *testing.T, check func(t *testing.T, name string, o operation, n int)) {
+func forEachEffect(t *testing.T, check func(t *testing.T, name string, o operation, n int)) {
 	for name, o := range operations {
 		for n := range len(strings.Fields(o.effects)) {
 			t.Run(fmt.Sprintf("%s/%d", name, n+1), func(t *testing.T) { check(t, name, o, n+1) })
@@ -115,7 +115,7 @@ func TestOrderOfEffects(t *testing.T) {
 }
 
 func TestEveryEffectFailing(t *testing.T) {
-	each(t, func(t *testing.T, name string, o operation, n int) {
+	forEachEffect(t, func(t *testing.T, name string, o operation, n int) {
 		dir := prepare(t, o)
 		status, _ := run(t, name, dir, fmt.Sprintf("error:%d:ENOSPC", n))
 		changed := wholeState(t, name, o, dir)
@@ -138,19 +138,19 @@ func TestEveryEffectFailing(t *testing.T) {
 		if temps, err := filepath.Glob(filepath.Join(dir, "*.tmp-*")); err != nil || len(temps) != 0 {
 			t.Errorf("left behind: %v %v", temps, err)
 		}
-		again(t, name, o, dir, changed)
+		checkRetry(t, name, o, dir, changed)
 	})
 }
 
 func TestKilledAtEveryEffect(t *testing.T) {
-	each(t, func(t *testing.T, name string, o operation, n int) {
+	forEachEffect(t, func(t *testing.T, name string, o operation, n int) {
 		for _, fault := range []string{"kill", "torn", "kill-after"} {
 			dir := prepare(t, o)
 			status, _ := run(t, name, dir, fmt.Sprintf("%s:%d", fault, n))
 			if status.Signal() != syscall.SIGKILL {
 				t.Fatalf("%s: status %v", fault, status)
 			}
-			again(t, name, o, dir, wholeState(t, name, o, dir))
+			checkRetry(t, name, o, dir, wholeState(t, name, o, dir))
 		}
 	})
 }
@@ -183,8 +183,8 @@ func wholeState(t *testing.T, name string, o operation, dir string) bool {
 	return string(content) == newContent
 }
 
-// again repeats the operation undisturbed.
-func again(t *testing.T, name string, o operation, dir string, changed bool) {
+// checkRetry repeats the operation undisturbed.
+func checkRetry(t *testing.T, name string, o operation, dir string, changed bool) {
 	t.Helper()
 	err := o.run(filepath.Join(dir, "f"))
 	switch {

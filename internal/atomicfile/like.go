@@ -13,22 +13,22 @@ import (
 // the umask. A process that may not give a file away leaves it the access that its folder grants too,
 // so that the former owner is not locked out.
 func ReplaceLike(path string, old fs.FileInfo, data []byte) error {
-	return replace(path, old.Mode().Perm(), fillLike(old, data))
+	return replace(path, old.Mode().Perm(), writeWithAttributes(old, data))
 }
 
 // ReplaceUnsettled is ReplaceLike, or Replace of a private file if old is nil, without the sync of the
 // directory. The caller syncs it once for all its files; until then a power loss may undo any of them.
 func ReplaceUnsettled(path string, old fs.FileInfo, data []byte) error {
 	if old != nil {
-		return replaceUnsettled(path, old.Mode().Perm(), fillLike(old, data))
+		return replaceWithoutDirSync(path, old.Mode().Perm(), writeWithAttributes(old, data))
 	}
-	return replaceUnsettled(path, 0o600, func(file *faultio.File) error {
+	return replaceWithoutDirSync(path, 0o600, func(file *faultio.File) error {
 		_, err := file.Write(data)
 		return err
 	})
 }
 
-func fillLike(old fs.FileInfo, data []byte) func(*faultio.File) error {
+func writeWithAttributes(old fs.FileInfo, data []byte) func(*faultio.File) error {
 	return func(file *faultio.File) error {
 		made, err := file.Stat()
 		if err != nil {

@@ -51,7 +51,7 @@ type File struct {
 
 	size       int64
 	folder     string      // where the manifest of an unpacked backup is
-	tops       []string    // the entries of that folder that belong to the backup
+	topEntries []string    // the entries of that folder that belong to the backup
 	spool      io.ReaderAt // what came through a pipe
 	members    map[string]*member
 	names      []string // of the members, sorted
@@ -73,25 +73,25 @@ func Open(ctx context.Context, path string) (*File, error) {
 func openFile(ctx context.Context, path string) (*File, error) {
 	file, err := system.Open(path)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	f, sum := &File{Path: path, size: info.Size()}, sha256.New()
-	in := bufio.NewReaderSize(io.TeeReader(cancellable{ctx, file}, sum), bufferSize)
+	in := bufio.NewReaderSize(io.TeeReader(cancellableReader{ctx, file}, sum), bufferSize)
 	if first, _ := in.Peek(1); string(first) == "{" {
 		err = f.readHeader(in)
 	} else {
-		err = f.scan(func(visit visitor) error { return f.eachInTar(ctx, in, visit) })
+		err = f.scan(func(visit memberVisitor) error { return f.eachInTar(ctx, in, visit) })
 	}
 	if err != nil {
 		return nil, err
 	}
 	if _, err := io.Copy(io.Discard, in); err != nil {
-		return nil, broken(ctx, err)
+		return nil, wrapReadError(ctx, err)
 	}
 	sum.Sum(f.SHA256[:0])
 	return f, nil
@@ -109,7 +109,7 @@ func (f *File) reopen() (io.ReadCloser, error) {
 	}
 	file, err := system.Open(f.Path)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	return file, nil
 }
@@ -117,7 +117,7 @@ func (f *File) reopen() (io.ReadCloser, error) {
 func (f *File) readHeader(in *bufio.Reader) error {
 	archive, err := export.OpenArchive(f.Path)
 	if err != nil {
-		refusal := unknownForm(peek(in))
+		refusal := unknownFormatError(peekHeader(in))
 		if refusal.Reason == "backup_invalid" { // it may be a damaged archive
 			refusal.Err = err
 		}
@@ -130,18 +130,18 @@ func (f *File) readHeader(in *bufio.Reader) error {
 // checkID is stricter than LoopX, since the id becomes a file name and an argument.
 func checkID(id string) error {
 	if authority.CheckGoalID(id) != nil || !filepath.IsLocal(id) || strings.ContainsFunc(id, isControl) || len(id) > 255 || id != strings.TrimSpace(id) {
-		return invalid("its Goal id %q cannot be the name of a folder", clip(id))
+		return invalidBackupError("its Goal id %q cannot be the name of a folder", truncateName(id))
 	}
 	return nil
 }
 
 func isControl(r rune) bool { return r < ' ' || r >= 0x7f && r < 0xa0 }
 
-func invalid(format string, args ...any) error {
+func invalidBackupError(format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "backup_invalid", "the backup is damaged or unsafe: %s", fmt.Sprintf(format, args...))
 }
 
-func unreadable(err error) error {
+func unreadableError(err error) error {
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: "backup_unreadable", Sentence: "the backup cannot be read: " + causeOf(err), Err: err}
 }
 
@@ -153,8 +153,8 @@ func causeOf(err error) string {
 	return err.Error()
 }
 
-// clip shortens a name from the file for a message.
-func clip(name string) string {
+// truncateName shortens a name from the file for a message.
+func truncateName(name string) string {
 	const most = 120
 	if len(name) > most {
 		return name[:most] + "..."
@@ -162,14 +162,14 @@ func clip(name string) string {
 	return name
 }
 
-// cancellable ends a long read with its context.
-type cancellable struct {
+// cancellableReader ends a long read with its context.
+type cancellableReader struct {
 	ctx context.Context
 	io.Reader
 }
 
 // Read fails once the context has ended.
-func (c cancellable) Read(p []byte) (int, error) {
+func (c cancellableReader) Read(p []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -32,11 +32,11 @@ func must(t testing.TB, err error) {
 // the stage, or anything but a private file or folder inside.
 func extract(t *testing.T, content []byte, id string) (contents backup.Contents, files []string, err error) {
 	t.Helper()
-	contents, texts, err := extractFrom(t.Context(), t, saved(t, content), id)
+	contents, texts, err := extractFrom(t.Context(), t, saveBackup(t, content), id)
 	return contents, slices.Sorted(maps.Keys(texts)), err
 }
 
-func saved(t testing.TB, content []byte) string {
+func saveBackup(t testing.TB, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
 	must(t, os.WriteFile(path, content, 0o600))

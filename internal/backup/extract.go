@@ -35,7 +35,7 @@ type Contents struct {
 	Omitted []string
 }
 
-var errChanged = invalid("it changed while it was read")
+var errChanged = invalidBackupError("it changed while it was read")
 
 // Extract copies what a Goal needs into an empty stage. It creates only regular files and
 // folders, and syncs nothing. Of a mode, only the owner's execute bit comes from the backup.
@@ -53,7 +53,7 @@ func (f *File) Extract(ctx context.Context, g Goal, stage Stage) (Contents, erro
 	if err != nil {
 		return Contents{}, err
 	}
-	s.Omitted = s.omitted.shortened()
+	s.Omitted = s.omitted.forDisplay()
 	return s.Contents, nil
 }
 
@@ -75,11 +75,11 @@ func (f *File) extractPortable(ctx context.Context, stage Stage) (Contents, erro
 		return Contents{Archive: f.Path}, nil
 	}
 	to := filepath.Join(stage.Dir, "authority.jsonl")
-	file, err := create(to, 0o600)
+	file, err := createFile(to, 0o600)
 	if err != nil {
 		return Contents{}, err
 	}
-	_, err = io.Copy(file, cancellable{ctx, io.NewSectionReader(f.spool, 0, f.size)})
+	_, err = io.Copy(file, cancellableReader{ctx, io.NewSectionReader(f.spool, 0, f.size)})
 	return Contents{Archive: to}, errors.Join(err, file.Close())
 }
 
@@ -92,7 +92,7 @@ func (s *selection) checkSpace() error {
 		need += s.f.members[file.name].size + block
 		for dir := path.Dir(file.rest); dir != "." && !folders[[2]string{file.dir, dir}]; dir = path.Dir(dir) {
 			if folders[[2]string{file.dir, dir}], need = true, need+block; len(folders) > maxFolders {
-				return invalid("the Goal has more than %d folders", maxFolders)
+				return invalidBackupError("the Goal has more than %d folders", maxFolders)
 			}
 		}
 	}
@@ -104,8 +104,8 @@ func (s *selection) checkSpace() error {
 	return err
 }
 
-// each reads the backup again.
-func (f *File) each(ctx context.Context, visit visitor) error {
+// eachMember reads the backup again.
+func (f *File) eachMember(ctx context.Context, visit memberVisitor) error {
 	if f.folder != "" {
 		return f.eachInFolder(ctx, visit)
 	}
@@ -114,19 +114,19 @@ func (f *File) each(ctx context.Context, visit visitor) error {
 		return err
 	}
 	defer func() { _ = in.Close() }() // it was only read
-	return f.eachInTar(ctx, bufio.NewReaderSize(cancellable{ctx, in}, bufferSize), visit)
+	return f.eachInTar(ctx, bufio.NewReaderSize(cancellableReader{ctx, in}, bufferSize), visit)
 }
 
 // copyMembers writes the selected members to the stage. Each must be the one that Open saw.
 func (s *selection) copyMembers(ctx context.Context) error {
-	pending := map[string][]staged{}
+	pending := map[string][]stagedMember{}
 	for _, file := range s.files {
 		stored := s.f.members[file.name].stored
 		pending[stored] = append(pending[stored], file)
 	}
 	enough, buffer := errors.New("every member was copied"), make([]byte, bufferSize)
-	err := s.f.each(ctx, func(h *tar.Header, content io.Reader) error {
-		stored, _ := normalize(h.Name)
+	err := s.f.eachMember(ctx, func(h *tar.Header, content io.Reader) error {
+		stored, _ := normalizeName(h.Name)
 		files := pending[stored]
 		if files == nil {
 			return nil
@@ -134,10 +134,10 @@ func (s *selection) copyMembers(ctx context.Context) error {
 		if h.Size != s.f.members[files[0].name].size {
 			return errChanged
 		}
-		first, err := s.write(files[0], content, buffer)
+		first, err := s.stageFile(files[0], content, buffer)
 		for _, further := range files[1:] {
 			if err == nil {
-				err = s.writeAgain(further, first, buffer)
+				err = s.stageCopy(further, first, buffer)
 			}
 		}
 		if delete(pending, stored); err == nil && len(pending) == 0 {
@@ -154,8 +154,8 @@ func (s *selection) copyMembers(ctx context.Context) error {
 	return err
 }
 
-// write stages one file and returns its path.
-func (s *selection) write(file staged, content io.Reader, buffer []byte) (string, error) {
+// stageFile stages one file and returns its path.
+func (s *selection) stageFile(file stagedMember, content io.Reader, buffer []byte) (string, error) {
 	out, err := s.createStaged(file)
 	if err != nil {
 		return "", err
@@ -170,14 +170,14 @@ func (s *selection) write(file staged, content io.Reader, buffer []byte) (string
 	return out.Name(), errors.Join(err, out.Close())
 }
 
-// writeAgain stages a file whose content has been staged under another name.
-func (s *selection) writeAgain(file staged, from string, buffer []byte) error {
+// stageCopy stages a file whose content has been staged under another name.
+func (s *selection) stageCopy(file stagedMember, from string, buffer []byte) error {
 	content, err := system.Open(from)
 	if err != nil {
 		return err
 	}
 	defer content.Close()
-	_, err = s.write(file, content, buffer)
+	_, err = s.stageFile(file, content, buffer)
 	return err
 }
 
@@ -188,11 +188,11 @@ var (
 
 // createStaged creates a file under its own name. If this system cannot hold that name, or takes it
 // for another, a user's file gets a new one, and one of LoopX's is refused.
-func (s *selection) createStaged(file staged) (*faultio.File, error) {
+func (s *selection) createStaged(file stagedMember) (*faultio.File, error) {
 	err, mode := error(syscall.EINVAL), privateMode(s.f.members[file.name].executable)
 	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !notOnWindows.MatchString(file.rest)) {
 		var out *faultio.File
-		if out, err = create(filepath.Join(file.dir, rest), mode); err == nil {
+		if out, err = createFile(filepath.Join(file.dir, rest), mode); err == nil {
 			return out, nil
 		}
 	}
@@ -200,16 +200,16 @@ func (s *selection) createStaged(file staged) (*faultio.File, error) {
 		return nil, err
 	}
 	if file.exact {
-		return nil, wrongForm("this file system cannot hold the name of the member %q, or takes it for another; restore the backup on a system like the one that wrote it", clip(file.name))
+		return nil, wrongFormatError("this file system cannot hold the name of the member %q, or takes it for another; restore the backup on a system like the one that wrote it", truncateName(file.name))
 	}
 	const longest = 100
 	base := unportable.ReplaceAllString(path.Base(file.rest), "_")
 	renamed := "renamed-" + authority.DigestOf([]byte(file.rest)).String()[:8] + "-" + base[max(0, len(base)-longest):]
-	s.omitted.add("%s is restored as %s, since this file system cannot hold its name or takes it for another", quote(file.rest), renamed)
-	return create(filepath.Join(file.dir, renamed), mode)
+	s.omitted.add("%s is restored as %s, since this file system cannot hold its name or takes it for another", quotePath(file.rest), renamed)
+	return createFile(filepath.Join(file.dir, renamed), mode)
 }
 
-func create(path string, mode fs.FileMode) (*faultio.File, error) {
+func createFile(path string, mode fs.FileMode) (*faultio.File, error) {
 	if err := faultio.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}

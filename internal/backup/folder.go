@@ -26,14 +26,14 @@ func openFolder(ctx context.Context, dir string) (f *File, err error) {
 	}
 	text, err := system.ReadAtMost(filepath.Join(f.folder, manifestName), maxManifest)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	m, err := parseManifest(text)
 	if err != nil {
 		return nil, err
 	}
-	f.tops = m.topFolders() // the folder may have much else, as Downloads does
-	if err := f.scan(func(visit visitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
+	f.topEntries = m.topFolders() // the folder may have much else, as Downloads does
+	if err := f.scan(func(visit memberVisitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
 		return nil, err
 	}
 	sum := sha256.New()
@@ -50,7 +50,7 @@ func findUnpacked(dir string) (string, error) {
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return "", unreadable(err)
+		return "", unreadableError(err)
 	}
 	var unpacked, packed []string
 	for _, entry := range entries {
@@ -66,24 +66,24 @@ func findUnpacked(dir string) (string, error) {
 		return filepath.Join(dir, unpacked[0]), nil
 	}
 	if found := append(unpacked, packed...); len(found) > 0 {
-		return "", wrongForm("the folder is not itself a backup; give one of those in it, such as %s", filepath.Join(dir, found[len(found)-1]))
+		return "", wrongFormatError("the folder is not itself a backup; give one of those in it, such as %s", filepath.Join(dir, found[len(found)-1]))
 	}
 	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName)
 }
 
 // eachInFolder shows the files of an unpacked backup as the members that they were. It follows no link.
-func (f *File) eachInFolder(ctx context.Context, visit visitor) error {
+func (f *File) eachInFolder(ctx context.Context, visit memberVisitor) error {
 	entries, err := os.ReadDir(f.folder)
 	if err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	for _, top := range entries {
-		if !slices.Contains(f.tops, top.Name()) {
+		if !slices.Contains(f.topEntries, top.Name()) {
 			continue
 		}
 		err := filepath.WalkDir(filepath.Join(f.folder, top.Name()), func(path string, entry fs.DirEntry, err error) error {
 			if err != nil {
-				return unreadable(err)
+				return unreadableError(err)
 			}
 			return f.visitFile(ctx, path, entry, visit)
 		})
@@ -94,27 +94,27 @@ func (f *File) eachInFolder(ctx context.Context, visit visitor) error {
 	return nil
 }
 
-func (f *File) visitFile(ctx context.Context, path string, entry fs.DirEntry, visit visitor) error {
+func (f *File) visitFile(ctx context.Context, path string, entry fs.DirEntry, visit memberVisitor) error {
 	name, errName := filepath.Rel(f.folder, path)
 	info, errInfo := entry.Info()
 	if err := errors.Join(errName, errInfo); err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	h := &tar.Header{Name: filepath.ToSlash(name), Typeflag: tar.TypeSymlink, ModTime: info.ModTime(), Mode: int64(info.Mode().Perm())}
 	if info.IsDir() {
 		h.Typeflag = tar.TypeDir
 	}
 	if !info.Mode().IsRegular() {
-		return visit(h, content{ctx, strings.NewReader("")})
+		return visit(h, memberReader{ctx, strings.NewReader("")})
 	}
 	file, err := system.Open(path)
 	if err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	defer file.Close()
 	if opened, err := file.Stat(); err != nil || !os.SameFile(info, opened) {
 		return errChanged
 	}
 	h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	return visit(h, content{ctx, io.LimitReader(file, h.Size)})
+	return visit(h, memberReader{ctx, io.LimitReader(file, h.Size)})
 }

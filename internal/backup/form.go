@@ -17,13 +17,13 @@ import (
 const (
 	bufferSize = 64 << 10
 	// A file may expand to slack plus ratio times its size. Deflate cannot exceed 1,032.
-	slack, ratio = 256 << 20, 400
+	expansionSlack, expansionRatio = 256 << 20, 400
 	// maxLayers allows for a web server that compresses a tar.gz again.
 	maxLayers = 2
 )
 
-// peek returns as much of the beginning of a stream as shows its form.
-func peek(in *bufio.Reader) []byte {
+// peekHeader returns as much of the beginning of a stream as shows its form.
+func peekHeader(in *bufio.Reader) []byte {
 	head, _ := in.Peek(512) // the next read has the error
 	return head
 }
@@ -32,8 +32,8 @@ func isGzip(head []byte) bool { return bytes.HasPrefix(head, []byte{0x1f, 0x8b})
 
 func isTar(head []byte) bool { return bytes.HasPrefix(head[min(len(head), 257):], []byte("ustar")) }
 
-// otherForms are what a backup becomes on its way, or is mistaken for. The patterns see each byte as one character.
-var otherForms = []struct {
+// otherFormats are what a backup becomes on its way, or is mistaken for. The patterns see each byte as one character.
+var otherFormats = []struct {
 	begins *regexp.Regexp
 	is     string
 }{
@@ -52,15 +52,15 @@ var otherForms = []struct {
 	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database; write it to an archive with export --from sqlite:FILE --to archive:ARCHIVE"},
 }
 
-// unknownForm refuses a file that begins with head, and names its form if it can.
-func unknownForm(head []byte) *hold.Refusal {
+// unknownFormatError refuses a file that begins with head, and names its form if it can.
+func unknownFormatError(head []byte) *hold.Refusal {
 	text := make([]rune, len(head))
 	for i, b := range head {
 		text[i] = rune(b)
 	}
-	for _, form := range otherForms {
+	for _, form := range otherFormats {
 		if form.begins.MatchString(string(text)) {
-			return wrongForm("the file is %s", form.is)
+			return wrongFormatError("the file is %s", form.is)
 		}
 	}
 	if len(head) == 0 {
@@ -69,41 +69,41 @@ func unknownForm(head []byte) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is neither a LoopX backup (tar.gz) nor a portable archive")
 }
 
-func wrongForm(format string, args ...any) *hold.Refusal {
+func wrongFormatError(format string, args ...any) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "backup_form", format, args...)
 }
 
-// visitor is shown a member. It need not read the content.
-type visitor func(h *tar.Header, content io.Reader) error
+// memberVisitor is shown a member. It need not read the content.
+type memberVisitor func(h *tar.Header, content io.Reader) error
 
-func (f *File) expansionLimit() int64 { return slack + ratio*f.size }
+func (f *File) expansionLimit() int64 { return expansionSlack + expansionRatio*f.size }
 
 // eachInTar streams the members of a tar, compressed or not. It refuses a file that expands beyond its limit.
-func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit visitor) error {
+func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit memberVisitor) error {
 	limit := f.expansionLimit()
-	for layer := 0; layer < maxLayers && isGzip(peek(in)); layer++ {
-		in = bufio.NewReaderSize(&gunzip{in: in, left: limit}, bufferSize)
+	for layer := 0; layer < maxLayers && isGzip(peekHeader(in)); layer++ {
+		in = bufio.NewReaderSize(&gzipReader{in: in, left: limit}, bufferSize)
 	}
 	if head, err := in.Peek(512); !isTar(head) {
 		if err != nil && !errors.Is(err, io.EOF) {
-			return broken(ctx, err)
+			return wrapReadError(ctx, err)
 		} else if bytes.HasPrefix(head, []byte("{")) {
-			return wrongForm("the file is compressed JSON; if it is a portable archive, decompress it with gzip -dk FILE")
+			return wrongFormatError("the file is compressed JSON; if it is a portable archive, decompress it with gzip -dk FILE")
 		}
-		return unknownForm(head)
+		return unknownFormatError(head)
 	}
 	for members := tar.NewReader(in); ; {
 		h, err := members.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			_, err = io.Copy(io.Discard, in) // gzip's checksum comes last
-			return broken(ctx, err)
+			return wrapReadError(ctx, err)
 		case err != nil && !errors.Is(err, tar.ErrInsecurePath): // the scan notes those
-			return broken(ctx, err)
+			return wrapReadError(ctx, err)
 		case h.Size > limit && !isSparse(h):
-			return broken(ctx, errExpands)
+			return wrapReadError(ctx, errExpands)
 		}
-		if err := visit(h, content{ctx, members}); err != nil {
+		if err := visit(h, memberReader{ctx, members}); err != nil {
 			return err
 		}
 	}
@@ -111,9 +111,9 @@ func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit visitor) e
 
 var errExpands = errors.New("it expands to more than 400 times its size")
 
-// gunzip reads gzip streams that follow each other. Like gzip -d, it ignores what comes after the
+// gzipReader reads gzip streams that follow each other. Like gzip -d, it ignores what comes after the
 // last one: bsdtar pads its output with zeros.
-type gunzip struct {
+type gzipReader struct {
 	in     *bufio.Reader
 	stream *gzip.Reader
 	open   bool
@@ -122,7 +122,7 @@ type gunzip struct {
 }
 
 // Read keeps its first error, since a bufio.Reader reports each one only once.
-func (g *gunzip) Read(p []byte) (n int, _ error) {
+func (g *gzipReader) Read(p []byte) (n int, _ error) {
 	for n == 0 && len(p) > 0 && g.err == nil {
 		if !g.open {
 			g.err = g.nextStream()
@@ -138,7 +138,7 @@ func (g *gunzip) Read(p []byte) (n int, _ error) {
 	return n, g.err
 }
 
-func (g *gunzip) nextStream() error {
+func (g *gzipReader) nextStream() error {
 	if head, err := g.in.Peek(2); !isGzip(head) {
 		if err == nil {
 			_, err = io.Copy(io.Discard, g.in) // an outer layer has its checksum there
@@ -157,22 +157,22 @@ func (g *gunzip) nextStream() error {
 	return err
 }
 
-// content tells the errors of reading a member from those of writing it somewhere.
-type content struct {
+// memberReader tells the errors of reading a member from those of writing it somewhere.
+type memberReader struct {
 	ctx context.Context
 	io.Reader
 }
 
 // Read reports a short or corrupt stream as a damaged backup.
-func (c content) Read(p []byte) (int, error) {
-	n, err := cancellable(c).Read(p)
+func (c memberReader) Read(p []byte) (int, error) {
+	n, err := cancellableReader(c).Read(p)
 	if errors.Is(err, io.EOF) {
 		return n, io.EOF
 	}
-	return n, broken(c.ctx, err)
+	return n, wrapReadError(c.ctx, err)
 }
 
-func broken(ctx context.Context, err error) error {
+func wrapReadError(ctx context.Context, err error) error {
 	_, fromDisk := errors.AsType[*fs.PathError](err)
 	switch {
 	case err == nil:
@@ -180,9 +180,9 @@ func broken(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case fromDisk:
-		return unreadable(err)
+		return unreadableError(err)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return invalid("it is cut short")
+		return invalidBackupError("it is cut short")
 	}
-	return invalid("%s", hold.FirstLine(err))
+	return invalidBackupError("%s", hold.FirstLine(err))
 }

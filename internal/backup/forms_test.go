@@ -67,16 +67,16 @@ func TestBackupsAsPeopleKeepThemGiveTheCleanResult(t *testing.T) {
 	slices.Reverse(reversed)
 	litter := backuptest.Members{file("._manifest.json", "\x00\x05\x16\x07"), file(".DS_Store", "x"), file(shopFiles+".DS_Store", "x"),
 		file(shopFiles+"todo-validation-declarations/._todo.json", "\x00\x05\x16\x07"), file("__MACOSX/._runtime-root", "x"), file(shopFiles+"Thumbs.db", "x")}
-	with := func(more ...backuptest.Member) string { return saved(t, all.With(more...).Pack(t)) }
+	with := func(more ...backuptest.Member) string { return saveBackup(t, all.With(more...).Pack(t)) }
 	forms := map[string]string{
-		"decompressed":          saved(t, plain),
-		"compressed twice":      saved(t, backuptest.Gzip(t, backuptest.State)),
-		"padded by bsdtar":      saved(t, slices.Concat(backuptest.State, make([]byte, 9000))),
-		"in two gzip streams":   saved(t, slices.Concat(backuptest.Gzip(t, plain[:300]), backuptest.Gzip(t, plain[300:]))),
-		"repacked from .":       saved(t, under("./").Pack(t)),
-		"with a top folder":     saved(t, under("shop backup/").With(file("._shop backup", "x"), file("README", "x")).Pack(t)),
-		"with an absolute path": saved(t, under("/home/ana/backup/").Pack(t)),
-		"manifest first":        saved(t, reversed.Pack(t)),
+		"decompressed":          saveBackup(t, plain),
+		"compressed twice":      saveBackup(t, backuptest.Gzip(t, backuptest.State)),
+		"padded by bsdtar":      saveBackup(t, slices.Concat(backuptest.State, make([]byte, 9000))),
+		"in two gzip streams":   saveBackup(t, slices.Concat(backuptest.Gzip(t, plain[:300]), backuptest.Gzip(t, plain[300:]))),
+		"repacked from .":       saveBackup(t, under("./").Pack(t)),
+		"with a top folder":     saveBackup(t, under("shop backup/").With(file("._shop backup", "x"), file("README", "x")).Pack(t)),
+		"with an absolute path": saveBackup(t, under("/home/ana/backup/").Pack(t)),
+		"manifest first":        saveBackup(t, reversed.Pack(t)),
 		"packed twice over":     with(all...),
 		"with macOS files":      with(litter...),
 		"unpacked":              unpack(t, all.With(litter...).With(file("holiday.jpg", "x")).Tar(t)),
@@ -86,13 +86,13 @@ func TestBackupsAsPeopleKeepThemGiveTheCleanResult(t *testing.T) {
 		"two forms elsewhere":   with(file("caf\u00e9", "1"), file("cafe\u0301", "2")),
 		"unsafe elsewhere": with(file("/etc/cron.d/x", "x"), file("../x", "x"), file(`codex\x`, "x"), file("codex/"+strings.Repeat("a/", 100)+"x", "x"),
 			file("x/../"+shopFiles+"runs/index.jsonl", "x"), backuptest.Member{Header: tar.Header{Name: "null", Typeflag: tar.TypeChar}}),
-		"sparse elsewhere":      saved(t, sparse(t, "codex/holes")),
-		"another Goal damaged":  saved(t, all.Replace("authority-captures/"+authority.GoalHash("imp"), "imp", "pim").Pack(t)),
-		"one of three copies":   saved(t, all.Replace("active-state", "make%20test", "make%20pest").Pack(t)),
-		"another Goal left out": saved(t, all.Without("goals/notes").Pack(t)),
+		"sparse elsewhere":      saveBackup(t, sparse(t, "codex/holes")),
+		"another Goal damaged":  saveBackup(t, all.Replace("authority-captures/"+authority.GoalHash("imp"), "imp", "pim").Pack(t)),
+		"one of three copies":   saveBackup(t, all.Replace("active-state", "make%20test", "make%20pest").Pack(t)),
+		"another Goal left out": saveBackup(t, all.Without("goals/notes").Pack(t)),
 	}
 	ctx := backup.WithStdio(t.Context(), bytes.NewReader(backuptest.State), nil)
-	_, want, err := extractFrom(ctx, t, saved(t, backuptest.State), "shop")
+	_, want, err := extractFrom(ctx, t, saveBackup(t, backuptest.State), "shop")
 	must(t, err)
 	for name, path := range forms {
 		for range 2 { // a preview and its execution
@@ -109,26 +109,26 @@ func TestOtherFormsAreNamedWithTheirRemedy(t *testing.T) {
 	under := func(top string) backuptest.Members {
 		return renamed(all, func(name string) string { return top + name })
 	}
-	text := func(content string) string { return saved(t, []byte(content)) }
+	text := func(content string) string { return saveBackup(t, []byte(content)) }
 	nightly := unpack(t, backuptest.Members{backuptest.File("shop-1.tar.gz", "x"), backuptest.File("shop-2.tar.gz", "x")}.Tar(t))
 	for path, says := range map[string]string{
-		text("PK\x03\x04\x14\x00"):                                                  "unzip",
-		text("\xfd7zXZ\x00\x00"):                                                    "xz -dk",
-		text("BZh91AY&SY"):                                                          "bzip2 -dk",
-		text("\x28\xb5\x2f\xfd\x04"):                                                "zstd -d",
-		text("7z\xbc\xaf\x27\x1c"):                                                  "7z",
-		text("\x8c\x0d\x04\x09\x03\x02"):                                            "gpg -d",
-		text("\x85\x01\x8c\x03"):                                                    "gpg -d",
-		text("-----BEGIN PGP MESSAGE-----\n"):                                       "gpg -d",
-		text("age-encryption.org/v1\n"):                                             "age -d",
-		text("H4sIAAAAAAAA"):                                                        "base64 -d",
-		text("version https://git-lfs.github.com/spec/v1\n"):                        "git lfs pull",
-		text("\n<!DOCTYPE html>"):                                                   "web page",
-		text("SQLite format 3\x00"):                                                 "export --from sqlite:",
-		saved(t, all[len(all)-1].Content):                                           "only the manifest",
-		saved(t, backuptest.Gzip(t, []byte(`{"kind":"header"}`))):                   "gzip -dk",
-		saved(t, under("monday/").With(under("tuesday/")...).Pack(t)):               "several backups",
-		saved(t, backuptest.Members{backuptest.File("b/shop.tar.gz", "x")}.Pack(t)): `contains "b/shop.tar.gz"`,
+		text("PK\x03\x04\x14\x00"):                                         "unzip",
+		text("\xfd7zXZ\x00\x00"):                                           "xz -dk",
+		text("BZh91AY&SY"):                                                 "bzip2 -dk",
+		text("\x28\xb5\x2f\xfd\x04"):                                       "zstd -d",
+		text("7z\xbc\xaf\x27\x1c"):                                         "7z",
+		text("\x8c\x0d\x04\x09\x03\x02"):                                   "gpg -d",
+		text("\x85\x01\x8c\x03"):                                           "gpg -d",
+		text("-----BEGIN PGP MESSAGE-----\n"):                              "gpg -d",
+		text("age-encryption.org/v1\n"):                                    "age -d",
+		text("H4sIAAAAAAAA"):                                               "base64 -d",
+		text("version https://git-lfs.github.com/spec/v1\n"):               "git lfs pull",
+		text("\n<!DOCTYPE html>"):                                          "web page",
+		text("SQLite format 3\x00"):                                        "export --from sqlite:",
+		saveBackup(t, all[len(all)-1].Content):                             "only the manifest",
+		saveBackup(t, backuptest.Gzip(t, []byte(`{"kind":"header"}`))):     "gzip -dk",
+		saveBackup(t, under("monday/").With(under("tuesday/")...).Pack(t)): "several backups",
+		saveBackup(t, backuptest.Members{backuptest.File("b/shop.tar.gz", "x")}.Pack(t)): `contains "b/shop.tar.gz"`,
 		nightly: "shop-2.tar.gz",
 	} {
 		_, err := backup.Open(t.Context(), path)
@@ -147,9 +147,9 @@ func TestAUsersFileIsNeverDroppedForItsName(t *testing.T) {
 	for i, name := range names {
 		all = all.With(backuptest.File(shopFiles+name, fmt.Sprint("mine ", i)))
 	}
-	_, clean, err := extractFrom(t.Context(), t, saved(t, backuptest.State), "shop")
+	_, clean, err := extractFrom(t.Context(), t, saveBackup(t, backuptest.State), "shop")
 	must(t, err)
-	_, files, err := extractFrom(t.Context(), t, saved(t, append(all, hardLink(shopFiles+"second name", shopFiles+names[0])).Pack(t)), "shop")
+	_, files, err := extractFrom(t.Context(), t, saveBackup(t, append(all, hardLink(shopFiles+"second name", shopFiles+names[0])).Pack(t)), "shop")
 	must(t, err)
 	for i, name := range names {
 		want := fmt.Sprint("mine ", i)
@@ -165,7 +165,7 @@ func TestAUsersFileIsNeverDroppedForItsName(t *testing.T) {
 // A file that is already in the stage stands for another spelling on a file system that ignores case.
 func TestANameThatIsTaken(t *testing.T) {
 	t.Parallel()
-	file, err := backup.Open(t.Context(), saved(t, backuptest.Unchecked(t, backuptest.State).With(backuptest.File(shopFiles+"notes.md", "mine")).Pack(t)))
+	file, err := backup.Open(t.Context(), saveBackup(t, backuptest.Unchecked(t, backuptest.State).With(backuptest.File(shopFiles+"notes.md", "mine")).Pack(t)))
 	must(t, err)
 	goal, err := file.Goal("shop")
 	must(t, err)
@@ -208,7 +208,7 @@ func TestLinksAreNamedAndNeverCreated(t *testing.T) {
 func TestALinkInAnUnpackedBackupIsNotFollowed(t *testing.T) {
 	t.Parallel()
 	dir := unpack(t, backuptest.Unchecked(t, backuptest.State).Tar(t))
-	if err := os.Symlink(saved(t, []byte("secret")), filepath.Join(dir, shopFiles, "key")); err != nil && runtime.GOOS == "windows" {
+	if err := os.Symlink(saveBackup(t, []byte("secret")), filepath.Join(dir, shopFiles, "key")); err != nil && runtime.GOOS == "windows" {
 		return // only administrators make links there
 	}
 	contents, files, err := extractFrom(t.Context(), t, dir, "shop")
@@ -219,7 +219,7 @@ func TestALinkInAnUnpackedBackupIsNotFollowed(t *testing.T) {
 
 func TestThePartsInLoopXsOwnBackup(t *testing.T) {
 	t.Parallel()
-	opened, err := backup.Open(t.Context(), saved(t, backuptest.State))
+	opened, err := backup.Open(t.Context(), saveBackup(t, backuptest.State))
 	must(t, err)
 	shop, err := opened.Goal("shop")
 	must(t, err)

@@ -39,7 +39,7 @@ func registryRank(name string) int {
 // findGoals lists the registries in the file, and their Goals.
 func (f *File) findGoals() error {
 	own := f.manifest.own
-	f.Created, f.OperationID, f.HandOver, f.HandOverID = clip(f.manifest.CreatedAt), own.OperationID, own.HandOver, clip(own.HandOverID)
+	f.Created, f.OperationID, f.HandOver, f.HandOverID = truncateName(f.manifest.CreatedAt), own.OperationID, own.HandOver, truncateName(own.HandOverID)
 	if f.ExecuteBits = own.ExecuteBits || f.manifest.OwnText == nil; own.Store == authority.KindPostgreSQL {
 		f.Tenant = own.Tenant
 	}
@@ -52,7 +52,7 @@ func (f *File) findGoals() error {
 		} else if r, err := registry.Parse(m.text); err == nil {
 			f.IDs = append(f.IDs, r.IDs()...)
 		} else if m.isFile() && path.Ext(name) == ".json" { // an import's members are numbered, and most are no registry
-			defect = cmp.Or(defect, invalid("its registry %q cannot be read: %s", clip(name), clip(err.Error())))
+			defect = cmp.Or(defect, invalidBackupError("its registry %q cannot be read: %s", truncateName(name), truncateName(err.Error())))
 		}
 	}
 	slices.Sort(f.IDs)
@@ -79,24 +79,24 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	}
 	g.ProjectRecord = r.ProjectRecord(id, g.Entry.Text("project_id"))
 	if len(g.Entry.JSON())+len(g.ProjectRecord.Project)+len(registry.List(g.ProjectRecord.Bindings)) > system.MaxMarker {
-		return g, invalid("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
+		return g, invalidBackupError("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
 	}
 	if tooLong(g.Entry.Text("repo")) || tooLong(g.Entry.Text("state_file")) {
-		return g, invalid("a path in the Goal's registry entry is too long")
+		return g, invalidBackupError("a path in the Goal's registry entry is too long")
 	}
-	if g.Project = g.Entry.Text("repo"); !absolute(g.Project) {
+	if g.Project = g.Entry.Text("repo"); !isAbsolute(g.Project) {
 		g.Project = f.manifest.Project
 	}
-	if g.StateFile = g.Entry.Text("state_file"); g.StateFile != "" && !absolute(g.StateFile) {
-		g.StateFile = path.Join(slashed(g.Project), slashed(g.StateFile))
+	if g.StateFile = g.Entry.Text("state_file"); g.StateFile != "" && !isAbsolute(g.StateFile) {
+		g.StateFile = path.Join(cleanSlashes(g.Project), cleanSlashes(g.StateFile))
 	}
-	g.Root, g.Home = f.runtimeRoot(id), f.home()
+	g.Root, g.Home = f.runtimeRoot(id), f.homeFolder()
 	return g, nil
 }
 
 // registryOf returns the best registry that has a Goal's entry.
 func (f *File) registryOf(id string) (registry.Registry, error) {
-	for _, name := range append([]string{f.target("registry_source_registry:" + id).Member}, f.registries...) {
+	for _, name := range append([]string{f.findIncluded("registry_source_registry:" + id).Member}, f.registries...) {
 		m := f.members[name]
 		if m == nil || m.defect != "" {
 			continue
@@ -107,7 +107,7 @@ func (f *File) registryOf(id string) (registry.Registry, error) {
 			continue
 		}
 		// An entry of the machine's registry is abridged, and must not stand in for a damaged original.
-		for _, original := range f.copiesOf(entry.Text("source_registry")) {
+		for _, original := range f.membersFor(entry.Text("source_registry")) {
 			if m := f.members[original]; m != nil && m.defect != "" {
 				return r, m.refusal(original)
 			}
@@ -130,21 +130,21 @@ func (f *File) runtimeRoot(id string) string {
 	return f.manifest.RuntimeRoot // an import's backup has only parts of it
 }
 
-// home takes the home folder from the manifest, or from a folder that is in its default place.
-func (f *File) home() string {
+// homeFolder takes the home folder from the manifest, or from a folder that is in its default place.
+func (f *File) homeFolder() string {
 	if f.manifest.own.Home != "" {
 		return f.manifest.own.Home
 	}
 	for _, known := range [][2]string{{f.manifest.CodexHome, "/.codex"}, {f.manifest.RuntimeRoot, "/.loopx"}, {f.manifest.RuntimeRoot, "/.codex/loopx"}} {
-		if home, is := strings.CutSuffix(slashed(known[0]), known[1]); is {
+		if home, is := strings.CutSuffix(cleanSlashes(known[0]), known[1]); is {
 			return home
 		}
 	}
 	return ""
 }
 
-// copiesOf lists the members that would hold a file or folder of the old machine.
-func (f *File) copiesOf(source string) (members []string) {
+// membersFor lists the members that would hold a file or folder of the old machine.
+func (f *File) membersFor(source string) (members []string) {
 	const most = 16 // LoopX writes up to three
 	for _, t := range f.manifest.Included {
 		if rest, inside := Below(t.Source, source); inside && source != "" && len(members) < most {
@@ -154,15 +154,15 @@ func (f *File) copiesOf(source string) (members []string) {
 	return members
 }
 
-// under lists the members in a folder, at any depth.
-func (f *File) under(folder string) []string {
+// membersUnder lists the members in a folder, at any depth.
+func (f *File) membersUnder(folder string) []string {
 	from, _ := slices.BinarySearch(f.names, folder+"/")
 	to, _ := slices.BinarySearch(f.names, folder+"0") // the character after the slash
 	return f.names[from:to]
 }
 
-// tree returns the members that hold the contents of a folder of the old machine, by their paths in it.
-func (f *File) tree(source string) (map[string]string, error) {
+// folderMembers returns the members that hold the contents of a folder of the old machine, by their paths in it.
+func (f *File) folderMembers(source string) (map[string]string, error) {
 	found, budget := map[string]string{}, 20*maxMembers
 	add := func(at, name string) {
 		// Of several copies, the first usable one counts.
@@ -173,14 +173,14 @@ func (f *File) tree(source string) (map[string]string, error) {
 		}
 	}
 	addAll := func(prefix, folder string) {
-		names := f.under(folder)
+		names := f.membersUnder(folder)
 		if budget -= len(names); budget >= 0 {
 			for _, name := range names {
 				add(prefix+name[len(folder)+1:], name)
 			}
 		}
 	}
-	for _, folder := range f.copiesOf(source) {
+	for _, folder := range f.membersFor(source) {
 		addAll("", folder)
 	}
 	for _, t := range f.manifest.Included { // an import's backup has single files and folders
@@ -190,14 +190,14 @@ func (f *File) tree(source string) (map[string]string, error) {
 		}
 	}
 	if budget < 0 {
-		return nil, invalid("its manifest names the same members too often")
+		return nil, invalidBackupError("its manifest names the same members too often")
 	}
 	return found, nil
 }
 
-// regular returns the first of several copies that is an intact file, or "" if none is there. If
+// firstIntactFile returns the first of several copies that is an intact file, or "" if none is there. If
 // there are only others, it refuses a defect, or returns the link that is in the place of the file.
-func (f *File) regular(copies ...string) (found, link string, err error) {
+func (f *File) firstIntactFile(copies ...string) (found, link string, err error) {
 	for _, name := range copies {
 		switch m := f.members[name]; {
 		case m != nil && m.defect != "":
@@ -211,9 +211,9 @@ func (f *File) regular(copies ...string) (found, link string, err error) {
 	return "", link, err
 }
 
-// required is regular for a file that a link cannot stand in for.
-func (f *File) required(copies ...string) (string, error) {
-	found, link, err := f.regular(copies...)
+// requireIntactFile is regular for a file that a link cannot stand in for.
+func (f *File) requireIntactFile(copies ...string) (string, error) {
+	found, link, err := f.firstIntactFile(copies...)
 	if err == nil && link != "" {
 		err = linkRefusal(link)
 	}
@@ -221,7 +221,7 @@ func (f *File) required(copies ...string) (string, error) {
 }
 
 func linkRefusal(link string) error {
-	return invalid("its member %q, which the Goal needs, is only a link or a pipe", clip(link))
+	return invalidBackupError("its member %q, which the Goal needs, is only a link or a pipe", truncateName(link))
 }
 
 // linkAt returns the link or pipe that is in the place of a member or of a folder above it, or "".

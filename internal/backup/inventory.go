@@ -33,7 +33,7 @@ type Inventory struct {
 	source    Source
 	stateFile string // with links resolved
 	files     []sourceFile
-	targets   []target
+	targets   []includedPath
 	folders   []string // those that are read, with links resolved
 	omitted   omissions
 	unread    error // of the first file that is left out because it cannot be read
@@ -47,14 +47,14 @@ type sourceFile struct {
 // TakeInventory finds the files of a Goal by the table of parts. It leaves out what cannot be read; see Unread.
 func TakeInventory(s Source) (*Inventory, error) {
 	root, id := s.Place.Root(), s.Place.GoalID()
-	inv := &Inventory{source: s, stateFile: pathname.Resolve(s.StateFile, ""), targets: []target{{"runtime_root", root, rootMember}}}
+	inv := &Inventory{source: s, stateFile: pathname.Resolve(s.StateFile, ""), targets: []includedPath{{"runtime_root", root, rootMember}}}
 	entry, err := registry.ParseObject(s.Entry)
 	if err != nil {
 		return nil, fmt.Errorf("the Goal's registry entry: %w", err)
 	}
 	if checkID(id) != nil {
 		return nil, hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
-			"a restore would refuse the Goal id %q: it must be a folder's name of at most 255 bytes, without control characters or outer spaces", clip(id))
+			"a restore would refuse the Goal id %q: it must be a folder's name of at most 255 bytes, without control characters or outer spaces", truncateName(id))
 	}
 	if len(s.Entry) > system.MaxMarker {
 		return nil, system.TooLarge("the Goal's registry entry", system.MiB(system.MaxMarker))
@@ -72,13 +72,13 @@ func TakeInventory(s Source) (*Inventory, error) {
 				continue
 			}
 			member = path.Join("project", part.Path(id))
-			inv.targets = append(inv.targets, target{"project_" + strings.ReplaceAll(part.Name, " ", "_"), dir, member})
+			inv.targets = append(inv.targets, includedPath{"project_" + strings.ReplaceAll(part.Name, " ", "_"), dir, member})
 		}
 		inv.addFolder(member, dir)
 	}
 	inv.addFile(path.Join(rootMember, parts.Offers.Path(id)), parts.Offers.In(root, "", id))
 	if s.Store.Kind != authority.KindLegacy && fence.ReadWriterFence(s.Place).State == fence.WriterFenceEngaged { // otherwise a restore makes one
-		inv.addFile(captureOf(id)+"/writer-fence.json", s.Place.WriterFence())
+		inv.addFile(captureFolder(id)+"/writer-fence.json", s.Place.WriterFence())
 	}
 	if s.Retained != nil {
 		inv.files = append(inv.files, sourceFile{member: path.Join(rootMember, s.Retained.Where), path: filepath.Join(root, filepath.FromSlash(s.Retained.Where))})
@@ -93,20 +93,20 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if most := maxMembers - 3; len(inv.files) > most { // the entry, the history and the manifest are members too
 		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most)
 	}
-	inv.nameWhatStays()
-	inv.nameUnknown()
+	inv.noteHostParts()
+	inv.noteUnknownFiles()
 	return inv, nil
 }
 
 // Omitted has a sentence for each thing that belongs to the Goal and is left out.
 func (inv *Inventory) Omitted() []string {
-	return append(slices.Clone(omissions(inv.source.Omitted)), inv.omitted...).shortened()
+	return append(slices.Clone(omissions(inv.source.Omitted)), inv.omitted...).forDisplay()
 }
 
 // Unread is the error of the first file of the Goal that could not be read, or nil. Omitted names them all.
 func (inv *Inventory) Unread() error { return inv.unread }
 
-func (inv *Inventory) leaveOut(err error) {
+func (inv *Inventory) omitUnreadable(err error) {
 	inv.unread = cmp.Or(inv.unread, err)
 	inv.omitted = slices.Insert(inv.omitted, 0, hold.AsRefusal(err).Sentence)
 }
@@ -128,15 +128,15 @@ func (inv *Inventory) addStateFile() {
 	case errors.Is(err, fs.ErrNotExist):
 		inv.omitted.add("the backup has no prose, since the state file %q does not exist", file)
 	case err != nil:
-		inv.leaveOut(cannotRead(file, err))
+		inv.omitUnreadable(cannotReadError(file, err))
 	case info.IsDir():
-		inv.leaveOut(cannotRead(file, syscall.EISDIR))
+		inv.omitUnreadable(cannotReadError(file, syscall.EISDIR))
 	case info.Size() > system.MaxState:
-		inv.leaveOut(system.TooLarge(file, system.MiB(system.MaxState)))
+		inv.omitUnreadable(system.TooLarge(file, system.MiB(system.MaxState)))
 	default:
-		state := target{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
-		log := target{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
-		for _, t := range []target{state, log} {
+		state := includedPath{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
+		log := includedPath{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
+		for _, t := range []includedPath{state, log} {
 			if inv.addFile(t.Member, t.Source) {
 				inv.targets = append(inv.targets, t)
 			}
@@ -150,11 +150,11 @@ func (inv *Inventory) addFolder(member, dir string) {
 	resolved, err := filepath.EvalSymlinks(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		if _, err := os.Lstat(dir); err == nil {
-			inv.omitted.add("%s is a link that leads nowhere; if its disk is not mounted, mount it and export again", quote(dir))
+			inv.omitted.add("%s is a link that leads nowhere; if its disk is not mounted, mount it and export again", quotePath(dir))
 		}
 		return
 	} else if err != nil {
-		inv.leaveOut(cannotRead(dir, err))
+		inv.omitUnreadable(cannotReadError(dir, err))
 		return
 	}
 	inv.folders = append(inv.folders, resolved)
@@ -164,19 +164,19 @@ func (inv *Inventory) addFolder(member, dir string) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // an agent removed it meanwhile
 		case err != nil:
-			inv.leaveOut(cannotRead(shown, err))
+			inv.omitUnreadable(cannotReadError(shown, err))
 		case entry.IsDir(), shown == inv.source.StateFile, file == inv.stateFile, name == inv.runIndex() && entry.Type().IsRegular(), Transient(file):
 		case tooLong(name):
-			inv.omitted.add("%s is left out, since its path is longer or deeper than a backup allows", quote(shown))
+			inv.omitted.add("%s is left out, since its path is longer or deeper than a backup allows", quotePath(shown))
 		case entry.Type().IsRegular() && rest != "":
 			inv.addFile(name, file)
 		case entry.Type()&fs.ModeSymlink != 0 && inv.isPart(name):
 			inv.addFolder(name, shown)
 		case entry.Type()&fs.ModeSymlink != 0:
 			to, _ := os.Readlink(file) // it only informs
-			inv.omitted.add("%s is a link to %s, which is left out; copy it yourself", quote(shown), quote(to))
+			inv.omitted.add("%s is a link to %s, which is left out; copy it yourself", quotePath(shown), quotePath(to))
 		default:
-			inv.omitted.add("%s is left out, since it is a pipe, a socket, a device, or a file in the place of a folder", quote(shown))
+			inv.omitted.add("%s is left out, since it is a pipe, a socket, a device, or a file in the place of a folder", quotePath(shown))
 		}
 		return nil
 	})
@@ -193,7 +193,7 @@ func (inv *Inventory) addFile(member, file string) (added bool) {
 	opened, err := system.Open(file)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
-			inv.leaveOut(cannotRead(file, err))
+			inv.omitUnreadable(cannotReadError(file, err))
 		}
 		return false
 	}
@@ -212,23 +212,23 @@ func (inv *Inventory) addPreferences(instance string) {
 	dir := parts.Preferences.In(root, "", id)
 	scopes, err := PreferenceScopes(root)
 	if err != nil {
-		inv.leaveOut(cannotRead(dir, err))
+		inv.omitUnreadable(cannotReadError(dir, err))
 	}
 	for _, folder := range slices.Sorted(maps.Keys(scopes)) {
 		switch scope := scopes[folder]; {
 		case scope == Scope{}:
-			inv.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quote(filepath.Join(dir, folder)))
+			inv.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quotePath(filepath.Join(dir, folder)))
 		case scope.GoalID != id:
 		case !isHash(folder), inv.source.StateFile != "" && (scope.GoalInstanceID != instance || !pathname.Same(scope.StateRef, inv.stateFile)):
-			inv.omitted.add("%s", outdatedPreferences(scope))
+			inv.omitted.add("%s", describeOutdatedPreferences(scope))
 		default:
 			inv.addFolder(path.Join(rootMember, parts.Preferences.Path(id), folder), filepath.Join(dir, folder))
 		}
 	}
 }
 
-func cannotRead(file string, err error) error {
+func cannotReadError(file string, err error) error {
 	refusal := *hold.AsRefusal(err)
-	refusal.Sentence = quote(file) + " belongs to the Goal and cannot be read: " + causeOf(err)
+	refusal.Sentence = quotePath(file) + " belongs to the Goal and cannot be read: " + causeOf(err)
 	return &refusal
 }

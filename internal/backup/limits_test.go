@@ -171,7 +171,7 @@ func TestDecompressionStopsAtItsLimit(t *testing.T) {
 	const size = 1 << 20
 	zipped := backuptest.Gzip(t, make([]byte, size))
 	for limit, want := range map[int64]error{2 * size: nil, 2*size - 1: errExpands} {
-		_, err := io.Copy(io.Discard, &gunzip{in: bufio.NewReader(bytes.NewReader(bytes.Repeat(zipped, 2))), left: limit})
+		_, err := io.Copy(io.Discard, &gzipReader{in: bufio.NewReader(bytes.NewReader(bytes.Repeat(zipped, 2))), left: limit})
 		if !errors.Is(err, want) {
 			t.Errorf("two streams with a limit of %d: got %v, want %v", limit, err, want)
 		}
@@ -181,15 +181,15 @@ func TestDecompressionStopsAtItsLimit(t *testing.T) {
 func TestScanStopsWhenTheNamesExceedTheirLimit(t *testing.T) {
 	t.Parallel()
 	s := scanner{members: map[string]*member{}, names: 64<<20 - 2}
-	must(t, s.add(&tar.Header{Name: "a", Typeflag: tar.TypeDir}, nil))
-	expectRefusal(t, s.add(&tar.Header{Name: "b", Typeflag: tar.TypeDir}, nil), "backup_invalid", "names exceed 64 MiB")
+	must(t, s.addMember(&tar.Header{Name: "a", Typeflag: tar.TypeDir}, nil))
+	expectRefusal(t, s.addMember(&tar.Header{Name: "b", Typeflag: tar.TypeDir}, nil), "backup_invalid", "names exceed 64 MiB")
 }
 
 func TestManifestThatRepeatsAFolderIsRefused_Slow(t *testing.T) {
 	t.Parallel()
 	f := &File{names: slices.Repeat([]string{"member/file"}, 400_000)}
-	f.manifest.Included = slices.Repeat([]target{{Source: "/goal/runs", Member: "member"}}, 26)
-	_, err := f.tree("/goal")
+	f.manifest.Included = slices.Repeat([]includedPath{{Source: "/goal/runs", Member: "member"}}, 26)
+	_, err := f.folderMembers("/goal")
 	expectRefusal(t, err, "backup_invalid", "too often")
 }
 

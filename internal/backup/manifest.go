@@ -35,38 +35,38 @@ const schemaV1 = "loopx_migrate_backup_v1"
 
 // tarManifest is the part of LoopX's manifest.json that a restore reads and Write writes.
 type tarManifest struct {
-	SchemaVersion string          `json:"schema_version"`
-	OwnText       json.RawMessage `json:"loopx_migrate,omitempty"`
-	CreatedAt     string          `json:"created_at"`
-	Project       string          `json:"project"`
-	RuntimeRoot   string          `json:"runtime_root"`
-	CodexHome     string          `json:"codex_home,omitempty"`
-	Included      list[target]    `json:"included"`
+	SchemaVersion string                    `json:"schema_version"`
+	OwnText       json.RawMessage           `json:"loopx_migrate,omitempty"`
+	CreatedAt     string                    `json:"created_at"`
+	Project       string                    `json:"project"`
+	RuntimeRoot   string                    `json:"runtime_root"`
+	CodexHome     string                    `json:"codex_home,omitempty"`
+	Included      boundedList[includedPath] `json:"included"`
 	Discovery     struct {
 		Roots json.RawMessage `json:"goal_runtime_roots,omitempty"` // member names by Goal
 	} `json:"registry_discovery"`
 	Execution struct {
-		Members list[checksum] `json:"file_members"`
+		Members boundedList[checksum] `json:"file_members"`
 	} `json:"execution"`
 
-	own own // OwnText, decoded; it is empty in LoopX's backups
+	own ownSection // OwnText, decoded; it is empty in LoopX's backups
 }
 
-type own struct {
-	SchemaVersion string            `json:"schema_version"`
-	OperationID   string            `json:"operation_id"`
-	HandOver      bool              `json:"hand_over"`
-	Home          string            `json:"home,omitempty"`
-	Retained      *manifest.Archive `json:"retained_history,omitempty"`
-	Omitted       list[string]      `json:"omitted,omitempty"`
-	HandOverID    string            `json:"hand_over_id,omitempty"`
-	Store         authority.Kind    `json:"store_kind,omitempty"`
-	Tenant        string            `json:"tenant_id,omitempty"`
-	ExecuteBits   bool              `json:"execute_bits,omitempty"`
+type ownSection struct {
+	SchemaVersion string              `json:"schema_version"`
+	OperationID   string              `json:"operation_id"`
+	HandOver      bool                `json:"hand_over"`
+	Home          string              `json:"home,omitempty"`
+	Retained      *manifest.Archive   `json:"retained_history,omitempty"`
+	Omitted       boundedList[string] `json:"omitted,omitempty"`
+	HandOverID    string              `json:"hand_over_id,omitempty"`
+	Store         authority.Kind      `json:"store_kind,omitempty"`
+	Tenant        string              `json:"tenant_id,omitempty"`
+	ExecuteBits   bool                `json:"execute_bits,omitempty"`
 }
 
-// target maps a file or folder of the old machine to a member.
-type target struct {
+// includedPath maps a file or folder of the old machine to a member.
+type includedPath struct {
 	Key    string `json:"key"`
 	Source string `json:"source_path"`
 	Member string `json:"archive_path"`
@@ -78,11 +78,11 @@ type checksum struct {
 	SHA256 string `json:"sha256"`
 }
 
-// list is a JSON array of at most maxMembers elements.
-type list[T any] []T
+// boundedList is a JSON array of at most maxMembers elements.
+type boundedList[T any] []T
 
 // UnmarshalJSON counts while it decodes: an element takes far more memory than its shortest text.
-func (l *list[T]) UnmarshalJSON(text []byte) error {
+func (l *boundedList[T]) UnmarshalJSON(text []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	if open, err := decoder.Token(); err != nil || open != json.Delim('[') {
 		return err
@@ -102,22 +102,22 @@ func (l *list[T]) UnmarshalJSON(text []byte) error {
 
 func parseManifest(text []byte) (m tarManifest, err error) {
 	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &m); err != nil {
-		return m, invalid("its manifest cannot be read: %s", clip(err.Error()))
+		return m, invalidBackupError("its manifest cannot be read: %s", truncateName(err.Error()))
 	}
 	if m.OwnText != nil {
 		err := ownFormat.Decode("the backup", m.OwnText, &m.own)
 		if newer, is := errors.AsType[*versioned.NewerError](err); is {
-			return m, hold.Refuse(hold.KindRefused, "format_newer", "the backup has the format %q of a newer release of loopx-migrate", clip(newer.Schema))
+			return m, hold.Refuse(hold.KindRefused, "format_newer", "the backup has the format %q of a newer release of loopx-migrate", truncateName(newer.Schema))
 		} else if err != nil {
-			return m, invalid("the part loopx_migrate of its manifest cannot be read")
+			return m, invalidBackupError("the part loopx_migrate of its manifest cannot be read")
 		}
 	}
 	if m.SchemaVersion != manifestSchema {
-		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", clip(m.SchemaVersion))
+		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", truncateName(m.SchemaVersion))
 	}
 	if slices.ContainsFunc([]string{m.Project, m.RuntimeRoot, m.CodexHome, m.own.Home}, tooLong) ||
-		slices.ContainsFunc(m.Included, func(t target) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
-		return m, invalid("a path in its manifest is too long")
+		slices.ContainsFunc(m.Included, func(t includedPath) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
+		return m, invalidBackupError("a path in its manifest is too long")
 	}
 	return m, nil
 }
@@ -139,9 +139,9 @@ func (m *tarManifest) topFolders() []string {
 	return slices.Compact(tops)
 }
 
-// spelling is a name as it is compared with the manifest. JSON has no bytes that are not UTF-8, and
+// comparableName is a name as it is compared with the manifest. JSON has no bytes that are not UTF-8, and
 // a folder on macOS may give names back in another Unicode form.
-func spelling(name string) string { return norm.NFC.String(string([]rune(name))) }
+func comparableName(name string) string { return norm.NFC.String(string([]rune(name))) }
 
 // compareChecksums marks the members that differ from the manifest, and adds those that are missing.
 // LoopX before 2.0 and its import write no checksums.
@@ -151,16 +151,16 @@ func (f *File) compareChecksums() {
 	wanted, digests := make(map[checksum]bool, len(listed)), make(map[string]bool, len(listed))
 	absent := make(map[string]string, len(listed)) // names by their spelling
 	for _, c := range listed {
-		name, _ := normalize(c.Member)
-		wanted[checksum{spelling(name), c.Size, c.SHA256}], digests[c.SHA256], absent[spelling(name)] = true, true, name
+		name, _ := normalizeName(c.Member)
+		wanted[checksum{comparableName(name), c.Size, c.SHA256}], digests[c.SHA256], absent[comparableName(name)] = true, true, name
 	}
 	var present []string
 	for name, m := range f.members {
-		found := checksum{spelling(name), m.size, m.sha256.String()}
+		found := checksum{comparableName(name), m.size, m.sha256.String()}
 		_, isListed := absent[found.Member]
 		switch present = append(present, found.Member); {
 		case wanted[found] && m.isFile():
-		case isLitter(name):
+		case isDesktopMetadata(name):
 			delete(f.members, name)
 		case isListed:
 			m.defect = cmp.Or(m.defect, altered)
@@ -172,35 +172,35 @@ func (f *File) compareChecksums() {
 		delete(absent, name)
 	}
 	for _, name := range absent {
-		if !isLitter(name) {
+		if !isDesktopMetadata(name) {
 			f.members[name] = &member{kind: tar.TypeReg, defect: missing}
 		}
 	}
 }
 
-// target finds an included path by its key. The zero value means none.
-func (f *File) target(key string) target {
+// findIncluded finds an included path by its key. The zero value means none.
+func (f *File) findIncluded(key string) includedPath {
 	for _, t := range f.manifest.Included {
 		if t.Key == key {
 			return t
 		}
 	}
-	return target{}
+	return includedPath{}
 }
 
 // Below returns the part of a path of the old machine, which may have run Windows, that lies in
 // a folder. It is "." for the folder itself.
 func Below(folder, name string) (rest string, inside bool) {
-	folder, name = slashed(folder), slashed(name)
+	folder, name = cleanSlashes(folder), cleanSlashes(name)
 	if folder == name {
 		return ".", folder != "."
 	}
 	return strings.CutPrefix(name, strings.TrimSuffix(folder, "/")+"/")
 }
 
-func slashed(name string) string { return path.Clean(strings.ReplaceAll(name, `\`, "/")) }
+func cleanSlashes(name string) string { return path.Clean(strings.ReplaceAll(name, `\`, "/")) }
 
-func absolute(name string) bool {
-	name = slashed(name)
+func isAbsolute(name string) bool {
+	name = cleanSlashes(name)
 	return path.IsAbs(name) || len(name) > 2 && name[1:3] == ":/"
 }

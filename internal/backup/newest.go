@@ -39,8 +39,8 @@ type Choice struct {
 	OtherProject string
 }
 
-// listed is one Goal in one file of a folder.
-type listed struct {
+// listedBackup is one Goal in one file of a folder.
+type listedBackup struct {
 	path, id, project string
 	written, modified time.Time
 }
@@ -63,13 +63,13 @@ func isPacked(entry os.DirEntry) bool {
 func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, nil, unreadable(err)
+		return nil, nil, unreadableError(err)
 	}
-	byGoal := map[string][]listed{}
+	byGoal := map[string][]listedBackup{}
 	for _, entry := range slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return !isPacked(entry) }) {
 		goals, err := listGoals(ctx, filepath.Join(dir, entry.Name()))
 		if err != nil {
-			ignored = append(ignored, quote(entry.Name())+" is passed over: "+hold.AsRefusal(err).Sentence)
+			ignored = append(ignored, quotePath(entry.Name())+" is passed over: "+hold.AsRefusal(err).Sentence)
 		}
 		for _, goal := range goals {
 			if info, err := entry.Info(); err == nil {
@@ -79,7 +79,7 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(byGoal)) {
-		choices = append(choices, choose(ctx, byGoal[id]))
+		choices = append(choices, chooseNewest(ctx, byGoal[id]))
 	}
 	if ctx.Err() == nil && len(choices) == 0 {
 		return nil, nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the folder has no backup that can be read: %s", strings.Join(ignored[:min(len(ignored), 3)], "; "))
@@ -87,8 +87,8 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 	return choices, ignored, ctx.Err()
 }
 
-func choose(ctx context.Context, files []listed) Choice {
-	slices.SortFunc(files, func(a, b listed) int {
+func chooseNewest(ctx context.Context, files []listedBackup) Choice {
+	slices.SortFunc(files, func(a, b listedBackup) int {
 		return cmp.Or(b.written.Compare(a.written), b.modified.Compare(a.modified), strings.Compare(b.path, a.path))
 	})
 	c := Choice{GoalID: files[0].id}
@@ -105,7 +105,7 @@ func choose(ctx context.Context, files []listed) Choice {
 				refusal.Sentence += "; the one before it is " + files[i+1].path
 			}
 		}
-		if j := slices.IndexFunc(files[i:], func(l listed) bool { return l.project != "" && l.project != newest.project }); j >= 0 && err == nil {
+		if j := slices.IndexFunc(files[i:], func(l listedBackup) bool { return l.project != "" && l.project != newest.project }); j >= 0 && err == nil {
 			c.OtherProject = files[i+j].project
 		}
 		break
@@ -114,27 +114,27 @@ func choose(ctx context.Context, files []listed) Choice {
 }
 
 // listGoals says what a file has. A year of nightly backups is much to read, so of an export it reads only the beginning.
-func listGoals(ctx context.Context, path string) (goals []listed, err error) {
+func listGoals(ctx context.Context, path string) (goals []listedBackup, err error) {
 	if first, is := peekExport(ctx, path); is {
-		return []listed{first}, nil
+		return []listedBackup{first}, nil
 	}
 	file, err := Open(ctx, path)
 	if named := datedName.FindStringSubmatch(filepath.Base(path)); err != nil && named != nil {
 		written, _ := time.Parse(DateLayout, named[2]) // an impossible date is the oldest
-		return []listed{{path: path, id: named[1], written: written}}, nil
+		return []listedBackup{{path: path, id: named[1], written: written}}, nil
 	} else if err != nil {
 		return nil, err
 	}
 	written, _ := time.Parse(time.RFC3339, file.Created) // a file without a time is the oldest
 	for _, id := range file.IDs {
 		goal, _ := file.Goal(id) // its restore reports the error
-		goals = append(goals, listed{path: path, id: id, project: goal.Project, written: written})
+		goals = append(goals, listedBackup{path: path, id: id, project: goal.Project, written: written})
 	}
 	return goals, nil
 }
 
 // peekExport reads the first member of a file that Write has written: the Goal's registry, with the time of the backup.
-func peekExport(ctx context.Context, path string) (first listed, is bool) {
+func peekExport(ctx context.Context, path string) (first listedBackup, is bool) {
 	file, err := system.Open(path)
 	if err != nil {
 		return first, false
@@ -144,7 +144,7 @@ func peekExport(ctx context.Context, path string) (first listed, is bool) {
 		text, _ := io.ReadAll(io.LimitReader(content, maxRegistry))
 		r, _ := registry.Parse(text)
 		if ids := r.IDs(); len(ids) == 1 && h.Name == registryMember(ids[0]) {
-			first, is = listed{path: path, id: ids[0], project: r.Entry(ids[0]).Text("repo"), written: h.ModTime}, true
+			first, is = listedBackup{path: path, id: ids[0], project: r.Entry(ids[0]).Text("repo"), written: h.ModTime}, true
 		}
 		return errors.New("the first member was read")
 	})

@@ -25,17 +25,17 @@ type omissions []string
 
 func (o *omissions) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
 
-// stays names a part that the table leaves on its host.
-func (o *omissions) stays(part parts.File, where string) {
+// addHostPart names a part that the table leaves on its host.
+func (o *omissions) addHostPart(part parts.File, where string) {
 	if part == parts.Automations {
-		o.add("the automation %s names this Goal, and stays on its machine, where it still fires", quote(where))
+		o.add("the automation %s names this Goal, and stays on its machine, where it still fires", quotePath(where))
 	} else {
-		o.add("%s (%s) stays on its machine", quote(where), part.Name)
+		o.add("%s (%s) stays on its machine", quotePath(where), part.Name)
 	}
 }
 
-// shortened returns as many sentences as a person will read, safe for a terminal.
-func (o omissions) shortened() (sentences []string) {
+// forDisplay returns as many sentences as a person will read, safe for a terminal.
+func (o omissions) forDisplay() (sentences []string) {
 	const most, longest = 40, 500
 	for _, sentence := range o[:min(len(o), most)] {
 		sentence = strings.ToValidUTF8(sentence[:min(len(sentence), longest)], "?")
@@ -47,16 +47,16 @@ func (o omissions) shortened() (sentences []string) {
 	return sentences
 }
 
-// quote shows a path plainly unless it has unusual characters.
-func quote(path string) string {
-	if quoted := strconv.Quote(clip(path)); strings.ContainsFunc(path, isControl) || strings.Contains(quoted, `\x`) {
+// quotePath shows a path plainly unless it has unusual characters.
+func quotePath(path string) string {
+	if quoted := strconv.Quote(truncateName(path)); strings.ContainsFunc(path, isControl) || strings.Contains(quoted, `\x`) {
 		return quoted
 	}
-	return clip(path)
+	return truncateName(path)
 }
 
-// mention matches the id of a Goal as a whole word, or its hash.
-func mention(id string) *regexp.Regexp {
+// goalPattern matches the id of a Goal as a whole word, or its hash.
+func goalPattern(id string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|[^\w-]|\\[nt])` + regexp.QuoteMeta(strings.ToValidUTF8(id, "\ufffd")) + `($|[^\w-])|` + authority.GoalHash16(id))
 }
 
@@ -65,8 +65,8 @@ const automationFile = "automation.toml"
 
 var idleAutomation = regexp.MustCompile(`(?m)^status\s*=\s*"(PAUSED|DELETED)"`)
 
-// concerns reports whether a file, by its path in a part that stays and by its text, belongs to the Goal.
-func concerns(part parts.File, goal *regexp.Regexp, rest string, text func() []byte) bool {
+// belongsToGoal reports whether a file, by its path in a part that stays and by its text, belongs to the Goal.
+func belongsToGoal(part parts.File, goal *regexp.Regexp, rest string, text func() []byte) bool {
 	switch {
 	case part == parts.Automations:
 		return path.Base(rest) == automationFile && goal.Match(text()) && !idleAutomation.Match(text())
@@ -76,27 +76,27 @@ func concerns(part parts.File, goal *regexp.Regexp, rest string, text func() []b
 	return true
 }
 
-// nameWhatStays looks on this host for the parts that stay and may be missed. What cannot be read is passed over.
-func (inv *Inventory) nameWhatStays() {
+// noteHostParts looks on this host for the parts that stay and may be missed. What cannot be read is passed over.
+func (inv *Inventory) noteHostParts() {
 	s, id := inv.source, inv.source.Place.GoalID()
 	for _, part := range parts.Files() {
 		where := part.In(s.Place.Root(), s.Project, id)
 		switch {
 		case !part.Named, part == parts.Automations && s.CodexHome == "", part.Base == parts.Project && s.Project == "":
 		case part == parts.Requests:
-			if open := openRequests(where, id); open > 0 {
-				inv.omitted.add("%s between this Goal's agents, in %s, will stay on their machine", screen.Count(open, "open request"), quote(where))
+			if open := countOpenRequests(where, id); open > 0 {
+				inv.omitted.add("%s between this Goal's agents, in %s, will stay on their machine", screen.Count(open, "open request"), quotePath(where))
 			}
 		case part == parts.Automations:
 			for _, file := range filesOfGoal(part, id, filepath.Join(s.CodexHome, filepath.Base(where))) {
-				inv.omitted.stays(part, filepath.Dir(file))
+				inv.omitted.addHostPart(part, filepath.Dir(file))
 			}
 		default:
 			base := map[parts.Base]string{parts.Root: s.Place.Root(), parts.Project: s.Project}[part.Base]
 			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // the table's patterns are well formed
 			for _, name := range names {
 				if found := filepath.Join(base, filepath.FromSlash(name)); len(filesOfGoal(part, id, found)) > 0 {
-					inv.omitted.stays(part, found)
+					inv.omitted.addHostPart(part, found)
 				}
 			}
 		}
@@ -106,26 +106,26 @@ func (inv *Inventory) nameWhatStays() {
 // projectFolder is LoopX's folder in a project.
 const projectFolder = ".loopx"
 
-func (o *omissions) unknown(where string) {
-	o.add("%s stays on its machine, since it is no part of a Goal that this release knows; copy it if you need it", quote(where))
+func (o *omissions) addUnknown(where string) {
+	o.add("%s stays on its machine, since it is no part of a Goal that this release knows; copy it if you need it", quotePath(where))
 }
 
-// nameUnknown names what the table has never heard of: all of it in the project's .loopx, and in
+// noteUnknownFiles names what the table has never heard of: all of it in the project's .loopx, and in
 // the runtime root, which all Goals share, what mentions this Goal.
-func (inv *Inventory) nameUnknown() {
+func (inv *Inventory) noteUnknownFiles() {
 	s, id := inv.source, inv.source.Place.GoalID()
-	goal, budget := mention(id), 2000 // of files whose text is read; of further ones only the name counts
-	inv.eachUnknown(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
+	goal, budget := goalPattern(id), 2000 // of files whose text is read; of further ones only the name counts
+	inv.noteUnknownIn(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
 		budget--
-		return goal.MatchString(name) || budget > 0 && goal.Match(beginningOf(file, system.MaxMarker))
+		return goal.MatchString(name) || budget > 0 && goal.Match(readBeginning(file, system.MaxMarker))
 	})
 	if s.Project != "" {
-		inv.eachUnknown(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
+		inv.noteUnknownIn(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
 	}
 }
 
-// eachUnknown names each unknown entry in a folder of base that has a file which counts. What cannot be read is passed over.
-func (inv *Inventory) eachUnknown(kind parts.Base, base, folder string, counts func(file, name string) bool) {
+// noteUnknownIn names each unknown entry in a folder of base that has a file which counts. What cannot be read is passed over.
+func (inv *Inventory) noteUnknownIn(kind parts.Base, base, folder string, counts func(file, name string) bool) {
 	id, root, named := inv.source.Place.GoalID(), inv.source.Place.Root(), ""
 	_ = fs.WalkDir(os.DirFS(base), folder, func(name string, entry fs.DirEntry, err error) error {
 		file := filepath.Join(base, filepath.FromSlash(name))
@@ -137,27 +137,27 @@ func (inv *Inventory) eachUnknown(kind parts.Base, base, folder string, counts f
 			if known || ofGoal || named != "" && strings.HasPrefix(name, named+"/") || pathname.Same(file, root) {
 				return fs.SkipDir
 			}
-		case isLitter(name), Transient(file), pathname.Same(file, inv.stateFile), kind == parts.Root && name == "registry.json":
+		case isDesktopMetadata(name), Transient(file), pathname.Same(file, inv.stateFile), kind == parts.Root && name == "registry.json":
 		case !entry.Type().IsRegular() && parts.Unknown(id, kind, name+"/file") != name: // a link in the place of a known folder
 		default:
 			if top := parts.Unknown(id, kind, name); top != "" && top != named && counts(file, name) {
 				named = top
-				inv.omitted.unknown(filepath.Join(base, filepath.FromSlash(top)))
+				inv.omitted.addUnknown(filepath.Join(base, filepath.FromSlash(top)))
 			}
 		}
 		return nil
 	})
 }
 
-// nameUnknown does the same for one of LoopX's backups, by the members' names.
-func (s *selection) nameUnknown() error {
+// noteUnknownFiles does the same for one of LoopX's backups, by the members' names.
+func (s *selection) noteUnknownFiles() error {
 	if s.f.manifest.OwnText != nil {
 		return nil
 	}
-	goal, named := mention(s.goal.ID), map[string]bool{}
-	for kind, base := range map[parts.Base]string{parts.Root: slashed(s.goal.Root), parts.Project: slashed(s.project())} {
+	goal, named := goalPattern(s.goal.ID), map[string]bool{}
+	for kind, base := range map[parts.Base]string{parts.Root: cleanSlashes(s.goal.Root), parts.Project: cleanSlashes(s.projectPath())} {
 		folder := map[parts.Base]string{parts.Project: projectFolder}[kind]
-		tree, err := s.f.tree(path.Join(base, folder))
+		tree, err := s.f.folderMembers(path.Join(base, folder))
 		if err != nil {
 			return err
 		}
@@ -166,27 +166,27 @@ func (s *selection) nameUnknown() error {
 			m, source := s.f.members[member], path.Join(base, name)
 			_, inRoot := Below(s.goal.Root, source)
 			counts := kind == parts.Root && goal.MatchString(name) || !inRoot
-			if top := parts.Unknown(s.goal.ID, kind, name); top != "" && counts && m.isFile() && !m.transient && !isLitter(name) && !slices.Contains(s.stateFiles, source) {
+			if top := parts.Unknown(s.goal.ID, kind, name); top != "" && counts && m.isFile() && !m.transient && !isDesktopMetadata(name) && !slices.Contains(s.stateFiles, source) {
 				named[path.Join(base, top)] = true
 			}
 		}
 	}
 	for _, where := range slices.Sorted(maps.Keys(named)) {
-		s.omitted.unknown(where)
+		s.omitted.addUnknown(where)
 	}
 	return nil
 }
 
 // filesOfGoal lists the files at or below top that concern a Goal: all automations, or the first file of another part.
 func filesOfGoal(part parts.File, id, top string) (found []string) {
-	goal := mention(id)
+	goal := goalPattern(id)
 	resolved, _ := filepath.EvalSymlinks(top)
 	_ = filepath.WalkDir(resolved, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || Transient(file) {
 			return nil //nolint:nilerr // a folder that cannot be read must not stop a backup that leaves it out
 		}
 		rest := file[len(resolved):]
-		if concerns(part, goal, filepath.ToSlash(rest), func() []byte { return beginningOf(file, system.MaxMarker) }) {
+		if belongsToGoal(part, goal, filepath.ToSlash(rest), func() []byte { return readBeginning(file, system.MaxMarker) }) {
 			if found = append(found, top+rest); part != parts.Automations {
 				return fs.SkipAll
 			}
@@ -196,15 +196,15 @@ func filesOfGoal(part parts.File, id, top string) (found []string) {
 	return found
 }
 
-// openRequests counts the requests to a Goal's agents that have no conclusion (LoopX's collaboration/inbox.py).
-func openRequests(dir, id string) (open int) {
+// countOpenRequests counts the requests to a Goal's agents that have no conclusion (LoopX's collaboration/inbox.py).
+func countOpenRequests(dir, id string) (open int) {
 	inbox := os.DirFS(dir)
 	entries, _ := fs.Glob(inbox, "entries/*/*.json")
 	for _, name := range entries {
 		var request struct {
 			GoalID string `json:"goal_id"`
 		}
-		if json.Unmarshal(beginningOf(filepath.Join(dir, name), system.MaxMarker), &request) != nil || request.GoalID != id {
+		if json.Unmarshal(readBeginning(filepath.Join(dir, name), system.MaxMarker), &request) != nil || request.GoalID != id {
 			continue
 		}
 		replies, _ := fs.ReadDir(inbox, "replies/"+strings.TrimSuffix(path.Base(name), ".json"))
@@ -215,19 +215,19 @@ func openRequests(dir, id string) (open int) {
 	return open
 }
 
-// nameWhatStays looks in one of LoopX's backups for the parts of the Goal that a restore never installs.
-func (s *selection) nameWhatStays() error {
-	goal := mention(s.goal.ID)
+// noteHostParts looks in one of LoopX's backups for the parts of the Goal that a restore never installs.
+func (s *selection) noteHostParts() error {
+	goal := goalPattern(s.goal.ID)
 	for _, part := range parts.Files() {
 		if !part.Named {
 			continue
 		}
-		where := s.source(part)
+		where := s.originalPath(part)
 		if part == parts.Automations {
-			where = slashed(s.f.target("codex_automations").Source)
+			where = cleanSlashes(s.f.findIncluded("codex_automations").Source)
 		}
 		above := path.Dir(where)
-		beside, err := s.f.tree(above)
+		beside, err := s.f.folderMembers(above)
 		if err != nil {
 			return err
 		}
@@ -235,7 +235,7 @@ func (s *selection) nameWhatStays() error {
 		for rest, name := range beside {
 			m := s.f.members[name]
 			first, inner, _ := strings.Cut(rest, "/")
-			if is, _ := path.Match(path.Base(where), first); !is || !m.isFile() || m.transient || !concerns(part, goal, inner, func() []byte { return m.text }) {
+			if is, _ := path.Match(path.Base(where), first); !is || !m.isFile() || m.transient || !belongsToGoal(part, goal, inner, func() []byte { return m.text }) {
 				continue
 			}
 			if part == parts.Automations {
@@ -244,7 +244,7 @@ func (s *selection) nameWhatStays() error {
 			named[path.Join(above, first)] = true
 		}
 		for _, where := range slices.Sorted(maps.Keys(named)) {
-			s.omitted.stays(part, where)
+			s.omitted.addHostPart(part, where)
 		}
 	}
 	return nil

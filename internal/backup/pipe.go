@@ -77,7 +77,7 @@ func (p *pipes) open(ctx context.Context, path string) (*File, error) {
 		return nil, err
 	}
 	var f *File
-	if err = untilDone(ctx, func() error { return p.receive(ctx, path, spool) }); err == nil {
+	if err = runUntilCancelled(ctx, func() error { return p.receive(ctx, path, spool) }); err == nil {
 		f, err = openFile(ctx, name)
 	}
 	// The copy may be of a decrypted file. Without a name, it lasts only as long as this process.
@@ -94,14 +94,14 @@ func (p *pipes) receive(ctx context.Context, path string, spool io.Writer) error
 	if path != Stdio {
 		pipe, err := openPipe(ctx, path)
 		if err != nil {
-			return unreadable(err)
+			return unreadableError(err)
 		}
 		defer pipe.Close()
 		from = pipe
 	}
 	in := bufio.NewReaderSize(from, bufferSize)
-	if head := peek(in); !isGzip(head) && !isTar(head) && !bytes.HasPrefix(head, []byte("{")) {
-		return unknownForm(head)
+	if head := peekHeader(in); !isGzip(head) && !isTar(head) && !bytes.HasPrefix(head, []byte("{")) {
+		return unknownFormatError(head)
 	}
 	room := int64(math.MaxInt64)
 	if free, err := system.FreeSpace(os.TempDir()); err == nil {
@@ -122,7 +122,7 @@ func openPipe(ctx context.Context, path string) (*os.File, error) {
 	waiting, cancel := context.WithTimeout(ctx, writerWait)
 	defer cancel()
 	opened := make(chan *os.File, 1)
-	err := untilDone(waiting, func() error {
+	err := runUntilCancelled(waiting, func() error {
 		pipe, err := system.OpenFile(path, os.O_RDONLY, 0)
 		opened <- pipe
 		return err
@@ -138,7 +138,7 @@ func openPipe(ctx context.Context, path string) (*os.File, error) {
 
 // Send copies a finished backup into a pipe, or to Stdio.
 func Send(ctx context.Context, file, pipe string) error {
-	return untilDone(ctx, func() error {
+	return runUntilCancelled(ctx, func() error {
 		from, err := system.Open(file)
 		if err != nil {
 			return err
@@ -157,8 +157,8 @@ func Send(ctx context.Context, file, pipe string) error {
 	})
 }
 
-// untilDone returns when the context ends, even if do is waiting for the other end of a pipe.
-func untilDone(ctx context.Context, do func() error) error {
+// runUntilCancelled returns when the context ends, even if do is waiting for the other end of a pipe.
+func runUntilCancelled(ctx context.Context, do func() error) error {
 	result := make(chan error, 1)
 	go func() { result <- do() }()
 	select {

@@ -67,24 +67,24 @@ func (m *member) isLink() bool { return m.kind != tar.TypeReg && m.kind != tar.T
 
 // scanner records the members of a backup.
 type scanner struct {
-	members      map[string]*member
-	names, small int64 // bytes in memory
-	in           *bufio.Reader
-	manifestAt   string // the manifest.json that is nearest to the top
-	manifest     []byte
-	rival        string // another one at the same depth
+	members       map[string]*member
+	names, small  int64 // bytes in memory
+	in            *bufio.Reader
+	manifestAt    string // the manifest.json that is nearest to the top
+	manifest      []byte
+	otherManifest string // another one at the same depth
 }
 
 // scan records every member, and compares them with the manifest, which usually comes last.
-func (f *File) scan(each func(visitor) error) error {
+func (f *File) scan(each func(memberVisitor) error) error {
 	s := scanner{members: map[string]*member{}, in: bufio.NewReaderSize(nil, bufferSize)}
-	switch err := each(s.add); {
+	switch err := each(s.addMember); {
 	case err != nil:
 		return err
 	case s.manifestAt == "":
-		return s.noManifest()
-	case s.rival != "":
-		return wrongForm("the file has several backups, such as %q and %q; unpack it, and give one of these folders", clip(path.Dir(s.manifestAt)), clip(path.Dir(s.rival)))
+		return s.noManifestError()
+	case s.otherManifest != "":
+		return wrongFormatError("the file has several backups, such as %q and %q; unpack it, and give one of these folders", truncateName(path.Dir(s.manifestAt)), truncateName(path.Dir(s.otherManifest)))
 	case s.members[s.manifestAt].defect != "":
 		return s.members[s.manifestAt].refusal(manifestName)
 	}
@@ -104,19 +104,19 @@ func (f *File) scan(each func(visitor) error) error {
 	return f.findGoals()
 }
 
-func (s *scanner) noManifest() error {
+func (s *scanner) noManifestError() error {
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
-		if strings.HasSuffix(name, ".tar.gz") && !isLitter(name) {
-			return wrongForm("the file has no %s, but it contains %q; unpack it, and give that file", manifestName, clip(name))
+		if strings.HasSuffix(name, ".tar.gz") && !isDesktopMetadata(name) {
+			return wrongFormatError("the file has no %s, but it contains %q; unpack it, and give that file", manifestName, truncateName(name))
 		}
 	}
 	return hold.Refuse(hold.KindRefused, "backup_invalid", "the file is not a LoopX backup: it has no %s", manifestName)
 }
 
-func (s *scanner) add(h *tar.Header, content io.Reader) error {
-	name, safe := normalize(h.Name)
+func (s *scanner) addMember(h *tar.Header, content io.Reader) error {
+	name, safe := normalizeName(h.Name)
 	if s.names += int64(len(name)) + 1; len(s.members) == maxMembers || s.names > maxNames {
-		return invalid("it has more than %d members, or their names exceed %s", maxMembers, system.MiB(maxNames))
+		return invalidBackupError("it has more than %d members, or their names exceed %s", maxMembers, system.MiB(maxNames))
 	}
 	m := &member{kind: h.Typeflag, size: h.Size, modified: h.ModTime, stored: name, executable: h.Mode&0o100 != 0}
 	switch {
@@ -125,11 +125,11 @@ func (s *scanner) add(h *tar.Header, content io.Reader) error {
 	case isSparse(h):
 		m.defect = sparseFile
 	case h.Typeflag == tar.TypeReg:
-		if err := s.read(m, content); err != nil {
+		if err := s.readMember(m, content); err != nil {
 			return err
 		}
 	case h.Typeflag == tar.TypeLink: // tar stores the second name of a file so; it is extracted as a copy
-		if target, _ := normalize(h.Linkname); s.members[target].isFile() {
+		if target, _ := normalizeName(h.Linkname); s.members[target].isFile() {
 			*m = *s.members[target]
 			m.hardLink = true
 		}
@@ -144,9 +144,9 @@ func (s *scanner) add(h *tar.Header, content io.Reader) error {
 	return nil
 }
 
-// normalize removes the empty and "." elements of a name, and so a leading slash, as tar does. An
+// normalizeName removes the empty and "." elements of a name, and so a leading slash, as tar does. An
 // unsafe name keeps its "..", so that it is never taken for the name that it would resolve to.
-func normalize(name string) (normal string, safe bool) {
+func normalizeName(name string) (normal string, safe bool) {
 	safe = !tooLong(name) && !strings.Contains(name, "\x00")
 	elements := strings.Split(name[:min(len(name), maxName)], "/")
 	elements = slices.DeleteFunc(elements, func(element string) bool { return element == "" || element == "." })
@@ -166,8 +166,8 @@ func isSparse(h *tar.Header) bool {
 	return h.Typeflag == tar.TypeGNUSparse
 }
 
-// read digests a regular member, and keeps what later decisions need of it.
-func (s *scanner) read(m *member, content io.Reader) error {
+// readMember digests a regular member, and keeps what later decisions need of it.
+func (s *scanner) readMember(m *member, content io.Reader) error {
 	name, sum := m.stored, sha256.New()
 	s.in.Reset(io.TeeReader(content, sum))
 	m.transient = parts.Transient(path.Base(name), func() []byte {
@@ -176,9 +176,9 @@ func (s *scanner) read(m *member, content io.Reader) error {
 	})
 	manifest := path.Base(name) == manifestName && (s.manifestAt == "" || depth(name) <= depth(s.manifestAt))
 	preferences := endsWith(name, parts.Preferences.Path("")+"/*/"+preferenceJournal)
-	small := m.size <= keptUpTo(name) && s.small+m.size <= maxSmall
+	small := m.size <= inMemoryLimit(name) && s.small+m.size <= maxSmall
 	if name == manifestName && m.size > maxManifest {
-		return invalid("its manifest exceeds %s", system.MiB(maxManifest))
+		return invalidBackupError("its manifest exceeds %s", system.MiB(maxManifest))
 	}
 	var text bytes.Buffer
 	out := io.Discard
@@ -191,12 +191,12 @@ func (s *scanner) read(m *member, content io.Reader) error {
 	sum.Sum(m.sha256[:0])
 	switch {
 	case manifest && (name == manifestName || bytes.Contains(text.Bytes(), []byte("loopx_state_backup_v"))):
-		if s.rival = ""; s.manifestAt != "" && s.manifestAt != name && depth(s.manifestAt) == depth(name) {
-			s.rival = s.manifestAt
+		if s.otherManifest = ""; s.manifestAt != "" && s.manifestAt != name && depth(s.manifestAt) == depth(name) {
+			s.otherManifest = s.manifestAt
 		}
 		s.manifestAt, s.manifest = name, text.Bytes()
 	case preferences:
-		m.scope = scopeOf(text.Bytes())
+		m.scope = parseScope(text.Bytes())
 	case small:
 		m.text, s.small = text.Bytes(), s.small+m.size
 	}
@@ -205,8 +205,8 @@ func (s *scanner) read(m *member, content io.Reader) error {
 
 func depth(name string) int { return strings.Count(name, "/") }
 
-// keptUpTo is the size up to which a member stays in memory, or -1.
-func keptUpTo(name string) int64 {
+// inMemoryLimit is the size up to which a member stays in memory, or -1.
+func inMemoryLimit(name string) int64 {
 	matches := func(pattern string) bool { return endsWith(name, pattern) }
 	switch {
 	case slices.ContainsFunc(registryPatterns, matches):
@@ -227,19 +227,21 @@ func endsWith(name, pattern string) bool {
 	return matches
 }
 
-// isLitter reports whether a name is one that macOS or Windows adds to the folders that it shows or packs.
-func isLitter(name string) bool {
+// isDesktopMetadata reports whether a name is one that macOS or Windows adds to the folders that it shows or packs.
+func isDesktopMetadata(name string) bool {
 	base := path.Base(name)
 	return strings.HasPrefix(base, "._") || slices.Contains([]string{".DS_Store", "Thumbs.db", "desktop.ini"}, base)
 }
 
-func (m *member) refusal(name string) error { return invalid("its member %q %s", clip(name), m.defect) }
+func (m *member) refusal(name string) error {
+	return invalidBackupError("its member %q %s", truncateName(name), m.defect)
+}
 
 // Damaged describes the members that are missing or differ from the manifest, whether or not a Goal needs them.
 func (f *File) Damaged() (found []string) {
 	for _, name := range f.names {
 		if defect := f.members[name].defect; defect == missing || defect == altered {
-			found = append(found, quote(name)+" "+defect)
+			found = append(found, quotePath(name)+" "+defect)
 		}
 	}
 	return found

@@ -25,15 +25,15 @@ type selection struct {
 	f       *File
 	goal    Goal
 	stage   Stage
-	files   []staged
+	files   []stagedMember
 	omitted omissions
 	// stateFiles are the old path of the state file, as the entry and as the manifest spell it.
 	stateFiles []string
 	Contents
 }
 
-// staged is a member and its place in the stage.
-type staged struct {
+// stagedMember is a member and its place in the stage.
+type stagedMember struct {
 	name string
 	// The file goes to rest below dir. Only rest, which has slashes, can come from the backup.
 	dir, rest string
@@ -44,11 +44,11 @@ type staged struct {
 // selectMembers refuses the defects of the members that a Goal needs, and of no other.
 func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
-	s.stateFiles = []string{slashed(g.StateFile), slashed(f.target(stateKey + g.ID).Source)}
+	s.stateFiles = []string{cleanSlashes(g.StateFile), cleanSlashes(f.findIncluded(stateKey + g.ID).Source)}
 	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
 		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
 	}
-	for _, choose := range []func() error{s.history, s.retained, s.stateFile, s.folders, s.preferences, s.offers, s.nameWhatStays, s.nameUnknown, s.checkExpansion} {
+	for _, choose := range []func() error{s.selectHistory, s.selectRetainedArchive, s.selectStateFile, s.selectFolders, s.selectPreferences, s.selectOffers, s.noteHostParts, s.noteUnknownFiles, s.checkExpansion} {
 		if err := choose(); err != nil {
 			return nil, err
 		}
@@ -61,15 +61,15 @@ func (s *selection) checkExpansion() error {
 	left := s.f.expansionLimit()
 	for _, file := range s.files {
 		if left -= s.f.members[file.name].size; left < 0 && s.f.folder == "" {
-			return invalid("%s", errExpands)
+			return invalidBackupError("%s", errExpands)
 		}
 	}
 	return nil
 }
 
-// offers selects the validation commands that joined hosts had offered.
-func (s *selection) offers() error {
-	name, _, err := s.f.regular(s.f.copiesOf(s.source(parts.Offers))...)
+// selectOffers selects the validation commands that joined hosts had offered.
+func (s *selection) selectOffers() error {
+	name, _, err := s.f.firstIntactFile(s.f.membersFor(s.originalPath(parts.Offers))...)
 	if name != "" {
 		s.add(name, s.stage.Path(parts.Offers))
 	}
@@ -77,36 +77,36 @@ func (s *selection) offers() error {
 }
 
 func (s *selection) add(name, to string) {
-	s.files = append(s.files, staged{name, filepath.Dir(to), filepath.Base(to), true})
+	s.files = append(s.files, stagedMember{name, filepath.Dir(to), filepath.Base(to), true})
 }
 
-// source is where a part was on the old machine.
-func (s *selection) source(part parts.File) string {
+// originalPath is where a part was on the old machine.
+func (s *selection) originalPath(part parts.File) string {
 	base := s.goal.Root
 	if part.Base == parts.Project {
-		base = s.project()
+		base = s.projectPath()
 	}
-	return path.Join(slashed(base), part.Path(s.goal.ID))
+	return path.Join(cleanSlashes(base), part.Path(s.goal.ID))
 }
 
-// project is the project's folder as LoopX's manifest spells it, which is with links resolved.
-func (s *selection) project() string {
-	if project, is := strings.CutSuffix(s.stateFiles[1], "/"+slashed(s.goal.Entry.Text("state_file"))); is && s.f.manifest.OwnText == nil {
+// projectPath is the project's folder as LoopX's manifest spells it, which is with links resolved.
+func (s *selection) projectPath() string {
+	if project, is := strings.CutSuffix(s.stateFiles[1], "/"+cleanSlashes(s.goal.Entry.Text("state_file"))); is && s.f.manifest.OwnText == nil {
 		return project
 	}
 	return s.goal.Project
 }
 
-// copiesOf lists the members that would hold a file of the staged runtime root.
-func (s *selection) copiesOf(staged string) []string {
-	return s.f.copiesOf(path.Join(slashed(s.goal.Root), s.stage.Place.Rel(staged)))
+// membersForStaged lists the members that would hold a file of the staged runtime root.
+func (s *selection) membersForStaged(staged string) []string {
+	return s.f.membersFor(path.Join(cleanSlashes(s.goal.Root), s.stage.Place.Rel(staged)))
 }
 
-// history chooses by LoopX's rules where the Goal's commits are.
-func (s *selection) history() error {
-	place, capture := s.stage.Place, captureOf(s.goal.ID)
-	archive, errArchive := s.f.required(capture + "/authority.jsonl")
-	captured, errFence := s.f.required(capture + "/writer-fence.json")
+// selectHistory chooses by LoopX's rules where the Goal's commits are.
+func (s *selection) selectHistory() error {
+	place, capture := s.stage.Place, captureFolder(s.goal.ID)
+	archive, errArchive := s.f.requireIntactFile(capture + "/authority.jsonl")
+	captured, errFence := s.f.requireIntactFile(capture + "/writer-fence.json")
 	if err := errors.Join(errArchive, errFence); err != nil {
 		return err
 	}
@@ -118,11 +118,11 @@ func (s *selection) history() error {
 		}
 		return nil
 	}
-	selected, frozen, err := s.selector()
+	selected, frozen, err := s.readSelector()
 	if err != nil {
 		return err
 	}
-	fenced, err := s.f.required(s.copiesOf(place.WriterFence())...)
+	fenced, err := s.f.requireIntactFile(s.membersForStaged(place.WriterFence())...)
 	switch {
 	case err != nil:
 		return err
@@ -134,21 +134,21 @@ func (s *selection) history() error {
 			"restore a file from export --to backup:FILE, or continue in the server with adopt", s.goal.ID)
 	}
 	s.add(fenced, place.WriterFence())
-	return s.rawStore(selected, frozen.MigrationID)
+	return s.selectRawStore(selected, frozen.MigrationID)
 }
 
-// text returns a small file of the runtime root, or nil.
-func (s *selection) text(staged string) ([]byte, error) {
-	name, err := s.f.required(s.copiesOf(staged)...)
+// readSmallFile returns a small file of the runtime root, or nil.
+func (s *selection) readSmallFile(staged string) ([]byte, error) {
+	name, err := s.f.requireIntactFile(s.membersForStaged(staged)...)
 	if name == "" {
 		return nil, err
 	}
 	return s.f.members[name].text, nil
 }
 
-// selector reads the kind of store that took writes, also before a freeze. It is empty if no selector says.
-func (s *selection) selector() (kind authority.Kind, frozen fence.Frozen, err error) {
-	text, err := s.text(s.stage.Place.Selector())
+// readSelector reads the kind of store that took writes, also before a freeze. It is empty if no selector says.
+func (s *selection) readSelector() (kind authority.Kind, frozen fence.Frozen, err error) {
+	text, err := s.readSmallFile(s.stage.Place.Selector())
 	if json.Unmarshal(text, &frozen) == nil && frozen.SchemaVersion == fence.FrozenSchema {
 		text = []byte(frozen.Original.Text)
 	}
@@ -157,12 +157,12 @@ func (s *selection) selector() (kind authority.Kind, frozen fence.Frozen, err er
 	return selected.Provider, frozen, err
 }
 
-// rawStore selects the store's own files. A migration that froze the Goal may have moved them already.
-func (s *selection) rawStore(selected authority.Kind, migration string) error {
+// selectRawStore selects the store's own files. A migration that froze the Goal may have moved them already.
+func (s *selection) selectRawStore(selected authority.Kind, migration string) error {
 	place := s.stage.Place
 	if selected == "" {
 		selected = authority.KindFile
-		if migration == "" && slices.ContainsFunc(s.copiesOf(place.Database()), func(name string) bool { return s.f.members[name] != nil }) {
+		if migration == "" && slices.ContainsFunc(s.membersForStaged(place.Database()), func(name string) bool { return s.f.members[name] != nil }) {
 			selected = authority.KindSQLite
 		}
 	}
@@ -170,32 +170,32 @@ func (s *selection) rawStore(selected authority.Kind, migration string) error {
 	if s.Kind = authority.KindSQLite; selected == authority.KindFile {
 		s.Kind, store, beside = selected, place.Journal(), place.StoreIdentity()
 	}
-	name, err := s.f.required(s.copiesOf(store)...)
+	name, err := s.f.requireIntactFile(s.membersForStaged(store)...)
 	for _, folder := range []string{manifest.Open(place).Retired(migration), manifest.Open(place).Quarantine(migration)} {
 		if name == "" && err == nil && migration != "" {
-			name, err = s.f.required(s.copiesOf(filepath.Join(folder, filepath.Base(store)))...)
+			name, err = s.f.requireIntactFile(s.membersForStaged(filepath.Join(folder, filepath.Base(store)))...)
 		}
 	}
 	if name == "" {
 		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s; use an earlier backup", s.goal.ID)))
 	}
 	s.add(name, store)
-	if name, err = s.f.required(s.copiesOf(beside)...); name != "" {
+	if name, err = s.f.requireIntactFile(s.membersForStaged(beside)...); name != "" {
 		s.add(name, beside)
 	}
 	return err
 }
 
-// retained selects the commits that a rollback could not write into the Markdown files. In LoopX's
+// selectRetainedArchive selects the commits that a rollback could not write into the Markdown files. In LoopX's
 // backups, the manifest of the last migration names their archive.
-func (s *selection) retained() error {
+func (s *selection) selectRetainedArchive() error {
 	if s.Kind != authority.KindLegacy {
 		return nil
 	}
 	archive := s.f.manifest.own.Retained
 	if archive == nil {
 		var sealed struct{ Body *manifest.Manifest }
-		text, err := s.text(filepath.Join(s.stage.Place.Migration(), manifestName))
+		text, err := s.readSmallFile(filepath.Join(s.stage.Place.Migration(), manifestName))
 		if err != nil || text != nil && json.Unmarshal(text, &sealed) != nil {
 			s.omitted.add("the record of the Goal's last migration cannot be read, so any receipts that a rollback kept are left out")
 			return nil //nolint:nilerr // the Markdown files are complete without it
@@ -206,12 +206,12 @@ func (s *selection) retained() error {
 		return nil
 	}
 	if !fs.ValidPath(archive.Where) || strings.ContainsAny(archive.Where, `\:`) || !parts.Retained.Contains(s.goal.ID, archive.Where) {
-		return invalid("it names %q as the archive of a rollback", clip(archive.Where))
+		return invalidBackupError("it names %q as the archive of a rollback", truncateName(archive.Where))
 	}
 	to := filepath.Join(s.stage.Place.Root(), filepath.FromSlash(archive.Where))
-	name, _, err := s.f.regular(s.copiesOf(to)...)
+	name, _, err := s.f.firstIntactFile(s.membersForStaged(to)...)
 	if name == "" {
-		s.omitted.add("the backup lacks %s, so the receipts from before the Goal's rollback are left out", quote(archive.Where))
+		s.omitted.add("the backup lacks %s, so the receipts from before the Goal's rollback are left out", quotePath(archive.Where))
 		return err
 	}
 	s.add(name, to)
@@ -219,12 +219,12 @@ func (s *selection) retained() error {
 	return nil
 }
 
-func (s *selection) stateFile() error {
-	copies := s.f.copiesOf(s.goal.StateFile)
-	if t := s.f.target(stateKey + s.goal.ID); t.Member != "" {
+func (s *selection) selectStateFile() error {
+	copies := s.f.membersFor(s.goal.StateFile)
+	if t := s.f.findIncluded(stateKey + s.goal.ID); t.Member != "" {
 		copies = append([]string{t.Member}, copies...)
 	}
-	name, link, err := s.f.regular(copies...)
+	name, link, err := s.f.firstIntactFile(copies...)
 	switch {
 	case err != nil:
 		return err
@@ -233,7 +233,7 @@ func (s *selection) stateFile() error {
 	case link != "":
 		s.omitted.add("the state file was a link, and the backup has only the link; the Goal's prose is missing from it")
 	case name != "" && s.f.members[name].size > system.MaxState:
-		return invalid("the Goal's state file exceeds %s", system.MiB(system.MaxState))
+		return invalidBackupError("the Goal's state file exceeds %s", system.MiB(system.MaxState))
 	case name != "":
 		s.add(name, s.stage.StateFile())
 	}
@@ -241,20 +241,20 @@ func (s *selection) stateFile() error {
 		return nil
 	}
 	// An event log overrides the Markdown, and cutover has a hold for it.
-	log, err := s.f.required(s.f.copiesOf(path.Join(path.Dir(slashed(s.goal.StateFile)), eventLog))...)
+	log, err := s.f.requireIntactFile(s.f.membersFor(path.Join(path.Dir(cleanSlashes(s.goal.StateFile)), eventLog))...)
 	if log != "" {
 		s.add(log, filepath.Join(filepath.Dir(s.stage.StateFile()), eventLog))
 	}
 	return err
 }
 
-// folders selects the parts that travel as they are.
-func (s *selection) folders() error {
+// selectFolders selects the parts that travel as they are.
+func (s *selection) selectFolders() error {
 	seen := map[string]bool{} // the notes of a project in the home folder are goals/ID
 	for _, part := range parts.Copied() {
-		if source := s.source(part); !seen[source] {
+		if source := s.originalPath(part); !seen[source] {
 			seen[source] = true
-			if err := s.folder(part, source, s.stage.Path(part)); err != nil {
+			if err := s.selectFolder(part, source, s.stage.Path(part)); err != nil {
 				return err
 			}
 		}
@@ -262,13 +262,13 @@ func (s *selection) folders() error {
 	return nil
 }
 
-// folder selects the files that were in a folder of the old machine.
-func (s *selection) folder(part parts.File, source, to string) error {
-	tree, err := s.f.tree(source)
+// selectFolder selects the files that were in a folder of the old machine.
+func (s *selection) selectFolder(part parts.File, source, to string) error {
+	tree, err := s.f.folderMembers(source)
 	if err != nil {
 		return err
 	}
-	if _, link, _ := s.f.regular(s.f.copiesOf(source)...); link != "" && len(tree) == 0 {
+	if _, link, _ := s.f.firstIntactFile(s.f.membersFor(source)...); link != "" && len(tree) == 0 {
 		tree["."] = link
 	}
 	for _, rest := range slices.Sorted(maps.Keys(tree)) {
@@ -282,55 +282,55 @@ func (s *selection) folder(part parts.File, source, to string) error {
 		case m.isLink() && s.Kind == authority.KindLegacy && (inner == parts.Leases || inner == parts.GoalFolder && rest == "."):
 			return linkRefusal(name)
 		case m.isLink():
-			s.omitted.add("%s (%s) was a link or a pipe, and the backup has nothing of what it led to", quote(path.Join(source, rest)), inner.Name)
+			s.omitted.add("%s (%s) was a link or a pipe, and the backup has nothing of what it led to", quotePath(path.Join(source, rest)), inner.Name)
 		case s.f.members[path.Dir(name)].isFile():
-			return invalid("its member %q lies below a file", clip(name))
+			return invalidBackupError("its member %q lies below a file", truncateName(name))
 		default:
-			s.files = append(s.files, staged{name, to, rest, inner != part || part == parts.Scheduler || part == parts.Preferences})
+			s.files = append(s.files, stagedMember{name, to, rest, inner != part || part == parts.Scheduler || part == parts.Preferences})
 		}
 	}
 	return nil
 }
 
-// preferences selects the remembered instructions that were in force for the Goal.
-func (s *selection) preferences() error {
-	source := s.source(parts.Preferences)
-	tree, err := s.f.tree(source)
+// selectPreferences selects the remembered instructions that were in force for the Goal.
+func (s *selection) selectPreferences() error {
+	source := s.originalPath(parts.Preferences)
+	tree, err := s.f.folderMembers(source)
 	if err != nil {
 		return err
 	}
-	if _, link, _ := s.f.regular(s.f.copiesOf(source)...); link != "" {
-		s.omitted.add("%s (%s) was a link, and the backup has nothing of what it led to", quote(source), parts.Preferences.Name)
+	if _, link, _ := s.f.firstIntactFile(s.f.membersFor(source)...); link != "" {
+		s.omitted.add("%s (%s) was a link, and the backup has nothing of what it led to", quotePath(source), parts.Preferences.Name)
 	}
 	for _, rest := range slices.Sorted(maps.Keys(tree)) {
 		folder, file, _ := strings.Cut(rest, "/")
 		m := s.f.members[tree[rest]]
 		switch {
 		case file != preferenceJournal:
-		case m.scope != nil && s.inForce(*m.scope) && isHash(folder):
-			if err := s.folder(parts.Preferences, source+"/"+folder, filepath.Join(s.stage.Path(parts.Preferences), folder)); err != nil {
+		case m.scope != nil && s.wasInUse(*m.scope) && isHash(folder):
+			if err := s.selectFolder(parts.Preferences, source+"/"+folder, filepath.Join(s.stage.Path(parts.Preferences), folder)); err != nil {
 				return err
 			}
 		case m.scope == nil, m.defect != "":
 			if s.f.manifest.OwnText != nil && m.defect != "" { // an export has only this Goal's
 				return m.refusal(tree[rest])
 			}
-			s.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quote(source+"/"+folder))
+			s.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quotePath(source+"/"+folder))
 		case m.scope.GoalID == s.goal.ID:
-			s.omitted.add("%s", outdatedPreferences(*m.scope))
+			s.omitted.add("%s", describeOutdatedPreferences(*m.scope))
 		}
 	}
 	return nil
 }
 
-// inForce reports whether LoopX on the old machine used the instructions of a scope. An export has no others.
-func (s *selection) inForce(scope Scope) bool {
+// wasInUse reports whether LoopX on the old machine used the instructions of a scope. An export has no others.
+func (s *selection) wasInUse(scope Scope) bool {
 	return scope.GoalID == s.goal.ID && (s.f.manifest.OwnText != nil ||
-		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(s.stateFiles, slashed(scope.StateRef)))
+		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(s.stateFiles, cleanSlashes(scope.StateRef)))
 }
 
-func outdatedPreferences(scope Scope) string {
-	return "the instructions that " + quote(scope.AgentID) + " remembered for an earlier Goal of this id, at " + quote(scope.StateRef) + ", are left out; LoopX no longer used them"
+func describeOutdatedPreferences(scope Scope) string {
+	return "the instructions that " + quotePath(scope.AgentID) + " remembered for an earlier Goal of this id, at " + quotePath(scope.StateRef) + ", are left out; LoopX no longer used them"
 }
 
 func isHash(name string) bool {

@@ -54,11 +54,11 @@ func privateMode(executable bool) fs.FileMode {
 
 // Transient reports whether the file at a path is one of LoopX's locks or temporary files.
 func Transient(path string) bool {
-	return parts.Transient(filepath.Base(path), func() []byte { return beginningOf(path, parts.MaxLock) })
+	return parts.Transient(filepath.Base(path), func() []byte { return readBeginning(path, parts.MaxLock) })
 }
 
-// beginningOf returns the first bytes of a file, or none if it cannot be read, as a lock that is held on Windows.
-func beginningOf(path string, most int64) []byte {
+// readBeginning returns the first bytes of a file, or none if it cannot be read, as a lock that is held on Windows.
+func readBeginning(path string, most int64) []byte {
 	file, err := system.Open(path)
 	if err != nil {
 		return nil

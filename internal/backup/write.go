@@ -50,13 +50,13 @@ func goalMember(id string) string { return "registry-goals/" + authority.GoalHas
 
 func registryMember(id string) string { return goalMember(id) + "/source-registry/registry.json" }
 
-func captureOf(id string) string { return captures + "/" + authority.GoalHash(id) }
+func captureFolder(id string) string { return captures + "/" + authority.GoalHash(id) }
 
 type writer struct {
 	ctx       context.Context
 	tar       *tar.Writer
 	buffer    []byte
-	checksums list[checksum]
+	checksums boundedList[checksum]
 }
 
 // Write writes the Goal of an inventory in the layout of loopx backup-state. It leaves out the selector
@@ -83,13 +83,13 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 		}
 	}
 	if s.Archive != "" {
-		if err := w.addFile(sourceFile{member: captureOf(id) + "/authority.jsonl", path: s.Archive}); err != nil {
+		if err := w.addFile(sourceFile{member: captureFolder(id) + "/authority.jsonl", path: s.Archive}); err != nil {
 			return err
 		}
 	}
 	m := tarManifest{SchemaVersion: manifestSchema, CreatedAt: s.At.UTC().Format(time.RFC3339), Project: s.Project, RuntimeRoot: s.Place.Root(), Included: inv.targets}
 	m.Execution.Members = w.checksums
-	if m.OwnText, err = ownFormat.Encode(inv.own()); err != nil {
+	if m.OwnText, err = ownFormat.Encode(inv.ownSection()); err != nil {
 		return err
 	}
 	text, err := json.MarshalIndent(m, "", "  ")
@@ -99,9 +99,9 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	return errors.Join(w.addText(manifestName, text, s.At), w.tar.Close(), zipped.Close(), buffered.Flush())
 }
 
-func (inv *Inventory) own() own {
+func (inv *Inventory) ownSection() ownSection {
 	s := inv.source
-	return own{SchemaVersion: ownFormat.Schema, OperationID: s.OperationID, HandOver: s.HandOverID != "", HandOverID: s.HandOverID, Home: s.Home,
+	return ownSection{SchemaVersion: ownFormat.Schema, OperationID: s.OperationID, HandOver: s.HandOverID != "", HandOverID: s.HandOverID, Home: s.Home,
 		Retained: s.Retained, Omitted: inv.Omitted(), Store: s.Store.Kind, Tenant: s.Store.Tenant, ExecuteBits: runtime.GOOS != "windows"}
 }
 
@@ -109,12 +109,12 @@ func (inv *Inventory) own() own {
 func (w *writer) addFile(source sourceFile) error {
 	file, err := system.Open(source.path)
 	if err != nil {
-		return cannotRead(source.path, err)
+		return cannotReadError(source.path, err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return cannotRead(source.path, err)
+		return cannotReadError(source.path, err)
 	}
 	size := info.Size()
 	if source.log != nil && os.SameFile(source.log, info) {
@@ -132,7 +132,7 @@ func (w *writer) add(member string, size int64, mode fs.FileMode, modified time.
 		return err
 	}
 	sum := sha256.New()
-	_, err := io.CopyBuffer(io.MultiWriter(w.tar, sum), io.LimitReader(cancellable{w.ctx, content}, size), w.buffer)
+	_, err := io.CopyBuffer(io.MultiWriter(w.tar, sum), io.LimitReader(cancellableReader{w.ctx, content}, size), w.buffer)
 	w.checksums = append(w.checksums, checksum{member, size, hex.EncodeToString(sum.Sum(nil))})
 	return err
 }
@@ -144,9 +144,9 @@ type sourceReader struct{ file *os.File }
 func (r sourceReader) Read(p []byte) (int, error) {
 	n, err := r.file.Read(p)
 	if errors.Is(err, io.EOF) {
-		err = hold.Refuse(hold.KindConflict, "plan_changed", "%s became shorter while it was read", quote(r.file.Name()))
+		err = hold.Refuse(hold.KindConflict, "plan_changed", "%s became shorter while it was read", quotePath(r.file.Name()))
 	} else if err != nil {
-		err = cannotRead(r.file.Name(), err)
+		err = cannotReadError(r.file.Name(), err)
 	}
 	return n, err
 }

@@ -35,22 +35,22 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 	open := func() (err error) {
 		file, err = system.OpenFile(path, flag, perm)
 		if err == nil && flag&os.O_CREATE != 0 {
-			err = inherit(file)
+			err = inheritAccess(file)
 		}
 		return err
 	}
 	var err error
 	switch {
 	case flag&os.O_CREATE != 0:
-		err = perform(opCreate, path, open)
+		err = performEffect(opCreate, path, open)
 	case flag&os.O_TRUNC != 0:
-		err = perform(opTruncate, path, open)
+		err = performEffect(opTruncate, path, open)
 	default:
 		err = open()
 	}
 	if err != nil {
 		if file != nil {
-			err = closeAfter(file, err)
+			err = closeAndJoin(file, err)
 		}
 		return nil, err
 	}
@@ -59,34 +59,34 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 
 // Rename is os.Rename: to is replaced when it is there.
 func Rename(from, to string) error {
-	return perform(opRename, from+" -> "+to, func() error { return system.Rename(from, to) })
+	return performEffect(opRename, from+" -> "+to, func() error { return system.Rename(from, to) })
 }
 
 // RenameNoReplace is system.RenameNoReplace: it fails with fs.ErrExist when to is there.
 func RenameNoReplace(from, to string) error {
-	return perform(opRename, from+" -> "+to, func() error { return system.RenameNoReplace(from, to) })
+	return performEffect(opRename, from+" -> "+to, func() error { return system.RenameNoReplace(from, to) })
 }
 
 // Remove is os.Remove.
 func Remove(path string) error {
-	return perform(opRemove, path, func() error { return system.Remove(path) })
+	return performEffect(opRemove, path, func() error { return system.Remove(path) })
 }
 
 // RemoveAll is os.RemoveAll, as one effect. It is meant for folders this tool
 // made for itself; nothing else may be removed unseen.
 func RemoveAll(path string) error {
-	return perform(opRemove, path, func() error { return system.RemoveAll(path) })
+	return performEffect(opRemove, path, func() error { return system.RemoveAll(path) })
 }
 
 // Mkdir is os.Mkdir. The folder gets the access that the one above it grants; see Inherit.
 func Mkdir(path string, perm fs.FileMode) error {
-	return perform(opMkdir, path, func() error { return mkdir(path, perm) })
+	return performEffect(opMkdir, path, func() error { return mkdir(path, perm) })
 }
 
 // MkdirAll is os.MkdirAll, as one effect. Nothing is synced; atomicfile.MkdirAll does
 // that. New folders are as those of Mkdir.
 func MkdirAll(path string, perm fs.FileMode) error {
-	return perform(opMkdir, path, func() error { return mkdirAll(path, perm) })
+	return performEffect(opMkdir, path, func() error { return mkdirAll(path, perm) })
 }
 
 func mkdir(path string, perm fs.FileMode) error {
@@ -118,18 +118,18 @@ func mkdirAll(path string, perm fs.FileMode) error {
 // Link is os.Link: to becomes a second name of from, and fails with fs.ErrExist
 // when it is there.
 func Link(from, to string) error {
-	return perform(opLink, from+" -> "+to, func() error { return os.Link(from, to) })
+	return performEffect(opLink, from+" -> "+to, func() error { return os.Link(from, to) })
 }
 
 // SyncDir makes the names in a directory durable: a rename or a new file is not
 // safe against power loss before its directory is synced.
 func SyncDir(path string) error {
-	return perform(opSyncDir, path, func() error { return system.SyncDir(path) })
+	return performEffect(opSyncDir, path, func() error { return system.SyncDir(path) })
 }
 
 // Commit performs the COMMIT of a database transaction; label names it in a trace.
 func Commit(label string, commit func() error) error {
-	return perform(opCommit, label, commit)
+	return performEffect(opCommit, label, commit)
 }
 
 // Network names the network file system that an existing path is on, and is empty for a local

@@ -28,16 +28,16 @@ func (f *File) WriteAt(data []byte, offset int64) (int, error) {
 func (f *File) ReadAt(data []byte, offset int64) (int, error) { return f.file.ReadAt(data, offset) }
 
 // Sync makes the content durable, not the name: see SyncDir.
-func (f *File) Sync() error { return perform(opSync, f.file.Name(), f.file.Sync) }
+func (f *File) Sync() error { return performEffect(opSync, f.file.Name(), f.file.Sync) }
 
 // Truncate cuts or extends to size bytes; the position stays.
 func (f *File) Truncate(size int64) error {
-	return perform(opTruncate, f.file.Name(), func() error { return f.file.Truncate(size) })
+	return performEffect(opTruncate, f.file.Name(), func() error { return f.file.Truncate(size) })
 }
 
 // Chmod sets the permission bits.
 func (f *File) Chmod(perm fs.FileMode) error {
-	return perform(opChmod, f.file.Name(), func() error { return f.file.Chmod(perm) })
+	return performEffect(opChmod, f.file.Name(), func() error { return f.file.Chmod(perm) })
 }
 
 // Stat is os.File.Stat.
@@ -61,4 +61,4 @@ func (f *File) Lease() *system.Lease {
 // Close is os.File.Close. It is not counted: it makes nothing durable.
 func (f *File) Close() error { return f.file.Close() }
 
-func closeAfter(file *os.File, err error) error { return errors.Join(err, file.Close()) }
+func closeAndJoin(file *os.File, err error) error { return errors.Join(err, file.Close()) }

@@ -26,5 +26,5 @@ func FlushTime(dir string) time.Duration {
 		}
 		times = append(times, time.Since(begun))
 	}
-	return slices.Min(times) + addedToFlush()
+	return slices.Min(times) + extraFlushDelay()
 }

@@ -23,7 +23,7 @@ func Inherit(path string) error {
 	if err != nil {
 		return err
 	}
-	return closeAfter(file, inherit(file))
+	return closeAndJoin(file, inheritAccess(file))
 }
 
 // Born makes an empty file for its owner alone, with the access that its folder grants, for a
@@ -38,12 +38,12 @@ func Born(path string) error {
 	if err != nil {
 		return err
 	}
-	return closeAfter(file, inherit(file))
+	return closeAndJoin(file, inheritAccess(file))
 }
 
-// inherit works on a descriptor, since in a shared folder a name may have become
+// inheritAccess works on a descriptor, since in a shared folder a name may have become
 // another file's meanwhile.
-func inherit(file *os.File) error {
+func inheritAccess(file *os.File) error {
 	made, err := file.Stat()
 	if err != nil {
 		return err
@@ -57,11 +57,11 @@ func inherit(file *os.File) error {
 	if !ok || !known || mine.UID != os.Geteuid() {
 		return nil // it was there before
 	}
-	inGroup, err := hand(file, mine, theirs, folder.Mode())
+	inGroup, err := chownLikeFolder(file, mine, theirs, folder.Mode())
 	if err != nil {
 		return err
 	}
-	mode := shared(made.Mode(), folder.Mode(), inGroup)
+	mode := inheritedMode(made.Mode(), folder.Mode(), inGroup)
 	if mode == made.Mode() {
 		return nil
 	}
@@ -71,9 +71,9 @@ func inherit(file *os.File) error {
 	return nil // the mount decides who has access
 }
 
-// hand gives the file to the folder's owner and group where that is called for and
+// chownLikeFolder gives the file to the folder's owner and group where that is called for and
 // permitted, and reports whether it has the folder's group.
-func hand(file *os.File, mine, theirs system.File, folder fs.FileMode) (inGroup bool, err error) {
+func chownLikeFolder(file *os.File, mine, theirs system.File, folder fs.FileMode) (inGroup bool, err error) {
 	uid, gid := -1, -1
 	if os.Geteuid() == 0 && theirs.UID != 0 && folder&fs.ModeSticky == 0 {
 		uid, gid = theirs.UID, theirs.GID
@@ -93,8 +93,8 @@ func hand(file *os.File, mine, theirs system.File, folder fs.FileMode) (inGroup 
 	return err == nil, err
 }
 
-// shared is a mode with the owner's rights given to those who may write in the folder.
-func shared(made, folder fs.FileMode, inGroup bool) fs.FileMode {
+// inheritedMode is a mode with the owner's rights given to those who may write in the folder.
+func inheritedMode(made, folder fs.FileMode, inGroup bool) fs.FileMode {
 	if folder&fs.ModeSticky != 0 {
 		return made
 	}

@@ -50,15 +50,15 @@ func TestNewFilesTakeTheAccessOfTheirFolder(t *testing.T) {
 			if err := MkdirAll(filepath.Join(folder, "two", "three"), 0o700); err != nil {
 				t.Fatal(err)
 			}
-			has(t, filepath.Join(folder, "file"), c.uid, c.gid, c.file)
+			expectAccess(t, filepath.Join(folder, "file"), c.uid, c.gid, c.file)
 			for _, made := range []string{"one", "two", "two/three"} {
-				has(t, filepath.Join(folder, made), c.uid, c.gid, c.made|fs.ModeDir)
+				expectAccess(t, filepath.Join(folder, made), c.uid, c.gid, c.made|fs.ModeDir)
 			}
 		})
 	}
 }
 
-func has(t *testing.T, path string, uid, gid uint32, mode fs.FileMode) {
+func expectAccess(t *testing.T, path string, uid, gid uint32, mode fs.FileMode) {
 	t.Helper()
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -93,7 +93,7 @@ func TestFilesThatStandThereKeepTheirAccess(t *testing.T) {
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
-	has(t, path, 54321, 54322, 0o600)
+	expectAccess(t, path, 54321, 54322, 0o600)
 	if err := MkdirAll(path, 0o700); err == nil {
 		t.Error("a folder was made where a file stands")
 	}

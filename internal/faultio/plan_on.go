@@ -12,44 +12,44 @@ import (
 	"time"
 )
 
-type act string
+type faultAction string
 
 const (
-	actKill      act = "kill"
-	actKillAfter act = "kill-after"
-	actTorn      act = "torn"
-	actError     act = "error"
-	actLost      act = "lost"
+	actKill      faultAction = "kill"
+	actKillAfter faultAction = "kill-after"
+	actTorn      faultAction = "torn"
+	actError     faultAction = "error"
+	actLost      faultAction = "lost"
 )
 
 // fault is what happens to one effect; the zero fault lets it pass.
 type fault struct {
-	act   act
+	act   faultAction
 	at    int
 	errno syscall.Errno
 }
 
-// plan is the environment of doc.go, read once.
-type plan struct {
-	fault     fault
-	only      map[op]bool
-	match     string
-	trace     string
-	root      string
-	pauseAt   int
-	pauseFile string
-	flush     time.Duration // added to each one
+// faultPlan is the environment of doc.go, read once.
+type faultPlan struct {
+	fault      fault
+	only       map[op]bool
+	match      string
+	trace      string
+	root       string
+	pauseAt    int
+	pauseFile  string
+	flushDelay time.Duration // added to each one
 }
 
-func (p *plan) counts(kind op, label string) bool {
+func (p *faultPlan) counts(kind op, label string) bool {
 	return (len(p.only) == 0 || p.only[kind]) && strings.Contains(label, p.match)
 }
 
 var errnos = map[string]syscall.Errno{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EACCES": syscall.EACCES, "ENOSYS": syscall.ENOSYS}
 
-// mustPlan panics on a plan it cannot read: a misspelt fault would let a test pass
+// mustParsePlan panics on a plan it cannot read: a misspelt fault would let a test pass
 // that never broke anything.
-func mustPlan(env func(string) string) *plan {
+func mustParsePlan(env func(string) string) *faultPlan {
 	p, err := parsePlan(env)
 	if err != nil {
 		panic("faultio: " + err.Error())
@@ -57,8 +57,8 @@ func mustPlan(env func(string) string) *plan {
 	return p
 }
 
-func parsePlan(env func(string) string) (*plan, error) {
-	p := &plan{match: env("LM_FAULT_MATCH"), trace: env("LM_FAULT_TRACE"), root: env("LM_FAULT_ROOT")}
+func parsePlan(env func(string) string) (*faultPlan, error) {
+	p := &faultPlan{match: env("LM_FAULT_MATCH"), trace: env("LM_FAULT_TRACE"), root: env("LM_FAULT_ROOT")}
 	if kinds := env("LM_FAULT_OP"); kinds != "" {
 		p.only = map[op]bool{}
 		for kind := range strings.SplitSeq(kinds, ",") {
@@ -75,7 +75,7 @@ func parsePlan(env func(string) string) (*plan, error) {
 	}
 	var err error
 	if text := env("LM_SLOW_FLUSH"); text != "" {
-		if p.flush, err = time.ParseDuration(text); err != nil {
+		if p.flushDelay, err = time.ParseDuration(text); err != nil {
 			return nil, fmt.Errorf("LM_SLOW_FLUSH: %w", err)
 		}
 	}
@@ -92,7 +92,7 @@ func parseFault(text string) (fault, error) {
 	if len(part) < 2 {
 		return fault{}, bad
 	}
-	f := fault{act: act(part[0])}
+	f := fault{act: faultAction(part[0])}
 	n, err := strconv.Atoi(part[1])
 	if err != nil || n < 1 {
 		return fault{}, bad
@@ -112,15 +112,15 @@ func parseFault(text string) (fault, error) {
 	return fault{}, bad
 }
 
-var random = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|[0-9a-f]{16,}`)
+var randomPart = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|[0-9a-f]{16,}`)
 
-// label makes a path the same in every run.
-func (p *plan) label(path string) string {
+// stableLabel makes a path the same in every run.
+func (p *faultPlan) stableLabel(path string) string {
 	if p.root != "" {
 		path = strings.ReplaceAll(path, strings.TrimSuffix(p.root, "/")+"/", "")
 		path = strings.ReplaceAll(path, strings.TrimSuffix(p.root, "/"), ".")
 	}
-	path = random.ReplaceAllString(path, "*")
+	path = randomPart.ReplaceAllString(path, "*")
 	pid := regexp.MustCompile(`\b` + strconv.Itoa(os.Getpid()) + `\b`)
 	return pid.ReplaceAllString(path, "*")
 }

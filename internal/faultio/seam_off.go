@@ -7,13 +7,13 @@ import "time"
 // Enabled reports whether this build obeys LM_FAULT. A build for use never does.
 const Enabled = false
 
-func perform(_ op, _ string, effect func() error) error { return effect() }
+func performEffect(_ op, _ string, effect func() error) error { return effect() }
 
 func performWrite(_ string, data []byte, write func([]byte) (int, error)) (int, error) {
 	return write(data)
 }
 
-func addedToFlush() time.Duration { return 0 }
+func extraFlushDelay() time.Duration { return 0 }
 
 func interposing() bool { return false }
 

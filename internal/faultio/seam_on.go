@@ -18,17 +18,17 @@ const Enabled = true
 // numbered in the order in which they ask.
 var counter struct {
 	sync.Mutex
-	plan *plan
+	plan *faultPlan
 	n    int
 }
 
-// begin numbers an effect, traces it, holds it at a pause, and returns what is to
+// beginEffect numbers an effect, traces it, holds it at a pause, and returns what is to
 // become of it.
-func begin(kind op, label string) fault {
+func beginEffect(kind op, label string) fault {
 	counter.Lock()
 	defer counter.Unlock()
 	if counter.plan == nil {
-		counter.plan = mustPlan(os.Getenv)
+		counter.plan = mustParsePlan(os.Getenv)
 	}
 	p := counter.plan
 	if !p.counts(kind, label) {
@@ -36,13 +36,13 @@ func begin(kind op, label string) fault {
 	}
 	counter.n++
 	if kind == opSync || kind == opSyncDir || kind == opCommit {
-		time.Sleep(p.flush)
+		time.Sleep(p.flushDelay)
 	}
 	if p.trace != "" {
-		appendTrace(p.trace, fmt.Sprintf("%d %s %s\n", counter.n, kind, p.label(label)))
+		appendTrace(p.trace, fmt.Sprintf("%d %s %s\n", counter.n, kind, p.stableLabel(label)))
 	}
 	if counter.n == p.pauseAt {
-		waitFor(p.pauseFile)
+		pauseUntilExists(p.pauseFile)
 	}
 	if counter.n != p.fault.at {
 		return fault{}
@@ -50,21 +50,21 @@ func begin(kind op, label string) fault {
 	return p.fault
 }
 
-func perform(kind op, label string, effect func() error) error {
+func performEffect(kind op, label string, effect func() error) error {
 	if decide := interposed.Load(); decide != nil {
 		return (*decide)(Effect{Kind: string(kind), Label: label, Do: effect})
 	}
-	f := begin(kind, label)
+	f := beginEffect(kind, label)
 	switch f.act {
 	case actKill, actTorn:
-		die()
+		killSelf()
 	case actError:
 		return &fs.PathError{Op: string(kind), Path: label, Err: f.errno}
 	}
 	err := effect()
 	switch {
 	case f.act == actKillAfter:
-		die()
+		killSelf()
 	case f.act == actLost && err == nil:
 		return &fs.PathError{Op: string(kind), Path: label, Err: f.errno}
 	}
@@ -80,29 +80,29 @@ func performWrite(label string, data []byte, write func([]byte) (int, error)) (i
 		err := (*decide)(Effect{Kind: string(opWrite), Label: label, Do: part(data), Half: part(data[:len(data)/2])})
 		return n, err
 	}
-	f := begin(opWrite, label)
+	f := beginEffect(opWrite, label)
 	switch f.act {
 	case actKill:
-		die()
+		killSelf()
 	case actTorn:
 		// Whether the half arrives is of no consequence: the process dies next.
 		_, _ = write(data[:len(data)/2])
-		die()
+		killSelf()
 	case actError:
 		return 0, &fs.PathError{Op: string(opWrite), Path: label, Err: f.errno}
 	}
 	n, err := write(data)
 	switch {
 	case f.act == actKillAfter:
-		die()
+		killSelf()
 	case f.act == actLost && err == nil:
 		return 0, &fs.PathError{Op: string(opWrite), Path: label, Err: f.errno}
 	}
 	return n, err
 }
 
-// die ends the process as a power switch would: nothing deferred runs.
-func die() {
+// killSelf ends the process as a power switch would: nothing deferred runs.
+func killSelf() {
 	self, err := os.FindProcess(os.Getpid())
 	if err == nil {
 		err = self.Kill()
@@ -119,12 +119,12 @@ func appendTrace(path, line string) {
 		panic(err)
 	}
 	_, err = file.WriteString(line)
-	if err = closeAfter(file, err); err != nil {
+	if err = closeAndJoin(file, err); err != nil {
 		panic(err)
 	}
 }
 
-func waitFor(path string) {
+func pauseUntilExists(path string) {
 	if err := os.WriteFile(path+".reached", nil, 0o600); err != nil {
 		panic(err)
 	}
@@ -136,7 +136,7 @@ func waitFor(path string) {
 	}
 }
 
-func addedToFlush() time.Duration { return mustPlan(os.Getenv).flush }
+func extraFlushDelay() time.Duration { return mustParsePlan(os.Getenv).flushDelay }
 
 func interposing() bool { return interposed.Load() != nil }
 

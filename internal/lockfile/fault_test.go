@@ -17,7 +17,7 @@ import (
 // TestBrokenAtEveryEffect: wherever a process dies or fails over a lock, the next
 // one gets it, at the latest once an unwritten file is ten seconds old.
 func TestBrokenAtEveryEffect(t *testing.T) {
-	dead := reaped(t)
+	dead := deadPID(t)
 	for name, planted := range map[string]string{
 		"free": "", "stale": fmt.Sprintf(`{"pid":%d,"token":"a"}`, dead),
 	} {
@@ -36,7 +36,7 @@ func breakEach(t *testing.T, family lockfile.Family, planted, fault string) {
 	for n := 1; ; n++ {
 		target := filepath.Join(t.TempDir(), "t")
 		if planted != "" {
-			plant(t, target+marker, planted, 0)
+			writeAgedFile(t, target+marker, planted, 0)
 		}
 		if !breakAt(t, family, target, fmt.Sprintf(fault, n), n) {
 			if n < 4 {

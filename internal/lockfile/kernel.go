@@ -49,24 +49,24 @@ func AcquireKernel(ctx context.Context, target string, wait time.Duration, opera
 	path := target + kernelSuffix
 	return waiter{
 		family: Kernel, target: target, wait: wait, interval: kernelInterval,
-		attempt: func() (*Lock, error) { return tryKernel(path, operation) },
-		holder:  func() (liveness, int) { return alive, kernelHolder(path) },
+		attempt: func() (*Lock, error) { return tryKernelLock(path, operation) },
+		holder:  func() (liveness, int) { return alive, kernelHolderPID(path) },
 	}.acquire(ctx)
 }
 
-func tryKernel(path, operation string) (*Lock, error) {
-	file, err := openKernel(path)
+func tryKernelLock(path, operation string) (*Lock, error) {
+	file, err := openKernelFile(path)
 	if err != nil {
 		return nil, err
 	}
-	lock, err := lockKernel(file, operation)
+	lock, err := lockKernelFile(file, operation)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return lock, nil
 }
 
-func openKernel(path string) (*faultio.File, error) {
+func openKernelFile(path string) (*faultio.File, error) {
 	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
 	const flags = os.O_RDWR | system.NoFollow | system.NonBlock
 	file, err := faultio.OpenFile(path, flags, 0)
@@ -82,14 +82,14 @@ func openKernel(path string) (*faultio.File, error) {
 	return file, err
 }
 
-func lockKernel(file *faultio.File, operation string) (*Lock, error) {
-	if err := onlyName(file); err != nil {
+func lockKernelFile(file *faultio.File, operation string) (*Lock, error) {
+	if err := checkSoleName(file); err != nil {
 		return nil, err
 	}
-	if err := seed(file); err != nil {
+	if err := ensureFirstByte(file); err != nil {
 		return nil, err
 	}
-	if err := granted(system.TryLock(file.Fd())); err != nil {
+	if err := errIfTaken(system.TryLock(file.Fd())); err != nil {
 		return nil, err
 	}
 	// The holder before signed this file: to read it orders two goroutines of one process for Go too.
@@ -98,23 +98,23 @@ func lockKernel(file *faultio.File, operation string) (*Lock, error) {
 	}
 	// While we waited the file may have been replaced by somebody who knows no rules;
 	// an flock on a file without a name excludes nobody.
-	if err := onlyName(file); err != nil {
+	if err := checkSoleName(file); err != nil {
 		return nil, errors.Join(err, unlock(file))
 	}
 	mine := newHolder(operation)
 	_ = mine.write(file) // the record only informs, and an undo must get its lock on a disk that takes no writes
 	return &Lock{
-		check: func() error { return lost(inPlace(file)) },
+		check: func() error { return asErrLost(checkNotReplaced(file)) },
 		release: func() error {
-			_ = mine.sign(file)
+			_ = mine.markReleased(file)
 			return errors.Join(unlock(file), file.Close())
 		},
 	}, nil
 }
 
-// seed gives an empty lock file one byte on Windows. LoopX writes that byte if it is missing, and
+// ensureFirstByte gives an empty lock file one byte on Windows. LoopX writes that byte if it is missing, and
 // would fail instead of waiting while we have it locked.
-func seed(file *faultio.File) error {
+func ensureFirstByte(file *faultio.File) error {
 	if runtime.GOOS != "windows" {
 		return nil
 	}
@@ -128,17 +128,17 @@ func seed(file *faultio.File) error {
 	return err
 }
 
-// inPlace is onlyName for a lock that is held: a second name, as a backup may make, does not end it.
-func inPlace(file *faultio.File) error {
-	if err := onlyName(file); !errors.Is(err, ErrUnsafe) {
+// checkNotReplaced is onlyName for a lock that is held: a second name, as a backup may make, does not end it.
+func checkNotReplaced(file *faultio.File) error {
+	if err := checkSoleName(file); !errors.Is(err, ErrUnsafe) {
 		return err
 	}
 	return nil
 }
 
-// onlyName fails with ErrUnsafe unless the file is a regular one with one name,
+// checkSoleName fails with ErrUnsafe unless the file is a regular one with one name,
 // and with errChanged when that name is another file's by now.
-func onlyName(file *faultio.File) error {
+func checkSoleName(file *faultio.File) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
@@ -171,15 +171,15 @@ func newHolder(operation string) *Holder {
 	}
 }
 
-// sign marks a clean end.
-func (h *Holder) sign(file *faultio.File) error {
+// markReleased marks a clean end.
+func (h *Holder) markReleased(file *faultio.File) error {
 	h.ReleasedAt = time.Now().UTC().Format(pythonTime)
 	return h.write(file)
 }
 
 func (h *Holder) write(file *faultio.File) (err error) {
 	if runtime.GOOS == "windows" {
-		if file, err = openKernel(file.Name() + system.HolderSuffix); err != nil {
+		if file, err = openKernelFile(file.Name() + system.HolderSuffix); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, file.Close()) }()
@@ -210,13 +210,13 @@ func Running(target string) Holder {
 	if locked, err := system.Locked(file.Fd()); err != nil || !locked {
 		return Holder{} // it died
 	}
-	h.PID = kernelHolder(path)
+	h.PID = kernelHolderPID(path)
 	return h
 }
 
-// kernelHolder prefers the kernel's list, which translates process ids between namespaces and
+// kernelHolderPID prefers the kernel's list, which translates process ids between namespaces and
 // knows a holder that wrote no record.
-func kernelHolder(path string) int {
+func kernelHolderPID(path string) int {
 	if info, err := os.Lstat(path); err == nil {
 		if pid := system.LockHolder(info); pid > 0 {
 			return pid

@@ -34,5 +34,5 @@ func HeldWithoutRecord(target string) (pid int, held bool) {
 	if locked, err := system.Locked(file.Fd()); err != nil || !locked || readHolder(path).PID != 0 {
 		return 0, false
 	}
-	return kernelHolder(path), true
+	return kernelHolderPID(path), true
 }

@@ -19,10 +19,10 @@ func sharesPIDs(path string) bool {
 	if os.Getenv(NamespaceVariable) == "1" {
 		return true
 	}
-	return local(path) && !system.Contained()
+	return onLocalFileSystem(path) && !system.Contained()
 }
 
-func local(path string) bool {
+func onLocalFileSystem(path string) bool {
 	network, err := system.Network(filepath.Dir(path))
 	return err == nil && network == ""
 }
@@ -36,9 +36,9 @@ const (
 	invisible          // no such process here, but it may run elsewhere
 )
 
-// judge returns the owner's liveness and its process id, as seen from here where possible.
-func (s *sighting) judge() (liveness, int) {
-	if pid, ours := s.owner.process(); ours {
+// ownerLiveness returns the owner's liveness and its process id, as seen from here where possible.
+func (s *markerSnapshot) ownerLiveness() (liveness, int) {
+	if pid, ours := s.owner.pidFromToken(); ours {
 		// The kernel drops the pin when the process ends, whatever its namespace.
 		if pinned, err := system.Pinned(s.file.Fd()); pinned || err != nil {
 			if listed := system.LockHolder(s.info); listed > 0 {
@@ -46,12 +46,12 @@ func (s *sighting) judge() (liveness, int) {
 			}
 			return alive, pid
 		}
-		if !local(s.path) && s.age() < unreadableAge {
+		if !onLocalFileSystem(s.path) && s.age() < unreadableAge {
 			return alive, pid // another kernel's pin may not show here, but its renewals do
 		}
 		return dead, pid
 	}
-	if !s.readable {
+	if !s.ownerValid {
 		// An owner that has not written its marker yet checks it afterwards, so this is safe.
 		if s.age() >= unreadableAge {
 			return dead, 0
@@ -74,4 +74,4 @@ func (s *sighting) judge() (liveness, int) {
 	return invisible, pid
 }
 
-func (s *sighting) age() time.Duration { return time.Since(s.info.ModTime()) }
+func (s *markerSnapshot) age() time.Duration { return time.Since(s.info.ModTime()) }

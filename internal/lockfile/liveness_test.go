@@ -13,7 +13,7 @@ import (
 
 func TestOurDeadMarkerIsClearedWhoeverHasItsProcessID(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "t")
-	plant(t, target+marker, fmt.Sprintf(`{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid()), 0)
+	writeAgedFile(t, target+marker, fmt.Sprintf(`{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid()), 0)
 	if stuck := lockfile.FindStuck(target); len(stuck) != 1 || stuck[0].Cause != lockfile.Abandoned {
 		t.Errorf("stuck locks: %v", stuck)
 	}

@@ -73,16 +73,16 @@ var (
 
 // Lock is held from its acquisition until Release or the end of the process.
 type Lock struct {
-	once     sync.Once
-	check    func() error
-	release  func() error
-	released error
+	once       sync.Once
+	check      func() error
+	release    func() error
+	releaseErr error
 }
 
-var held atomic.Int64
+var heldLocks atomic.Int64
 
 // Holding reports whether this process holds any lock.
-func Holding() bool { return held.Load() > 0 }
+func Holding() bool { return heldLocks.Load() > 0 }
 
 // Check fails with ErrLost if another process has removed or replaced the lock.
 func (l *Lock) Check() error { return l.check() }
@@ -92,17 +92,17 @@ func (l *Lock) Check() error { return l.check() }
 // held to the end.
 func (l *Lock) Release() error {
 	l.once.Do(func() {
-		l.released = l.release()
-		held.Add(-1)
+		l.releaseErr = l.release()
+		heldLocks.Add(-1)
 	})
-	return l.released
+	return l.releaseErr
 }
 
 // What an attempt answers, beside success and real errors.
 var (
-	errTaken   = errors.New("taken")           // wait a turn
-	errChanged = errors.New("changed, retry")  // the way may be free now: no wait, even with no time left
-	errNotOurs = errors.New("not what we saw") // the file is another one by now
+	errTaken    = errors.New("taken")           // wait a turn
+	errChanged  = errors.New("changed, retry")  // the way may be free now: no wait, even with no time left
+	errReplaced = errors.New("not what we saw") // the file is another one by now
 )
 
 // waiter asks again and again until it has the lock or the time is up.
@@ -116,45 +116,45 @@ type waiter struct {
 }
 
 func (w waiter) acquire(ctx context.Context) (*Lock, error) {
-	if err := makeParent(w.target); err != nil {
-		return nil, w.wrap(err)
+	if err := makeParentDir(w.target); err != nil {
+		return nil, w.wrapError(err)
 	}
 	start := time.Now()
 	for taken := false; ; {
 		switch err := context.Cause(ctx); {
 		case err != nil && taken: // it ended right after a pause
-			return nil, fmt.Errorf("%w: %w", w.busy(start), err)
+			return nil, fmt.Errorf("%w: %w", w.busyError(start), err)
 		case err != nil:
-			return nil, w.wrap(err)
+			return nil, w.wrapError(err)
 		}
 		lock, err := w.attempt()
 		switch {
 		case err == nil:
-			held.Add(1)
+			heldLocks.Add(1)
 			return lock, nil
 		case errors.Is(err, errChanged):
 			continue
 		case !errors.Is(err, errTaken):
-			return nil, w.wrap(err)
+			return nil, w.wrapError(err)
 		}
 		taken = true
 		left := w.wait - time.Since(start)
 		if left <= 0 {
-			return nil, w.busy(start)
+			return nil, w.busyError(start)
 		}
 		turn := w.interval/2 + rand.N(w.interval) // not in step with a holder that comes back at once
 		if err := Pause(ctx, min(left, turn)); err != nil {
-			return nil, fmt.Errorf("%w: %w", w.busy(start), err)
+			return nil, fmt.Errorf("%w: %w", w.busyError(start), err)
 		}
 	}
 }
 
-func (w waiter) busy(start time.Time) *BusyError {
+func (w waiter) busyError(start time.Time) *BusyError {
 	state, pid := w.holder()
 	return &BusyError{Target: filepath.Base(w.target), Family: w.family, PID: pid, Invisible: state == invisible, Waited: time.Since(start)}
 }
 
-func (w waiter) wrap(err error) error {
+func (w waiter) wrapError(err error) error {
 	return fmt.Errorf("%s lock of %s: %w", w.family, filepath.Base(w.target), err)
 }
 
@@ -171,9 +171,9 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// makeParent makes the directory a lock stands in, as LoopX does, which also locks
+// makeParentDir makes the directory a lock stands in, as LoopX does, which also locks
 // what does not exist yet. Locks do not survive a power loss, so nothing is synced.
-func makeParent(target string) error {
+func makeParentDir(target string) error {
 	dir := filepath.Dir(target)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -66,7 +66,7 @@ func TestKilledHolderCostsNoTime(t *testing.T) {
 		lock, err := acquire(family, target, 0)
 		must(t, err)
 		must(t, lock.Release())
-		expectLitter(t, family, target)
+		expectOnlyLockFiles(t, family, target)
 	})
 }
 
@@ -79,14 +79,14 @@ func TestOneOfManyProcessesWinsAnAbandonedLock(t *testing.T) {
 			}
 			contenders := []*process{start(t, family, target), start(t, family, target), start(t, family, target)}
 			dead.kill()
-			oneWins(t, contenders)
+			expectOneWinner(t, contenders)
 		}
-		expectLitter(t, family, target)
+		expectOnlyLockFiles(t, family, target)
 	})
 }
 
-// oneWins starts all contenders at once; the winner holds on until all have asked.
-func oneWins(t *testing.T, contenders []*process) {
+// expectOneWinner starts all contenders at once; the winner holds on until all have asked.
+func expectOneWinner(t *testing.T, contenders []*process) {
 	t.Helper()
 	for _, p := range contenders {
 		_, err := p.input.Write([]byte("\n"))
@@ -217,8 +217,8 @@ func snapshot(t *testing.T, target string) string {
 	return b.String()
 }
 
-// expectLitter allows nothing but a kernel lock's file, which must stay.
-func expectLitter(t *testing.T, family lockfile.Family, target string) {
+// expectOnlyLockFiles allows nothing but a kernel lock's file, which must stay.
+func expectOnlyLockFiles(t *testing.T, family lockfile.Family, target string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(target))
 	must(t, err)

@@ -31,24 +31,24 @@ func AcquireMarker(ctx context.Context, target string, wait time.Duration) (*Loc
 	path := target + markerSuffix
 	return waiter{
 		family: Marker, target: target, wait: wait, interval: markerInterval,
-		attempt: func() (*Lock, error) { return tryMarker(path) },
-		holder:  func() (liveness, int) { return markerHolder(path) },
+		attempt: func() (*Lock, error) { return tryMarkerLock(path) },
+		holder:  func() (liveness, int) { return markerOwner(path) },
 	}.acquire(ctx)
 }
 
-func markerHolder(path string) (liveness, int) {
-	seen, err := sight(path)
+func markerOwner(path string) (liveness, int) {
+	seen, err := openMarker(path)
 	if err != nil {
 		return alive, 0
 	}
 	defer func() { _ = seen.close() }() // it was only read
-	return seen.judge()
+	return seen.ownerLiveness()
 }
 
-func tryMarker(path string) (*Lock, error) {
+func tryMarkerLock(path string) (*Lock, error) {
 	m, err := createMarker(path)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, contest(path)
+		return nil, removeStaleMarker(path)
 	}
 	if err != nil {
 		return nil, err
@@ -61,27 +61,27 @@ func tryMarker(path string) (*Lock, error) {
 	// The claim comes first: while the marker is empty, its age protects it.
 	claim, err := takeClaim(claimPath(path, token))
 	if err != nil {
-		return nil, errors.Join(err, m.withdraw())
+		return nil, errors.Join(err, m.removeAndClose())
 	}
-	if err = m.sign(); err == nil && m.owner.PID == 0 {
+	if err = m.writeOwner(); err == nil && m.owner.PID == 0 {
 		err = m.renew(unreadableAge) // nothing else protects this marker
 	}
 	if err != nil {
-		return nil, errors.Join(err, m.withdraw(), claim.withdraw())
+		return nil, errors.Join(err, m.removeAndClose(), claim.removeAndClose())
 	}
 	stop := keepRenewed(m, claim)
 	return &Lock{
-		check: func() error { return lost(errors.Join(claim.check(), m.check())) },
+		check: func() error { return asErrLost(errors.Join(claim.checkOwnership(), m.checkOwnership())) },
 		release: func() error {
 			stop()
-			return errors.Join(lost(m.release(claim, token)), m.file.Close())
+			return errors.Join(asErrLost(m.release(claim, token)), m.file.Close())
 		},
 	}, nil
 }
 
-// lost turns the signs of a takeover into ErrLost.
-func lost(err error) error {
-	if errors.Is(err, errNotOurs) || errors.Is(err, errTaken) || errors.Is(err, errChanged) {
+// asErrLost turns the signs of a takeover into ErrLost.
+func asErrLost(err error) error {
+	if errors.Is(err, errReplaced) || errors.Is(err, errTaken) || errors.Is(err, errChanged) {
 		return ErrLost
 	}
 	return err
@@ -101,15 +101,15 @@ func createMarker(path string) (*marker, error) {
 		return nil, err
 	}
 	m := &marker{path, owner{Token: fmt.Sprintf("%s%d:%s", tokenPrefix, os.Getpid(), uuid.NewString())}, file}
-	if err := granted(system.TryPin(file.Fd())); err != nil {
-		return nil, errors.Join(err, m.withdraw())
+	if err := errIfTaken(system.TryPin(file.Fd())); err != nil {
+		return nil, errors.Join(err, m.removeAndClose())
 	}
 	return m, nil
 }
 
-// sign writes the owner and proves that the file is in its place: another process
+// writeOwner writes the owner and proves that the file is in its place: another process
 // might have cleared it away before it was written.
-func (m *marker) sign() error {
+func (m *marker) writeOwner() error {
 	text, err := json.Marshal(m.owner)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (m *marker) sign() error {
 	if _, err := m.file.Write(text); err != nil {
 		return err
 	}
-	if err := m.check(); errors.Is(err, errNotOurs) {
+	if err := m.checkOwnership(); errors.Is(err, errReplaced) {
 		return errTaken
 	} else if err != nil {
 		return err
@@ -125,20 +125,20 @@ func (m *marker) sign() error {
 	return nil
 }
 
-// check fails with errNotOurs unless path is the file we created, with our owner
+// checkOwnership fails with errNotOurs unless path is the file we created, with our owner
 // in it. Our open file keeps the inode from being used again, so device and inode
 // say everything and no birth time is needed.
-func (m *marker) check() error {
+func (m *marker) checkOwnership() error {
 	info, err := m.file.Stat()
 	if err != nil {
 		return err
 	}
-	ours := sighting{path: m.path, info: info, owner: m.owner, readable: m.owner.PID != 0}
-	return ours.same()
+	ours := markerSnapshot{path: m.path, info: info, owner: m.owner, ownerValid: m.owner.PID != 0}
+	return ours.checkUnchanged()
 }
 
-// withdraw removes the file if it is still the one we created, and closes it.
-func (m *marker) withdraw() error {
+// removeAndClose removes the file if it is still the one we created, and closes it.
+func (m *marker) removeAndClose() error {
 	ours, err := m.file.Stat()
 	var there fs.FileInfo
 	if err == nil {
@@ -156,61 +156,61 @@ func (m *marker) withdraw() error {
 // release removes the lock by way of a claim and a second name, so that at no
 // moment a successor's lock can be hit.
 func (m *marker) release(claim *marker, token string) error {
-	if claim.check() == nil {
-		return errors.Join(retire(m.path, "released", m.check), claim.withdraw())
+	if claim.checkOwnership() == nil {
+		return errors.Join(renameAndRemove(m.path, "released", m.checkOwnership), claim.removeAndClose())
 	}
-	if err := errors.Join(claim.withdraw(), m.check()); err != nil {
+	if err := errors.Join(claim.removeAndClose(), m.checkOwnership()); err != nil {
 		return err
 	}
-	return clearAway(m.path, token, "released", m.check)
+	return removeUnderClaim(m.path, token, "released", m.checkOwnership)
 }
 
-// contest clears the lock in our way if it is stale. It answers errTaken when it
+// removeStaleMarker clears the lock in our way if it is stale. It answers errTaken when it
 // is not, and errChanged when the way may be free.
-func contest(path string) error {
-	return overStale(path, errChanged, func(seen *sighting) error {
-		err := clearAway(path, seen.claimToken(), "stale", seen.same)
-		if err == nil || errors.Is(err, errNotOurs) {
+func removeStaleMarker(path string) error {
+	return removeIfStale(path, errChanged, func(seen *markerSnapshot) error {
+		err := removeUnderClaim(path, seen.claimToken(), "stale", seen.checkUnchanged)
+		if err == nil || errors.Is(err, errReplaced) {
 			return errChanged
 		}
 		return err
 	})
 }
 
-// overStale runs clear on a lock that is stale, else it answers errTaken; gone where there is none.
+// removeIfStale runs clear on a lock that is stale, else it answers errTaken; gone where there is none.
 // Two processes of this tool can pass the claim when one of them breaks a dead claim; the pin on
 // the very file lets only one go on.
-func overStale(path string, gone error, clear func(*sighting) error) (err error) {
-	seen, err := sight(path)
+func removeIfStale(path string, ifMissing error, remove func(*markerSnapshot) error) (err error) {
+	seen, err := openMarker(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return gone
+		return ifMissing
 	}
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, seen.close()) }()
-	if state, _ := seen.judge(); state != dead {
+	if state, _ := seen.ownerLiveness(); state != dead {
 		return errTaken
 	}
-	if err := granted(system.TryPin(seen.file.Fd())); err != nil {
+	if err := errIfTaken(system.TryPin(seen.file.Fd())); err != nil {
 		return err
 	}
-	return clear(seen)
+	return remove(seen)
 }
 
-// clearAway removes the lock at path under the claim for its token, after still
+// removeUnderClaim removes the lock at path under the claim for its token, after still
 // has confirmed that it is the lock that was meant.
-func clearAway(path, token, suffix string, still func() error) error {
+func removeUnderClaim(path, token, suffix string, verify func() error) error {
 	claim, err := takeClaim(claimPath(path, token))
 	if err != nil {
 		return err
 	}
-	return errors.Join(retire(path, suffix, still), claim.withdraw())
+	return errors.Join(renameAndRemove(path, suffix, verify), claim.removeAndClose())
 }
 
-func retire(path, suffix string, still func() error) error {
+func renameAndRemove(path, suffix string, verify func() error) error {
 	aside := fmt.Sprintf("%s.%s.%s", path, suffix, uuid.NewString())
-	err := still()
+	err := verify()
 	if err == nil {
 		err = faultio.Rename(path, aside)
 	}
@@ -225,7 +225,7 @@ func retire(path, suffix string, still func() error) error {
 func takeClaim(path string) (*marker, error) {
 	claim, err := createMarker(path)
 	if errors.Is(err, fs.ErrExist) {
-		if err := breakClaim(path); err != nil {
+		if err := removeStaleClaim(path); err != nil {
 			return nil, err
 		}
 		claim, err = createMarker(path)
@@ -236,15 +236,15 @@ func takeClaim(path string) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := claim.sign(); err != nil {
-		return nil, errors.Join(err, claim.withdraw())
+	if err := claim.writeOwner(); err != nil {
+		return nil, errors.Join(err, claim.removeAndClose())
 	}
 	return claim, nil
 }
 
-func breakClaim(path string) error {
-	return overStale(path, nil, func(seen *sighting) error {
-		if seen.same() != nil {
+func removeStaleClaim(path string) error {
+	return removeIfStale(path, nil, func(seen *markerSnapshot) error {
+		if seen.checkUnchanged() != nil {
 			return errTaken
 		}
 		return faultio.Remove(path)

@@ -35,11 +35,11 @@ func TestMarkerContentIsLoopXs(t *testing.T) {
 		}
 	}
 	must(t, lock.Release())
-	expectLitter(t, lockfile.Marker, target)
+	expectOnlyLockFiles(t, lockfile.Marker, target)
 }
 
-// reaped is the process id of a process that has ended.
-func reaped(t *testing.T) int {
+// deadPID is the process id of a process that has ended.
+func deadPID(t *testing.T) int {
 	t.Helper()
 	p := start(t, lockfile.Kernel, filepath.Join(t.TempDir(), "x"))
 	p.finish()
@@ -49,7 +49,7 @@ func reaped(t *testing.T) int {
 // TestMarkerStaleness: who counts as gone, after stores.md section 3. A lock is as
 // old as its modification time says.
 func TestMarkerStaleness(t *testing.T) {
-	dead, live := reaped(t), os.Getpid()
+	dead, live := deadPID(t), os.Getpid()
 	long := strings.Repeat("x", 257)
 	cases := []struct {
 		name, content string
@@ -84,13 +84,13 @@ func TestMarkerStaleness(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			target := filepath.Join(t.TempDir(), "t")
-			plant(t, target+marker, c.content, c.age)
+			writeAgedFile(t, target+marker, c.content, c.age)
 			lock, err := acquire(lockfile.Marker, target, 0)
 			var busy *lockfile.BusyError
 			switch {
 			case c.stale && err == nil:
 				must(t, lock.Release())
-				expectLitter(t, lockfile.Marker, target)
+				expectOnlyLockFiles(t, lockfile.Marker, target)
 			case !c.stale && errors.As(err, &busy):
 				content, err := os.ReadFile(target + marker)
 				if err != nil || string(content) != c.content {
@@ -103,7 +103,7 @@ func TestMarkerStaleness(t *testing.T) {
 	}
 }
 
-func plant(t *testing.T, path, content string, age time.Duration) {
+func writeAgedFile(t *testing.T, path, content string, age time.Duration) {
 	t.Helper()
 	must(t, os.WriteFile(path, []byte(content), 0o600))
 	then := time.Now().Add(-age)
@@ -113,7 +113,7 @@ func plant(t *testing.T, path, content string, age time.Duration) {
 // TestMarkerClaim: whoever holds the claim for a stale lock's token clears it away,
 // and nobody else, unless he died over it.
 func TestMarkerClaim(t *testing.T) {
-	dead := reaped(t)
+	dead := deadPID(t)
 	cases := []struct {
 		name, claim string
 		age         time.Duration
@@ -137,16 +137,16 @@ func TestMarkerClaim(t *testing.T) {
 		for _, c := range cases {
 			t.Run(kind+"/"+c.name, func(t *testing.T) {
 				target := filepath.Join(t.TempDir(), "t")
-				plant(t, target+marker, l.content, l.age)
+				writeAgedFile(t, target+marker, l.content, l.age)
 				claim := fmt.Sprintf("%s%s.claim.%x", target, marker, sha256.Sum256([]byte(l.token)))
-				plant(t, claim, c.claim, c.age)
+				writeAgedFile(t, claim, c.claim, c.age)
 				lock, err := acquire(lockfile.Marker, target, 0)
 				if (err == nil) != c.free {
 					t.Fatalf("error = %v, want free %v", err, c.free)
 				}
 				if c.free {
 					must(t, lock.Release())
-					expectLitter(t, lockfile.Marker, target)
+					expectOnlyLockFiles(t, lockfile.Marker, target)
 					return
 				}
 				if content, err := os.ReadFile(claim); err != nil || string(content) != c.claim {
@@ -161,10 +161,10 @@ func TestMarkerReleaseByNonOwnerDoesNothing(t *testing.T) {
 	usurpations := map[string]func(t *testing.T, path string){
 		"another file": func(t *testing.T, path string) {
 			must(t, os.Remove(path))
-			plant(t, path, fmt.Sprintf(`{"pid":%d,"token":"successor"}`, os.Getpid()), 0)
+			writeAgedFile(t, path, fmt.Sprintf(`{"pid":%d,"token":"successor"}`, os.Getpid()), 0)
 		},
 		"another owner": func(t *testing.T, path string) {
-			plant(t, path, fmt.Sprintf(`{"pid":%d,"token":"successor"}`, os.Getpid()), 0)
+			writeAgedFile(t, path, fmt.Sprintf(`{"pid":%d,"token":"successor"}`, os.Getpid()), 0)
 		},
 	}
 	for name, usurp := range usurpations {
@@ -209,7 +209,7 @@ func TestMarkerWaitsForItsHolderToRelease(t *testing.T) {
 	}()
 	must(t, first.Release())
 	must(t, <-second)
-	expectLitter(t, lockfile.Marker, target)
+	expectOnlyLockFiles(t, lockfile.Marker, target)
 }
 
 // A marker's owner must be readable for LoopX, whose reader is JSON.parse.

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	maxOwnerBytes = 64 << 10 // beyond any owner record: the token has at most 256 units
-	maxTokenUnits = 256      // UTF-16, as JavaScript counts
-	maxSafe       = 1<<53 - 1
+	maxOwnerBytes  = 64 << 10 // beyond any owner record: the token has at most 256 units
+	maxTokenUnits  = 256      // UTF-16, as JavaScript counts
+	maxSafeInteger = 1<<53 - 1
 	// unreadableAge is how old a lock without a readable owner must be before it
 	// counts as abandoned: a young one may be between its creation and its write.
 	unreadableAge = 10 * time.Second
@@ -51,41 +51,41 @@ func parseOwner(text []byte) (owner, bool) {
 	if json.Unmarshal(object["token"], &token) != nil || token == nil {
 		return owner{}, false
 	}
-	if len(utf16.Encode([]rune(*token))) > maxTokenUnits || strings.TrimFunc(*token, isBlank) == "" {
+	if len(utf16.Encode([]rune(*token))) > maxTokenUnits || strings.TrimFunc(*token, isJavaScriptSpace) == "" {
 		return owner{}, false
 	}
 	// A missing key, null and a value of another type all fail to parse here.
 	pid, err := strconv.ParseFloat(string(object["pid"]), 64)
-	if err != nil || pid != math.Trunc(pid) || math.Abs(pid) > maxSafe {
+	if err != nil || pid != math.Trunc(pid) || math.Abs(pid) > maxSafeInteger {
 		return owner{Token: *token}, false
 	}
 	return owner{int64(pid), *token}, true
 }
 
-// isBlank is JavaScript's idea of white space: with U+FEFF and without U+0085.
-func isBlank(r rune) bool { return r == '\uFEFF' || unicode.IsSpace(r) && r != '\u0085' }
+// isJavaScriptSpace is JavaScript's idea of white space: with U+FEFF and without U+0085.
+func isJavaScriptSpace(r rune) bool { return r == '\uFEFF' || unicode.IsSpace(r) && r != '\u0085' }
 
-// process returns the process id in a file that this program wrote. LoopX's claim on a dead marker of
+// pidFromToken returns the process id in a file that this program wrote. LoopX's claim on a dead marker of
 // ours repeats our token, but beside its own process id.
-func (o owner) process() (pid int, ours bool) {
+func (o owner) pidFromToken() (pid int, ours bool) {
 	rest, ours := strings.CutPrefix(o.Token, tokenPrefix)
 	number, _, _ := strings.Cut(rest, ":")
 	pid, err := strconv.Atoi(number)
 	return pid, ours && err == nil && (o.PID == 0 || o.PID == int64(pid))
 }
 
-// sighting is a lock file as it stood at one moment. The file stays open, so that
+// markerSnapshot is a lock file as it stood at one moment. The file stays open, so that
 // its inode cannot be given to another one that would then look the same.
-type sighting struct {
-	path     string
-	file     *os.File
-	info     fs.FileInfo
-	owner    owner
-	readable bool
+type markerSnapshot struct {
+	path       string
+	file       *os.File
+	info       fs.FileInfo
+	owner      owner
+	ownerValid bool
 }
 
-// sight looks at the lock file at path. fs.ErrNotExist when there is none.
-func sight(path string) (*sighting, error) {
+// openMarker looks at the lock file at path. fs.ErrNotExist when there is none.
+func openMarker(path string) (*markerSnapshot, error) {
 	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
 	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if errors.Is(err, syscall.ELOOP) {
@@ -94,14 +94,14 @@ func sight(path string) (*sighting, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sighting{path: path, file: file}
+	s := &markerSnapshot{path: path, file: file}
 	if err := s.read(); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return s, nil
 }
 
-func (s *sighting) read() error {
+func (s *markerSnapshot) read() error {
 	var err error
 	if s.info, err = s.file.Stat(); err != nil {
 		return err
@@ -114,30 +114,30 @@ func (s *sighting) read() error {
 		return err
 	}
 	if len(text) <= maxOwnerBytes {
-		s.owner, s.readable = parseOwner(text)
+		s.owner, s.ownerValid = parseOwner(text)
 	}
 	return nil
 }
 
-func (s *sighting) close() error { return s.file.Close() }
+func (s *markerSnapshot) close() error { return s.file.Close() }
 
-// same fails with errNotOurs unless path still is this very file with this owner.
-func (s *sighting) same() error {
-	now, err := sight(s.path)
+// checkUnchanged fails with errNotOurs unless path still is this very file with this owner.
+func (s *markerSnapshot) checkUnchanged() error {
+	now, err := openMarker(s.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return errNotOurs
+		return errReplaced
 	}
 	if err != nil {
 		return err
 	}
-	if !os.SameFile(s.info, now.info) || s.readable != now.readable || s.owner != now.owner {
-		err = errNotOurs
+	if !os.SameFile(s.info, now.info) || s.ownerValid != now.ownerValid || s.owner != now.owner {
+		err = errReplaced
 	}
 	return errors.Join(err, now.close())
 }
 
-func (s *sighting) claimToken() string {
-	if s.readable {
+func (s *markerSnapshot) claimToken() string {
+	if s.ownerValid {
 		return s.owner.Token
 	}
 	return unreadableToken
@@ -148,8 +148,8 @@ func claimPath(lockPath, token string) string {
 	return fmt.Sprintf("%s.claim.%s", lockPath, hex.EncodeToString(sum[:]))
 }
 
-// granted turns a refused lock into errTaken.
-func granted(free bool, err error) error {
+// errIfTaken turns a refused lock into errTaken.
+func errIfTaken(free bool, err error) error {
 	if err == nil && !free {
 		return errTaken
 	}

@@ -9,20 +9,20 @@ import (
 
 const (
 	renewEvery = 500 * time.Millisecond
-	// claimLife is how long LoopX respects a claim after its last renewal. It is below LoopX's lock
+	// claimLifetime is how long LoopX respects a claim after its last renewal. It is below LoopX's lock
 	// time-out of 5 s, so a writer outlasts the claim of a killed process.
-	claimLife = 4 * time.Second
+	claimLifetime = 4 * time.Second
 )
 
 // renew makes LoopX, which judges a file without a process id by its age, respect it for life.
-func (m *marker) renew(life time.Duration) error {
-	return system.Touch(m.file.Fd(), time.Now().Add(life-unreadableAge))
+func (m *marker) renew(lifetime time.Duration) error {
+	return system.Touch(m.file.Fd(), time.Now().Add(lifetime-unreadableAge))
 }
 
 // keepRenewed renews a marker and its claim until stop returns.
 func keepRenewed(lock, claim *marker) (stop func()) {
 	// A failed renewal can only let the lock expire, which Check and Release report.
-	renew := func() { _, _ = lock.renew(unreadableAge), claim.renew(claimLife) }
+	renew := func() { _, _ = lock.renew(unreadableAge), claim.renew(claimLifetime) }
 	renew()
 	done := make(chan struct{})
 	var renewing sync.WaitGroup

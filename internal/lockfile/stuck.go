@@ -35,7 +35,7 @@ type Stuck struct {
 // FindStuck examines both locks of target. It changes nothing.
 func FindStuck(target string) []Stuck {
 	var found []Stuck
-	if cause, pid := markerStuck(target + markerSuffix); cause != "" {
+	if cause, pid := findStuckMarker(target + markerSuffix); cause != "" {
 		found = append(found, Stuck{File: target + markerSuffix, Family: Marker, PID: pid, Cause: cause})
 	}
 	if holder := Running(target); holder.PID != 0 {
@@ -64,16 +64,16 @@ func Unusable(target string) string {
 	return ""
 }
 
-func markerStuck(path string) (Cause, int) {
-	seen, err := sight(path)
+func findStuckMarker(path string) (Cause, int) {
+	seen, err := openMarker(path)
 	if err != nil {
 		return "", 0
 	}
 	defer func() { _ = seen.close() }() // it was only read
-	state, pid := seen.judge()
+	state, pid := seen.ownerLiveness()
 	switch {
-	case pid == 0 || seen.same() != nil: // released meanwhile
-	case state == dead && seen.readable && system.Alive(pid):
+	case pid == 0 || seen.checkUnchanged() != nil: // released meanwhile
+	case state == dead && seen.ownerValid && system.Alive(pid):
 		return Abandoned, pid
 	case state == alive && system.Stopped(pid):
 		return Suspended, pid

@@ -40,8 +40,8 @@ func (g Group) Reach() Reach {
 	}
 }
 
-// keys has the paths of each group, with dots between the levels. A final * matches any ending.
-var keys = map[Group][]string{
+// keysByGroup has the paths of each group, with dots between the levels. A final * matches any ending.
+var keysByGroup = map[Group][]string{
 	Policy: {"activation", "activation_state", "quota", "adapter", "waiting_on", "workspace_guard_policy", "guards",
 		"execution_profile", "spawn_policy", "explore_graph", "control_plane", "status", "role", "domain", "display_name",
 		"parent_goal_id", "authority_sources", "authority_registry", "attention_status", "recommended_action",
@@ -64,7 +64,7 @@ var keys = map[Group][]string{
 // counts as Policy, so that a restriction which a later LoopX adds is obeyed on every host.
 func GroupOf(path ...string) (group Group, known bool) {
 	name := strings.Join(path, ".")
-	for group, listed := range keys {
+	for group, listed := range keysByGroup {
 		for _, key := range listed {
 			if prefix, wild := strings.CutSuffix(key, "*"); name == key || wild && strings.HasPrefix(name, prefix) {
 				return group, true
@@ -114,23 +114,23 @@ const maxDepth = 32
 // It serves both the sender and the receiver of a policy.
 func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string) {
 	var f policyFilter
-	policy = f.object(entry, nil, "")
+	policy = f.filterObject(entry, nil, "")
 	return policy, f.withheld
 }
 
 type policyFilter struct{ withheld []string }
 
-// object filters the members of an object. path has its keys, and label spells it for people.
-func (f *policyFilter) object(o registry.Object, path []string, label string) registry.Object {
+// filterObject filters the members of an object. path has its keys, and label spells it for people.
+func (f *policyFilter) filterObject(o registry.Object, path []string, label string) registry.Object {
 	kept := registry.Object{}
 	for _, field := range o {
 		path, label := append(slices.Clip(path), field.Key), strings.TrimPrefix(label+"."+field.Key, ".")
 		switch group, _ := GroupOf(path...); {
 		case group == Identity, group == Derived, group == Command: // every host has its own
-		case group != Policy, IsHostPath(field.Key), (IsCommandKey(field.Key) || secretKey.MatchString(field.Key)) && !isSwitch(field.Value):
+		case group != Policy, IsHostPath(field.Key), (IsCommandKey(field.Key) || secretKey.MatchString(field.Key)) && !isBoolOrNull(field.Value):
 			f.withheld = append(f.withheld, label)
 		default:
-			if value := f.value(field.Value, path, label); value != nil {
+			if value := f.filterValue(field.Value, path, label); value != nil {
 				kept = append(kept, registry.Field{Key: field.Key, Value: value})
 			}
 		}
@@ -138,19 +138,19 @@ func (f *policyFilter) object(o registry.Object, path []string, label string) re
 	return kept
 }
 
-// value returns what follows of a value, or nil.
-func (f *policyFilter) value(value json.RawMessage, path []string, label string) json.RawMessage {
+// filterValue returns what follows of a value, or nil.
+func (f *policyFilter) filterValue(value json.RawMessage, path []string, label string) json.RawMessage {
 	var text string
 	var list []json.RawMessage
 	object, err := registry.ParseObject(value)
 	switch {
 	case len(path) > maxDepth:
 	case err == nil:
-		return f.object(object, path, label).JSON()
+		return f.filterObject(object, path, label).JSON()
 	case json.Unmarshal(value, &list) == nil && list != nil:
 		var kept []json.RawMessage
 		for i, item := range list {
-			if item = f.value(item, append(slices.Clip(path), "[]"), label+"["+strconv.Itoa(i)+"]"); item != nil {
+			if item = f.filterValue(item, append(slices.Clip(path), "[]"), label+"["+strconv.Itoa(i)+"]"); item != nil {
 				kept = append(kept, item)
 			}
 		}
@@ -163,8 +163,8 @@ func (f *policyFilter) value(value json.RawMessage, path []string, label string)
 	return nil
 }
 
-// isSwitch reports whether a value cannot be a command, as in "allow_commands": false.
-func isSwitch(value json.RawMessage) bool {
+// isBoolOrNull reports whether a value cannot be a command, as in "allow_commands": false.
+func isBoolOrNull(value json.RawMessage) bool {
 	return slices.Contains([]string{"true", "false", "null"}, string(value))
 }
 

@@ -65,7 +65,7 @@ var (
 	GoalFolder = File{Name: "logs and results", pattern: "goals/{id}", Reach: Travels}
 	// Cadence is the owner's automation cadence. Its "rules" follow, and its "starts" do not.
 	Cadence = File{Name: "automation cadence", Reach: Follows,
-		pattern: "goals/{scoped}/scheduler-state/" + scoped("owner-policy") + "/" + scoped("quota") + "/" + authority.GoalHash16("automation-cadence-v1") + ".json"}
+		pattern: "goals/{scoped}/scheduler-state/" + scopedSegment("owner-policy") + "/" + scopedSegment("quota") + "/" + authority.GoalHash16("automation-cadence-v1") + ".json"}
 	// Scheduler contains Cadence.
 	Scheduler = File{Name: "scheduler state", pattern: "goals/{scoped}", Reach: Travels}
 	// Preferences has one folder for each agent of every Goal. Its name is a hash that includes the
@@ -159,7 +159,7 @@ func Unknown(id string, base Base, path string) string {
 }
 
 // Path returns the path of the part below its base, with slashes. A few that stay have a * in it.
-func (f File) Path(id string) string { return expand(f.pattern, id) }
+func (f File) Path(id string) string { return expandPattern(f.pattern, id) }
 
 // In returns the path on this host of a part in the runtime root or the project.
 func (f File) In(root, project, id string) string {
@@ -175,7 +175,7 @@ func (f File) Contains(id, path string) bool {
 		var segment string
 		segment, path, _ = strings.Cut(path, "/")
 		prefix, suffix, wild := strings.Cut(pattern, "*") // before expand, since an id may have a *
-		rest, matches := strings.CutPrefix(segment, expand(prefix, id))
+		rest, matches := strings.CutPrefix(segment, expandPattern(prefix, id))
 		if !matches || segment == "" || !wild && rest != "" || !strings.HasSuffix(rest, suffix) {
 			return false
 		}
@@ -183,13 +183,13 @@ func (f File) Contains(id, path string) bool {
 	return true
 }
 
-func expand(pattern, id string) string {
+func expandPattern(pattern, id string) string {
 	before, rest, _ := strings.Cut(pattern, "{")
 	switch name, after, _ := strings.Cut(rest, "}"); name {
 	case "id":
 		return before + id + after
 	case "scoped":
-		return before + scoped(id) + after
+		return before + scopedSegment(id) + after
 	case "hash16":
 		return before + authority.GoalHash16(id) + after
 	}
@@ -198,8 +198,8 @@ func expand(pattern, id string) string {
 
 var unsafeInSegment = regexp.MustCompile(`[^0-9A-Za-z_.-]+`)
 
-// scoped is scopedSegment of LoopX's scheduler/state_store.ts.
-func scoped(name string) string {
+// scopedSegment is scopedSegment of LoopX's scheduler/state_store.ts.
+func scopedSegment(name string) string {
 	const longest = 47
 	label := strings.Trim(unsafeInSegment.ReplaceAllString(name, "-"), "-._")
 	if label == "" {

@@ -41,12 +41,12 @@ type Copy struct {
 // Read verifies a store from its first commit.
 func Read(ctx context.Context, g *side.Goal, ref side.Ref) (c Copy, err error) {
 	c.Ref = ref
-	err = g.With(ctx, ref, func(store side.History) error { return c.audit(ctx, store) })
+	err = g.With(ctx, ref, func(store side.History) error { return c.readHistory(ctx, store) })
 	return c, err
 }
 
-// emptied reports a file without a byte, as a power loss can leave. SQLite takes it for a database of an unknown format.
-func emptied(ref side.Ref) bool {
+// isEmptyFile reports a file without a byte, as a power loss can leave. SQLite takes it for a database of an unknown format.
+func isEmptyFile(ref side.Ref) bool {
 	info, err := os.Stat(ref.Path)
 	return err == nil && info.Size() == 0
 }
@@ -55,7 +55,7 @@ func emptied(ref side.Ref) bool {
 func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c, err := Read(ctx, g, ref)
 	frozen := damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen
-	if c.Damaged = damage.Is(err) || frozen || err != nil && emptied(ref); !c.Damaged {
+	if c.Damaged = damage.Is(err) || frozen || err != nil && isEmptyFile(ref); !c.Damaged {
 		return c, err
 	}
 	now, err := g.Stores.Glance(ctx, ref)
@@ -85,7 +85,7 @@ type peeker interface {
 	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
 
-func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
+func (c *Copy) readHistory(ctx context.Context, store authority.Auditor) error {
 	rows := authority.NewLogicalHash()
 	var newest authority.Canonical
 	lineage, err := store.Audit(ctx, nil, func(row authority.Row) error {
@@ -105,13 +105,13 @@ func (c *Copy) audit(ctx context.Context, store authority.Auditor) error {
 // manifest, which may be nil, retired, staged or quarantined. Damaged stores are among them.
 // One that fails otherwise is left out, unless it is at a default location: that one may have the newest commits.
 func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Observation) (copies []Copy, err error) {
-	refs, err := locations(g, m)
+	refs, err := copyLocations(g, m)
 	if err != nil {
 		return nil, err
 	}
 	live := o.Authority()
 	if o.WriterFence.State == fence.WriterFenceAbsent {
-		files, err := unfenced(ctx, g, m)
+		files, err := markdownCopy(ctx, g, m)
 		if err != nil {
 			return nil, err
 		}
@@ -150,7 +150,7 @@ func InPlace(g *side.Goal, ref side.Ref) bool {
 	return Traits(g, ref.Kind).Files || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
 }
 
-func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
+func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessUntouched), g.Ref(authority.KindSQLite, side.AccessUntouched)}
 	adoptions, _ := os.ReadDir(g.Folder.Quarantine("")) // there may be none
 	for _, adoption := range adoptions {
@@ -196,8 +196,8 @@ func locations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	return refs, err
 }
 
-// unfenced describes writable legacy files by the archive that their last rollback left.
-func unfenced(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
+// markdownCopy describes writable legacy files by the archive that their last rollback left.
+func markdownCopy(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
 	kept := m.BroughtBack()
 	if m != nil && m.Rollback != nil && m.Rollback.Archive != nil {
 		kept = m.Rollback.Archive
@@ -217,6 +217,6 @@ func ReadArchive(ctx context.Context, g *side.Goal, retained manifest.Archive) (
 		return c, err
 	}
 	defer side.Closing(archive, &err)
-	err = c.audit(ctx, archive)
+	err = c.readHistory(ctx, archive)
 	return c, err
 }

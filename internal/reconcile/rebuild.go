@@ -64,7 +64,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	if r.Store.Ref.Path != "" && !r.Store.rewritten || r.Store.Selected {
 		r.tails = append(r.tails[:len(r.tails):len(r.tails)], &tail{Copy: r.Store})
 	}
-	if err := r.write(ctx, built); err != nil {
+	if err := r.writeStore(ctx, built); err != nil {
 		return err
 	}
 	built.Access = side.AccessUntouched
@@ -90,7 +90,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 		}
 		built.Path, transfer = verified, atomicfile.Move
 	}
-	if err := keep(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), transfer); err != nil {
+	if err := transferStore(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), transfer); err != nil {
 		return err
 	}
 	if err := faultio.Rename(built.Path, home.Path); err != nil {
@@ -105,7 +105,7 @@ func (r Repair) requireBaseUnchanged(ctx context.Context) error {
 		return nil
 	}
 	now, err := r.g.Stores.Glance(ctx, r.Ref)
-	if err == nil && now.End.Cursor > r.base {
+	if err == nil && now.End.Cursor > r.baseEnd {
 		return hold.Refuse(hold.KindConflict, "plan_changed", "%s took a commit after it was compared; stop the agents", r.Ref.Kind.Called())
 	}
 	return err
@@ -114,9 +114,9 @@ func (r Repair) requireBaseUnchanged(ctx context.Context) error {
 // verifiedDir holds a rebuilt database between its verification and its rename.
 const verifiedDir = "verified"
 
-var errEnough = errors.New("the journal takes no more rows")
+var errStopReading = errors.New("the journal takes no more rows")
 
-func (r Repair) write(ctx context.Context, to side.Ref) (err error) {
+func (r Repair) writeStore(ctx context.Context, to side.Ref) (err error) {
 	if to.Kind == authority.KindFile {
 		if err := r.g.Stores.AdoptIdentity(to); err != nil {
 			return err
@@ -140,11 +140,11 @@ func (r Repair) write(ctx context.Context, to side.Ref) (err error) {
 		_, err := journal.Append(ctx, authority.Applied{}, func(yield func(authority.Transaction, error) bool) {
 			_, err := r.Audit(ctx, nil, func(row authority.Row) error {
 				if !yield(row.Transaction, nil) {
-					return errEnough
+					return errStopReading
 				}
 				return nil
 			})
-			if err != nil && !errors.Is(err, errEnough) {
+			if err != nil && !errors.Is(err, errStopReading) {
 				yield(authority.Transaction{}, err)
 			}
 		})
@@ -154,18 +154,18 @@ func (r Repair) write(ctx context.Context, to side.Ref) (err error) {
 
 // Move renames a local store, if it exists, after emptying its write-ahead log into it.
 func Move(ctx context.Context, g *side.Goal, from side.Ref, to string) error {
-	return keep(ctx, g, from, to, atomicfile.Move)
+	return transferStore(ctx, g, from, to, atomicfile.Move)
 }
 
-// keep transfers a store's file. A damaged database cannot empty its log, so that goes with it.
-func keep(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
+// transferStore transfers a store's file. A damaged database cannot empty its log, so that goes with it.
+func transferStore(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
 	if there, err := side.Exists(from.Path); err != nil || !there {
 		return err
 	}
 	from.Access = side.AccessWrite
 	unsettled := g.Stores.Settle(ctx, from)
 	// A database whose metadata is damaged is not recognised as LoopX's.
-	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !damage.Frozen(unsettled) && reason != authority.ReasonForeignStore && !emptied(from) {
+	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !damage.Frozen(unsettled) && reason != authority.ReasonForeignStore && !isEmptyFile(from) {
 		return unsettled
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {

@@ -13,14 +13,14 @@ import (
 
 // Contradicts reports whether a copy that verifies has another history than the manifest, which may be nil, recorded.
 func (c Copy) Contradicts(m *manifest.Manifest) bool {
-	return !c.Damaged && slices.ContainsFunc(recorded(m), c.contradicts)
+	return !c.Damaged && slices.ContainsFunc(recordedHeads(m), c.contradicts)
 }
 
 func (c Copy) contradicts(b manifest.Binding) bool {
 	return !c.Unfenced && b.Cursor <= c.End() && !c.Has(b.Cursor, b.LogicalDigest)
 }
 
-func recorded(m *manifest.Manifest) []manifest.Binding {
+func recordedHeads(m *manifest.Manifest) []manifest.Binding {
 	if m == nil {
 		return nil
 	}
@@ -41,7 +41,7 @@ func recorded(m *manifest.Manifest) []manifest.Binding {
 // a copy that the manifest vouches for, with other content. Other differences are for Decide.
 func Separate(m *manifest.Manifest, copies []Copy) (sound, damaged []Copy) {
 	for _, c := range copies {
-		c.rewritten = !c.Damaged && slices.ContainsFunc(recorded(m), func(b manifest.Binding) bool {
+		c.rewritten = !c.Damaged && slices.ContainsFunc(recordedHeads(m), func(b manifest.Binding) bool {
 			return c.contradicts(b) && slices.ContainsFunc(copies, func(other Copy) bool {
 				return !other.Unfenced && other.Has(b.Cursor, b.LogicalDigest) && slices.Equal(other.Operations[:b.Cursor], c.Operations[:b.Cursor])
 			})
@@ -66,9 +66,9 @@ type Repair struct {
 	// lacks. Keeping it loses less than rebuilding it.
 	AsIs bool
 
-	g     *side.Goal
-	base  authority.Cursor // where the sound copy ended when it was read
-	tails []*tail
+	g       *side.Goal
+	baseEnd authority.Cursor // where the sound copy ended when it was read
+	tails   []*tail
 }
 
 // tail is a damaged copy whose rows continue a history. Agents may still commit to it, so the
@@ -81,35 +81,35 @@ type tail struct {
 
 // Plan finds what can be saved of damaged copies. base is the sound copy that Decide chose, or the zero value.
 func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair, error) {
-	r := Repair{Copy: base, g: g, base: base.End()}
+	r := Repair{Copy: base, g: g, baseEnd: base.End()}
 	for pending := damaged; len(pending) > 0; {
 		var err error
-		if pending, err = r.salvage(ctx, damaged, pending); err != nil {
+		if pending, err = r.salvagePending(ctx, damaged, pending); err != nil {
 			return r, err
 		}
 	}
 	used := func(c Copy) bool { return InPlace(g, c.Ref) || c.Ref.Tenant != "" && c.Ref.Quarantine == "" }
 	for i, c := range damaged {
-		r.Missing = max(r.Missing, r.lacks(c))
+		r.Missing = max(r.Missing, r.countMissing(c))
 		if i == 0 || used(c) && !used(r.Store) || used(c) == used(r.Store) && c.Claimed > r.Store.Claimed {
 			r.Store = c
 		}
 	}
 	serves := base.Selected || InPlace(g, base.Ref) && base.Ref.Path != "" && !Traits(g, base.Ref.Kind).Files
 	r.Rebuilds = len(r.tails) > 0 || r.End() > 0 && InPlace(g, r.Store.Ref) && !serves
-	r.AsIs = r.lacks(r.Store) > 0 && used(r.Store) && !base.Selected && r.Store.Loads
+	r.AsIs = r.countMissing(r.Store) > 0 && used(r.Store) && !base.Selected && r.Store.Loads
 	return r, nil
 }
 
-// salvage extends the history by the pending copies, in one reading of each. It returns the damaged
+// salvagePending extends the history by the pending copies, in one reading of each. It returns the damaged
 // copies that are worth another one, because a different copy has since filled the gap at which they stopped.
-func (r *Repair) salvage(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
+func (r *Repair) salvagePending(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
 	longer, end := *r, r.End()
 	longer.Copy, longer.tails = Copy{Ref: r.Ref, Format: r.Format}, slices.Clone(r.tails)
 	for _, c := range pending {
 		longer.tails = append(longer.tails, &tail{Copy: c})
 	}
-	if err := longer.Copy.audit(ctx, longer); err != nil || longer.End() <= end {
+	if err := longer.Copy.readHistory(ctx, longer); err != nil || longer.End() <= end {
 		return nil, err
 	}
 	r.Copy = longer.Copy
@@ -124,8 +124,8 @@ func (r *Repair) salvage(ctx context.Context, damaged, pending []Copy) (again []
 	}), nil
 }
 
-// lacks is how many commits of a damaged copy the history does not have.
-func (r Repair) lacks(c Copy) authority.Cursor {
+// countMissing is how many commits of a damaged copy the history does not have.
+func (r Repair) countMissing(c Copy) authority.Cursor {
 	kept := r.End()
 	if shared := c.Shared(r.History); !c.rewritten && shared < min(c.End(), r.End()) {
 		kept = shared // it went another way before it was damaged
@@ -141,10 +141,10 @@ func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(aut
 	case last >= 0:
 		before := r
 		before.tails = r.tails[:last]
-		err = r.tails[last].extend(ctx, before, &trail)
+		err = r.tails[last].appendToTrail(ctx, before, &trail)
 	case r.Ref.Kind != "":
 		_, err = r.g.Reread(ctx, r.Ref, nil, func(row authority.Row) error {
-			if row.Cursor > r.base {
+			if row.Cursor > r.baseEnd {
 				return nil
 			}
 			return trail.Show(row)
@@ -164,8 +164,8 @@ type salvager interface {
 
 var errOtherState = errors.New("the rewritten copy went on from another state")
 
-// shownPrefix is a history that goes into a trail while a salvager reads it, so that it is read only once.
-type shownPrefix struct {
+// forwardedHistory is a history that goes into a trail while a salvager reads it, so that it is read only once.
+type forwardedHistory struct {
 	history Repair
 	trail   *authority.Trail
 	read    bool
@@ -174,7 +174,7 @@ type shownPrefix struct {
 }
 
 // Audit reads the history at the first call, and repeats that result at later ones.
-func (p *shownPrefix) Audit(ctx context.Context, _ *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+func (p *forwardedHistory) Audit(ctx context.Context, _ *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	if !p.read {
 		p.read = true
 		p.lineage, p.err = p.history.Audit(ctx, nil, func(row authority.Row) error {
@@ -187,9 +187,9 @@ func (p *shownPrefix) Audit(ctx context.Context, _ *authority.Bookmark, visit fu
 	return p.lineage, p.err
 }
 
-// extend shows a history and then the rows of the damaged copy that follow it.
-func (t *tail) extend(ctx context.Context, before Repair, trail *authority.Trail) error {
-	prefix := &shownPrefix{history: before, trail: trail}
+// appendToTrail shows a history and then the rows of the damaged copy that follow it.
+func (t *tail) appendToTrail(ctx context.Context, before Repair, trail *authority.Trail) error {
+	prefix := &forwardedHistory{history: before, trail: trail}
 	var visitors error
 	show := func(row authority.Row) error {
 		switch joint := prefix.lineage.End; {

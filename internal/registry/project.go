@@ -27,7 +27,7 @@ func (r Registry) list(key string) (items []json.RawMessage) {
 	return items
 }
 
-func textOf(item json.RawMessage, key string) string {
+func textField(item json.RawMessage, key string) string {
 	fields, _ := ParseObject(item) // what is no object has no keys
 	return fields.Text(key)
 }
@@ -35,12 +35,12 @@ func textOf(item json.RawMessage, key string) string {
 // ProjectRecord returns that of a Goal whose entry has the given project_id, which may be "".
 func (r Registry) ProjectRecord(goal, project string) (p ProjectRecord) {
 	for _, item := range r.list(projectsKey) {
-		if project != "" && textOf(item, "project_id") == project {
+		if project != "" && textField(item, "project_id") == project {
 			p.Project = item
 			break
 		}
 	}
-	p.Bindings = slices.DeleteFunc(r.list(bindingsKey), func(item json.RawMessage) bool { return textOf(item, "foreground_goal_id") != goal })
+	p.Bindings = slices.DeleteFunc(r.list(bindingsKey), func(item json.RawMessage) bool { return textField(item, "foreground_goal_id") != goal })
 	return p
 }
 
@@ -49,17 +49,17 @@ func (r Registry) ProjectRecord(goal, project string) (p ProjectRecord) {
 func (r Registry) Admissible(goal string, p ProjectRecord) ProjectRecord {
 	taken := map[string]bool{"": true} // LoopX refuses a list with a nameless or repeated session
 	for _, item := range r.list(bindingsKey) {
-		if textOf(item, "foreground_goal_id") != goal {
-			taken[textOf(item, "session_id")] = true
+		if textField(item, "foreground_goal_id") != goal {
+			taken[textField(item, "session_id")] = true
 		}
 	}
 	p.Bindings = slices.DeleteFunc(slices.Clone(p.Bindings), func(item json.RawMessage) bool {
-		session := textOf(item, "session_id")
+		session := textField(item, "session_id")
 		drop := taken[session]
 		taken[session] = true
 		return drop
 	})
-	project := textOf(p.Project, "project_id")
+	project := textField(p.Project, "project_id")
 	for id, entry := range r.Entries {
 		if shared := r.ProjectRecord(goal, project).Project; id != goal && shared != nil && entry.Text("project_id") == project {
 			p.Project = shared
@@ -71,8 +71,8 @@ func (r Registry) Admissible(goal string, p ProjectRecord) ProjectRecord {
 // PutProjectRecord replaces a Goal's bindings, and the record of its project if p has one.
 func (r *Registry) PutProjectRecord(goal string, p ProjectRecord) {
 	if p.Project != nil {
-		projects, id := r.list(projectsKey), textOf(p.Project, "project_id")
-		if i := slices.IndexFunc(projects, func(item json.RawMessage) bool { return textOf(item, "project_id") == id }); i >= 0 {
+		projects, id := r.list(projectsKey), textField(p.Project, "project_id")
+		if i := slices.IndexFunc(projects, func(item json.RawMessage) bool { return textField(item, "project_id") == id }); i >= 0 {
 			projects[i] = p.Project
 		} else {
 			projects = append(projects, p.Project)
@@ -80,7 +80,7 @@ func (r *Registry) PutProjectRecord(goal string, p ProjectRecord) {
 		r.fields.Set(projectsKey, List(projects))
 	}
 	if all := r.list(bindingsKey); len(all)+len(p.Bindings) > 0 {
-		others := slices.DeleteFunc(all, func(item json.RawMessage) bool { return textOf(item, "foreground_goal_id") == goal })
+		others := slices.DeleteFunc(all, func(item json.RawMessage) bool { return textField(item, "foreground_goal_id") == goal })
 		r.fields.Set(bindingsKey, List(append(others, p.Bindings...)))
 	}
 }

@@ -37,7 +37,7 @@ type goal struct {
 	text json.RawMessage
 }
 
-func goalOf(text json.RawMessage) (goal, error) {
+func parseGoal(text json.RawMessage) (goal, error) {
 	entry, err := ParseObject(text)
 	if !errors.Is(err, errTooManyKeys) {
 		err = nil // LoopX skips what is no object
@@ -62,7 +62,7 @@ func Parse(text []byte) (r Registry, err error) {
 		if err := decoder.Decode(&entry); err != nil {
 			return r, err
 		}
-		g, err := goalOf(entry)
+		g, err := parseGoal(entry)
 		if err != nil {
 			return r, err
 		}
@@ -144,7 +144,7 @@ func (r *Registry) SetRoot(root string) {
 
 // Put replaces the entry with the same id, or appends one.
 func (r *Registry) Put(entry json.RawMessage) {
-	g, _ := goalOf(entry) // one with too many keys is appended, and refused by the next Parse
+	g, _ := parseGoal(entry) // one with too many keys is appended, and refused by the next Parse
 	if i := r.index(g.id); i >= 0 {
 		r.goals[i] = g
 		return

@@ -19,13 +19,13 @@ const (
 	NonBlock = 0
 )
 
-// retryFor bounds the wait for a virus scanner, an indexer or a reader to close a file.
-const retryFor = 2 * time.Second
+// retryTimeout bounds the wait for a virus scanner, an indexer or a reader to close a file.
+const retryTimeout = 2 * time.Second
 
-// retry repeats an operation that another handle obstructs. A pending deletion and an open rename
+// retryWhileInUse repeats an operation that another handle obstructs. A pending deletion and an open rename
 // target both appear as ERROR_ACCESS_DENIED.
-func retry(operation func() error) error {
-	deadline := time.Now().Add(retryFor)
+func retryWhileInUse(operation func() error) error {
+	deadline := time.Now().Add(retryTimeout)
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		err := operation()
 		if !InUse(err) && !errors.Is(err, windows.ERROR_ACCESS_DENIED) || time.Now().After(deadline) {
@@ -103,7 +103,7 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 		disposition = windows.OPEN_ALWAYS
 	}
 	var handle windows.Handle
-	err := retry(func() (err error) {
+	err := retryWhileInUse(func() (err error) {
 		handle, err = createFile(path, access, disposition, flags)
 		return err
 	})
@@ -114,7 +114,7 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 }
 
 // Remove is os.Remove with retries.
-func Remove(path string) error { return retry(func() error { return os.Remove(path) }) }
+func Remove(path string) error { return retryWhileInUse(func() error { return os.Remove(path) }) }
 
 // RemoveAll is os.RemoveAll. What that leaves, because a file is open or the file system lacks the
 // newer way to delete, is removed entry by entry with retries. Links are not followed.
@@ -140,16 +140,16 @@ func RemoveAll(path string) error {
 }
 
 // Rename replaces to, and returns when the change is on disk.
-func Rename(from, to string) error { return move(from, to, windows.MOVEFILE_REPLACE_EXISTING) }
+func Rename(from, to string) error { return moveFile(from, to, windows.MOVEFILE_REPLACE_EXISTING) }
 
 // RenameNoReplace renames in one step and fails with fs.ErrExist when to is there.
-func RenameNoReplace(from, to string) error { return move(from, to, 0) }
+func RenameNoReplace(from, to string) error { return moveFile(from, to, 0) }
 
-func move(from, to string, flags uint32) error {
+func moveFile(from, to string, flags uint32) error {
 	source, sourceErr := widePath(from)
 	target, err := widePath(to)
 	if err = errors.Join(sourceErr, err); err == nil {
-		err = retry(func() error { return windows.MoveFileEx(source, target, flags|windows.MOVEFILE_WRITE_THROUGH) })
+		err = retryWhileInUse(func() error { return windows.MoveFileEx(source, target, flags|windows.MOVEFILE_WRITE_THROUGH) })
 	}
 	if err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}

@@ -2,9 +2,9 @@ package system
 
 import "time"
 
-// presumedFileTime is FileTime where the system does not say it: no kernel counts the times of
+// estimatedFileTime is FileTime where the system does not say it: no kernel counts the times of
 // files in longer steps.
-func presumedFileTime() int64 {
+func estimatedFileTime() int64 {
 	const longestStep = 20 * time.Millisecond
 	return time.Now().Add(-longestStep).UnixNano()
 }

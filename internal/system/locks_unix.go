@@ -64,12 +64,12 @@ func DatabaseUsers(database string) []int {
 	if err != nil {
 		return nil
 	}
-	if pids := listedReaders(index); len(pids) > 0 {
+	if pids := sharedLockHolders(index); len(pids) > 0 {
 		return slices.DeleteFunc(pids, func(pid int) bool { return pid == os.Getpid() })
 	}
 	walIndexes.Lock()
 	defer walIndexes.Unlock()
-	file, err := walIndex(database+"-shm", index)
+	file, err := openWALIndex(database+"-shm", index)
 	if err != nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ var walIndexes struct {
 	open []*os.File
 }
 
-func walIndex(path string, want os.FileInfo) (found *os.File, err error) {
+func openWALIndex(path string, want os.FileInfo) (found *os.File, err error) {
 	walIndexes.open = slices.DeleteFunc(walIndexes.open, func(file *os.File) bool {
 		info, err := file.Stat()
 		if err != nil {

@@ -12,5 +12,5 @@ func SameMount(a, b string) bool {
 	}
 	x, _ := Of(first)
 	y, _ := Of(second)
-	return x.Device == y.Device && mountOf(a) == mountOf(b)
+	return x.Device == y.Device && mountID(a) == mountID(b)
 }

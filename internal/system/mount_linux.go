@@ -2,8 +2,8 @@ package system
 
 import "golang.org/x/sys/unix"
 
-// mountOf tells bind mounts of one device apart: Linux renames within a mount only. It is 0 before Linux 5.8.
-func mountOf(path string) uint64 {
+// mountID tells bind mounts of one device apart: Linux renames within a mount only. It is 0 before Linux 5.8.
+func mountID(path string) uint64 {
 	var info unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_MNT_ID, &info) != nil || info.Mask&unix.STATX_MNT_ID == 0 {
 		return 0

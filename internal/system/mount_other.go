@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// mountOf is the drive of a resolved Windows path, and empty elsewhere.
-func mountOf(path string) string { return strings.ToUpper(filepath.VolumeName(path)) }
+// mountID is the drive of a resolved Windows path, and empty elsewhere.
+func mountID(path string) string { return strings.ToUpper(filepath.VolumeName(path)) }
 
 // MountPoint is false: only Linux is asked whether a single file is mounted.
 func MountPoint(string) bool { return false }

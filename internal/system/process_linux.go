@@ -22,13 +22,13 @@ func Contained() bool { return contained() }
 // its id in this namespace. complete is false if some processes could not be examined.
 func Nested(pid int) (found int, complete bool) {
 	entries, err := os.ReadDir("/proc")
-	complete = err == nil && statusField(1, "NSpid") != nil // hidepid hides other users' processes
+	complete = err == nil && procStatusField(1, "NSpid") != nil // hidepid hides other users' processes
 	for _, entry := range entries {
 		outer, err := strconv.Atoi(entry.Name())
 		if err != nil {
 			continue
 		}
-		ids := statusField(outer, "NSpid")
+		ids := procStatusField(outer, "NSpid")
 		if len(ids) > 1 && ids[len(ids)-1] == strconv.Itoa(pid) {
 			return outer, complete
 		}
@@ -41,11 +41,11 @@ func Nested(pid int) (found int, complete bool) {
 
 // Stopped reports whether a signal has suspended a process.
 func Stopped(pid int) bool {
-	state := statusField(pid, "State")
+	state := procStatusField(pid, "State")
 	return len(state) > 0 && state[0] == "T"
 }
 
-func statusField(pid int, name string) []string {
+func procStatusField(pid int, name string) []string {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {
 		return nil

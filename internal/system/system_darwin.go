@@ -36,7 +36,7 @@ func Changed(info fs.FileInfo) (content, inode int64) {
 
 // FileTime is the time that a file gets which is changed now, in nanoseconds since 1970, or one
 // before it.
-func FileTime() int64 { return presumedFileTime() }
+func FileTime() int64 { return estimatedFileTime() }
 
 // Network names the network file system that a path is on, and is empty for a local one.
 func Network(path string) (string, error) {
@@ -56,7 +56,7 @@ func NetworkType(uint64) string { return "" }
 // LockHolder is not to be found here.
 func LockHolder(fs.FileInfo) int { return 0 }
 
-func listedReaders(fs.FileInfo) []int { return nil }
+func sharedLockHolders(fs.FileInfo) []int { return nil }
 
 // Name is what a process calls itself, empty for one that is gone.
 func Name(pid int) string {
@@ -105,4 +105,4 @@ func formerMachineID() string {
 }
 
 // Suspended is how long this machine was suspended since it started.
-func Suspended() time.Duration { return between(unix.CLOCK_MONOTONIC, unix.CLOCK_UPTIME_RAW) }
+func Suspended() time.Duration { return clockDifference(unix.CLOCK_MONOTONIC, unix.CLOCK_UPTIME_RAW) }

@@ -41,13 +41,13 @@ func Changed(info fs.FileInfo) (content, inode int64) {
 func FileTime() int64 {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil {
-		return presumedFileTime()
+		return estimatedFileTime()
 	}
 	return now.Nano()
 }
 
-// networks are file systems that other hosts write to as well, by the types of statfs(2).
-var networks = map[uint64]string{
+// networkFileSystems are file systems that other hosts write to as well, by the types of statfs(2).
+var networkFileSystems = map[uint64]string{
 	0x6969:     "NFS",
 	0xff534d42: "SMB",
 	0xfe534d42: "SMB2",
@@ -71,7 +71,7 @@ func Network(path string) (string, error) {
 }
 
 // NetworkType is Network for a type as statfs(2) gives it.
-func NetworkType(kind uint64) string { return networks[kind&0xffffffff] }
+func NetworkType(kind uint64) string { return networkFileSystems[kind&0xffffffff] }
 
 // LockHolder is the process that holds the lock of a file, 0 when that is not to be found. The
 // lines of /proc/locks read
@@ -80,23 +80,23 @@ func NetworkType(kind uint64) string { return networks[kind&0xffffffff] }
 //
 // with process id, device (hexadecimal) and inode.
 func LockHolder(info fs.FileInfo) int {
-	for _, pid := range holders(info, "FLOCK", "WRITE") {
+	for _, pid := range lockHolders(info, "FLOCK", "WRITE") {
 		return pid
 	}
 	return 0
 }
 
-// listedReaders are the processes that share a POSIX lock of a file, none when they are not to be found.
+// sharedLockHolders are the processes that share a POSIX lock of a file, none when they are not to be found.
 // Whoever has an SQLite database open in WAL mode shares one of its -shm file.
-func listedReaders(info fs.FileInfo) []int { return holders(info, "POSIX", "READ") }
+func sharedLockHolders(info fs.FileInfo) []int { return lockHolders(info, "POSIX", "READ") }
 
-func holders(info fs.FileInfo, family, mode string) (pids []int) {
+func lockHolders(info fs.FileInfo, family, mode string) (pids []int) {
 	file, ok := Of(info)
 	if !ok {
 		return nil
 	}
 	place := fmt.Sprintf("%02x:%02x:%d", unix.Major(file.Device), unix.Minor(file.Device), file.Inode)
-	for line := range bytes.Lines(lockTable()) {
+	for line := range bytes.Lines(readLockTable()) {
 		field := strings.Fields(string(line))
 		if len(field) == 8 && field[1] == family && field[3] == mode && field[5] == place {
 			if pid, err := strconv.Atoi(field[4]); err == nil && !slices.Contains(pids, pid) {
@@ -107,10 +107,10 @@ func holders(info fs.FileInfo, family, mode string) (pids []int) {
 	return pids
 }
 
-// lockTable is the text of /proc/locks, some of its lines more than once. The kernel gives it a page
+// readLockTable is the text of /proc/locks, some of its lines more than once. The kernel gives it a page
 // at a time, and a lock that is released between two pages hides the first line of the next one: pages
 // are therefore read that overlap, and a longer table is read again.
-func lockTable() (table []byte) {
+func readLockTable() (table []byte) {
 	file, err := os.Open("/proc/locks")
 	if err != nil {
 		return nil
@@ -145,10 +145,10 @@ func Name(pid int) string {
 
 // EndWithParent sends a command SIGQUIT when the thread that started it ends, so that thread must
 // last as long as this process.
-func EndWithParent(command *exec.Cmd) { attributes(command).Pdeathsig = syscall.SIGQUIT }
+func EndWithParent(command *exec.Cmd) { sysProcAttr(command).Pdeathsig = syscall.SIGQUIT }
 
 // KillWithParent is EndWithParent with SIGKILL, which also ends a command that was paused.
-func KillWithParent(command *exec.Cmd) { attributes(command).Pdeathsig = syscall.SIGKILL }
+func KillWithParent(command *exec.Cmd) { sysProcAttr(command).Pdeathsig = syscall.SIGKILL }
 
 // MachineID names this machine, and is empty where it has no such name.
 func MachineID() string {
@@ -160,6 +160,6 @@ func MachineID() string {
 }
 
 // Suspended is how long this machine was suspended since it started.
-func Suspended() time.Duration { return between(unix.CLOCK_BOOTTIME, unix.CLOCK_MONOTONIC) }
+func Suspended() time.Duration { return clockDifference(unix.CLOCK_BOOTTIME, unix.CLOCK_MONOTONIC) }
 
 func formerMachineID() string { return MachineID() }

@@ -136,10 +136,10 @@ func Group(command *exec.Cmd) {
 
 // As has a command run as another user, who must be allowed to this one.
 func As(command *exec.Cmd, account Account) {
-	attributes(command).Credential = &syscall.Credential{Uid: uint32(account.UID), Gid: uint32(account.GID)}
+	sysProcAttr(command).Credential = &syscall.Credential{Uid: uint32(account.UID), Gid: uint32(account.GID)}
 }
 
-func attributes(command *exec.Cmd) *syscall.SysProcAttr {
+func sysProcAttr(command *exec.Cmd) *syscall.SysProcAttr {
 	if command.SysProcAttr == nil {
 		command.SysProcAttr = &syscall.SysProcAttr{}
 	}
@@ -176,8 +176,8 @@ func LimitFiles(bytes uint64) (restore func() error, err error) {
 	return func() error { return set(before) }, set(limited)
 }
 
-// between is how far one clock of the kernel is ahead of another, and 0 where it has one of them not.
-func between(ahead, behind int32) time.Duration {
+// clockDifference is how far one clock of the kernel is ahead of another, and 0 where it has one of them not.
+func clockDifference(ahead, behind int32) time.Duration {
 	var a, b unix.Timespec
 	if unix.ClockGettime(behind, &b) != nil || unix.ClockGettime(ahead, &a) != nil {
 		return 0

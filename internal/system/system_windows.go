@@ -69,7 +69,7 @@ func Changed(info fs.FileInfo) (content, inode int64) {
 
 // FileTime is the time that a file gets which is changed now, in nanoseconds since 1970, or one
 // before it.
-func FileTime() int64 { return presumedFileTime() }
+func FileTime() int64 { return estimatedFileTime() }
 
 // FreeSpace is what a drive has left for this user, in bytes.
 func FreeSpace(path string) (free uint64, err error) {

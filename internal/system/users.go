@@ -5,13 +5,13 @@ import (
 	"runtime"
 )
 
-// hasDirectory is true where os/user asks the system's directory service even without cgo.
+// hasDirectoryService is true where os/user asks the system's directory service even without cgo.
 // Elsewhere it may answer with $USER, which the caller chooses.
-const hasDirectory = runtime.GOOS == "darwin" || runtime.GOOS == "windows"
+const hasDirectoryService = runtime.GOOS == "darwin" || runtime.GOOS == "windows"
 
 // DirectoryName returns the name of a user id or SID on macOS and Windows, or "".
 func DirectoryName(id string) string {
-	if hasDirectory {
+	if hasDirectoryService {
 		if found, err := user.LookupId(id); err == nil {
 			return found.Username
 		}
@@ -21,7 +21,7 @@ func DirectoryName(id string) string {
 
 // DirectoryID is the inverse of DirectoryName.
 func DirectoryID(name string) string {
-	if hasDirectory {
+	if hasDirectoryService {
 		if found, err := user.Lookup(name); err == nil {
 			return found.Uid
 		}

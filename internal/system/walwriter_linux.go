@@ -8,7 +8,7 @@ func WALWriter(database string) int {
 	if err != nil {
 		return 0 // no connection is open
 	}
-	for _, pid := range holders(index, "POSIX", "WRITE") {
+	for _, pid := range lockHolders(index, "POSIX", "WRITE") {
 		return pid
 	}
 	return 0

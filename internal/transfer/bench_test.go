@@ -20,7 +20,7 @@ func BenchmarkTenTimesTheGoal(b *testing.B) {
 			took[i][name] = time.Since(began)
 		}
 		desk, laptop := newMachine(b, "shop"), newMachine(b, "shop")
-		must(b, desk.restore(saved(b, backuptest.State), "commands_in_backup"))
+		must(b, desk.restore(saveBackup(b, backuptest.State), "commands_in_backup"))
 		rewrite := func(m *machine, every int, text string) {
 			for n := 0; n < size; n += every {
 				write(b, m.note(filepath.Join(fmt.Sprint(n%20), fmt.Sprint(n, ".md"))), fmt.Sprintln(text, n))

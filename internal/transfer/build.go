@@ -22,31 +22,31 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// build makes the stage hold, durably, everything that install needs. The backup is not read again afterwards.
-func (x *restore) build(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
-	proof, err := x.proveStore(ctx)
+// buildStage makes the stage hold, durably, everything that install needs. The backup is not read again afterwards.
+func (x *restore) buildStage(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
+	proof, err := x.verifyStagedStore(ctx)
 	if err != nil {
 		return manifest.Binding{}, err
 	}
-	if err := x.stageDisplayed(proof.Newest()); err != nil {
+	if err := x.stageRenderedStateFile(proof.Newest()); err != nil {
 		return manifest.Binding{}, err
 	}
-	if err := x.buildFence(op); err != nil {
+	if err := x.stageWriterFence(op); err != nil {
 		return manifest.Binding{}, err
 	}
 	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), x.finishStage()
 }
 
-func (x *restore) stageDisplayed(now authority.Head) error {
-	state, err := x.displayed(now)
+func (x *restore) stageRenderedStateFile(now authority.Head) error {
+	state, err := x.renderStateFile(now)
 	if err != nil {
 		return err
 	}
 	return side.PutFile(x.stage.StateFile(), state)
 }
 
-// proveStore verifies the staged store, and has it skip the lease epochs that this host knows.
-func (x *restore) proveStore(ctx context.Context) (side.Proof, error) {
+// verifyStagedStore verifies the staged store, and has it skip the lease epochs that this host knows.
+func (x *restore) verifyStagedStore(ctx context.Context) (side.Proof, error) {
 	g, ref := x.f.Goal(), x.store
 	proof, err := g.ProveCandidate(ctx, ref, nil)
 	if err == nil {
@@ -64,9 +64,9 @@ func (x *restore) proveStore(ctx context.Context) (side.Proof, error) {
 	return g.ProveCandidate(ctx, ref, &proof)
 }
 
-// buildFence stages the writer fence: the backup's, this host's, or one made from the first commit.
-func (x *restore) buildFence(op cutover.Operation) error {
-	staged, first := x.stage.Place, x.history.first
+// stageWriterFence stages the writer fence: the backup's, this host's, or one made from the first commit.
+func (x *restore) stageWriterFence(op cutover.Operation) error {
+	staged, first := x.stage.Place, x.history.firstEvent
 	switch fence.ReadWriterFence(staged).State {
 	case fence.WriterFenceEngaged:
 		return nil
@@ -78,7 +78,7 @@ func (x *restore) buildFence(op cutover.Operation) error {
 	if err := atomicfile.MkdirAll(staged.Transition(), 0o700); err != nil {
 		return err
 	}
-	if fence.ReadWriterFence(x.f.Place).State == fence.WriterFenceEngaged && !x.here.namesake {
+	if fence.ReadWriterFence(x.f.Place).State == fence.WriterFenceEngaged && !x.here.unrelatedStore {
 		return atomicfile.Copy(x.f.Place.WriterFence(), staged.WriterFence())
 	}
 	created := x.finalEntry().Text("creation_operation_id")
@@ -98,12 +98,12 @@ func (x *restore) buildFence(op cutover.Operation) error {
 
 // finishStage adds the versions that lost, makes the extracted files durable, and drops the locks that an import left among them.
 func (x *restore) finishStage() error {
-	for _, name := range slices.Sorted(maps.Keys(x.losers)) {
+	for _, name := range slices.Sorted(maps.Keys(x.unchosen)) {
 		folder := replacedFolder
 		if strings.HasPrefix(name, declinedFolder+"/") {
 			folder = ""
 		}
-		if err := side.PutFile(filepath.Join(x.stage.Dir, folder, filepath.FromSlash(name)), x.losers[name]); err != nil {
+		if err := side.PutFile(filepath.Join(x.stage.Dir, folder, filepath.FromSlash(name)), x.unchosen[name]); err != nil {
 			return err
 		}
 	}

@@ -46,7 +46,7 @@ func (m *machine) note(name string) string {
 
 func TestOnlyLineEndsAreNoDifference(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	versions := map[string][2]string{ // the backup's and this host's
 		"order.md":  {"- Launch the sale\n- Fix the checkout\n", "- Fix the checkout\n- Launch the sale\n"},
 		"indent.md": {"- a\n- b\n", "- a\n  - b\n"},
@@ -63,12 +63,12 @@ func TestOnlyLineEndsAreNoDifference(t *testing.T) {
 		write(t, m.note(name), texts[1])
 	}
 	m.edit(t, m.options.Registry, `"agent-north", "agent-east"`, `"agent-east", "agent-north"`)
-	mentions(t, "the preview", notesOf(m.held(file)), "order.md: this host's stays", "indent.md: this host's stays", "env.yaml: this host's stays",
+	expectMentions(t, "the preview", notesOf(m.expectHolds(file)), "order.md: this host's stays", "indent.md: this host's stays", "env.yaml: this host's stays",
 		"limit.txt: this host's stays", "settings: this host's stays", "- ··- b\n: + - b", "!ends.md")
 	take := m.restoreTaking(file)
 	_, err := m.restored(file)
-	refused(t, err, "goal_exists")
-	mentions(t, "the refusal", err.Error(), "differs from the backup in 5 parts", "!lacks nothing")
+	expectRefusal(t, err, "goal_exists")
+	expectMentions(t, "the refusal", err.Error(), "differs from the backup in 5 parts", "!lacks nothing")
 
 	back := m.restoreTaking(file, take...)
 	delete(versions, "ends.md")
@@ -86,13 +86,13 @@ func TestOnlyLineEndsAreNoDifference(t *testing.T) {
 
 func TestAChoiceThatNamesNothingIsRefused(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(false)
 	must(t, os.Remove(m.stateFile()))
 	for take, want := range map[string]string{"theirs": "flag_value", "backup:": "flag_value", "backup:porse": "flag_value", "../..:prose": "flag_value",
 		"backup:prose host:prose": "flags_exclude", "restore-0123456789abcdef": "file_missing"} {
 		_, err := m.restored(file, strings.Fields(take)...)
-		if refused(t, err, want); pathname.Exists(m.stateFile()) {
+		if expectRefusal(t, err, want); pathname.Exists(m.stateFile()) {
 			t.Fatalf("--take %s has restored something", take)
 		}
 	}
@@ -100,7 +100,7 @@ func TestAChoiceThatNamesNothingIsRefused(t *testing.T) {
 
 func TestAChoiceOutlastsTheNextRestore(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	write(t, m.note("a.md"), "one\ntwo\n")
 	write(t, m.note("b.md"), "one\ntwo\n")
 	file := m.export(false)
@@ -119,7 +119,7 @@ const stub = "---\ngoal_id: \"shop\"\n---\n\n# Recovered Todo projection\n\n> Re
 
 func TestAWreckIsMissing(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	write(t, m.note("notes.md"), "Buy flour.\n")
 	file := m.export(false)
 	for _, wreck := range []string{stub, stub + "\n## Progress Ledger\n\n- Rewarded.\n", "", "\n", "\x00\x00\x00"} {
@@ -134,11 +134,11 @@ func TestAWreckIsMissing(t *testing.T) {
 	write(t, m.stateFile(), stub)
 	plan, err := m.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
 	must(t, err)
-	mentions(t, "the preview of the export", notesOf(plan), "the backup has no prose")
+	expectMentions(t, "the preview of the export", notesOf(plan), "the backup has no prose")
 	ofStub := m.export(false)
 	write(t, m.stateFile(), prose)
 	_, err = m.restored(ofStub, "backup")
-	refused(t, err, "goal_exists")
+	expectRefusal(t, err, "goal_exists")
 
 	written := stub + "\n## Objective\n\n> Sell it\n"
 	write(t, m.stateFile(), written)
@@ -168,22 +168,22 @@ func TestTheTodosOfAMarkdownGoalAreCompared(t *testing.T) {
 
 func TestTheRowsOfTheRunIndexAreJoined(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	index := filepath.Join(m.place.Root(), "goals", "shop", "runs", "index.jsonl")
 	const run, gate, reward, later = `{"run": 1}` + "\n", `{"operator_gate": {}}` + "\n", `{"run": 1, "reward": 1}` + "\n", `{"run": 2}` + "\n"
 	write(t, index, run+gate)
 	file := m.export(false)
 	write(t, index, reward+later)
-	mentions(t, "the preview", notesOf(m.held(file)), "Restores: run history", "while it lacked 1 operator gate")
+	expectMentions(t, "the preview", notesOf(m.expectHolds(file)), "Restores: run history", "while it lacked 1 operator gate")
 	if m.restoreTaking(file); read(t, index) != run+gate+reward+later {
 		t.Errorf("the index is\n%s", read(t, index))
 	}
-	mentions(t, "the refusal", m.restore(file).Error(), "lacks nothing")
+	expectMentions(t, "the refusal", m.restore(file).Error(), "lacks nothing")
 }
 
 func TestAHandOverLeavesOtherGoalsAndLinks(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	runs, disk := filepath.Join(desk.place.Root(), "goals", "shop", "runs"), filepath.Join(t.TempDir(), "runs")
 	must(t, os.Rename(runs, disk))
 	if os.Symlink(disk, runs) != nil { // Windows needs a privilege
@@ -202,7 +202,7 @@ func TestAHandOverLeavesOtherGoalsAndLinks(t *testing.T) {
 	for _, path := range append(stay, filepath.Join(disk, "new.json")) {
 		read(t, path)
 	}
-	if pathname.Exists(filepath.Join(disk, "old.json")) || desk.quarantined(t, "runtime-root/goals/shop/runs/old.json") != "{}" {
+	if pathname.Exists(filepath.Join(disk, "old.json")) || desk.readQuarantined(t, "runtime-root/goals/shop/runs/old.json") != "{}" {
 		t.Error("the run that the laptop had removed is still here")
 	}
 }
@@ -210,7 +210,7 @@ func TestAHandOverLeavesOtherGoalsAndLinks(t *testing.T) {
 // There the notes and goals/ID are one folder.
 func TestAHandOverToAProjectInTheHomeFolder(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	laptop.place, _ = authority.NewPlace(filepath.Join(laptop.project, ".loopx"), "shop")
 	laptop.options.RuntimeRoot = laptop.place.Root()
 	write(t, desk.note("notes.md"), "Buy flour.\n")
@@ -223,14 +223,14 @@ func TestAHandOverToAProjectInTheHomeFolder(t *testing.T) {
 
 func TestEarlierBackupsSayNothingOfWhatTheyCannotCarry(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	write(t, desk.note("check.sh"), "one\ntwo\n")
 	must(t, laptop.restore(desk.export(false), "commands_in_backup"))
 	all := backuptest.Unpack(t, []byte(read(t, desk.export(true))))
 	write(t, laptop.note("check.sh"), "one\n")
 	write(t, laptop.note("notes.md"), "Version 1 has no notes.\n")
 	must(t, os.Chmod(laptop.note("check.sh"), 0o700))
-	laptop.restoreTaking(saved(t, all.Replace("manifest.json", "loopx_migrate_backup_v3", "loopx_migrate_backup_v1").Replace("manifest.json", `"execute_bits"`, `"unknown"`).Pack(t)))
+	laptop.restoreTaking(saveBackup(t, all.Replace("manifest.json", "loopx_migrate_backup_v3", "loopx_migrate_backup_v1").Replace("manifest.json", `"execute_bits"`, `"unknown"`).Pack(t)))
 	info, err := os.Stat(laptop.note("check.sh"))
 	if must(t, err); info.Size() != 8 || info.Mode()&0o100 == 0 && runtime.GOOS != "windows" || !pathname.Exists(laptop.note("notes.md")) {
 		t.Errorf("the script has %d bytes and the mode %s, or the notes are gone", info.Size(), info.Mode())
@@ -239,16 +239,16 @@ func TestEarlierBackupsSayNothingOfWhatTheyCannotCarry(t *testing.T) {
 
 func TestEveryFileOfAHandOverIsTheSameHandOver(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	must(t, laptop.restore(desk.export(true), "commands_in_backup"))
 	again := desk.export(false)
 	must(t, desk.restore(laptop.export(true)))
-	laptop.held(again, "handed_over:4")
+	laptop.expectHolds(again, "handed_over:4")
 }
 
 func TestTheProjectRecordTravels(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	desk.edit(t, desk.options.Registry, `"id": "shop"`, `"id": "shop", "project_id": "p"`)
 	desk.edit(t, desk.options.Registry, `"goals": [`, `"projects": [{"project_id": "q"}, {"project_id": "p", "knowledge_root": `+string(registry.Quote(desk.project))+`}],
 		"session_bindings": [{"session_id": "a", "foreground_goal_id": "shop"}, {"session_id": "b", "foreground_goal_id": "shop"}, {"session_id": "c", "foreground_goal_id": "x"}], "goals": [`)
@@ -265,19 +265,19 @@ func TestTheProjectRecordTravels(t *testing.T) {
 	if text := strings.Join(strings.Fields(string(got.Projects)+string(got.Bindings)), ""); text != want {
 		t.Errorf("the registry has\n%s, want\n%s", text, want)
 	}
-	mentions(t, "the refusal", laptop.restore(file).Error(), "lacks nothing")
+	expectMentions(t, "the refusal", laptop.restore(file).Error(), "lacks nothing")
 }
 
 func TestOffersComeBackAsOffers(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	installed, err := validation.Installed(desk.place, desk.stateFile())
 	must(t, err)
 	must(t, os.RemoveAll(validation.Dir(desk.place)))
 	write(t, desk.stateFile(), "# Shop\n\n## Agent Todo\n")
 	plan, err := desk.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
 	must(t, err)
-	mentions(t, "the preview of the export", notesOf(plan), "does not have the validation command of "+validated)
+	expectMentions(t, "the preview of the export", notesOf(plan), "does not have the validation command of "+validated)
 	for digest, command := range installed {
 		must(t, gateway.KeepOffers(desk.place, []validation.Command{command}))
 		must(t, laptop.restore(desk.export(false)))
@@ -288,25 +288,25 @@ func TestOffersComeBackAsOffers(t *testing.T) {
 		}
 		must(t, laptop.acceptingAll(migrate.Request{Command: "project"}))
 	}
-	mentions(t, "the state file", read(t, laptop.stateFile()), "make%20test")
+	expectMentions(t, "the state file", read(t, laptop.stateFile()), "make%20test")
 }
 
 func TestAHostsOwnOldHandOverReplacesNothing(t *testing.T) {
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	first := desk.export(true)
 	must(t, laptop.restore(first, "commands_in_backup"))
 	must(t, desk.restore(laptop.export(true)))
 	must(t, os.WriteFile(desk.note("NEW.md"), []byte("written since\n"), 0o600))
-	refused(t, desk.restore(first), "goal_exists")
-	mentions(t, "the note", read(t, desk.note("NEW.md")), "written since")
+	expectRefusal(t, desk.restore(first), "goal_exists")
+	expectMentions(t, "the note", read(t, desk.note("NEW.md")), "written since")
 }
 
 func TestABackupOfAStubDoesNotSayThatNothingIsLacking(t *testing.T) {
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	const stub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
 		"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore.\n"
 	must(t, os.WriteFile(m.stateFile(), []byte(stub), 0o600))
 	err := m.restore(m.export(false))
-	refused(t, err, "goal_exists")
-	mentions(t, "the refusal", err.Error(), "restore an earlier one")
+	expectRefusal(t, err, "goal_exists")
+	expectMentions(t, "the refusal", err.Error(), "restore an earlier one")
 }

@@ -36,15 +36,15 @@ const (
 
 var errUnlisted = errors.New("its commands are too many, too long or unreadable")
 
-// commands is a set of command lines and argument lists.
-type commands struct {
+// commandSet is a set of command lines and argument lists.
+type commandSet struct {
 	set   map[string]bool
 	bytes int
 	// unlisted names the files that may have more.
 	unlisted []string
 }
 
-func (c *commands) add(command string) error {
+func (c *commandSet) add(command string) error {
 	if c.set[command] {
 		return nil
 	}
@@ -55,8 +55,8 @@ func (c *commands) add(command string) error {
 	return nil
 }
 
-// examined notes a file whose examination has failed. That must not make a backup useless.
-func (c *commands) examined(name string, err error) {
+// noteIfUnlisted notes a file whose examination has failed. That must not make a backup useless.
+func (c *commandSet) noteIfUnlisted(name string, err error) {
 	if err != nil {
 		c.unlisted = append(c.unlisted, name)
 	}
@@ -67,12 +67,12 @@ func (x *restore) listCommands(ctx context.Context) error {
 	if err := x.checkDeclarations(); err != nil {
 		return err
 	}
-	brought, known := &commands{set: map[string]bool{}}, &commands{set: map[string]bool{"": true, x.ownProbe(): true}}
-	if brought.examined("the state file", brought.addText(x.backupState)); x.entry != nil {
-		brought.examined("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
+	brought, known := &commandSet{set: map[string]bool{}}, &commandSet{set: map[string]bool{"": true, x.localNextProbe(): true}}
+	if brought.noteIfUnlisted("the state file", brought.addText(x.backupState)); x.entry != nil {
+		brought.noteIfUnlisted("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
 	}
 	if !x.keepsStore { // LoopX runs the acceptance criteria in the head
-		brought.examined("the history", brought.addJSON(x.head, parts.IsCommandKey))
+		brought.noteIfUnlisted("the history", brought.addJSON(x.head, parts.IsCommandKey))
 	}
 	own := [][]byte{x.hostEntry().JSON(), x.here.head}
 	if away := x.here.handedOver; away != nil {
@@ -102,14 +102,14 @@ func (x *restore) listCommands(ctx context.Context) error {
 	}
 	for _, command := range slices.Sorted(maps.Keys(brought.set)) {
 		if !known.set[command] {
-			x.note("Command", string(registry.Quote(command)))
-			x.hold("commands_in_backup", authority.DigestOf([]byte(command)).String()[:12], "LoopX or an agent would run a command from the backup; the preview lists it")
+			x.addNote("Command", string(registry.Quote(command)))
+			x.addHold("commands_in_backup", authority.DigestOf([]byte(command)).String()[:12], "LoopX or an agent would run a command from the backup; the preview lists it")
 		}
 	}
 	if n := len(brought.unlisted); n > 0 {
 		const named = 5
-		x.note("Not listed", "any commands in "+screen.Count(n, "file")+" that could not be examined in full: "+strings.Join(brought.unlisted[:min(n, named)], ", "))
-		x.hold("commands_in_backup", "unlisted", "the backup may have commands that cannot be listed; the preview names the files")
+		x.addNote("Not listed", "any commands in "+screen.Count(n, "file")+" that could not be examined in full: "+strings.Join(brought.unlisted[:min(n, named)], ", "))
+		x.addHold("commands_in_backup", "unlisted", "the backup may have commands that cannot be listed; the preview names the files")
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (x *restore) checkDeclarations() error {
 	return err
 }
 
-func (c *commands) addFolder(ctx context.Context, part parts.File, dir string) error {
+func (c *commandSet) addFolder(ctx context.Context, part parts.File, dir string) error {
 	isKey := parts.IsCommandKey
 	if part == parts.Runs {
 		// A run also records what was run, under keys such as "command". LoopX hands out only a gate's.
@@ -136,12 +136,12 @@ func (c *commands) addFolder(ctx context.Context, part parts.File, dir string) e
 		if err != nil || !entry.Type().IsRegular() {
 			return errors.Join(err, ctx.Err())
 		}
-		c.examined(filepath.Base(path)+" ("+part.Name+")", c.addFile(part, path, isKey))
+		c.noteIfUnlisted(filepath.Base(path)+" ("+part.Name+")", c.addFile(part, path, isKey))
 		return ctx.Err()
 	})
 }
 
-func (c *commands) addFile(part parts.File, path string, isKey func(string) bool) error {
+func (c *commandSet) addFile(part parts.File, path string, isKey func(string) bool) error {
 	switch filepath.Ext(strings.ToLower(path)) {
 	case ".jsonl":
 		return eachLine(path, func(line []byte) error { return c.addJSON(line, isKey) })
@@ -174,13 +174,13 @@ func eachLine(path string, visit func([]byte) error) error {
 }
 
 // addText adds the validation commands in the metadata of Markdown Todos.
-func (c *commands) addText(text []byte) error {
+func (c *commandSet) addText(text []byte) error {
 	for _, match := range commandToken.FindAllSubmatch(text, -1) {
 		command, err := url.PathUnescape(string(match[1]))
 		if err != nil {
 			command = string(match[1])
 		}
-		if err := c.add(normal(command)); err != nil {
+		if err := c.add(normalizeCommand(command)); err != nil {
 			return err
 		}
 	}
@@ -188,16 +188,16 @@ func (c *commands) addText(text []byte) error {
 }
 
 // addJSON adds the value of each key that isKey accepts.
-func (c *commands) addJSON(text []byte, isKey func(string) bool) (err error) {
-	for _, value := range valuesOf(text, isKey) {
+func (c *commandSet) addJSON(text []byte, isKey func(string) bool) (err error) {
+	for _, value := range scanJSONValues(text, isKey) {
 		var command string
 		switch {
 		case value == nil:
 			err = errUnlisted
 		case json.Unmarshal(value, &command) == nil: // also null
-			err = c.add(normal(command))
+			err = c.add(normalizeCommand(command))
 		case !slices.Contains([]string{"true", "false", "[]", "{}"}, string(value)):
-			err = c.add(normal(string(value)))
+			err = c.add(normalizeCommand(string(value)))
 		}
 		if err != nil {
 			break
@@ -206,10 +206,10 @@ func (c *commands) addJSON(text []byte, isKey func(string) bool) (err error) {
 	return err
 }
 
-// valuesOf yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts and that is not
+// scanJSONValues yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts and that is not
 // inside such a value. It does not parse the document, because Python reads some that Go refuses, and of two
 // equal keys either might count.
-func valuesOf(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessage] {
+func scanJSONValues(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessage] {
 	return func(yield func(int, json.RawMessage) bool) {
 		for colon := 0; colon < len(text); colon++ {
 			if text[colon] != ':' || !isKey(keyBefore(text[:colon])) {
@@ -239,8 +239,8 @@ func keyBefore(text []byte) (key string) {
 	return key
 }
 
-// normal spells an argument list one way, since the files that hold it differ in spaces.
-func normal(command string) string {
+// normalizeCommand spells an argument list one way, since the files that hold it differ in spaces.
+func normalizeCommand(command string) string {
 	var argv []string
 	if json.Unmarshal([]byte(command), &argv) != nil || argv == nil {
 		return command

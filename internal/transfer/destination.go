@@ -37,24 +37,24 @@ type destination struct {
 	state      []byte              // nil without a state file
 	head       authority.Canonical // of the store that was last the authority, if that is sound
 
-	copies   []reconcile.Copy // those that verify, also retired ones
-	damaged  bool             // a store at a default location does not
-	verifies authority.Cursor // before its first defect
-	server   *server          // nil unless the Goal is open in PostgreSQL
-	// namesake marks a live store that shares no commit with the backup's: it is another Goal of this id.
-	namesake bool
-	workedOn bool // this host has seen commits that continue the backup
+	copies            []reconcile.Copy // those that verify, also retired ones
+	damaged           bool             // a store at a default location does not
+	damagedVerifiedTo authority.Cursor // before its first defect
+	server            *serverGoal      // nil unless the Goal is open in PostgreSQL
+	// unrelatedStore marks a live store that shares no commit with the backup's: it is another Goal of this id.
+	unrelatedStore  bool
+	hasLaterCommits bool // this host has seen commits that continue the backup
 
-	// recorded is the newest head in the manifest or the hand-over, and seen the highest cursor that anything shows.
-	recorded manifest.Binding
-	seen     authority.Cursor
-	epochs   map[string]int64
+	// recordedHead is the newest head in the manifest or the hand-over, and seen the highest cursor that anything shows.
+	recordedHead  manifest.Binding
+	highestCursor authority.Cursor
+	epochs        map[string]int64
 
-	lost *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
+	lostServer *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
 }
 
-func (d *destination) saw(cursor authority.Cursor, epochs map[string]int64) {
-	d.seen = max(d.seen, cursor)
+func (d *destination) noteCursorAndEpochs(cursor authority.Cursor, epochs map[string]int64) {
+	d.highestCursor = max(d.highestCursor, cursor)
 	for todo, epoch := range epochs {
 		d.epochs[todo] = max(d.epochs[todo], epoch)
 	}
@@ -68,7 +68,7 @@ func (d *destination) anyEntry() registry.Object {
 	return d.entry
 }
 
-func (d *destination) authority() manifest.Binding {
+func (d *destination) currentAuthority() manifest.Binding {
 	if d.server != nil {
 		return d.server.binding
 	}
@@ -87,25 +87,25 @@ func (d *destination) liveStore() *reconcile.Copy {
 	return &d.copies[i]
 }
 
-// isUnused reports whether the live store has only the commit with which LoopX created a Goal.
-func (d *destination) isUnused() bool {
+// isStoreUnused reports whether the live store has only the commit with which LoopX created a Goal.
+func (d *destination) isStoreUnused() bool {
 	live := d.liveStore()
 	return live != nil && d.server == nil && live.End() == 1 && strings.HasPrefix(live.Operations[0], "goal-create:")
 }
 
-// examine gathers what this host has and knows. It refuses a Goal that no backup may be restored to.
-func (x *restore) examine(ctx context.Context, open *record.Record) (err error) {
+// examineDestination gathers what this host has and knows. It refuses a Goal that no backup may be restored to.
+func (x *restore) examineDestination(ctx context.Context, open *record.Record) (err error) {
 	d := &x.here
 	d.epochs = map[string]int64{}
 	if open != nil && open.Ends != "" { // this restore replaces one that cannot be finished
-		if open, err = reopened(x.f, open); err != nil {
+		if open, err = loadEndedHandOver(x.f, open); err != nil {
 			return err
 		}
 	}
 	if open != nil && open.State == record.HandedOver {
-		d.handedOver, d.recorded = open, open.Store
+		d.handedOver, d.recordedHead = open, open.Store
 	}
-	if err := x.readEntries(); err != nil {
+	if err := x.readRegistryEntries(); err != nil {
 		return err
 	}
 	if err := x.locateStateFile(); err != nil {
@@ -118,33 +118,33 @@ func (x *restore) examine(ctx context.Context, open *record.Record) (err error) 
 		return err
 	}
 	if err = x.findServer(ctx); err == nil && d.server == nil {
-		err = x.notServed(ctx)
+		err = x.checkNotInServer(ctx)
 	}
-	if err := errors.Join(err, x.notShared()); err != nil {
+	if err := errors.Join(err, x.checkIDNotTaken()); err != nil {
 		return err
 	}
-	if x.plan.Limits["replaces"], err = fingerprint(ctx, x.f, x.stateFile); err != nil {
+	if x.plan.Limits["replaces"], err = destinationFingerprint(ctx, x.f, x.stateFile); err != nil {
 		return err
 	}
 	if err := x.readCopies(ctx); err != nil {
 		return err
 	}
 	if m := d.status.Manifest; m != nil && d.handedOver == nil {
-		if d.recorded = m.Source; m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0 {
-			d.recorded = m.Rollback.RolledBackFrom
+		if d.recordedHead = m.Source; m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0 {
+			d.recordedHead = m.Rollback.RolledBackFrom
 		}
 	}
 	seen, err := x.f.Folder.Seen()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); damaged {
-		x.hold("seen_unreadable", "seen.json", "the file is damaged, so commits that the backup lacks cannot be detected")
+		x.addHold("seen_unreadable", "seen.json", "the file is damaged, so commits that the backup lacks cannot be detected")
 	} else if err != nil {
 		return err
 	}
-	d.saw(max(seen.Cursor, d.recorded.Cursor, reconcile.ShownCursor(d.state)), seen.Epochs)
-	return x.notFrozen()
+	d.noteCursorAndEpochs(max(seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), seen.Epochs)
+	return x.checkNotFrozen()
 }
 
-func (x *restore) readEntries() (err error) {
+func (x *restore) readRegistryEntries() (err error) {
 	d, at := &x.here, x.f.Registration
 	if d.registry, err = readRegistry(at.Path); err != nil {
 		return err
@@ -157,19 +157,19 @@ func (x *restore) readEntries() (err error) {
 	return nil
 }
 
-// notServed refuses a Goal whose authority is a server or a service. The exceptions are a lost server, which
+// checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost server, which
 // the Goal's owner may give up, and the hand-over of a service that this host had joined.
-func (x *restore) notServed(ctx context.Context) error {
+func (x *restore) checkNotInServer(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
 		return x.checkServerOfHandOver(ctx, away)
 	}
 	if x.file.HandOver && gateway.Joined(x.f.Place) {
-		return x.askService(ctx)
+		return x.confirmHandOverWithService(ctx)
 	}
 	m := d.status.Manifest
 	var err error
-	if d.lost, err = reconcile.FindLostServer(ctx, g, m); err != nil || d.lost != nil {
+	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m); err != nil || d.lostServer != nil {
 		return err
 	}
 	selected, _ := position.Record{}.Stores(d.status.Observation)
@@ -189,16 +189,16 @@ func (x *restore) notServed(ctx context.Context) error {
 	return nil
 }
 
-// askService lets a joined host restore a hand-over if its service says that it has handed the Goal over.
-func (x *restore) askService(ctx context.Context) error {
+// confirmHandOverWithService lets a joined host restore a hand-over if its service says that it has handed the Goal over.
+func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
 	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
 	if err == nil {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "the service that this host has joined still serves Goal %s, so this hand-over was taken back or is an old one", x.goal.ID)
 	}
 	if _, reason := authority.ReasonOf(err); reason != "handed_over" {
-		x.hold("handed_over", "service", "the service that this host has joined does not confirm the hand-over, and may still serve the Goal")
-		x.note("Service", hold.FirstLine(err))
+		x.addHold("handed_over", "service", "the service that this host has joined does not confirm the hand-over, and may still serve the Goal")
+		x.addNote("Service", hold.FirstLine(err))
 	}
 	return ctx.Err()
 }
@@ -216,8 +216,8 @@ func mayBeInServer(m *manifest.Manifest) bool {
 	return true
 }
 
-// notShared refuses an id that another project uses under this runtime root.
-func (x *restore) notShared() error {
+// checkIDNotTaken refuses an id that another project uses under this runtime root.
+func (x *restore) checkIDNotTaken() error {
 	other, err := fence.ReadRegistry(filepath.Join(x.f.Place.Root(), registry.Global), x.goal.ID)
 	if err != nil || x.here.handedOver != nil || pathname.Same(other.Project, x.f.Registration.Project) || !pathname.Exists(other.StateFile) {
 		return nil //nolint:nilerr // the machine's registry does not have it
@@ -231,11 +231,11 @@ func (x *restore) notShared() error {
 		"or remove the Goal from that project's .loopx/registry.json if it does not belong there", other.Project, x.goal.ID)
 }
 
-// notFrozen refuses a Goal that resume or abort can unfreeze.
-func (x *restore) notFrozen() error {
+// checkNotFrozen refuses a Goal that resume or abort can unfreeze.
+func (x *restore) checkNotFrozen() error {
 	d := &x.here
 	switch frozen := d.status.Observation.Selector.Frozen; {
-	case frozen == nil, d.handedOver != nil, d.lost != nil:
+	case frozen == nil, d.handedOver != nil, d.lostServer != nil:
 	case frozen.From == authority.KindLegacy && d.entry != nil && d.state != nil,
 		d.status.Position.Record == position.RecordGood && !d.damaged && len(d.copies) > 0:
 		return hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is frozen by a migration, and its store is intact", x.goal.ID)
@@ -248,10 +248,10 @@ func (x *restore) notFrozen() error {
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
 	if d.liveStore() != nil {
-		return ofMarkdown && !d.isUnused(), nil
+		return ofMarkdown && !d.isStoreUnused(), nil
 	}
 	switch {
-	case d.handedOver != nil, !usedHere(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
+	case d.handedOver != nil, !wasUsedOnThisHost(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
 		d.status.Observation.Selector.Frozen != nil, reconcile.ShownCursor(d.state) > 0 && d.status.Manifest == nil:
 		return false, nil
 	case ofMarkdown:
@@ -262,9 +262,9 @@ func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// usedHere reports whether LoopX has worked on the Goal under this runtime root. Until then a
+// wasUsedOnThisHost reports whether LoopX has worked on the Goal under this runtime root. Until then a
 // registry entry and a state file are only a checkout.
-func usedHere(f *cutover.Flow) bool {
+func wasUsedOnThisHost(f *cutover.Flow) bool {
 	machine, _ := registry.Read(filepath.Join(f.Place.Root(), registry.Global))                                                 // LoopX cannot use a damaged one either
 	snapshot, _ := f.Folder.Load()                                                                                              // status reports a damaged one
 	undone := slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool { return r.State == record.Abandoned }) // it leaves the run history
@@ -274,7 +274,7 @@ func usedHere(f *cutover.Flow) bool {
 // AfterRefusal corrects the result of a restore that failed on a machine without the Goal. To the
 // engine such a machine looks like one whose Goal is in Markdown files.
 func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
-	if usedHere(f) || Pending(f) || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
+	if wasUsedOnThisHost(f) || Pending(f) || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
 		return result
 	}
 	result.Health, result.Agents = nil, position.AgentsNothing
@@ -295,7 +295,7 @@ func (x *restore) readCopies(ctx context.Context) error {
 	}
 	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority judges Markdown files
 	for _, c := range all {
-		d.saw(0, c.Epochs)
+		d.noteCursorAndEpochs(0, c.Epochs)
 	}
 	sound, damaged := reconcile.Separate(d.status.Manifest, all)
 	d.copies = sound
@@ -303,9 +303,9 @@ func (x *restore) readCopies(ctx context.Context) error {
 		return err
 	}
 	for _, c := range damaged {
-		if d.saw(c.Claimed, nil); reconcile.InPlace(g, c.Ref) {
-			d.damaged, d.verifies = true, max(d.verifies, c.End())
-			x.note("Replaces", "a damaged store, of which "+screen.Count(c.End(), "commit")+" can be verified")
+		if d.noteCursorAndEpochs(c.Claimed, nil); reconcile.InPlace(g, c.Ref) {
+			d.damaged, d.damagedVerifiedTo = true, max(d.damagedVerifiedTo, c.End())
+			x.addNote("Replaces", "a damaged store, of which "+screen.Count(c.End(), "commit")+" can be verified")
 		}
 	}
 	return nil
@@ -313,10 +313,10 @@ func (x *restore) readCopies(ctx context.Context) error {
 
 // readHead loads the head of the live store, or of the local one that a hand-over has fenced.
 func (x *restore) readHead(ctx context.Context) error {
-	d, store := &x.here, x.here.authority()
+	d, store := &x.here, x.here.currentAuthority()
 	switch live := d.liveStore(); {
 	case live != nil:
-		d.saw(live.End(), nil)
+		d.noteCursorAndEpochs(live.End(), nil)
 	case d.handedOver != nil:
 		store = d.handedOver.Store
 	default:
@@ -329,8 +329,8 @@ func (x *restore) readHead(ctx context.Context) error {
 	return err
 }
 
-// fingerprint changes when anything is written to what the restore replaces.
-func fingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string, error) {
+// destinationFingerprint changes when anything is written to what the restore replaces.
+func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string, error) {
 	state, err := legacy.ReadState(stateFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -343,32 +343,32 @@ func fingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string
 	return authority.DigestOf(text).String(), nil
 }
 
-// reconcile compares the backup with every copy here and with every commit that this host saw.
-func (x *restore) reconcile() error {
+// compareHistories compares the backup with every copy here and with every commit that this host saw.
+func (x *restore) compareHistories() error {
 	d, file := &x.here, x.history.digests
 	end := x.history.End.Cursor
 	if d.server != nil {
 		return x.compareWithServer()
 	}
-	defer func() { d.workedOn = d.seen > end && !x.holds(hold.OtherCommits) }()
+	defer func() { d.hasLaterCommits = d.highestCursor > end && !x.hasHold(hold.OtherCommits) }()
 	if live := d.liveStore(); live != nil {
 		shared := live.Shared(file)
 		diverged := shared < end && shared < live.End()
-		d.namesake = shared == 0
-		switch x.keepsStore = shared == end || diverged && !d.namesake && !x.file.HandOver; {
+		d.unrelatedStore = shared == 0
+		switch x.keepsStore = shared == end || diverged && !d.unrelatedStore && !x.file.HandOver; {
 		case x.keepsStore && diverged:
 			x.unrestorable = "the backup has " + screen.Count(end-shared, "other commit") + " after cursor " + shared.String() + ", which cannot be merged"
 			return nil
 		case x.keepsStore:
 			return nil
-		case d.namesake && d.isUnused():
-			x.note("Replaces", "a store that has only the commit of its creation")
+		case d.unrelatedStore && d.isStoreUnused():
+			x.addNote("Replaces", "a store that has only the commit of its creation")
 			d.copies = slices.DeleteFunc(d.copies, func(c reconcile.Copy) bool { return c.End() == 1 })
-			if d.recorded.Cursor == 1 {
-				d.recorded = manifest.Binding{}
+			if d.recordedHead.Cursor == 1 {
+				d.recordedHead = manifest.Binding{}
 			}
 		case !diverged:
-			x.note("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
+			x.addNote("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
 		}
 	}
 	if len(d.copies) > 0 {
@@ -385,7 +385,7 @@ func (x *restore) reconcile() error {
 		for _, i := range diverged {
 			c := d.copies[i-1]
 			shared := c.Shared(file)
-			x.hold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in the backup; agents may hold receipts for them",
+			x.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in the backup; agents may hold receipts for them",
 				x.f.Goal().Where(c.Ref), c.End()-shared, shared))
 		}
 		x.plan.Holds = hold.OncePerRecord(x.plan.Holds)
@@ -398,21 +398,21 @@ func (x *restore) reconcile() error {
 func (x *restore) holdMissingCommits() {
 	d, file, end := &x.here, x.history.digests, x.history.End.Cursor
 	switch {
-	case d.lost != nil:
-		d.saw(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
-		x.plan.Holds = append(x.plan.Holds, d.lost.Hold(end))
-		x.note("Server", d.lost.Cause)
-	case d.seen > end:
+	case d.lostServer != nil:
+		d.noteCursorAndEpochs(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
+		x.plan.Holds = append(x.plan.Holds, d.lostServer.Hold(end))
+		x.addNote("Server", d.lostServer.Cause)
+	case d.highestCursor > end:
 		served := gateway.LossAfter(x.f.Place, end)
-		d.saw(0, served.Epochs(x.history.head))
-		x.hold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup ends at cursor %s, and this host saw cursor %s; agents may hold receipts for the commits between%s", end, d.seen, served.Hosts()))
-	case !x.holds(hold.OtherCommits) && !file.Has(d.recorded.Cursor, d.recorded.LogicalDigest):
-		x.hold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup has other commits up to cursor %s than this host recorded", d.recorded.Cursor))
+		d.noteCursorAndEpochs(0, served.Epochs(x.history.head))
+		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup ends at cursor %s, and this host saw cursor %s; agents may hold receipts for the commits between%s", end, d.highestCursor, served.Hosts()))
+	case !x.hasHold(hold.OtherCommits) && !file.Has(d.recordedHead.Cursor, d.recordedHead.LogicalDigest):
+		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup has other commits up to cursor %s than this host recorded", d.recordedHead.Cursor))
 	case d.damaged:
-		x.note("Warning", "commits that only the damaged store has cannot be counted")
+		x.addNote("Warning", "commits that only the damaged store has cannot be counted")
 	}
-	if d.verifies > end {
-		x.note("Warning", "adopt can save more commits from the damaged store than the backup has")
+	if d.damagedVerifiedTo > end {
+		x.addNote("Warning", "adopt can save more commits from the damaged store than the backup has")
 	}
 }
 
@@ -421,11 +421,11 @@ func (x *restore) holdHandedOver() {
 		at := away.Store.Cursor.String()
 		switch {
 		case x.history.Identity == away.Store.Identity:
-			x.hold("handed_over", at, "this backup was written here, and the Goal may be live where it was handed over to")
+			x.addHold("handed_over", at, "this backup was written here, and the Goal may be live where it was handed over to")
 		case !x.file.HandOver:
-			x.hold("handed_over", at, "this backup is no hand-over, so the Goal may still be live on the machine that wrote it")
-		case x.earlier != nil:
-			x.hold("handed_over", at, "this file ended an earlier hand-over, and the Goal may be live where it went since")
+			x.addHold("handed_over", at, "this backup is no hand-over, so the Goal may still be live on the machine that wrote it")
+		case x.earlierRestore != nil:
+			x.addHold("handed_over", at, "this file ended an earlier hand-over, and the Goal may be live where it went since")
 		}
 	}
 }
@@ -441,8 +441,8 @@ func (x *restore) fileID() string {
 	return x.file.OperationID + " " + x.file.Created
 }
 
-// restoredBefore is the record of an earlier restore of the same file here, or nil.
-func (x *restore) restoredBefore() *record.Record {
+// findEarlierRestore is the record of an earlier restore of the same file here, or nil.
+func (x *restore) findEarlierRestore() *record.Record {
 	for _, earlier := range record.History(x.f.Folder) {
 		if earlier.State == record.Restored && (earlier.SHA256 == x.file.SHA256 || earlier.FileID != "" && earlier.FileID == x.fileID()) {
 			return earlier

@@ -24,24 +24,24 @@ func (x *restore) differenceNotes(withDiffs bool) (notes []cutover.Note) {
 		obstructed: {"Not restored", "the backup's goes to the quarantine"},
 	}
 	for _, d := range slices.SortedStableFunc(slices.Values(x.differences), func(a, b difference) int { return cmp.Compare(a.outcome, b.outcome) }) {
-		notes = append(notes, note(says[d.outcome].label, fmt.Sprintf("%s: %s, since %s", d.name, says[d.outcome].text, d.why)))
+		notes = append(notes, newNote(says[d.outcome].label, fmt.Sprintf("%s: %s, since %s", d.name, says[d.outcome].text, d.reason)))
 		for _, line := range d.diff {
 			if withDiffs {
-				notes = append(notes, note("", line))
+				notes = append(notes, newNote("", line))
 			}
 		}
 	}
 	return notes
 }
 
-// unseen matches the white space that a table would drop.
-var unseen = regexp.MustCompile(`^ +| +$|  +|\t`)
+// invisibleSpace matches the white space that a table would drop.
+var invisibleSpace = regexp.MustCompile(`^ +| +$|  +|\t`)
 
-// diffOf spells a unified diff from this host's version to the other.
-func diffOf(v versions) (lines []string) {
+// formatDiff spells a unified diff from this host's version to the other.
+func formatDiff(v partVersions) (lines []string) {
 	const most, width = 30, 300
 	const header = 3 // lines that name the two files
-	unified := strings.Split(strings.TrimSuffix(string(diff.Diff("", v.here, "", v.theirs)), "\n"), "\n")
+	unified := strings.Split(strings.TrimSuffix(string(diff.Diff("", v.here, "", v.other)), "\n"), "\n")
 	unified = unified[min(header, len(unified)):]
 	for i, line := range unified[:min(len(unified), most)] {
 		if utf8.RuneCountInString(line) > width {
@@ -51,7 +51,7 @@ func diffOf(v versions) (lines []string) {
 		case i == 0:
 			line += " (- this host, + the other)"
 		case mark == "+", mark == "-", mark == " ":
-			line = strings.Replace(mark, " ", "|", 1) + " " + unseen.ReplaceAllStringFunc(line[1:], strings.NewReplacer(" ", "·", "\t", "→").Replace)
+			line = strings.Replace(mark, " ", "|", 1) + " " + invisibleSpace.ReplaceAllStringFunc(line[1:], strings.NewReplacer(" ", "·", "\t", "→").Replace)
 		}
 		lines = append(lines, line)
 	}

@@ -31,7 +31,7 @@ func (m *machine) readOnlyWhen(dir string, broken func(faultio.Effect) bool) (fr
 }
 
 func TestAHandOverToADriveThatFails(t *testing.T) {
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	for name, c := range map[string]struct {
 		from   func(e faultio.Effect, file string) bool
 		frozen bool
@@ -43,7 +43,7 @@ func TestAHandOverToADriveThatFails(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "goal.tar.gz")
 		frozen := m.readOnlyWhen(filepath.Dir(file), func(e faultio.Effect) bool { return c.from(e, file) })
-		refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), "backup_unwritable")
+		expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), "backup_unwritable")
 		must(t, m.commit(name))
 		if _, err := os.Stat(file); err == nil || *frozen != c.frozen || m.status().State == "unfinished" {
 			t.Errorf("%s: frozen %v, then %s; the file: %v", name, *frozen, m.status().State, err)
@@ -52,16 +52,16 @@ func TestAHandOverToADriveThatFails(t *testing.T) {
 }
 
 func TestAHandOverTriesTheRegistryBeforeTheFreeze(t *testing.T) {
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	frozen := m.readOnlyWhen(m.project, func(faultio.Effect) bool { return true })
-	if err := m.do(migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true}); err == nil || *frozen || m.status().State == "unfinished" {
+	if err := m.runRequest(migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true}); err == nil || *frozen || m.status().State == "unfinished" {
 		t.Errorf("frozen %v, then %s: %v", *frozen, m.status().State, err)
 	}
 	must(t, m.commit("still-here"))
 }
 
 func TestTakingBackFromAReadOnlyDriveNamesTheFile(t *testing.T) {
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(true)
 	m.readOnlyWhen(filepath.Dir(file), func(faultio.Effect) bool { return true })
 	goal := m.goal()

@@ -30,23 +30,23 @@ func (x *restore) chooseEntry(ctx context.Context) error {
 	if text, err := x.otherVersion(nameEntry, nil); err != nil {
 		return err
 	} else if earlier, _ := registry.ParseObject(text); earlier != nil {
-		theirs = x.relocated(earlier, earlier.Text("repo"))
+		theirs = x.relocateEntry(earlier, earlier.Text("repo"))
 	}
 	if x.here.entry == nil {
-		x.lacks(partEntry)
-	} else if !isOf(x.here.entry, x.f.Registration.Project) {
-		x.lacks("paths in the " + partEntry)
+		x.recordMissing(partEntry)
+	} else if !belongsToProject(x.here.entry, x.f.Registration.Project) {
+		x.recordMissing("paths in the " + partEntry)
 	}
-	v := texts(partEntry, nameEntry, settings(here), settings(theirs))
+	v := compareTexts(partEntry, nameEntry, settingsLines(here), settingsLines(theirs))
 	v.absent, v.equal = here == nil, v.equal || theirs == nil
-	v.evidence = func() age { return x.entryAge(ctx) }
+	v.evidence = func() ageEvidence { return x.entryAge(ctx) }
 	// Where the Goal has been in use, a setting that only the backup has may be a permission that was taken away.
-	v.backupContains = v.backupContains && !usedHere(x.f)
-	take := x.judge(v) || here == nil
+	v.backupContains = v.backupContains && !wasUsedOnThisHost(x.f)
+	take := x.chooseVersion(v) || here == nil
 	if !take && !v.equal {
-		x.losers[declined(entryFile)] = theirs.JSON()
+		x.unchosen[declinedPath(entryFile)] = theirs.JSON()
 	} else if take && here != nil && x.here.entry == nil { // register quarantines only the project's
-		x.losers[entryFile] = here.JSON()
+		x.unchosen[entryFile] = here.JSON()
 	}
 	switch away := x.here.handedOver; {
 	case !take:
@@ -61,18 +61,18 @@ func (x *restore) chooseEntry(ctx context.Context) error {
 	case away != nil:
 		x.entry, _ = registry.ParseObject([]byte(away.Entry))
 	default:
-		x.entry = newEntry(x.goal.ID, agentsOf(x.head))
-		x.note("Agents", "those that the history names are registered; add others with loopx register-agent")
+		x.entry = newEntry(x.goal.ID, coordinationFromHead(x.head))
+		x.addNote("Agents", "those that the history names are registered; add others with loopx register-agent")
 	}
-	if x.keepsStore && !take && isOf(x.here.entry, x.f.Registration.Project) {
+	if x.keepsStore && !take && belongsToProject(x.here.entry, x.f.Registration.Project) {
 		x.entry = nil // the project's registry is not written
 		return nil
 	}
-	return x.placeEntry()
+	return x.setEntryPaths()
 }
 
-// isOf reports whether an entry, which may be nil, was written for a project and not copied from another path.
-func isOf(entry registry.Object, project string) bool {
+// belongsToProject reports whether an entry, which may be nil, was written for a project and not copied from another path.
+func belongsToProject(entry registry.Object, project string) bool {
 	return pathname.Same(pathname.Resolve(entry.Text("repo"), project), project)
 }
 
@@ -80,7 +80,7 @@ func isOf(entry registry.Object, project string) bool {
 // machine's registry still has the settings, which may be later than the backup's.
 func (x *restore) hostEntry() registry.Object {
 	if x.here.entry != nil {
-		return x.relocated(x.here.entry, x.here.entry.Text("repo"))
+		return x.relocateEntry(x.here.entry, x.here.entry.Text("repo"))
 	}
 	if x.here.synced == nil {
 		return nil
@@ -103,37 +103,37 @@ func (x *restore) backupEntry() registry.Object {
 		return nil
 	}
 	entry, _ := parts.Travelling(x.goal.Entry)
-	return x.relocated(entry, x.goal.Project)
+	return x.relocateEntry(entry, x.goal.Project)
 }
 
 // entryAge asks git, or the time at which LoopX copied the entry to the machine's registry. The project
 // registry's updated_at is no evidence, since any of its Goals changes it.
-func (x *restore) entryAge(ctx context.Context) age {
+func (x *restore) entryAge(ctx context.Context) ageEvidence {
 	if x.here.entry != nil {
-		return x.committedAge(ctx, x.f.Registration.Path, settings(x.here.entry), func(text []byte) []byte {
+		return x.committedAge(ctx, x.f.Registration.Path, settingsLines(x.here.entry), func(text []byte) []byte {
 			committed, _ := registry.Parse(text) // one that is no registry has no settings
-			return settings(committed.Entry(x.goal.ID))
+			return settingsLines(committed.Entry(x.goal.ID))
 		})
 	}
-	if at, err := time.Parse(time.RFC3339, x.here.synced.Text("synced_at")); err == nil && at.Before(x.written()) {
-		return age{older: true, why: "it was copied to the machine's registry before the backup"}
+	if at, err := time.Parse(time.RFC3339, x.here.synced.Text("synced_at")); err == nil && at.Before(x.backupTime()) {
+		return ageEvidence{older: true, reason: "it was copied to the machine's registry before the backup"}
 	}
-	return age{}
+	return ageEvidence{}
 }
 
 // rewrittenKeys are those that placeEntry sets or removes.
 var rewrittenKeys = []string{"repo", "state_file", "creation_operation_id", "coordination.storage_target"}
 
-// settings spells each value of an entry as a line, except those that a restore rewrites or never installs.
-func settings(entry registry.Object) []byte {
-	return valueLines(entry.JSON(), func(path []string) bool {
+// settingsLines spells each value of an entry as a line, except those that a restore rewrites or never installs.
+func settingsLines(entry registry.Object) []byte {
+	return flattenJSON(entry.JSON(), func(path []string) bool {
 		group, _ := parts.GroupOf(path...)
 		return group.Reach() == parts.Stays || slices.Contains(rewrittenKeys, strings.Join(path, "."))
 	})
 }
 
-// valueLines spells a JSON object with a line for each value, in the order of its keys and of its lists.
-func valueLines(text []byte, skip func(path []string) bool) []byte {
+// flattenJSON spells a JSON object with a line for each value, in the order of its keys and of its lists.
+func flattenJSON(text []byte, skip func(path []string) bool) []byte {
 	var lines bytes.Buffer
 	encoder := json.NewEncoder(&lines)
 	encoder.SetEscapeHTML(false)
@@ -182,17 +182,17 @@ func newEntry(id string, coordination registry.Object) registry.Object {
 // defaultProbe is the next_probe that loopx bootstrap writes.
 var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root (.*)$`)
 
-func (x *restore) ownProbe() string {
+func (x *restore) localNextProbe() string {
 	at := x.f.Registration
 	rest, _ := backup.Below(at.Project, at.Path)
 	return "loopx --registry " + rest + " check --scan-root " + at.Project
 }
 
-// relocated moves the paths in an entry, such as those of its documents, from another project to this one.
-func (x *restore) relocated(entry registry.Object, from string) registry.Object {
+// relocateEntry moves the paths in an entry, such as those of its documents, from another project to this one.
+func (x *restore) relocateEntry(entry registry.Object, from string) registry.Object {
 	entry = slices.Clone(entry)
 	if probe := defaultProbe.FindStringSubmatch(entry.Text("next_probe")); probe != nil && slices.Contains([]string{from, entry.Text("repo"), x.goal.Project}, probe[1]) {
-		entry.SetText("next_probe", x.ownProbe())
+		entry.SetText("next_probe", x.localNextProbe())
 	}
 	if !strings.HasPrefix(from, "/") { // so that a match can only be the beginning of a string
 		return entry
@@ -204,13 +204,13 @@ func (x *restore) relocated(entry registry.Object, from string) registry.Object 
 	return entry
 }
 
-// placeEntry gives the chosen entry this project's paths. The receipt of a Goal's creation hashes its
+// setEntryPaths gives the chosen entry this project's paths. The receipt of a Goal's creation hashes its
 // paths, so loopx connect refuses an entry that names that creation from anywhere else.
-func (x *restore) placeEntry() error {
+func (x *restore) setEntryPaths() error {
 	project, root := x.f.Registration.Project, x.f.Place.Root()
 	moved := x.entry.Text("repo") != project || cmp.Or(x.goal.Project, project) != project ||
 		cmp.Or(x.goal.Root, x.here.registry.Root(), root) != root
-	if moved || x.entry.Text("creation_operation_id") != x.history.first.Text("operation_id") {
+	if moved || x.entry.Text("creation_operation_id") != x.history.firstEvent.Text("operation_id") {
 		x.entry.Delete("creation_operation_id")
 		if coordination, _ := registry.ParseObject(x.entry.Get("coordination")); coordination != nil {
 			coordination.Delete("storage_target")
@@ -223,8 +223,8 @@ func (x *restore) placeEntry() error {
 	return err
 }
 
-// documents returns the paths of the documents that an entry tells agents to read.
-func documents(entry registry.Object) (paths []string) {
+// documentPaths returns the paths of the documents that an entry tells agents to read.
+func documentPaths(entry registry.Object) (paths []string) {
 	var sources []json.RawMessage
 	_ = json.Unmarshal(entry.Get("authority_sources"), &sources) // anything else names no document
 	for _, source := range sources {

@@ -33,7 +33,7 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		return cutover.Result{}, err
 	}
 	done := cutover.Result{Command: r.Command, Status: "done", OperationID: r.OperationID}
-	if file := writtenBefore(ctx, f, r); file != nil {
+	if file := findEarlierExport(ctx, f, r); file != nil {
 		removeAbandonedWork(f, filepath.Dir(file.Path))
 		done.Status, done.Facts = "replayed", map[string]string{"backup_sha256": file.SHA256.String(), "file": filepath.Base(file.Path)}
 		return done, nil
@@ -59,8 +59,8 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	return done, nil
 }
 
-// writtenBefore finds the file of an execution that is being repeated.
-func writtenBefore(ctx context.Context, f *cutover.Flow, r cutover.Request) *backup.File {
+// findEarlierExport finds the file of an execution that is being repeated.
+func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) *backup.File {
 	if !r.Execute || backup.IsPipe(r.Backup) {
 		return nil
 	}
@@ -82,28 +82,28 @@ func writtenBefore(ctx context.Context, f *cutover.Flow, r cutover.Request) *bac
 
 // writeAndPublish writes a backup that no record has to precede. One that lacks a file or a commit is
 // still the best there is, so it is published, and then reported as a failure.
-func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s source) (cutover.Result, error) {
+func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s exportSource) (cutover.Result, error) {
 	s.ID, s.OperationID = exportID(f, r), r.OperationID
 	work := workFolder(s.File, s.ID)
 	removeAbandonedWork(f, filepath.Dir(work))
 	var incomplete error
-	release, err := claimWorkFolder(work)
+	release, err := makeLockedWorkFolder(work)
 	if err == nil {
-		if incomplete, err = writeBackup(ctx, f, &s.Record, s.lost); err == nil {
+		if incomplete, err = writeBackup(ctx, f, &s.Record, s.omissions); err == nil {
 			err = publishBackup(ctx, &s.Record)
 		}
 		release()
 	}
 	left := removeWorkFolder(work)
 	if err != nil {
-		return cutover.Result{}, ofDestination(s.File, err)
+		return cutover.Result{}, wrapDestinationError(s.File, err)
 	}
-	result := published(&s.Record)
-	for _, sentence := range s.lost { // --yes --output json prints no preview
-		result.Notes = append(result.Notes, note("Warning", sentence))
+	result := exportResult(&s.Record)
+	for _, sentence := range s.omissions { // --yes --output json prints no preview
+		result.Notes = append(result.Notes, newNote("Warning", sentence))
 	}
 	if left != nil {
-		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; the next export removes it"))
+		result.Notes = append(result.Notes, newNote("Warning", "the folder "+work+" could not be removed; the next export removes it"))
 	}
 	if incomplete != nil {
 		cause := hold.AsRefusal(incomplete)
@@ -116,8 +116,8 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	return result, nil
 }
 
-func published(r *record.Record) cutover.Result {
-	result := cutover.Result{Facts: facts(r)}
+func exportResult(r *record.Record) cutover.Result {
+	result := cutover.Result{Facts: recordFacts(r)}
 	if !backup.IsPipe(r.File) {
 		result.Facts["file"] = filepath.Base(r.File)
 	}
@@ -126,7 +126,7 @@ func published(r *record.Record) cutover.Result {
 
 // exportAgain replaces the lost file of a hand-over. It is recorded, so that an abort removes it too.
 func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	var source source
+	var source exportSource
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
 			source, p, err = planBackup(ctx, f, r)
@@ -152,12 +152,12 @@ func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutov
 
 // planBackup verifies the authority, and describes it as a record would. Commits made after the
 // preview are included, so the plan binds the store and no cursor.
-func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source source, p cutover.Plan, err error) {
+func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source exportSource, p cutover.Plan, err error) {
 	if source, err = findSource(ctx, f, r); err != nil {
 		return source, p, err
 	}
 	source.Command = r.Command
-	if source.File, err = chooseFile(f, r, r.HandOver || source.State != ""); err != nil {
+	if source.File, err = chooseBackupPath(f, r, r.HandOver || source.State != ""); err != nil {
 		return source, p, err
 	}
 	p = newPlan(f, r)
@@ -172,7 +172,7 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	}
 	p.Effects = []string{"write the Goal's " + commits + ", files and settings " + to}
 	if source.Store.Kind == authority.KindLegacy {
-		p.Notes, err = noteFiles(ctx, f, r, &source)
+		p.Notes, err = previewFileNotes(ctx, f, r, &source)
 		return source, p, err
 	}
 	g := f.Goal()
@@ -190,14 +190,14 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	state := head.Of(newest)
 	source.Store.Identity, p.Source.Identity = lineage.Identity, lineage.Identity
 	p.Summary = cutover.Summary{Todos: len(state.Todos), Leases: len(state.Leases), Commits: lineage.Transactions, Bytes: lineage.Bytes, HeadBytes: int64(len(newest))}
-	source.nameMissingCommands(f, newest)
-	p.Notes, err = noteFiles(ctx, f, r, &source)
+	source.noteMissingCommands(f, newest)
+	p.Notes, err = previewFileNotes(ctx, f, r, &source)
 	return source, p, err
 }
 
-// noteFiles tells a preview where the backup goes, and what of the Goal it leaves out.
-func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *source) ([]cutover.Note, error) {
-	files, err := describeFiles(ctx, f, &source.Record, source.lost)
+// previewFileNotes tells a preview where the backup goes, and what of the Goal it leaves out.
+func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, source *exportSource) ([]cutover.Note, error) {
+	files, err := newBackupSource(ctx, f, &source.Record, source.omissions)
 	if err != nil {
 		return nil, err
 	}
@@ -212,20 +212,20 @@ func noteFiles(ctx context.Context, f *cutover.Flow, r cutover.Request, source *
 	if err := inventory.Unread(); err != nil && (r.HandOver || source.State != "" || source.Store.Kind == authority.KindLegacy) {
 		return nil, err
 	}
-	notes := []cutover.Note{note("File", source.File)}
+	notes := []cutover.Note{newNote("File", source.File)}
 	switch {
 	case r.Backup == backup.Stdio:
-		notes = []cutover.Note{note("File", "standard output")}
+		notes = []cutover.Note{newNote("File", "standard output")}
 	case inventory.Covers(source.File):
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "the backup cannot be written into one of the Goal's own folders")
 	case source.File != r.Backup:
-		notes = []cutover.Note{note("Folder", r.Backup), note("File", "is named after the Goal and the time")}
+		notes = []cutover.Note{newNote("Folder", r.Backup), newNote("File", "is named after the Goal and the time")}
 	}
 	if files.Retained != nil {
-		notes = append(notes, note("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from before the rollback"))
+		notes = append(notes, newNote("Receipts", "includes "+screen.Count(int(files.Retained.Cursor), "commit")+" from before the rollback"))
 	}
 	for _, sentence := range inventory.Omitted() {
-		notes = append(notes, note(LeftOut, sentence))
+		notes = append(notes, newNote(LeftOut, sentence))
 	}
 	return notes, nil
 }

@@ -28,22 +28,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// source is the Goal that an export reads, described as the record of a hand-over would.
-type source struct {
+// exportSource is the Goal that an export reads, described as the record of a hand-over would.
+type exportSource struct {
 	record.Record
-	// lost has a sentence for each thing that the Goal has lost, and that its backup therefore lacks.
-	lost []string
+	// omissions has a sentence for each thing that the Goal has lost, and that its backup therefore lacks.
+	omissions []string
 }
 
 // findSource finds the authority and the project's registry entry. A Goal that was handed over
 // has both in its record, so that a lost file can be written again.
-func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s source, err error) {
+func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s exportSource, err error) {
 	switch open, err := record.Open(f.Folder); {
 	case err != nil:
 		return s, err
 	// A nightly export into a folder must not go on writing hand-overs of a Goal that lives elsewhere.
 	case open != nil && open.State == record.HandedOver && !r.HandOver && !isFolder(r.Backup):
-		return source{Record: *open}, stillFenced(ctx, f, open)
+		return exportSource{Record: *open}, checkStillFenced(ctx, f, open)
 	case open != nil:
 		return s, open.Refusal()
 	}
@@ -57,7 +57,7 @@ func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s sour
 
 // findStore takes the authority. If the selector or the writer fence no longer leads to one, it takes
 // the store on this host that has the commits of all others.
-func (s *source) findStore(ctx context.Context, f *cutover.Flow) error {
+func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	now, err := f.Look(ctx)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (s *source) findStore(ctx context.Context, f *cutover.Flow) error {
 		return err
 	case best != nil:
 		s.Store = manifest.Binding{Kind: best.Ref.Kind, Identity: best.Ref.Identity}
-		s.lost = append(s.lost, "no store is the authority now ("+cause+"), so the backup has the commits of "+best.Ref.Kind.Called()+"; run status")
+		s.omissions = append(s.omissions, "no store is the authority now ("+cause+"), so the backup has the commits of "+best.Ref.Kind.Called()+"; run status")
 		return nil
 	case unfenced:
 		return nil
@@ -107,7 +107,7 @@ func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (
 }
 
 // findEntry takes the entry of the project's registry. A plain backup does with the machine's copy, or without any.
-func (s *source) findEntry(f *cutover.Flow, r cutover.Request) error {
+func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
 	id, machinePath := s.GoalID, filepath.Join(f.Place.Root(), registry.Global)
 	machine, _ := registry.Read(machinePath) // LoopX cannot use a damaged one either
 	s.Global = machine.Entry(id) != nil
@@ -124,17 +124,17 @@ func (s *source) findEntry(f *cutover.Flow, r cutover.Request) error {
 	case r.HandOver:
 		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "goal_not_registered", "the project's registry has no Goal %q", id)))
 	case s.Global:
-		s.lost = append(s.lost, s.Registry+" is missing, unreadable or without the Goal, so the settings are those of the machine's registry")
+		s.omissions = append(s.omissions, s.Registry+" is missing, unreadable or without the Goal, so the settings are those of the machine's registry")
 		s.Registry, s.Entry = machinePath, string(machine.Entry(id).JSON())
 	default:
-		s.lost = append(s.lost, "no registry has the Goal, so the backup lacks its settings, prose and notes; if its project exists, run loopx sync-global there")
+		s.omissions = append(s.omissions, "no registry has the Goal, so the backup lacks its settings, prose and notes; if its project exists, run loopx sync-global there")
 		s.Entry = `{"id": ` + string(registry.Quote(id)) + `}`
 	}
 	return nil
 }
 
-// nameMissingCommands names the validation commands that neither this host nor its service has.
-func (s *source) nameMissingCommands(f *cutover.Flow, head authority.Canonical) {
+// noteMissingCommands names the validation commands that neither this host nor its service has.
+func (s *exportSource) noteMissingCommands(f *cutover.Flow, head authority.Canonical) {
 	needs := validation.Needs(head)
 	if len(needs) == 0 {
 		return
@@ -142,13 +142,13 @@ func (s *source) nameMissingCommands(f *cutover.Flow, head authority.Canonical) 
 	installed, _ := validation.Installed(f.Place, s.StateFile) // the inventory reports what cannot be read
 	offered, _ := gateway.OfferedValidations(f.Place, validation.Digests(needs))
 	for _, need := range validation.Missing(validation.Missing(needs, installed), offered) {
-		s.lost = append(s.lost, "this host does not have the validation command of "+strings.Join(need.Todos, ", "))
+		s.omissions = append(s.omissions, "this host does not have the validation command of "+strings.Join(need.Todos, ", "))
 	}
 }
 
-// describeFiles is what a backup needs to know of the Goal's files. An archive of a rollback that is
+// newBackupSource is what a backup needs to know of the Goal's files. An archive of a rollback that is
 // not as it was written is left out, so that it does not prevent a backup of the rest.
-func describeFiles(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (backup.Source, error) {
+func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (backup.Source, error) {
 	s := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry), Store: r.Store,
 		OperationID: r.OperationID, At: f.Now(), CodexHome: os.Getenv("CODEX_HOME"), Omitted: slices.Clone(lost)}
 	s.Registry, _ = registry.Read(r.Registry) // findEntry has read it

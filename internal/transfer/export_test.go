@@ -46,7 +46,7 @@ func preferenceJournal(agent, goal, stateFile string) (path, text string) {
 
 // Every file of a Goal is either in the backup, or named by the preview and by the file itself.
 func TestExportCarriesOrNames(t *testing.T) {
-	m, codex := withShop(t), t.TempDir()
+	m, codex := newMachineWithShop(t), t.TempDir()
 	t.Setenv("CODEX_HOME", codex)
 	own, ownText := preferenceJournal("ana", "shop", m.stateFile())
 	carried := map[string]string{"runtime/" + own: ownText}
@@ -79,7 +79,7 @@ func TestExportCarriesOrNames(t *testing.T) {
 		must(t, os.Symlink(disk, runs))
 		must(t, os.Symlink(filepath.Join(m.project, ".loopx", "config"), filepath.Join(runs, "..", "materials")))
 		carried["runtime/goals/shop/runs/index.jsonl"], named = read(t, disk, "index.jsonl"), append(named, "materials is a link")
-		refused(t, m.do(exportTo(disk)), "flag_value")
+		expectRefusal(t, m.runRequest(exportTo(disk)), "flag_value")
 	}
 
 	goal, file := m.goal(), filepath.Join(t.TempDir(), "shop.tar.gz")
@@ -110,9 +110,9 @@ func TestExportCarriesTheReceiptsOfARolledBackGoal(t *testing.T) {
 	bakery := fixture.NewBakery(t, fixture.BakeryState)
 	m := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}
 	m.place = m.goal().Flow.Place
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
 	must(t, m.commit("in-sqlite"))
-	must(t, m.do(migrate.Request{Command: migrate.Rollback, WritersStopped: true}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Rollback, WritersStopped: true}, "receipts_not_replayable", "legacy_read_only_in_loopx_2_1"))
 	file, err := backup.Open(t.Context(), m.export(false))
 	must(t, err)
 	if found, err := transfer.Verify(t.Context(), store.Opener{}, file, "bakery"); err != nil || !found.Markdown || found.OperationID != "in-sqlite" {
@@ -125,12 +125,12 @@ func TestExportCarriesTheReceiptsOfARolledBackGoal(t *testing.T) {
 	}
 	must(t, os.Remove(m.goal().Flow.Registration.StateFile))
 	_, err = m.goal().Preview(t.Context(), exportTo(t.TempDir()))
-	refused(t, err, "state_file_missing")
+	expectRefusal(t, err, "state_file_missing")
 }
 
 func TestAFolderGetsANewNameEachTime(t *testing.T) {
 	t.Parallel()
-	m, dir := withShop(t), t.TempDir()
+	m, dir := newMachineWithShop(t), t.TempDir()
 	goal := m.goal()
 	goal.Flow.Clock = func() time.Time { return time.Date(2031, 2, 3, 4, 5, 6, 0, time.UTC) }
 	must(t, m.apply(goal, exportTo(dir)))
@@ -144,13 +144,13 @@ func TestAFolderGetsANewNameEachTime(t *testing.T) {
 	if files, _ := filepath.Glob(filepath.Join(dir, "*")); len(files) != 2 || !strings.HasPrefix(filepath.Base(files[1]), "shop-2031-02-03T040506Z-") {
 		t.Errorf("the folder has %q", files)
 	}
-	must(t, m.do(migrate.Request{Command: migrate.Export, Backup: dir, HandOver: true}))
-	refused(t, m.do(exportTo(dir)), "handed_over") // or the newest file of each night would be another hand-over
+	must(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: dir, HandOver: true}))
+	expectRefusal(t, m.runRequest(exportTo(dir)), "handed_over") // or the newest file of each night would be another hand-over
 }
 
 func TestTheNextExportRemovesWhatAKilledOneLeft(t *testing.T) {
 	t.Parallel()
-	m, dir := withShop(t), t.TempDir()
+	m, dir := newMachineWithShop(t), t.TempDir()
 	var own string
 	goal := m.goal()
 	goal.Flow.Clock = func() time.Time {
@@ -173,7 +173,7 @@ func TestTheNextExportRemovesWhatAKilledOneLeft(t *testing.T) {
 	must(t, err)
 	defer held.Close()
 	_, _ = system.TryLock(held.Fd())
-	must(t, m.do(exportTo(dir)))
+	must(t, m.runRequest(exportTo(dir)))
 	left, _ := filepath.Glob(filepath.Join(dir, ".*"))
 	if want := slices.Sorted(slices.Values([]string{running, recent, handOver})); !slices.Equal(left, want) {
 		t.Errorf("left %q, want %q", left, want)
@@ -182,22 +182,22 @@ func TestTheNextExportRemovesWhatAKilledOneLeft(t *testing.T) {
 
 func TestWhatThePreviewOfAHandOverRefuses_Slow(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	preview := func(to string) error {
 		_, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: to, HandOver: true})
 		return err
 	}
-	refused(t, preview(backup.Stdio), "flag_value")
+	expectRefusal(t, preview(backup.Stdio), "flag_value")
 	must(t, os.Truncate(m.stateFile(), 17<<20))
-	refused(t, preview(t.TempDir()), "file_too_large")
+	expectRefusal(t, preview(t.TempDir()), "file_too_large")
 	must(t, os.Remove(m.stateFile()))
 	must(t, os.Mkdir(m.stateFile(), 0o700))
-	refused(t, preview(t.TempDir()), "place_taken")
+	expectRefusal(t, preview(t.TempDir()), "place_taken")
 }
 
 func TestThePreviewOfAHandOverNamesTheHostsThatItLocksOut(t *testing.T) {
 	t.Parallel()
-	m, now := withShop(t), time.Now()
+	m, now := newMachineWithShop(t), time.Now()
 	must(t, gateway.UpdateHosts(t.Context(), m.place, time.Minute, func(h *gateway.Hosts) error {
 		h.Hosts = []gateway.Host{{Name: "laptop", JoinedAt: now}, {Name: "sold", JoinedAt: now, RevokedAt: now}, {Name: "desk", JoinedAt: now}}
 		return nil
@@ -211,6 +211,6 @@ func TestThePreviewOfAHandOverNamesTheHostsThatItLocksOut(t *testing.T) {
 // Its digest differs, and restoring it would still take the Goal back.
 func TestARepackedHandOverIsStillThisMachinesOwn(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
-	m.held(saved(t, backuptest.Unpack(t, []byte(read(t, m.export(true)))).Tar(t)), "handed_over:4")
+	m := newMachineWithShop(t)
+	m.expectHolds(saveBackup(t, backuptest.Unpack(t, []byte(read(t, m.export(true)))).Tar(t)), "handed_over:4")
 }

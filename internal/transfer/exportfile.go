@@ -25,8 +25,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// chooseFile returns the path that a backup will have, and refuses a destination that cannot take it.
-func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, error) {
+// chooseBackupPath returns the path that a backup will have, and refuses a destination that cannot take it.
+func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string, error) {
 	file := r.Backup
 	switch {
 	case backup.IsPipe(file) && handOver:
@@ -35,7 +35,7 @@ func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, erro
 		return file, nil
 	case isFolder(file):
 		const longest = 100
-		goal := unportable.ReplaceAllString(f.Place.GoalID(), "_")
+		goal := unportableChars.ReplaceAllString(f.Place.GoalID(), "_")
 		file = filepath.Join(file, goal[:min(len(goal), longest)]+f.Now().UTC().Format(backup.DateLayout)+datedSuffix(f, r))
 	}
 	dir := filepath.Dir(file)
@@ -43,22 +43,22 @@ func chooseFile(f *cutover.Flow, r cutover.Request, handOver bool) (string, erro
 		return "", hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", dir)
 	}
 	if there, err := side.Exists(file); err != nil {
-		return "", ofDestination(file, err)
+		return "", wrapDestinationError(file, err)
 	} else if there && (r.Execute || file == r.Backup) { // a dated name that is taken is that of the same operation, whose execution is replayed
 		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten; --to backup:FOLDER picks a new name each time", filepath.Base(file))
 	}
 	if err := system.Writable(dir, os.Geteuid()); err != nil {
-		return "", unwritable(file, err)
+		return "", unwritableError(file, err)
 	}
 	return file, nil
 }
 
-// unportable matches what some drives refuse in a name, and the dot that would hide a file.
-var unportable = regexp.MustCompile(`^[.-]|[^\pL\pN._-]`)
+// unportableChars matches what some drives refuse in a name, and the dot that would hide a file.
+var unportableChars = regexp.MustCompile(`^[.-]|[^\pL\pN._-]`)
 
 // datedSuffix ends the name that export picks in a folder. A repeated execution finds its file by it.
 func datedSuffix(f *cutover.Flow, r cutover.Request) string {
-	return idOf("", f.Principal, r.OperationID)[:len("-123456")] + ".tar.gz"
+	return recordID("", f.Principal, r.OperationID)[:len("-123456")] + ".tar.gz"
 }
 
 func isFolder(path string) bool {
@@ -66,8 +66,8 @@ func isFolder(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// ofDestination words an error of the drive that a backup goes to, and passes on any other.
-func ofDestination(file string, err error) error {
+// wrapDestinationError words an error of the drive that a backup goes to, and passes on any other.
+func wrapDestinationError(file string, err error) error {
 	var path string
 	var cause error
 	if failed, is := errors.AsType[*fs.PathError](err); is {
@@ -79,10 +79,10 @@ func ofDestination(file string, err error) error {
 	if cause == nil || path != file && path != dir && !strings.HasPrefix(path, filepath.Join(dir, workPrefix)) {
 		return err
 	}
-	return unwritable(file, cause)
+	return unwritableError(file, cause)
 }
 
-func unwritable(file string, err error) error {
+func unwritableError(file string, err error) error {
 	cause := errors.Unwrap(err)
 	sentence := "the backup cannot be written in " + filepath.Dir(workFolder(file, "")) + ": " + hold.FirstLine(cmp.Or(cause, err))
 	switch {
@@ -104,15 +104,17 @@ func workFolder(file, id string) string {
 	return filepath.Join(filepath.Dir(file), workPrefix+id)
 }
 
-func unpublished(r *record.Record) string { return filepath.Join(workFolder(r.File, r.ID), "partial") }
+func unpublishedPath(r *record.Record) string {
+	return filepath.Join(workFolder(r.File, r.ID), "partial")
+}
 
-// exportsOf begins the id of every backup that this host makes of the Goal, other than a hand-over.
-func exportsOf(f *cutover.Flow) string {
-	return idOf("backup", system.Host(), f.Place.Root()+"\n"+f.Place.GoalID())[:len("backup-12345678")]
+// exportIDPrefix begins the id of every backup that this host makes of the Goal, other than a hand-over.
+func exportIDPrefix(f *cutover.Flow) string {
+	return recordID("backup", system.Host(), f.Place.Root()+"\n"+f.Place.GoalID())[:len("backup-12345678")]
 }
 
 func exportID(f *cutover.Flow, r cutover.Request) string {
-	return exportsOf(f) + idOf("", f.Principal, r.OperationID)[len("-12345678"):]
+	return exportIDPrefix(f) + recordID("", f.Principal, r.OperationID)[len("-12345678"):]
 }
 
 // makeWorkFolder makes an empty one. It does not take over a folder that another user has put there.
@@ -135,9 +137,9 @@ func removeWorkFolder(work string) error {
 	return faultio.RemoveAll(work)
 }
 
-// claimWorkFolder makes a work folder and shows other exports that it is in use, where the drive has
+// makeLockedWorkFolder makes a work folder and shows other exports that it is in use, where the drive has
 // locks. Until then they may take it for an abandoned one, so it is made again if it is gone.
-func claimWorkFolder(work string) (release func(), err error) {
+func makeLockedWorkFolder(work string) (release func(), err error) {
 	const attempts = 100
 	for range attempts {
 		if err := makeWorkFolder(work); err != nil {
@@ -169,15 +171,15 @@ func removeAbandonedWork(f *cutover.Flow, dir string) {
 		if err != nil || !info.IsDir() {
 			continue
 		}
-		unused, known, unlock := tryLock(work)
-		if old := time.Since(info.ModTime()) > abandonedAfter; old && !known || unused && (old || strings.HasPrefix(name, workPrefix+exportsOf(f))) {
+		unused, known, unlock := tryLockFolder(work)
+		if old := time.Since(info.ModTime()) > abandonedAfter; old && !known || unused && (old || strings.HasPrefix(name, workPrefix+exportIDPrefix(f))) {
 			_ = faultio.RemoveAll(work) // it must not prevent a backup, and the next one tries again
 		}
 		unlock()
 	}
 }
 
-func tryLock(work string) (locked, known bool, unlock func()) {
+func tryLockFolder(work string) (locked, known bool, unlock func()) {
 	dir, err := system.Open(work)
 	if err != nil {
 		return false, false, func() {}
@@ -186,8 +188,8 @@ func tryLock(work string) (locked, known bool, unlock func()) {
 	return locked, err == nil, func() { _ = dir.Close() }
 }
 
-// tryDestination does to a small file what a hand-over will do to its own, and leaves the work folder.
-func tryDestination(r *record.Record) error {
+// testDestination does to a small file what a hand-over will do to its own, and leaves the work folder.
+func testDestination(r *record.Record) error {
 	work := workFolder(r.File, r.ID)
 	if err := makeWorkFolder(work); err != nil {
 		return err
@@ -205,7 +207,7 @@ func tryDestination(r *record.Record) error {
 // writeBackup writes the file in its work folder and reads it back as restore would. It fills in
 // the record's digest and head. incomplete says why a file that was written lacks part of the Goal.
 func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (incomplete, err error) {
-	source, err := describeFiles(ctx, f, r, lost)
+	source, err := newBackupSource(ctx, f, r, lost)
 	if err != nil {
 		return nil, err
 	}
@@ -215,10 +217,10 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 			return err
 		}
 		incomplete = cmp.Or(incomplete, inventory.Unread())
-		return atomicfile.ReplaceFrom(unpublished(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
+		return atomicfile.ReplaceFrom(unpublishedPath(r), 0o600, func(out io.Writer) error { return backup.Write(ctx, out, inventory) })
 	}
 	if r.Store.Kind == authority.KindLegacy {
-		err = locked(ctx, f, r.StateFile, CommandExport, write)
+		err = withLoopXLocks(ctx, f, r.StateFile, CommandExport, write)
 	} else {
 		seen, _ := f.Folder.Seen() // status reports a damaged one
 		// The history comes first, so that the files have the validation command of each of its Todos.
@@ -233,7 +235,7 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 	if err != nil {
 		return nil, err
 	}
-	r.SHA256, err = readBack(ctx, unpublished(r), r.GoalID)
+	r.SHA256, err = verifyWrittenBackup(ctx, unpublishedPath(r), r.GoalID)
 	return incomplete, err
 }
 
@@ -249,8 +251,8 @@ func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path s
 	return err
 }
 
-// readBack checks a new file. The reader's refusals would advise copying it again, so they get another code.
-func readBack(ctx context.Context, path, id string) (authority.Digest, error) {
+// verifyWrittenBackup checks a new file. The reader's refusals would advise copying it again, so they get another code.
+func verifyWrittenBackup(ctx context.Context, path, id string) (authority.Digest, error) {
 	file, err := backup.Open(ctx, path)
 	if err == nil {
 		err = file.Check(id)
@@ -267,23 +269,23 @@ func readBack(ctx context.Context, path, id string) (authority.Digest, error) {
 // publishBackup gives the file its name, or sends it through its pipe.
 func publishBackup(ctx context.Context, r *record.Record) error {
 	if backup.IsPipe(r.File) && r.State == "" {
-		err := backup.Send(ctx, unpublished(r), r.File)
+		err := backup.Send(ctx, unpublishedPath(r), r.File)
 		if err != nil && ctx.Err() == nil {
 			return hold.Refuse(hold.KindUnreachable, "backup_unwritable", "the pipe did not take the whole backup: %s", hold.FirstLine(err))
 		}
 		return err
 	}
-	if there, err := side.Exists(unpublished(r)); err == nil && !there && r.State == record.Publishing {
+	if there, err := side.Exists(unpublishedPath(r)); err == nil && !there && r.State == record.Publishing {
 		return nil // an earlier run did
 	}
-	return atomicfile.Move(unpublished(r), r.File)
+	return atomicfile.Move(unpublishedPath(r), r.File)
 }
 
-// neverPublished reports whether a hand-over's file is known to have had no name.
-func neverPublished(ctx context.Context, r *record.Record) bool {
+// wasNeverPublished reports whether a hand-over's file is known to have had no name.
+func wasNeverPublished(ctx context.Context, r *record.Record) bool {
 	info, err := os.Lstat(r.File)
-	if !pathname.Exists(unpublished(r)) || err != nil || !info.Mode().IsRegular() {
-		return pathname.Exists(unpublished(r)) && (err == nil || errors.Is(err, fs.ErrNotExist))
+	if !pathname.Exists(unpublishedPath(r)) || err != nil || !info.Mode().IsRegular() {
+		return pathname.Exists(unpublishedPath(r)) && (err == nil || errors.Is(err, fs.ErrNotExist))
 	}
 	file, err := backup.Open(ctx, r.File) // after a power cut, a renamed file may have both names
 	return err == nil && file.SHA256 != r.SHA256 || err != nil && hold.AsRefusal(err).Reason == "backup_invalid"

@@ -22,24 +22,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// folder is one of the Goal's folders.
-type folder struct {
+// goalFolder is one of the Goal's folders.
+type goalFolder struct {
 	parts.File
 	id             string
 	staged, target string
-	// trusted is the last folder on the way to target that may be a link. A project's files come from
+	// linkBoundary is the last folder on the way to target that may be a link. A project's files come from
 	// git, so a link among them could lead anywhere.
-	trusted string
+	linkBoundary string
 }
 
-// foldersOf lists the Goal's folders, in the stage and on this host.
-func foldersOf(stage backup.Stage, root, project string) (folders []folder) {
+// goalFolders lists the Goal's folders, in the stage and on this host.
+func goalFolders(stage backup.Stage, root, project string) (folders []goalFolder) {
 	id := stage.Place.GoalID()
 	for _, part := range parts.Copied() {
 		target := part.In(root, project, id)
-		f := folder{part, id, stage.Path(part), target, target}
+		f := goalFolder{part, id, stage.Path(part), target, target}
 		if part.Base == parts.Project {
-			f.trusted = project
+			f.linkBoundary = project
 		}
 		folders = append(folders, f)
 	}
@@ -63,7 +63,7 @@ type stagedFile struct {
 }
 
 // eachFile visits the staged files of a folder, except one that would take the place of the state file.
-func (f folder) eachFile(ctx context.Context, stateFile string, visit func(stagedFile) error) error {
+func (f goalFolder) eachFile(ctx context.Context, stateFile string, visit func(stagedFile) error) error {
 	if !pathname.Exists(f.staged) {
 		return nil
 	}
@@ -79,14 +79,14 @@ func (f folder) eachFile(ctx context.Context, stateFile string, visit func(stage
 		}
 		file.part, _ = parts.Classify(f.id, f.Base, inBase)
 		info, err := os.Lstat(file.target)
-		trusted := f.trusted
+		trusted := f.linkBoundary
 		if slices.Contains(linkableParts, file.part) {
 			trusted = filepath.Join(f.target, path.Base(file.part.Path(f.id)))
 		}
 		switch {
-		case err == nil && info.IsDir() && !linked(trusted, file.target) && hasOnly(file.target, func(string) bool { return false }):
+		case err == nil && info.IsDir() && !hasLinkBelow(trusted, file.target) && containsOnlyFiles(file.target, func(string) bool { return false }):
 			file.emptyFolder = true
-		case linked(trusted, file.target), errors.Is(err, syscall.ENOTDIR), err == nil && !info.Mode().IsRegular():
+		case hasLinkBelow(trusted, file.target), errors.Is(err, syscall.ENOTDIR), err == nil && !info.Mode().IsRegular():
 			file.blocked = true
 		case err == nil:
 			file.exists = true
@@ -101,16 +101,16 @@ func (f folder) eachFile(ctx context.Context, stateFile string, visit func(stage
 var linkableParts = []parts.File{parts.Runs, parts.Declarations, parts.Leases}
 
 // eachHostFile visits the regular files that this host has in a folder, without LoopX's locks.
-func (f folder) eachHostFile(ctx context.Context, visit func(name, file string) error) error {
+func (f goalFolder) eachHostFile(ctx context.Context, visit func(name, file string) error) error {
 	tops := []string{""}
 	for _, part := range linkableParts {
-		if top := path.Base(part.Path(f.id)); f.File == parts.GoalFolder && linked(f.target, filepath.Join(f.target, top)) {
+		if top := path.Base(part.Path(f.id)); f.File == parts.GoalFolder && hasLinkBelow(f.target, filepath.Join(f.target, top)) {
 			tops = append(tops, top)
 		}
 	}
 	for _, top := range tops {
 		dir := filepath.Join(f.target, top)
-		if !isFolder(dir) || linked(f.trusted, f.target) {
+		if !isFolder(dir) || hasLinkBelow(f.linkBoundary, f.target) {
 			continue
 		}
 		err := filepath.WalkDir(dir+string(filepath.Separator), func(file string, entry fs.DirEntry, err error) error { // the separator follows a link
@@ -126,8 +126,8 @@ func (f folder) eachHostFile(ctx context.Context, visit func(name, file string) 
 	return nil
 }
 
-// linked reports whether a path, or a folder between it and base, is a link.
-func linked(base, path string) bool {
+// hasLinkBelow reports whether a path, or a folder between it and base, is a link.
+func hasLinkBelow(base, path string) bool {
 	for ; len(path) > len(base); path = filepath.Dir(path) {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&(fs.ModeSymlink|fs.ModeIrregular) != 0 {
 			return true
@@ -138,7 +138,7 @@ func linked(base, path string) bool {
 
 // chooseFiles judges each file of the Goal's folders.
 func (x *restore) chooseFiles(ctx context.Context) error {
-	folders := foldersOf(x.stage, x.f.Place.Root(), x.f.Registration.Project)
+	folders := goalFolders(x.stage, x.f.Place.Root(), x.f.Registration.Project)
 	if x.isHandOver() {
 		if err := x.findFilesOnlyHere(ctx, folders); err != nil {
 			return err
@@ -152,28 +152,28 @@ func (x *restore) chooseFiles(ctx context.Context) error {
 	return nil
 }
 
-func (x *restore) chooseFile(ctx context.Context, f folder, file stagedFile) (err error) {
-	v := versions{part: file.part.Name, name: spelled(file.name), absent: true}
+func (x *restore) chooseFile(ctx context.Context, f goalFolder, file stagedFile) (err error) {
+	v := partVersions{part: file.part.Name, name: toValidUTF8(file.name), absent: true}
 	switch source := x.choices.sourceOf(v.name); {
-	case file.blocked && !x.isClearedAway(f, file):
-		x.found(v, obstructed, "a link, file or folder is in its way; move that away and restore again")
+	case file.blocked && !x.isObstacleRemoved(f, file):
+		x.recordOutcome(v, obstructed, "a link, file or folder is in its way; move that away and restore again")
 		return nil
 	case !file.exists:
 	case file.target == runIndexOf(x.f) && (!x.isHandOver() || source == takeHost):
-		return x.chooseRuns(file)
+		return x.planRunIndexMerge(file)
 	default:
 		if v, err = x.compareFile(ctx, file); err != nil {
 			return err
 		}
 	}
-	if x.judge(v) && file.exists {
+	if x.chooseVersion(v) && file.exists {
 		x.overwrites = append(x.overwrites, v.name)
 	}
 	return nil
 }
 
 // findFilesOnlyHere lists what a hand-over moves to the quarantine. The links stay, since no backup carries one.
-func (x *restore) findFilesOnlyHere(ctx context.Context, folders []folder) error {
+func (x *restore) findFilesOnlyHere(ctx context.Context, folders []goalFolder) error {
 	// Paths are compared with links resolved, since the notes of a project in the home folder are goals/ID.
 	stays := map[string]bool{x.stateFile: true, pathname.Resolve(x.file.Path, ""): true}
 	for _, entry := range x.here.registry.Entries {
@@ -197,9 +197,9 @@ func (x *restore) findFilesOnlyHere(ctx context.Context, folders []folder) error
 			if stays[resolved] || !x.file.Carries(f.File) || x.keepsStore && f.Base == parts.Root && parts.Leases.Contains(f.id, rest) {
 				return nil
 			}
-			if stays[resolved] = true; x.choices.sourceOf(spelled(name)) != takeHost {
-				x.removes[spelled(name)] = true
-				x.found(versions{name: spelled(name)}, removed, "the hand-over does not have it")
+			if stays[resolved] = true; x.choices.sourceOf(toValidUTF8(name)) != takeHost {
+				x.removes[toValidUTF8(name)] = true
+				x.recordOutcome(partVersions{name: toValidUTF8(name)}, removed, "the hand-over does not have it")
 			}
 			return nil
 		})
@@ -210,22 +210,22 @@ func (x *restore) findFilesOnlyHere(ctx context.Context, folders []folder) error
 	return nil
 }
 
-// isClearedAway reports whether the hand-over removes all that is in a file's way: a file in the place of one of
+// isObstacleRemoved reports whether the hand-over removes all that is in a file's way: a file in the place of one of
 // its folders, or a folder in its own place.
-func (x *restore) isClearedAway(f folder, file stagedFile) bool {
+func (x *restore) isObstacleRemoved(f goalFolder, file stagedFile) bool {
 	if !x.isHandOver() {
 		return false
 	}
 	for above := path.Dir(file.name); above != "."; above = path.Dir(above) {
-		if x.removes[spelled(above)] {
+		if x.removes[toValidUTF8(above)] {
 			return true
 		}
 	}
-	return !linked(f.trusted, file.target) && hasOnly(file.target, func(rest string) bool { return x.removes[spelled(file.name+rest)] })
+	return !hasLinkBelow(f.linkBoundary, file.target) && containsOnlyFiles(file.target, func(rest string) bool { return x.removes[toValidUTF8(file.name+rest)] })
 }
 
-// hasOnly reports whether a folder has nothing but folders and files that are accepted, by their paths in it.
-func hasOnly(dir string, accepts func(rest string) bool) bool {
+// containsOnlyFiles reports whether a folder has nothing but folders and files that are accepted, by their paths in it.
+func containsOnlyFiles(dir string, accepts func(rest string) bool) bool {
 	return filepath.WalkDir(dir, func(inner string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && !accepts(filepath.ToSlash(inner[len(dir):])) {
 			return fs.ErrExist
@@ -235,14 +235,14 @@ func hasOnly(dir string, accepts func(rest string) bool) bool {
 }
 
 // compareFile reads the two versions of a file that both sides have.
-func (x *restore) compareFile(ctx context.Context, file stagedFile) (v versions, err error) {
-	name := spelled(file.name)
-	grown, related, errGrowth := growth(file.target, file.staged)
+func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersions, err error) {
+	name := toValidUTF8(file.name)
+	grown, related, errGrowth := comparePrefix(file.target, file.staged)
 	modeHere, modeTheirs, errModes := x.compareModes(file)
 	isLog := file.part.Base == parts.Root && path.Ext(name) == ".jsonl"
 	continued := isLog && grown < 0 && !x.isHandOver() && x.choices.sources[name] == "" // as agents do all day
 	if err := errors.Join(errGrowth, errModes); err != nil || related && (grown == 0 || continued) && modeHere == modeTheirs {
-		return versions{name: name, equal: true}, err
+		return partVersions{name: name, equal: true}, err
 	}
 	here, errHere := system.ReadAtMost(file.target, system.MaxState)
 	theirs, errTheirs := system.ReadAtMost(file.staged, system.MaxState)
@@ -250,29 +250,29 @@ func (x *restore) compareFile(ctx context.Context, file stagedFile) (v versions,
 		return v, err
 	}
 	if isLog { // its rows are for programs, and too long for a diff
-		v = versions{part: file.part.Name, name: name, hostContains: related && grown < 0, backupContains: related && grown > 0}
+		v = partVersions{part: file.part.Name, name: name, hostContains: related && grown < 0, backupContains: related && grown > 0}
 	} else if errHere == nil && errTheirs == nil && !slices.Contains(here, 0) && !slices.Contains(theirs, 0) {
-		v = texts(file.part.Name, name, here, theirs)
+		v = compareTexts(file.part.Name, name, here, theirs)
 		v.equal = v.equal && !x.isHandOver() // the sender's script must keep its line ends
 	} else {
-		v = versions{part: file.part.Name, name: name, remark: "the files are binary or too large for a diff"}
+		v = partVersions{part: file.part.Name, name: name, remark: "the files are binary or too large for a diff"}
 	}
 	if modeHere != modeTheirs {
 		v.equal, v.hostContains, v.backupContains = false, false, false
 		v.remark = map[bool]string{true: "only this host's is executable", false: "only the other is executable"}[modeHere > modeTheirs]
 	}
 	v.absent = errHere == nil && isBlank(here) && (errTheirs != nil || !isBlank(theirs)) && x.choices.quarantined[name] == "" && !x.isHandOver()
-	v.evidence = func() age {
+	v.evidence = func() ageEvidence {
 		if file.part == parts.Cadence {
 			return cadenceAge(here, theirs)
 		}
 		if file.part.Base != parts.Project || errHere != nil {
-			return age{}
+			return ageEvidence{}
 		}
 		if a := x.committedAge(ctx, file.target, here, wholeFile); a.older && hasCommittedMode(ctx, file.target, modeHere != 0o600) {
 			return a
 		}
-		return age{}
+		return ageEvidence{}
 	}
 	return v, nil
 }
@@ -285,7 +285,7 @@ func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err e
 		return 0, 0, err
 	}
 	recorded := x.file.ExecuteBits && file.part != parts.Runs // LoopX creates a run's files with any mode that the umask allows
-	if here, theirs = backup.Mode(target), backup.Mode(staged); here == theirs || recorded || x.choices.quarantined[spelled(file.name)] != "" {
+	if here, theirs = backup.Mode(target), backup.Mode(staged); here == theirs || recorded || x.choices.quarantined[toValidUTF8(file.name)] != "" {
 		return here, theirs, nil
 	}
 	opened, err := faultio.OpenFile(file.staged, os.O_RDWR, 0)
@@ -295,8 +295,8 @@ func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err e
 	return here, here, errors.Join(opened.Chmod(here), opened.Close())
 }
 
-// growth reports whether one of two files begins with the other, and by how many bytes the second is longer.
-func growth(first, second string) (grown int64, related bool, err error) {
+// comparePrefix reports whether one of two files begins with the other, and by how many bytes the second is longer.
+func comparePrefix(first, second string) (grown int64, related bool, err error) {
 	var files [2]*os.File
 	var sizes [2]int64
 	for i, name := range []string{first, second} {
@@ -324,15 +324,15 @@ func growth(first, second string) (grown int64, related bool, err error) {
 }
 
 // cadenceAge compares the revisions by which LoopX counts the owner's changes.
-func cadenceAge(here, theirs []byte) age {
+func cadenceAge(here, theirs []byte) ageEvidence {
 	var a, b struct{ Revision int64 }
 	switch {
 	case json.Unmarshal(here, &a) != nil || json.Unmarshal(theirs, &b) != nil || a == b:
-		return age{}
+		return ageEvidence{}
 	case a.Revision < b.Revision:
-		return age{older: true, why: "it has a lower revision"}
+		return ageEvidence{older: true, reason: "it has a lower revision"}
 	}
-	return age{why: "it has a higher revision"}
+	return ageEvidence{reason: "it has a higher revision"}
 }
 
 // prepareFiles makes the staged files what they will be on this host, so that they can be compared.

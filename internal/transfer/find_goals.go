@@ -27,19 +27,19 @@ type Found struct {
 	Err error
 }
 
-// search collects the Goals of a machine.
-type search struct {
-	look   goals.Looking
-	found  []Found
-	opened map[string]bool    // registries
-	listed map[[3]string]bool // by runtime root, id and project, and with "" for any project
+// goalSearch collects the Goals of a machine.
+type goalSearch struct {
+	surroundings goals.Looking
+	found        []Found
+	opened       map[string]bool    // registries
+	listed       map[[3]string]bool // by runtime root, id and project, and with "" for any project
 }
 
 // FindGoals lists every Goal that has a store or a registry entry, or only those of a project's registry
 // that c names. The machine's registry is not enough: loopx project register does not write it.
 func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
-	s := search{look: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
-	first, err := goals.OpenAll(c, s.look)
+	s := goalSearch{surroundings: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
+	first, err := goals.OpenAll(c, s.surroundings)
 	root := pathname.Resolve(c.RuntimeRoot, around.Folder)
 	if named := cmp.Or(c.Registry, around.Registry); named != "" && filepath.Base(named) != registry.Global {
 		if err != nil {
@@ -72,7 +72,7 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 	return s.found, nil
 }
 
-func (s *search) add(set *goals.Set) {
+func (s *goalSearch) add(set *goals.Set) {
 	for _, id := range set.IDs {
 		home, _ := set.Home(id) // its export reports the error
 		if key := [3]string{set.Root, id, home.Registration.Project}; !s.listed[key] {
@@ -83,12 +83,12 @@ func (s *search) add(set *goals.Set) {
 }
 
 // addRegistry adds the Goals of a registry, if it exists and root is "" or its runtime root.
-func (s *search) addRegistry(path, root, given string) {
+func (s *goalSearch) addRegistry(path, root, given string) {
 	if s.opened[path] || path == "" || !pathname.Exists(path) {
 		return
 	}
 	s.opened[path] = true
-	switch set, err := goals.Open(goals.Choice{Registry: path, RuntimeRoot: given}, s.look); {
+	switch set, err := goals.Open(goals.Choice{Registry: path, RuntimeRoot: given}, s.surroundings); {
 	case err != nil:
 		s.found = append(s.found, Found{ID: path, Err: err})
 	case root == "" || pathname.Same(set.Root, root):
@@ -97,7 +97,7 @@ func (s *search) addRegistry(path, root, given string) {
 }
 
 // addStores adds the Goals that have a store, a selector or a hand-over, and are in no registry so far.
-func (s *search) addStores(root string, around fence.Surroundings) {
+func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 	stores := map[string]bool{}
 	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
 		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
@@ -106,7 +106,7 @@ func (s *search) addStores(root string, around fence.Surroundings) {
 		}
 	}
 	var projects []string
-	for _, id := range append(s.idsUnder(root), goalsNamedIn(root)...) {
+	for _, id := range append(s.idsUnder(root), goalIDsInRoot(root)...) {
 		place, err := authority.NewPlace(root, id)
 		if err != nil {
 			continue
@@ -134,7 +134,7 @@ func (s *search) addStores(root string, around fence.Surroundings) {
 	}
 }
 
-func (s *search) idsUnder(root string) (ids []string) {
+func (s *goalSearch) idsUnder(root string) (ids []string) {
 	for _, found := range s.found {
 		if found.Set != nil && found.Set.Root == root {
 			ids = append(ids, found.ID)
@@ -143,8 +143,8 @@ func (s *search) idsUnder(root string) (ids []string) {
 	return ids
 }
 
-// goalsNamedIn lists the ids in a runtime root's selectors, fences and folders. Unlike fence.GoalsUnder, it needs no registry.
-func goalsNamedIn(root string) (ids []string) {
+// goalIDsInRoot lists the ids in a runtime root's selectors, fences and folders. Unlike fence.GoalsUnder, it needs no registry.
+func goalIDsInRoot(root string) (ids []string) {
 	for _, pattern := range []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"} {
 		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
 		for _, name := range names {
@@ -175,15 +175,15 @@ func registriesInHome(home string) []string {
 
 // addProjectOf adds a Goal with the registry that has its entry. A clone's copy of that registry names
 // another folder, and does not count.
-func (s *search) addProjectOf(place authority.Place, registries []string) {
+func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 	for _, path := range registries {
 		info, err := os.Stat(path)
 		project, _ := registry.Read(path) // it may be any project's
 		entry := project.Entry(place.GoalID())
-		if err != nil || system.Foreign(path, info) || entry == nil || !isOf(entry, pathname.Resolve(projectOf(path), "")) {
+		if err != nil || system.Foreign(path, info) || entry == nil || !belongsToProject(entry, pathname.Resolve(projectOf(path), "")) {
 			continue
 		}
-		if set, err := goals.Open(goals.Choice{Registry: path}, s.look); err == nil && pathname.Same(set.Root, place.Root()) {
+		if set, err := goals.Open(goals.Choice{Registry: path}, s.surroundings); err == nil && pathname.Same(set.Root, place.Root()) {
 			s.add(set)
 			return
 		}

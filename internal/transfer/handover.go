@@ -22,15 +22,15 @@ import (
 )
 
 func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
-	var source source
-	id := idOf("handover", f.Principal, r.OperationID)
+	var source exportSource
+	id := recordID("handover", f.Principal, r.OperationID)
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Found: func(ctx context.Context, op cutover.Operation) (*cutover.Result, error) {
-			_, result, err := begun(ctx, f, op, id)
+			_, result, err := finishIfRecorded(ctx, f, op, id)
 			return result, err
 		},
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {
-			if err := mayHandOver(ctx, f); err != nil {
+			if err := checkHandOverAllowed(ctx, f); err != nil {
 				return p, err
 			}
 			if source, p, err = planBackup(ctx, f, r); err != nil {
@@ -38,28 +38,28 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 			}
 			p.Effects = []string{"freeze the Goal and fence its store; agents are refused from then on", p.Effects[0],
 				"record the hand-over, and only then give the file its name", "remove the Goal from LoopX's registries; its store and files stay"}
-			p.Notes = append(p.Notes, note("Undo", "abort, which cannot know whether the file was restored; or restore a later hand-over"))
+			p.Notes = append(p.Notes, newNote("Undo", "abort, which cannot know whether the file was restored; or restore a later hand-over"))
 			if hosts, err := gateway.JoinedHosts(f.Place); err != nil {
-				p.Notes = append(p.Notes, note("Hosts", "any that have joined lose access, and their list cannot be read: "+hold.FirstLine(err)))
+				p.Notes = append(p.Notes, newNote("Hosts", "any that have joined lose access, and their list cannot be read: "+hold.FirstLine(err)))
 			} else if len(hosts) > 0 {
-				p.Notes = append(p.Notes, note("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
+				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
 			others, err := side.Left(ctx, f.Goal(), source.Store)
 			if others != "" {
-				p.Notes = append(p.Notes, note("Server", others))
+				p.Notes = append(p.Notes, newNote("Server", others))
 			}
 			return p, err
 		},
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
-			open := intent(f, op, id, nil)
+			open := newIntentRecord(f, op, id, nil)
 			open.File, open.Store, open.Global = source.File, source.Store, source.Global
 			open.Registry, open.Entry, open.Project, open.StateFile = source.Registry, source.Entry, source.Project, source.StateFile
 			if err := open.Save(f.Folder, record.Freezing); errors.Is(err, atomicfile.ErrUnsettled) {
-				return cutover.Result{}, unfinished(&open, err)
+				return cutover.Result{}, unfinishedError(&open, err)
 			} else if err != nil {
 				return cutover.Result{}, err
 			}
-			return handOver(ctx, f, &open)
+			return runHandOver(ctx, f, &open)
 		},
 	})
 	if r.Execute && err == nil {
@@ -68,8 +68,8 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 	return result, err
 }
 
-// mayHandOver refuses what a migration out of the store would be refused for.
-func mayHandOver(ctx context.Context, f *cutover.Flow) error {
+// checkHandOverAllowed refuses what a migration out of the store would be refused for.
+func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	if open, err := record.Open(f.Folder); err != nil {
 		return err
 	} else if open != nil {
@@ -100,8 +100,8 @@ func mayHandOver(ctx context.Context, f *cutover.Flow) error {
 	return nil
 }
 
-// handOver runs a recorded hand-over to its end. Until the file has its name, a failure is undone.
-func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+// runHandOver runs a recorded hand-over to its end. Until the file has its name, a failure is undone.
+func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch frozen := fence.ReadSelector(f.Place); {
 	case open.State == record.Freezing:
 		err := fenceAndWrite(ctx, f, open)
@@ -115,48 +115,48 @@ func handOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 		return cutover.Result{}, undoHandOver(ctx, f, open,
 			hold.Refuse(hold.KindRefused, "hand_over_undone", "the hand-over of operation %s was undone", open.OperationID))
 	}
-	err := stillFenced(ctx, f, open) // much can happen between a kill and resume
+	err := checkStillFenced(ctx, f, open) // much can happen between a kill and resume
 	if err == nil {
 		err = f.Goal().EndsAsBound(ctx, f.Goal().Live(open.Store, side.AccessUntouched), open.Store)
 	}
 	if err != nil {
-		return cutover.Result{}, unfinished(open, err)
+		return cutover.Result{}, unfinishedError(open, err)
 	}
-	result := published(open)
-	if err := publishBackup(ctx, open); err != nil && neverPublished(ctx, open) {
+	result := exportResult(open)
+	if err := publishBackup(ctx, open); err != nil && wasNeverPublished(ctx, open) {
 		return cutover.Result{}, undoHandOver(ctx, f, open, err)
 	} else if ctx.Err() != nil {
 		return cutover.Result{}, ctx.Err()
 	} else if err != nil || !pathname.Exists(open.File) { // it may have been copied, so the Goal must stay retired
-		result.Notes = []cutover.Note{note("Warning", "the file is no longer at "+open.File+", or its drive reported an error; "+
+		result.Notes = []cutover.Note{newNote("Warning", "the file is no longer at "+open.File+", or its drive reported an error; "+
 			"check it with verify FILE; if it is lost, export --to backup:FILE writes it again")}
 	}
 	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
-		result.Notes = append(result.Notes, note("Warning", "the folder "+work+" could not be removed; delete it"))
+		result.Notes = append(result.Notes, newNote("Warning", "the folder "+work+" could not be removed; delete it"))
 	}
 	if entryChanged(open) { // after a kill, when the file was complete
 		kept := filepath.Join(f.Folder.Quarantine(open.ID), "registry-at-hand-over.json")
 		if err := cmp.Or(atomicfile.MkdirAll(filepath.Dir(kept), 0o700), atomicfile.Copy(open.Registry, kept)); err != nil {
-			return result, unfinished(open, err)
+			return result, unfinishedError(open, err)
 		}
-		result.Notes = append(result.Notes, note("Warning", "the Goal's settings were changed after the file was written; they are kept in "+f.Place.Rel(kept)))
+		result.Notes = append(result.Notes, newNote("Warning", "the Goal's settings were changed after the file was written; they are kept in "+f.Place.Rel(kept)))
 	}
-	if err = unregister(ctx, f, open); err == nil {
+	if err = unregisterGoal(ctx, f, open); err == nil {
 		err = open.Save(f.Folder, record.HandedOver)
 	}
-	return result, unfinished(open, err)
+	return result, unfinishedError(open, err)
 }
 
-// registriesOf lists the project's registry and the machine's, where they exist.
-func registriesOf(f *cutover.Flow, open *record.Record) []string {
+// existingRegistries lists the project's registry and the machine's, where they exist.
+func existingRegistries(f *cutover.Flow, open *record.Record) []string {
 	paths := []string{open.Registry, filepath.Join(f.Place.Root(), registry.Global)}
 	return slices.DeleteFunc(paths, func(path string) bool { return !pathname.Exists(path) })
 }
 
-// unregister removes the Goal from each registry that can be written, since one frozen Goal makes
+// unregisterGoal removes the Goal from each registry that can be written, since one frozen Goal makes
 // LoopX's machine-wide commands fail. A lock that leaves a file behind does not undo the removal.
-func unregister(ctx context.Context, f *cutover.Flow, open *record.Record) (failed error) {
-	for _, path := range registriesOf(f, open) {
+func unregisterGoal(ctx context.Context, f *cutover.Flow, open *record.Record) (failed error) {
+	for _, path := range existingRegistries(f, open) {
 		err := registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(open.GoalID) })
 		if now, unread := registry.Read(path); unread != nil || now.Entry(open.GoalID) != nil || errors.Is(err, atomicfile.ErrUnsettled) {
 			failed = errors.Join(failed, err)
@@ -167,22 +167,22 @@ func unregister(ctx context.Context, f *cutover.Flow, open *record.Record) (fail
 
 // fenceAndWrite tries the destination and the registries, freezes the Goal, and writes the file in its work folder.
 func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) error {
-	if err := tryDestination(open); err != nil {
+	if err := testDestination(open); err != nil {
 		return err
 	}
-	for _, path := range registriesOf(f, open) {
+	for _, path := range existingRegistries(f, open) {
 		if err := registry.Edit(ctx, path, f.LockWait, func(*registry.Registry) {}); err != nil {
 			return err
 		}
 	}
-	err := locked(ctx, f, open.StateFile, CommandExport, func() error {
+	err := withLoopXLocks(ctx, f, open.StateFile, CommandExport, func() error {
 		if now := fence.ReadSelector(f.Place); now.Original() != open.Selector {
 			return hold.Refuse(hold.KindConflict, "authority_changed", "the selector changed while the hand-over began")
 		}
-		if err := freeze(f, open); err != nil {
+		if err := freezeSelector(f, open); err != nil {
 			return err
 		}
-		return asOwner(ctx, f, open, func(store side.Store) error { return store.Close(ctx, open.FenceID(), nil) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Store) error { return store.Close(ctx, open.FenceID(), nil) })
 	})
 	if err != nil {
 		return err
@@ -212,8 +212,8 @@ func entryChanged(open *record.Record) bool {
 	return entry != nil && string(entry.JSON()) != open.Entry
 }
 
-// stillFenced refuses to act on a hand-over from PostgreSQL that this root no longer controls.
-func stillFenced(ctx context.Context, f *cutover.Flow, away *record.Record) error {
+// checkStillFenced refuses to act on a hand-over from PostgreSQL that this root no longer controls.
+func checkStillFenced(ctx context.Context, f *cutover.Flow, away *record.Record) error {
 	if away.Store.Tenant == "" {
 		return nil
 	}

@@ -33,9 +33,9 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 	for _, kind := range []migrate.Target{{Kind: migrate.SQLite}, {Kind: migrate.File}} {
 		t.Run(string(kind.Kind), func(t *testing.T) {
 			t.Parallel()
-			old, laptop := withShop(t), newMachine(t, "shop")
+			old, laptop := newMachineWithShop(t), newMachine(t, "shop")
 			if kind.Kind == migrate.File {
-				must(t, old.do(migrate.Request{Command: migrate.Cutover, To: kind}))
+				must(t, old.runRequest(migrate.Request{Command: migrate.Cutover, To: kind}))
 			}
 			must(t, old.commit("at-home"))
 			there := old.export(true)
@@ -48,29 +48,29 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 			}
 			for _, r := range []migrate.Request{{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}, {Command: cutover.CommandAdopt}, abort,
 				{Command: migrate.Abort, WithoutRecord: true}, {Command: migrate.Export, Backup: there + "2", HandOver: true}} {
-				refused(t, old.do(r), "handed_over")
+				expectRefusal(t, old.runRequest(r), "handed_over")
 			}
-			old.held(there, "handed_over:5") // restoring its own file would take it back
+			old.expectHolds(there, "handed_over:5") // restoring its own file would take it back
 
 			must(t, os.Remove(there))
 			must(t, laptop.restore(old.export(false), "commands_in_backup")) // a lost file can be written again
 			must(t, laptop.commit("on-the-road"))
 			write(t, laptop.stateFile(), read(t, laptop.stateFile())+"- Written on the road.\n")
 			write(t, filepath.Join(laptop.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "longer\n")
-			want, _ := laptop.live()
+			want, _ := laptop.expectLive()
 
-			old.held(laptop.export(false), "handed_over:5") // the laptop has not stopped
+			old.expectHolds(laptop.export(false), "handed_over:5") // the laptop has not stopped
 			back := laptop.export(true)
 			must(t, old.restore(back))
-			if got, _ := old.live(); !slices.Equal(got, want) || len(got) != 6 {
+			if got, _ := old.expectLive(); !slices.Equal(got, want) || len(got) != 6 {
 				t.Errorf("it came back with\n%q, want\n%q", got, want)
 			}
 			if !strings.Contains(read(t, old.stateFile()), "on the road") || read(t, old.place.Root(), "goals", "shop", "rollout-event-log.jsonl") != "longer\n" {
 				t.Error("the prose or the log of the other machine did not come back")
 			}
 			old.export(true)
-			old.held(back, "handed_over:6") // that file is spent
-			must(t, old.do(abort, "handed_over:6"))
+			old.expectHolds(back, "handed_over:6") // that file is spent
+			must(t, old.runRequest(abort, "handed_over:6"))
 			must(t, old.commit("home-again"))
 		})
 	}
@@ -78,11 +78,11 @@ func TestHandedOverWorkedOnAndHandedBack(t *testing.T) {
 
 func TestTakingBackNeedsTheHoldAndRemovesTheFile(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	before := read(t, m.options.Registry)
 	file := m.export(true)
-	must(t, m.do(migrate.Request{Command: migrate.Export, Backup: file + ".again"}))
-	must(t, m.do(abort, "handed_over:4"))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file + ".again"}))
+	must(t, m.runRequest(abort, "handed_over:4"))
 	must(t, m.commit("back"))
 	if left, err := os.ReadDir(filepath.Dir(file)); err != nil || len(left) > 0 || read(t, m.options.Registry) != before {
 		t.Errorf("%v is left, and the registry is %s: %v", left, read(t, m.options.Registry), err)
@@ -91,13 +91,13 @@ func TestTakingBackNeedsTheHoldAndRemovesTheFile(t *testing.T) {
 
 func TestAFileThatDoesNotExtendTheFencedStore(t *testing.T) {
 	t.Parallel()
-	m, fork := withShop(t), withShop(t)
+	m, fork := newMachineWithShop(t), newMachineWithShop(t)
 	older := fork.export(false)
 	must(t, m.commit("here"))
 	must(t, fork.commit("there"))
 	m.export(true)
-	refused(t, m.restore(older), "backup_outdated")
-	m.held(fork.export(true), "other_commits:5")
+	expectRefusal(t, m.restore(older), "backup_outdated")
+	m.expectHolds(fork.export(true), "other_commits:5")
 }
 
 // whileFrozen runs do once, when the Goal next asks for the time behind a frozen selector.
@@ -113,7 +113,7 @@ func (m *machine) whileFrozen(goal *migrate.Goal, do func()) {
 
 func TestAFailedHandOverIsUndone(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	for want, spoil := range map[string]func(file string){
 		"backup_unwritable": func(file string) { must(t, os.RemoveAll(filepath.Dir(file))) }, // the drive is pulled
 		"plan_changed":      func(string) { m.addAgent(t, "agent-late") },                    // the file would lack the setting
@@ -121,7 +121,7 @@ func TestAFailedHandOverIsUndone(t *testing.T) {
 	} {
 		goal, file := m.goal(), filepath.Join(t.TempDir(), "goal.tar.gz")
 		m.whileFrozen(goal, func() { spoil(file) })
-		refused(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), want)
+		expectRefusal(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}), want)
 		must(t, m.commit("after-"+want))
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 || !m.status().Position.Live() || want == "archive_exists" && read(t, file) != "mine" {
 			t.Errorf("%s: %v is left, and %s", want, left, m.status().Position.Means())
@@ -131,25 +131,25 @@ func TestAFailedHandOverIsUndone(t *testing.T) {
 
 func TestExportRefusals(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
-	taken := saved(t, []byte("mine"))
+	m := newMachineWithShop(t)
+	taken := saveBackup(t, []byte("mine"))
 	for file, want := range map[string]string{taken: "archive_exists", filepath.Join(taken+"s", "x"): "folder_missing", "": "target_required",
 		filepath.Join(m.place.Root(), "goals", "shop", "x"): "flag_value"} {
 		for _, handOver := range []bool{false, true} {
-			refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}), want)
+			expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}), want)
 		}
 	}
-	must(t, m.do(migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}}))
-	refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: taken + "2", HandOver: true}), "wrong_phase")
+	must(t, m.runRequest(migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}}))
+	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: taken + "2", HandOver: true}), "wrong_phase")
 }
 
 func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 	t.Parallel()
 	bakery := fixture.NewBakery(t, fixture.BakeryState)
 	m, other := &machine{t: t, options: migrate.Options{Registry: bakery.Registry, LoopX: "none"}}, newMachine(t, "bakery")
-	refused(t, m.do(migrate.Request{Command: migrate.Export, Backup: filepath.Join(t.TempDir(), "x"), HandOver: true}), "no_store_is_authority")
+	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: filepath.Join(t.TempDir(), "x"), HandOver: true}), "no_store_is_authority")
 	must(t, other.restore(m.export(false)))
-	if _, last := other.live(); len(last.Todos) != 2 {
+	if _, last := other.expectLive(); len(last.Todos) != 2 {
 		t.Errorf("the head is %s", last.Spell())
 	}
 }
@@ -165,18 +165,18 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 			t.Errorf("%s names the server", member.Name)
 		}
 	}
-	refused(t, m.restore(file), "goal_exists")
+	expectRefusal(t, m.restore(file), "goal_exists")
 
 	copied := newMachine(t, "shop")
 	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
 	write(t, copied.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "GOAL.md"}]}`)
-	refused(t, copied.do(migrate.Request{Command: migrate.Export, Backup: file + "2", HandOver: true}), "led_elsewhere")
+	expectRefusal(t, copied.runRequest(migrate.Request{Command: migrate.Export, Backup: file + "2", HandOver: true}), "led_elsewhere")
 
 	m.export(true)
 	if m.direct(server, "another-host") == nil {
 		t.Fatal("another host can still write")
 	}
-	must(t, m.do(abort, "handed_over:5"))
+	must(t, m.runRequest(abort, "handed_over:5"))
 	must(t, m.direct(server, "taken-back"))
 	if s := m.status(); s.Position.Row().ID != "migrated" {
 		t.Fatalf("after the abort: %s", s.Position.Means())
@@ -189,6 +189,6 @@ func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	if got := m.operations()[4:]; !slices.Equal(got, []string{"in-the-server", "taken-back", "on-the-road"}) || m.direct(server, "stale-host") == nil {
 		t.Errorf("it came back with %q, or the server takes writes", got)
 	}
-	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
 	must(t, m.direct(server, "served-again"))
 }

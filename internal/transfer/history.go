@@ -24,11 +24,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// history is what the verification of a backup's commits found.
-type history struct {
+// backupHistory is what the verification of a backup's commits found.
+type backupHistory struct {
 	authority.Lineage
-	head  authority.Canonical
-	first canonical.Map // the first event
+	head       authority.Canonical
+	firstEvent canonical.Map // the first event
 	// digests are kept only if this host has something to compare them with.
 	digests reconcile.History
 }
@@ -76,7 +76,7 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	h := &x.history
 	var unwritten error
 	err = x.withHistory(ctx, func(source authority.Auditor) (err error) {
-		reading := &reading{Auditor: source, x: x, rows: authority.NewLogicalHash()}
+		reading := &historyReader{Auditor: source, x: x, rows: authority.NewLogicalHash()}
 		if !x.r.Execute {
 			h.Lineage, err = reading.Audit(ctx, nil, nil)
 			return err
@@ -102,13 +102,13 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	}
 	// These block a migration, where they can be repaired first. A backup cannot be repaired.
 	for _, found := range hold.ByKind(hold.Head(h.head, x.goal.ID, "")) {
-		x.note("Warning", found.Code+" ("+found.Examples()+"): "+found.Means())
+		x.addNote("Warning", found.Code+" ("+found.Examples()+"): "+found.Means())
 	}
 	return true, nil
 }
 
-// reading is the backup's history, which fills in x.history while it is audited.
-type reading struct {
+// historyReader is the backup's history, which fills in x.history while it is audited.
+type historyReader struct {
 	authority.Auditor
 	x    *restore
 	rows *authority.LogicalHash
@@ -117,10 +117,10 @@ type reading struct {
 }
 
 // Audit shows each row to visit, which may be nil, after it has taken note of it.
-func (r *reading) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
+func (r *historyReader) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	var visited error
 	lineage, err := r.Auditor.Audit(ctx, from, func(row authority.Row) error {
-		if err := r.note(row); err != nil || visit == nil {
+		if err := r.recordRow(row); err != nil || visit == nil {
 			return err
 		}
 		visited = visit(row)
@@ -132,18 +132,18 @@ func (r *reading) Audit(ctx context.Context, from *authority.Bookmark, visit fun
 	return lineage, err
 }
 
-func (r *reading) note(row authority.Row) error {
+func (r *historyReader) recordRow(row authority.Row) error {
 	x, h := r.x, &r.x.history
 	if unfit := hold.UnholdableInSQLite(row); len(unfit) > 0 { // this also bounds the state in memory
 		return hold.Refuse(hold.KindRefused, unfit[0].Code, "commit %s does not fit into SQLite: %s", row.Cursor, unfit[0].Detail)
 	}
 	if row.Cursor == 1 {
 		for event := range canonical.Elements(slices.Clone(row.Events)) {
-			h.first = canonical.MapOf(event)
+			h.firstEvent = canonical.MapOf(event)
 			break
 		}
 	}
-	if len(x.here.copies) > 0 || x.here.recorded.Cursor > 0 {
+	if len(x.here.copies) > 0 || x.here.recordedHead.Cursor > 0 {
 		r.rows.Add(row)
 		h.digests = append(h.digests, r.rows.Digest())
 	}
@@ -191,7 +191,7 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 	if slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == hold.ModeUnsaid }) {
 		x.suggestedMode = side.SuggestMode(flow.Goal())
 	}
-	if r.Accept = raised(x.r.Accept, holds); len(r.Accept) > 0 {
+	if r.Accept = acceptancesFor(x.r.Accept, holds); len(r.Accept) > 0 {
 		preview, err = flow.Run(ctx, r)
 	}
 	if preview.Plan != nil && cutover.Held(*preview.Plan) != nil {
@@ -203,8 +203,8 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 	return err == nil, err
 }
 
-// agentsOf lists the agents that a head names, for a backup without a registry entry.
-func agentsOf(projection authority.Canonical) registry.Object {
+// coordinationFromHead lists the agents that a head names, for a backup without a registry entry.
+func coordinationFromHead(projection authority.Canonical) registry.Object {
 	var names []string
 	for list, keys := range map[string][]string{"todos": {"claimed_by", "bound_agent", "blocks_agent", "last_actor_agent_id"}, "leases": {"owner"}} {
 		for item := range canonical.Elements(canonical.Member(projection, list)) {

@@ -34,82 +34,82 @@ type installation struct {
 	stage backup.Stage
 }
 
-// install can be repeated after a kill at any point. What cannot be undone comes after the selector.
-func install(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+// runInstallation can be repeated after a kill at any point. What cannot be undone comes after the selector.
+func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	stage, err := stageOf(f, open.ID)
 	if err != nil {
 		return cutover.Result{}, err
 	}
 	in := installation{f, open, stage}
-	if !in.selected() {
+	if !in.isNewStoreSelected() {
 		changed := false
-		err := lockedForInstall(ctx, f, open.StateFile, func() error {
-			if changed = in.changed(ctx); changed {
+		err := withInstallLocks(ctx, f, open.StateFile, func() error {
+			if changed = in.destinationChanged(ctx); changed {
 				return hold.Refuse(hold.KindUnproved, "step_unfinished", "the Goal has changed since; run restore again, or abort")
 			}
 			if !in.hasStage(ctx) {
 				return hold.Refuse(hold.KindConflict, "plan_changed", "the store that the restore had staged is gone; run restore again")
 			}
-			return inOrder(ctx, in.block, in.register, in.keepLosers, in.files, in.instructions, in.stateFile, in.store, in.publish)
+			return runInOrder(ctx, in.blockWriters, in.installRegistryEntry, in.quarantineUnchosen, in.installFiles, in.installInstructions, in.installStateFile, in.installStore, in.publishSelector)
 		})
 		if changed {
-			return cutover.Result{}, unfinished(open, err)
+			return cutover.Result{}, unfinishedError(open, err)
 		} else if err != nil {
-			return in.fail(ctx, err)
+			return in.undoAfterError(ctx, err)
 		}
 	}
-	if err := inOrder(ctx, in.projectRecord, in.offers, in.leaveServer, in.leaveService, in.closeManifest); err != nil {
-		return cutover.Result{}, unfinished(open, err)
+	if err := runInOrder(ctx, in.installProjectRecord, in.installOffers, in.quarantineServerRows, in.removeServiceToken, in.closeManifest); err != nil {
+		return cutover.Result{}, unfinishedError(open, err)
 	}
-	result, err := in.conclude(ctx)
+	result, err := in.finishRestore(ctx)
 	if err == nil {
 		err = open.Close(f.Folder, record.Restored)
 	}
-	return result, unfinished(open, err)
+	return result, unfinishedError(open, err)
 }
 
-// conclude registers the Goal with the machine, and removes the stage.
-func (in installation) conclude(ctx context.Context) (result cutover.Result, err error) {
+// finishRestore registers the Goal with the machine, and removes the stage.
+func (in installation) finishRestore(ctx context.Context) (result cutover.Result, err error) {
 	f, open := in.f, in.open
 	if f.Registration, err = fence.ReadRegistry(open.Registry, open.GoalID); err != nil {
 		return result, err
 	}
-	result = cutover.Result{Facts: facts(open), Notes: syncGlobal(ctx, f, open)}
+	result = cutover.Result{Facts: recordFacts(open), Notes: syncGlobal(ctx, f, open)}
 	if len(open.OtherVersions) > 0 {
 		text, _ := json.Marshal(open.OtherVersions) // they are strings
 		result.Facts[factOtherVersions] = string(text)
 	}
-	if pathname.Exists(in.kept("")) {
-		result.Facts["quarantine"] = f.Place.Rel(in.kept(""))
+	if pathname.Exists(in.quarantinePath("")) {
+		result.Facts["quarantine"] = f.Place.Rel(in.quarantinePath(""))
 	}
 	if err := ctx.Err(); err != nil {
 		return result, err
 	}
-	return result, faultio.RemoveAll(stages(f))
+	return result, faultio.RemoveAll(stagesDir(f))
 }
 
-// resumable reports whether a restore still has its new store, and nothing was written to what it replaces.
-func resumable(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
+// canResumeRestore reports whether a restore still has its new store, and nothing was written to what it replaces.
+func canResumeRestore(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 	stage, err := stageOf(f, open.ID)
 	in := installation{f, open, stage}
-	return in.selected() || err == nil && !in.changed(ctx) && in.hasStage(ctx)
+	return in.isNewStoreSelected() || err == nil && !in.destinationChanged(ctx) && in.hasStage(ctx)
 }
 
-// changed reports whether something was written to what the restore replaces, before it froze the Goal.
-func (in installation) changed(ctx context.Context) bool {
+// destinationChanged reports whether something was written to what the restore replaces, before it froze the Goal.
+func (in installation) destinationChanged(ctx context.Context) bool {
 	if in.blocksWriters() {
 		return false
 	}
-	now, err := fingerprint(ctx, in.f, in.open.StateFile)
+	now, err := destinationFingerprint(ctx, in.f, in.open.StateFile)
 	return err != nil || now != in.open.Replaces
 }
 
 func (in installation) hasStage(ctx context.Context) bool {
-	return pathname.Exists(in.stage.StateFile()) && (in.entered(ctx) || pathname.Exists(stagedStore(in.stage, "").Path))
+	return pathname.Exists(in.stage.StateFile()) && (in.isNewStoreInPlace(ctx) || pathname.Exists(stagedStore(in.stage, "").Path))
 }
 
-// reopened is the hand-over that a restore was to end, as it was before.
-func reopened(f *cutover.Flow, restoring *record.Record) (*record.Record, error) {
+// loadEndedHandOver is the hand-over that a restore was to end, as it was before.
+func loadEndedHandOver(f *cutover.Flow, restoring *record.Record) (*record.Record, error) {
 	away, err := record.Closed(f.Folder, restoring.Ends)
 	if away != nil {
 		away.State = record.HandedOver
@@ -117,82 +117,82 @@ func reopened(f *cutover.Flow, restoring *record.Record) (*record.Record, error)
 	return away, err
 }
 
-func (in installation) frozen() bool {
+func (in installation) isSelectorFrozen() bool {
 	frozen := fence.ReadSelector(in.f.Place).Frozen
 	return frozen != nil && frozen.MigrationID == in.open.ID
 }
 
-func (in installation) selected() bool {
+func (in installation) isNewStoreSelected() bool {
 	s := fence.ReadSelector(in.f.Place).Selection
 	return s != nil && s.StoreIdentity == in.open.Store.Identity
 }
 
-func (in installation) entered(ctx context.Context) bool {
+func (in installation) isNewStoreInPlace(ctx context.Context) bool {
 	now, err := in.f.Stores.Glance(ctx, in.f.Goal().Ref(authority.KindSQLite, side.AccessUntouched))
 	return err == nil && now.Identity == in.open.Store.Identity
 }
 
-// block stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
-func (in installation) block(ctx context.Context) error {
+// blockWriters stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
+func (in installation) blockWriters(ctx context.Context) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(in.f.Place.Selector()), 0o700); err != nil {
 		return err
 	}
-	if err := freeze(in.f, in.open); err != nil {
+	if err := freezeSelector(in.f, in.open); err != nil {
 		return err
 	}
-	return in.writerFence(ctx)
+	return in.installWriterFence(ctx)
 }
 
-func (in installation) writerFence(context.Context) error {
-	return in.replace(in.stage.Place.WriterFence(), in.f.Place.WriterFence(), filepath.Base(in.f.Place.WriterFence()))
+func (in installation) installWriterFence(context.Context) error {
+	return in.replaceFile(in.stage.Place.WriterFence(), in.f.Place.WriterFence(), filepath.Base(in.f.Place.WriterFence()))
 }
 
-// register quarantines the project's entry if the restore changes it, and writes the new one.
-func (in installation) register(ctx context.Context) error {
+// installRegistryEntry quarantines the project's entry if the restore changes it, and writes the new one.
+func (in installation) installRegistryEntry(ctx context.Context) error {
 	project, err := registry.Read(in.open.Registry)
 	if err != nil {
 		return err
 	}
 	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
-	if old := project.Entry(in.open.GoalID); old != nil && !bytes.Equal(settings(old), settings(entry)) {
-		if err := side.PutFile(in.vacancy(entryFile, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
+	if old := project.Entry(in.open.GoalID); old != nil && !bytes.Equal(settingsLines(old), settingsLines(entry)) {
+		if err := side.PutFile(in.freeQuarantinePath(entryFile, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
 			return err
 		}
 	}
-	return register(ctx, in.f, in.open)
+	return registerGoal(ctx, in.f, in.open)
 }
 
-// register writes a record's entry into the project's registry.
-func register(ctx context.Context, f *cutover.Flow, r *record.Record) error {
+// registerGoal writes a record's entry into the project's registry.
+func registerGoal(ctx context.Context, f *cutover.Flow, r *record.Record) error {
 	return registry.Edit(ctx, r.Registry, f.LockWait, func(project *registry.Registry) {
 		named := pathname.Resolve(project.Root(), projectOf(r.Registry))
-		if !pathname.Same(named, f.Place.Root()) && !usedByOthers(*project, r.GoalID, projectOf(r.Registry)) && (named != "" || r.Command == CommandRestore) {
+		if !pathname.Same(named, f.Place.Root()) && !isUsedByOtherGoals(*project, r.GoalID, projectOf(r.Registry)) && (named != "" || r.Command == CommandRestore) {
 			project.SetRoot(f.Place.Root())
 		}
 		project.Put([]byte(r.Entry))
 	})
 }
 
-// store quarantines the old stores with their logs, and moves the new one into place.
-func (in installation) store(ctx context.Context) error {
-	if in.entered(ctx) {
+// installStore quarantines the old stores with their logs, and moves the new one into place.
+func (in installation) installStore(ctx context.Context) error {
+	if in.isNewStoreInPlace(ctx) {
 		return nil
 	}
 	place := in.f.Place
 	for _, old := range storeFiles(place) {
-		if err := move(old, in.kept(filepath.Base(old))); err != nil {
+		if err := moveIfExists(old, in.quarantinePath(filepath.Base(old))); err != nil {
 			return err
 		}
 	}
-	return move(stagedStore(in.stage, "").Path, place.Database())
+	return moveIfExists(stagedStore(in.stage, "").Path, place.Database())
 }
 
 func storeFiles(place authority.Place) []string {
 	return []string{place.Database(), place.Database() + "-wal", place.Database() + "-shm", place.Database() + "-journal", place.Journal()}
 }
 
-// move renames a file if it exists. Stores may be on another disk than the migration folder.
-func move(from, to string) error {
+// moveIfExists renames a file if it exists. Stores may be on another disk than the migration folder.
+func moveIfExists(from, to string) error {
 	if there, err := side.Exists(from); err != nil || !there {
 		return err
 	}
@@ -208,9 +208,9 @@ func move(from, to string) error {
 	return atomicfile.Remove(from)
 }
 
-// stateFile keeps the owner and the mode of a file that is there.
-func (in installation) stateFile(context.Context) error {
-	if same, err := in.keep(in.stage.StateFile(), in.open.StateFile, filepath.Base(in.open.StateFile)); same || err != nil {
+// installStateFile keeps the owner and the mode of a file that is there.
+func (in installation) installStateFile(context.Context) error {
+	if same, err := in.quarantineIfDifferent(in.stage.StateFile(), in.open.StateFile, filepath.Base(in.open.StateFile)); same || err != nil {
 		return err
 	}
 	state, err := system.ReadFile(in.stage.StateFile())
@@ -226,8 +226,8 @@ func (in installation) stateFile(context.Context) error {
 	return hold.Refuse(hold.KindUnproved, "read_back_differs", "the state file does not read back as it was written")
 }
 
-// leaveServer quarantines the rows that a hand-over left in PostgreSQL, so that a later migration can go there.
-func (in installation) leaveServer(ctx context.Context) error {
+// quarantineServerRows quarantines the rows that a hand-over left in PostgreSQL, so that a later migration can go there.
+func (in installation) quarantineServerRows(ctx context.Context) error {
 	if in.open.Ends == "" {
 		return nil
 	}
@@ -235,7 +235,7 @@ func (in installation) leaveServer(ctx context.Context) error {
 	if err != nil || away == nil || away.Store.Tenant == "" || lostserver.HasIdentity(in.f.Folder, away.Store.Identity, away.Store.Tenant) {
 		return err
 	}
-	return asOwner(ctx, in.f, away, func(store side.Store) error {
+	return changeFenceAsOwner(ctx, in.f, away, func(store side.Store) error {
 		return inServer(ctx, in.f.Goal(), store, func(server side.Standing) error {
 			_, err := server.SetAside(ctx, away.FenceID())
 			return err
@@ -243,8 +243,8 @@ func (in installation) leaveServer(ctx context.Context) error {
 	})
 }
 
-// leaveService removes the token of a host that had joined the service which has handed the Goal over.
-func (in installation) leaveService(context.Context) error {
+// removeServiceToken removes the token of a host that had joined the service which has handed the Goal over.
+func (in installation) removeServiceToken(context.Context) error {
 	if !pathname.Exists(gateway.LinkPath(in.f.Place)) {
 		return nil
 	}
@@ -256,7 +256,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 	folder := in.f.Folder
 	snap, err := folder.Load()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); damaged {
-		err = move(filepath.Join(folder.Dir(), "manifest.json"), in.kept("manifest.json"))
+		err = moveIfExists(filepath.Join(folder.Dir(), "manifest.json"), in.quarantinePath("manifest.json"))
 	} else if err == nil {
 		err = folder.Close(snap)
 	}
@@ -270,7 +270,7 @@ func (in installation) closeManifest(ctx context.Context) error {
 	return folder.Forget(manifest.Seen{Identity: in.open.Store.Identity, Cursor: last.Cursor, Epochs: head.Of(last.Projection).Epochs()})
 }
 
-func (in installation) publish(ctx context.Context) error {
+func (in installation) publishSelector(ctx context.Context) error {
 	g, store := in.f.Goal(), in.open.Store
 	if err := g.EndsAsBound(ctx, g.Live(store, side.AccessUntouched), store); err != nil {
 		return err

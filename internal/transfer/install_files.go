@@ -27,7 +27,7 @@ const (
 	replacedFolder = "replaced"
 )
 
-func declined(name string) string { return path.Join(declinedFolder, name) }
+func declinedPath(name string) string { return path.Join(declinedFolder, name) }
 
 func setOf(names []string) map[string]bool {
 	set := make(map[string]bool, len(names))
@@ -37,31 +37,31 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// files installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.
-func (in installation) files(ctx context.Context) error {
+// installFiles installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.
+func (in installation) installFiles(ctx context.Context) error {
 	overwrites := setOf(in.open.Overwrites)
 	install := func(file stagedFile) error {
 		switch {
 		case file.blocked:
 		case file.emptyFolder:
-			return errors.Join(faultio.RemoveAll(file.target), copyTo(file.staged, file.target))
-		case !file.exists, overwrites[spelled(file.name)], in.open.OverwritesAll():
-			return in.replace(file.staged, file.target, file.name)
+			return errors.Join(faultio.RemoveAll(file.target), copyFile(file.staged, file.target))
+		case !file.exists, overwrites[toValidUTF8(file.name)], in.open.OverwritesAll():
+			return in.replaceFile(file.staged, file.target, file.name)
 		case file.target == runIndexOf(in.f):
-			return joinRunIndex(file)
+			return mergeRunIndex(file)
 		default:
-			if grown, related, err := growth(file.target, file.staged); err != nil || related && grown <= 0 {
+			if grown, related, err := comparePrefix(file.target, file.staged); err != nil || related && grown <= 0 {
 				return err
 			}
 		}
-		return copyTo(file.staged, in.kept(declined(file.name)))
+		return copyFile(file.staged, in.quarantinePath(declinedPath(file.name)))
 	}
-	folders := foldersOf(in.stage, in.f.Place.Root(), in.open.Project)
+	folders := goalFolders(in.stage, in.f.Place.Root(), in.open.Project)
 	if err := in.removeFilesOnlyHere(ctx, folders); err != nil {
 		return err
 	}
 	for _, f := range folders {
-		moved, err := f.moveWhole(in.open.StateFile)
+		moved, err := f.moveWholeFolder(in.open.StateFile)
 		if err == nil && !moved {
 			err = f.eachFile(ctx, in.open.StateFile, install)
 		}
@@ -73,19 +73,19 @@ func (in installation) files(ctx context.Context) error {
 }
 
 // removeFilesOnlyHere quarantines what the hand-over does not have, and removes the folders that are then empty.
-func (in installation) removeFilesOnlyHere(ctx context.Context, folders []folder) error {
+func (in installation) removeFilesOnlyHere(ctx context.Context, folders []goalFolder) error {
 	removes := setOf(in.open.Removes)
 	for _, f := range folders {
 		if len(removes) == 0 {
 			break
 		}
 		err := f.eachHostFile(ctx, func(name, file string) error {
-			if !removes[spelled(name)] {
+			if !removes[toValidUTF8(name)] {
 				return nil
 			}
 			content, _, err := side.DigestFile(file)
 			if err == nil {
-				err = copyTo(file, in.vacancy(name, content))
+				err = copyFile(file, in.freeQuarantinePath(name, content))
 			}
 			if err != nil {
 				return err
@@ -120,24 +120,24 @@ func removeIfEmpty(dir string) (gone bool) {
 // putBackRemoved undoes removeFilesOnlyHere, since the Goal that comes back may need those files.
 func (in installation) putBackRemoved() error {
 	removes := setOf(in.open.Removes)
-	if len(removes) == 0 || !isFolder(in.kept("")) {
+	if len(removes) == 0 || !isFolder(in.quarantinePath("")) {
 		return nil
 	}
-	return eachQuarantined(in.kept(""), in.open.StateFile, func(name, rel, file string) error {
+	return eachQuarantined(in.quarantinePath(""), in.open.StateFile, func(name, rel, file string) error {
 		base, rest, _ := splitName(rel)
 		if _, err := os.Lstat(in.hostFile(base, rest)); !removes[name] || !errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		return copyTo(file, in.hostFile(base, rest))
+		return copyFile(file, in.hostFile(base, rest))
 	})
 }
 
-// moveWhole renames a folder into place if this host has none, which saves a flush for each file.
-func (f folder) moveWhole(stateFile string) (moved bool, err error) {
+// moveWholeFolder renames a folder into place if this host has none, which saves a flush for each file.
+func (f goalFolder) moveWholeFolder(stateFile string) (moved bool, err error) {
 	if !pathname.Exists(f.staged) {
 		return false, nil
 	}
-	if there, err := side.Exists(f.target); err != nil || there || linked(f.trusted, f.target) || pathname.Within(stateFile, f.target) {
+	if there, err := side.Exists(f.target); err != nil || there || hasLinkBelow(f.linkBoundary, f.target) || pathname.Within(stateFile, f.target) {
 		return false, err
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(f.target), 0o700); err != nil {
@@ -149,8 +149,8 @@ func (f folder) moveWhole(stateFile string) (moved bool, err error) {
 	return false, nil
 }
 
-// keepLosers quarantines the versions that lose and are no file of the Goal's folders.
-func (in installation) keepLosers(context.Context) error {
+// quarantineUnchosen quarantines the versions that lose and are no file of the Goal's folders.
+func (in installation) quarantineUnchosen(context.Context) error {
 	for folder, to := range map[string]string{declinedFolder: declinedFolder, replacedFolder: ""} {
 		staged := filepath.Join(in.stage.Dir, folder)
 		if !pathname.Exists(staged) {
@@ -164,7 +164,7 @@ func (in installation) keepLosers(context.Context) error {
 			if err != nil {
 				return err
 			}
-			return copyTo(file, in.vacancy(path.Join(to, filepath.ToSlash(file[len(staged)+1:])), content))
+			return copyFile(file, in.freeQuarantinePath(path.Join(to, filepath.ToSlash(file[len(staged)+1:])), content))
 		})
 		if err != nil {
 			return err
@@ -173,16 +173,16 @@ func (in installation) keepLosers(context.Context) error {
 	return nil
 }
 
-// replace copies a staged file over another, which goes to the quarantine first if it differs.
-func (in installation) replace(staged, target, name string) error {
-	if same, err := in.keep(staged, target, name); same && haveSameMode(staged, target) || err != nil {
+// replaceFile copies a staged file over another, which goes to the quarantine first if it differs.
+func (in installation) replaceFile(staged, target, name string) error {
+	if same, err := in.quarantineIfDifferent(staged, target, name); same && haveSameMode(staged, target) || err != nil {
 		return err
-	} else if same && !pathname.Exists(in.kept(name)) {
-		if err := copyTo(target, in.kept(name)); err != nil {
+	} else if same && !pathname.Exists(in.quarantinePath(name)) {
+		if err := copyFile(target, in.quarantinePath(name)); err != nil {
 			return err
 		}
 	}
-	return copyTo(staged, target)
+	return copyFile(staged, target)
 }
 
 func haveSameMode(first, second string) bool {
@@ -191,8 +191,8 @@ func haveSameMode(first, second string) bool {
 	return errFirst == nil && errSecond == nil && backup.Mode(a) == backup.Mode(b)
 }
 
-// keep quarantines a file unless it has the content of the staged one.
-func (in installation) keep(staged, target, name string) (same bool, err error) {
+// quarantineIfDifferent quarantines a file unless it has the content of the staged one.
+func (in installation) quarantineIfDifferent(staged, target, name string) (same bool, err error) {
 	old, _, err := side.DigestFile(target)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -202,24 +202,24 @@ func (in installation) keep(staged, target, name string) (same bool, err error) 
 	if now, _, err := side.DigestFile(staged); err != nil || now == old {
 		return true, err
 	}
-	return false, copyTo(target, in.vacancy(name, old))
+	return false, copyFile(target, in.freeQuarantinePath(name, old))
 }
 
-// kept is where a file goes that the restore replaces.
-func (in installation) kept(name string) string {
+// quarantinePath is where a file goes that the restore replaces.
+func (in installation) quarantinePath(name string) string {
 	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
 }
 
-// vacancy is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
-func (in installation) vacancy(name string, content authority.Digest) string {
-	if there, _, err := side.DigestFile(in.kept(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
-		return in.kept(name)
+// freeQuarantinePath is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
+func (in installation) freeQuarantinePath(name string, content authority.Digest) string {
+	if there, _, err := side.DigestFile(in.quarantinePath(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
+		return in.quarantinePath(name)
 	}
-	return in.kept(name + "." + content.String()[:12])
+	return in.quarantinePath(name + "." + content.String()[:12])
 }
 
-// copyTo makes a durable, private copy that keeps the owner's execute bit.
-func copyTo(from, to string) error {
+// copyFile makes a durable, private copy that keeps the owner's execute bit.
+func copyFile(from, to string) error {
 	source, err := system.Open(from)
 	if err != nil {
 		return err

@@ -47,13 +47,13 @@ func (p preferences) index(key string) int {
 	return slices.IndexFunc(p.records, func(r canonical.Map) bool { return r.Text("key") == key })
 }
 
-func preferencesIn(dir string, access side.Access) side.Ref {
+func preferencesRef(dir string, access side.Access) side.Ref {
 	return side.Ref{Kind: authority.KindFile, Goal: preferencesID, Access: access, IdentityFile: filepath.Join(dir, "store-identity"),
 		Path: filepath.Join(dir, "authority-store-"+authority.GoalHash16(preferencesID)+".json")}
 }
 
 func loadPreferences(ctx context.Context, stores side.Stores, dir string) (p preferences, err error) {
-	head, err := side.Ask(ctx, stores, preferencesIn(dir, side.AccessUntouched), side.History.Load)
+	head, err := side.Ask(ctx, stores, preferencesRef(dir, side.AccessUntouched), side.History.Load)
 	if errors.Is(err, authority.ErrMissing) {
 		return p, nil
 	} else if err != nil {
@@ -69,8 +69,8 @@ func loadPreferences(ctx context.Context, stores side.Stores, dir string) (p pre
 	return p, nil
 }
 
-// scopeOf returns the scope of an agent's journal on this host, and its folder.
-func scopeOf(place authority.Place, entry registry.Object, stateFile, agent string) (scope []byte, dir string) {
+// preferencesScope returns the scope of an agent's journal on this host, and its folder.
+func preferencesScope(place authority.Place, entry registry.Object, stateFile, agent string) (scope []byte, dir string) {
 	fields := canonical.Map{"goal_instance_id": []byte("null")}
 	if instance := entry.Text("goal_instance_id"); instance != "" {
 		fields.SetText("goal_instance_id", instance)
@@ -89,7 +89,7 @@ const instructionsFolder = "instructions"
 func instructionName(agent string, r canonical.Map) string {
 	const longest = 100
 	name := agent + "." + r.Text("key")
-	if safe := unportable.ReplaceAllString(name, "_"); safe != name || len(name) > longest || strings.Contains(agent, ".") {
+	if safe := unportableChars.ReplaceAllString(name, "_"); safe != name || len(name) > longest || strings.Contains(agent, ".") {
 		name = strings.ToValidUTF8(safe[:min(len(safe), longest)], "") + "-" + authority.DigestOf([]byte(agent + "\n" + r.Text("key"))).String()[:8]
 	}
 	return instructionsFolder + "/" + name
@@ -113,7 +113,7 @@ func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]pre
 			byAgent[theirs.agent] = theirs
 		} else {
 			complete = false
-			x.warnOfInstructions(err)
+			x.warnUnreadableInstructions(err)
 		}
 	}
 	for name := range x.choices.quarantined {
@@ -133,8 +133,8 @@ func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]pre
 	return byAgent, complete, ctx.Err()
 }
 
-// warnOfInstructions only warns: they are advice to agents, and must not keep the Goal from coming back.
-func (x *restore) warnOfInstructions(err error) {
+// warnUnreadableInstructions only warns: they are advice to agents, and must not keep the Goal from coming back.
+func (x *restore) warnUnreadableInstructions(err error) {
 	x.unrestorable = "an agent's " + parts.Preferences.Name + " cannot be read, and are left out: " + hold.FirstLine(err)
 }
 
@@ -154,73 +154,75 @@ func (x *restore) chooseInstructions(ctx context.Context) error {
 		}
 	}
 	for _, agent := range slices.Sorted(maps.Keys(byAgent)) {
-		_, dir := scopeOf(x.f.Place, x.finalEntry(), x.stateFile, agent)
+		_, dir := preferencesScope(x.f.Place, x.finalEntry(), x.stateFile, agent)
 		here, err := loadPreferences(ctx, x.f.Stores, dir)
 		if err != nil {
-			x.warnOfInstructions(err)
+			x.warnUnreadableInstructions(err)
 			continue
 		}
 		if mirrors {
-			here.records = slices.DeleteFunc(here.records, func(r canonical.Map) bool { return byAgent[agent].index(r.Text("key")) < 0 && x.forgets(agent, r) })
+			here.records = slices.DeleteFunc(here.records, func(r canonical.Map) bool {
+				return byAgent[agent].index(r.Text("key")) < 0 && x.planInstructionRemoval(agent, r)
+			})
 		}
 		x.mergeInstructions(agent, here, byAgent[agent])
 	}
 	return ctx.Err()
 }
 
-// forgets removes an instruction that a hand-over does not have, unless the user keeps it.
-func (x *restore) forgets(agent string, r canonical.Map) bool {
+// planInstructionRemoval removes an instruction that a hand-over does not have, unless the user keeps it.
+func (x *restore) planInstructionRemoval(agent string, r canonical.Map) bool {
 	name := instructionName(agent, r)
 	if x.choices.sourceOf(name) == takeHost {
 		return false
 	}
-	x.found(versions{name: name}, removed, "the hand-over does not have it")
-	x.losers[name] = instructionJSON(agent, r)
+	x.recordOutcome(partVersions{name: name}, removed, "the hand-over does not have it")
+	x.unchosen[name] = instructionJSON(agent, r)
 	x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell()), Forget: true})
 	return true
 }
 
 func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
-	lines := func(r canonical.Map) []byte { return valueLines(r.Spell(), func([]string) bool { return false }) }
+	lines := func(r canonical.Map) []byte { return flattenJSON(r.Spell(), func([]string) bool { return false }) }
 	room := maxPreferences - len(here.records)
 	for _, r := range theirs.records {
 		name, i := instructionName(agent, r), here.index(r.Text("key"))
-		v := versions{part: parts.Preferences.Name, name: name, absent: true}
+		v := partVersions{part: parts.Preferences.Name, name: name, absent: true}
 		if i >= 0 {
-			v = texts(v.part, name, lines(here.records[i]), lines(r))
-			v.evidence = func() age { // LoopX writes these times in UTC, with equal digits
-				return map[int]age{-1: {older: true, why: "it was recorded earlier"}, 1: {why: "it was recorded later"}}[strings.Compare(here.records[i].Text("recorded_at"), r.Text("recorded_at"))]
+			v = compareTexts(v.part, name, lines(here.records[i]), lines(r))
+			v.evidence = func() ageEvidence { // LoopX writes these times in UTC, with equal digits
+				return map[int]ageEvidence{-1: {older: true, reason: "it was recorded earlier"}, 1: {reason: "it was recorded later"}}[strings.Compare(here.records[i].Text("recorded_at"), r.Text("recorded_at"))]
 			}
 		} else if room--; room < 0 {
-			x.found(v, obstructed, "LoopX has no room for another instruction of this agent")
-			x.losers[declined(name)] = instructionJSON(agent, r)
+			x.recordOutcome(v, obstructed, "LoopX has no room for another instruction of this agent")
+			x.unchosen[declinedPath(name)] = instructionJSON(agent, r)
 			continue
 		}
-		if x.judge(v) {
+		if x.chooseVersion(v) {
 			if x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell())}); i >= 0 {
-				x.losers[name] = instructionJSON(agent, here.records[i])
+				x.unchosen[name] = instructionJSON(agent, here.records[i])
 			}
 		} else if !v.equal {
-			x.losers[declined(name)] = instructionJSON(agent, r)
+			x.unchosen[declinedPath(name)] = instructionJSON(agent, r)
 		}
 	}
 }
 
-// instructions commits the chosen instructions. One that they replace stays in the journal's history.
-func (in installation) instructions(ctx context.Context) error {
+// installInstructions commits the chosen instructions. One that they replace stays in the journal's history.
+func (in installation) installInstructions(ctx context.Context) error {
 	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
 	for _, instruction := range in.open.Instructions {
-		scope, dir := scopeOf(in.f.Place, entry, in.open.StateFile, instruction.Agent)
-		if err := in.remember(ctx, scope, dir, instruction); err != nil {
+		scope, dir := preferencesScope(in.f.Place, entry, in.open.StateFile, instruction.Agent)
+		if err := in.commitInstruction(ctx, scope, dir, instruction); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in installation) remember(ctx context.Context, scope []byte, dir string, instruction record.Instruction) error {
+func (in installation) commitInstruction(ctx context.Context, scope []byte, dir string, instruction record.Instruction) error {
 	r := canonical.MapOf([]byte(instruction.Record))
-	ref := preferencesIn(dir, side.AccessCreate)
+	ref := preferencesRef(dir, side.AccessCreate)
 	if !pathname.Exists(ref.IdentityFile) {
 		ref.Identity = side.MintIdentity(authority.KindFile, preferencesID, uuid.NewString())
 		if err := errors.Join(atomicfile.MkdirAll(dir, 0o700), in.f.Stores.AdoptIdentity(ref)); err != nil {

@@ -61,24 +61,24 @@ func (m *machine) instructed(t *testing.T, want map[string]string) {
 
 func TestInstructionsAreReplayedByKey(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	desk.instruct(t, "hours 02 Open at six", "prices 02 Never change prices", "rye 02 Bake rye")
 	file := desk.export(false)
 	must(t, laptop.restore(file, "commands_in_backup"))
 	laptop.instructed(t, map[string]string{"hours": "Open at six", "prices": "Never change prices", "rye": "Bake rye"})
 
 	desk.instruct(t, "hours 01 Open at five", "prices 03 Prices may change", "salt 01 Less salt")
-	mentions(t, "the preview", notesOf(desk.held(file)), "instructions/agent-north.prices: this host's stays, since it was recorded later", `- statement: "Prices may change"`)
+	expectMentions(t, "the preview", notesOf(desk.expectHolds(file)), "instructions/agent-north.prices: this host's stays, since it was recorded later", `- statement: "Prices may change"`)
 	reverse := desk.restoreTaking(file)
 	desk.instructed(t, map[string]string{"hours": "Open at six", "prices": "Prices may change", "rye": "Bake rye", "salt": "Less salt"})
-	refused(t, desk.restore(file), "goal_exists")
+	expectRefusal(t, desk.restore(file), "goal_exists")
 	desk.restoreTaking(file, reverse...)
 	desk.instructed(t, map[string]string{"hours": "Open at five", "prices": "Never change prices", "rye": "Bake rye", "salt": "Less salt"})
 }
 
 func TestAHandOverHasOnlyTheSendersInstructions(t *testing.T) {
 	t.Parallel()
-	desk, laptop := withShop(t), newMachine(t, "shop")
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
 	desk.instruct(t, "hours 02 Open at six", "rye 02 Bake rye")
 	must(t, laptop.restore(desk.export(true), "commands_in_backup"))
 	laptop.instruct(t, "hours 01 Open at five")

@@ -26,7 +26,7 @@ import (
 func (m *machine) exportsNothing(t *testing.T, goal *migrate.Goal, handOver bool, reason string) {
 	t.Helper()
 	dir := t.TempDir()
-	refused(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: filepath.Join(dir, "goal.tar.gz"), HandOver: handOver}), reason)
+	expectRefusal(t, m.apply(goal, migrate.Request{Command: migrate.Export, Backup: filepath.Join(dir, "goal.tar.gz"), HandOver: handOver}), reason)
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v is left at the destination: %v", left, err)
 	}
@@ -41,7 +41,7 @@ func (unhinderedWriter) Probe(context.Context) (manifest.Probe, error) {
 
 func TestHandOverIsUndoneWhenAWriteGoesThroughTheFence(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	goal := m.goal()
 	goal.Flow.Probes = func(authority.Kind) fence.Prober { return unhinderedWriter{} }
 	m.exportsNothing(t, goal, true, "fence_does_not_hold")
@@ -62,8 +62,8 @@ func (s beforeGlance) Glance(ctx context.Context, ref side.Ref) (authority.Glanc
 // A journal has no fence of its own, so the file could lack a commit.
 func TestHandOverIsUndoneWhenTheJournalIsWrittenBehindTheFence(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	m := newMachineWithShop(t)
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	goal, commits := m.goal(), 0
 	goal.Flow.Stores = beforeGlance{goal.Flow.Stores, func(ref side.Ref) {
 		if ref.Access = side.AccessWrite; fence.ReadSelector(m.place).Frozen != nil {
@@ -93,7 +93,7 @@ func (m *machine) whileItWaitsForTheLock(t *testing.T, goal *migrate.Goal, do fu
 
 func TestHandOverLeavesASelectorThatChangedWhileItWaitedForTheLock(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	goal, changed := m.goal(), read(t, m.place.Selector())+"\n"
 	m.whileItWaitsForTheLock(t, goal, func() error { return os.WriteFile(m.place.Selector(), []byte(changed), 0o600) })
 	m.exportsNothing(t, goal, true, "authority_changed")
@@ -109,14 +109,14 @@ func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
 	must(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	file := m.export(true)
 
 	copied := newMachine(t, "shop")
 	must(t, os.CopyFS(copied.place.Root(), os.DirFS(m.place.Root())))
-	refused(t, copied.restore(file, "commands_in_backup", "handed_over:4"), hold.LedElsewhere)
+	expectRefusal(t, copied.restore(file, "commands_in_backup", "handed_over:4"), hold.LedElsewhere)
 	if fence.ReadSelector(copied.place).Frozen == nil {
 		t.Error("the copy of the runtime root is no longer frozen")
 	}
@@ -128,7 +128,7 @@ func TestCopyOfARootCannotRestoreOverItsHandOverFromPostgreSQL(t *testing.T) {
 
 func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	goal := m.goal()
 	goal.Flow.Registration.Remote = true
 	m.exportsNothing(t, goal, true, hold.LedElsewhere)
@@ -142,18 +142,18 @@ func TestExportNeedsALiveGoalOfThisHostAndItsRegistry(t *testing.T) {
 // Without that file, a restore cannot tell that the backup lacks commits which this host has seen.
 func TestRestoreIsHeldByADamagedRecordOfWhatWasSeen(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(false)
 	must(t, os.Remove(m.place.Database()))
 	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
-	m.held(file, "seen_unreadable:seen.json")
+	m.expectHolds(file, "seen_unreadable:seen.json")
 }
 
 func TestRestoreOfAStoreTakesNoHandoffMode(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, "shop")
-	request := migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: "hard_lease"}
-	refused(t, m.restoreWith(accepting(request, "commands_in_backup")), "flag_without_effect")
+	request := migrate.Request{Command: migrate.Restore, Backup: saveBackup(t, backuptest.State), HandoffMode: "hard_lease"}
+	expectRefusal(t, m.restoreWith(accepting(request, "commands_in_backup")), "flag_without_effect")
 	if _, err := os.Lstat(m.place.Database()); err == nil {
 		t.Error("the Goal was restored")
 	}
@@ -162,7 +162,7 @@ func TestRestoreOfAStoreTakesNoHandoffMode(t *testing.T) {
 // Everything else is as in the backup, so only the paths give the restore something to do.
 func TestRestoreCorrectsAnEntryThatNamesAnotherProject(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(false)
 	write(t, m.options.Registry, strings.ReplaceAll(read(t, m.options.Registry), m.project, "/nowhere"))
 	must(t, m.restore(file))
@@ -175,7 +175,7 @@ func TestBackupOfAnUnknownFormatIsNotRestored(t *testing.T) {
 	t.Parallel()
 	all := backuptest.Unchecked(t, backuptest.State).Replace("manifest.json", "loopx_state_backup_v", "loopx_other_backup_v")
 	m := newMachine(t, "shop")
-	refused(t, m.restore(saved(t, all.Pack(t)), "commands_in_backup"), "backup_invalid")
+	expectRefusal(t, m.restore(saveBackup(t, all.Pack(t)), "commands_in_backup"), "backup_invalid")
 	if _, err := os.Lstat(m.place.Database()); err == nil {
 		t.Error("the Goal was restored")
 	}

@@ -87,8 +87,8 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 		return "", err
 	}
 	named := pathname.Resolve(r.Root(), at.Project)
-	copied := len(r.IDs()) > 0 && !writtenHere(r, at.Project)
-	lost := !pathname.Exists(named) && (given != "" || !writtenHere(r, at.Project) || !pathname.Exists(filepath.Dir(named)))
+	copied := len(r.IDs()) > 0 && !isProjectsOwnRegistry(r, at.Project)
+	lost := !pathname.Exists(named) && (given != "" || !isProjectsOwnRegistry(r, at.Project) || !pathname.Exists(filepath.Dir(named)))
 	if lost || copied && (given != "" || inAnotherHome(named, around.Home)) {
 		named = ""
 	}
@@ -109,8 +109,8 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 	return pathname.Resolve(root, ""), err
 }
 
-// homeOf returns the home folder in which a path is one of LoopX's default runtime roots, or "".
-func homeOf(root string) string {
+// homeOfDefaultRoot returns the home folder in which a path is one of LoopX's default runtime roots, or "".
+func homeOfDefaultRoot(root string) string {
 	for _, name := range []string{".loopx", filepath.Join(".codex", "loopx")} {
 		if home, is := strings.CutSuffix(root, string(filepath.Separator)+name); is {
 			return home
@@ -120,17 +120,19 @@ func homeOf(root string) string {
 }
 
 func inAnotherHome(root, home string) bool {
-	return homeOf(root) != "" && !pathname.Same(homeOf(root), pathname.Resolve(home, ""))
+	return homeOfDefaultRoot(root) != "" && !pathname.Same(homeOfDefaultRoot(root), pathname.Resolve(home, ""))
 }
 
-// writtenHere tells a registry of this project from one that was copied from another path.
-func writtenHere(r registry.Registry, project string) bool { return usedByOthers(r, "", project) }
+// isProjectsOwnRegistry tells a registry of this project from one that was copied from another path.
+func isProjectsOwnRegistry(r registry.Registry, project string) bool {
+	return isUsedByOtherGoals(r, "", project)
+}
 
-// usedByOthers reports whether a Goal other than id works with this registry. One whose entry was
+// isUsedByOtherGoals reports whether a Goal other than id works with this registry. One whose entry was
 // copied from another path does not, until it is restored too.
-func usedByOthers(r registry.Registry, id, project string) bool {
+func isUsedByOtherGoals(r registry.Registry, id, project string) bool {
 	project = pathname.Resolve(project, "")
-	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id && isOf(r.Entry(other), project) })
+	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id && belongsToProject(r.Entry(other), project) })
 }
 
 // checkRoot refuses to move the project's other Goals to another runtime root. It reports whether
@@ -142,13 +144,13 @@ func checkRoot(at fence.Registration, place authority.Place) (lost bool, err err
 	if err != nil || named == "" {
 		return false, err
 	}
-	if !pathname.Same(named, place.Root()) && usedByOthers(r, place.GoalID(), at.Project) {
+	if !pathname.Same(named, place.Root()) && isUsedByOtherGoals(r, place.GoalID(), at.Project) {
 		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s; "+
 			"make it available, or correct common_runtime_root in the registry", named)
 	}
 	home, _ := os.UserHomeDir() // without one no root is the default
-	isDefault := homeOf(named) != "" && !inAnotherHome(named, home)
-	return !pathname.Exists(named) && writtenHere(r, at.Project) && !isDefault, nil
+	isDefault := homeOfDefaultRoot(named) != "" && !inAnotherHome(named, home)
+	return !pathname.Exists(named) && isProjectsOwnRegistry(r, at.Project) && !isDefault, nil
 }
 
 // readRegistry leaves it to package fence to say what is wrong with a registry.

@@ -17,8 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// askLoopX raises a hold if the installed LoopX could not work on the restored Goal.
-func (x *restore) askLoopX(ctx context.Context) error {
+// checkLoopXCompatibility raises a hold if the installed LoopX could not work on the restored Goal.
+func (x *restore) checkLoopXCompatibility(ctx context.Context) error {
 	installed := x.f.LoopX.In(x.f.Registration.Project)
 	program, err := installed.Find(ctx)
 	switch {
@@ -26,7 +26,7 @@ func (x *restore) askLoopX(ctx context.Context) error {
 		return cmp.Or(ctx.Err(), error(&hold.Refusal{Kind: hold.KindRefused, Reason: loopx.NotUsable, Err: err,
 			Sentence: "the program that --loopx names cannot be used: " + hold.FirstLine(err)}))
 	case program.Release == "":
-		x.note("LoopX", "not checked: "+program.Missing)
+		x.addNote("LoopX", "not checked: "+program.Missing)
 		return nil
 	case x.contents.Kind == authority.KindLegacy: // cutover has asked it
 		return nil
@@ -35,15 +35,15 @@ func (x *restore) askLoopX(ctx context.Context) error {
 	schema := cmp.Or(fence.ReadWriterFence(x.stage.Place).Schema, fence.ReadWriterFence(x.f.Place).Schema, fence.WriterFenceSchema)
 	problem, err := c.Planned(ctx, loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: schema}, x.head)
 	if problem != nil {
-		x.hold(problem.Code, string(program.Release), problem.Detail)
+		x.addHold(problem.Code, string(program.Release), problem.Detail)
 	}
 	return err
 }
 
-// checked ends a restore with LoopX's check. Like that of a migration, it is no part of the stored outcome.
-func checked(ctx context.Context, f *cutover.Flow, done *record.Record, result cutover.Result, err error) (cutover.Result, error) {
+// checkRestoreWithLoopX ends a restore with LoopX's check. Like that of a migration, it is no part of the stored outcome.
+func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Record, result cutover.Result, err error) (cutover.Result, error) {
 	keptStore := done.Replaces == "" && done.Store.Kind != authority.KindLegacy
-	if err != nil || !keptStore && !(installation{f: f, open: done}).selected() {
+	if err != nil || !keptStore && !(installation{f: f, open: done}).isNewStoreSelected() {
 		return result, err
 	}
 	result.Idle = true // nobody asked for a migration
@@ -51,7 +51,7 @@ func checked(ctx context.Context, f *cutover.Flow, done *record.Record, result c
 		return result, err
 	}
 	if done.Store.Tenant != "" && fence.ReadSelector(f.Place).State == fence.SelectorAbsent { // LoopX cannot find the server yet
-		result.Next, result.Idle = joinServer(f, done.Store), false
+		result.Next, result.Idle = adoptServerStep(f, done.Store), false
 		return result, nil
 	}
 	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
@@ -72,7 +72,7 @@ func syncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) []cutove
 		return nil
 	}
 	if err := runSyncGlobal(ctx, f, r); err != nil {
-		return []cutover.Note{note("Warning", "run loopx sync-global in the project, so that LoopX's machine-wide commands list the Goal ("+hold.FirstLine(err)+")")}
+		return []cutover.Note{newNote("Warning", "run loopx sync-global in the project, so that LoopX's machine-wide commands list the Goal ("+hold.FirstLine(err)+")")}
 	}
 	return nil
 }

@@ -35,14 +35,14 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func refused(t *testing.T, err error, want string) {
+func expectRefusal(t *testing.T, err error, want string) {
 	t.Helper()
 	if e, is := errors.AsType[*migrate.Error](err); !is || e.Reason != want {
 		t.Fatalf("got %v, want the reason %s", err, want)
 	}
 }
 
-func saved(t testing.TB, content []byte) string {
+func saveBackup(t testing.TB, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup.tar.gz")
 	must(t, os.WriteFile(path, content, 0o600))
@@ -81,11 +81,11 @@ func newMachine(t testing.TB, id string) *machine {
 	return m
 }
 
-// withShop is a machine with the Goal "shop" at cursor 4.
-func withShop(t *testing.T) *machine {
+// newMachineWithShop is a machine with the Goal "shop" at cursor 4.
+func newMachineWithShop(t *testing.T) *machine {
 	t.Helper()
 	m := newMachine(t, "shop")
-	must(t, m.restore(saved(t, backuptest.State), "commands_in_backup"))
+	must(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"))
 	return m
 }
 
@@ -116,7 +116,7 @@ func (m *machine) apply(goal *migrate.Goal, r migrate.Request) error {
 	return err
 }
 
-func (m *machine) do(r migrate.Request, holds ...string) error {
+func (m *machine) runRequest(r migrate.Request, holds ...string) error {
 	return m.apply(m.goal(), accepting(r, holds...))
 }
 
@@ -132,8 +132,8 @@ func (m *machine) restoreWith(r migrate.Request) error {
 	return m.apply(goal, r)
 }
 
-// held fails unless a restore is blocked by exactly these holds, and returns its plan.
-func (m *machine) held(file string, want ...string) migrate.Plan {
+// expectHolds fails unless a restore is blocked by exactly these holds, and returns its plan.
+func (m *machine) expectHolds(file string, want ...string) migrate.Plan {
 	m.t.Helper()
 	goal, err := migrate.OpenBackup(m.t.Context(), file, m.options)
 	must(m.t, err)
@@ -153,7 +153,7 @@ func (m *machine) held(file string, want ...string) migrate.Plan {
 func (m *machine) export(handOver bool) string {
 	m.t.Helper()
 	file := filepath.Join(m.t.TempDir(), "goal.tar.gz")
-	must(m.t, m.do(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}))
+	must(m.t, m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: handOver}))
 	return file
 }
 
@@ -174,8 +174,8 @@ func (m *machine) database(access side.Access) side.Ref {
 	return (&side.Goal{Place: m.place}).Ref(authority.KindSQLite, access)
 }
 
-// live fails unless the Goal takes writes in SQLite. It returns its commits without their revisions.
-func (m *machine) live() (rows []string, last head.Head) {
+// expectLive fails unless the Goal takes writes in SQLite. It returns its commits without their revisions.
+func (m *machine) expectLive() (rows []string, last head.Head) {
 	m.t.Helper()
 	if s := m.status(); !s.Position.Live() || s.Verdict.Kind != migrate.SQLite {
 		m.t.Fatalf("the Goal is %s: %s", s.State, s.Position.Means())
@@ -194,7 +194,7 @@ func (m *machine) live() (rows []string, last head.Head) {
 
 func (m *machine) operations() (ids []string) {
 	m.t.Helper()
-	rows, _ := m.live()
+	rows, _ := m.expectLive()
 	for _, row := range rows {
 		id, _, _ := strings.Cut(row, " ")
 		ids = append(ids, id)
@@ -202,8 +202,8 @@ func (m *machine) operations() (ids []string) {
 	return ids
 }
 
-// quarantined reads the one file of that name that a restore has kept.
-func (m *machine) quarantined(t *testing.T, name string) string {
+// readQuarantined reads the one file of that name that a restore has kept.
+func (m *machine) readQuarantined(t *testing.T, name string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(m.place.Migration(), "quarantine", "restore-*", name))
 	if err != nil || len(found) != 1 {

@@ -24,15 +24,15 @@ func TestCommitsThatCanBeReadGetABackup_Slow(t *testing.T) {
 		"a sound fence":     func(t *testing.T, m *machine) { write(t, m.place.WriterFence(), "{") },
 		"its whole project": func(t *testing.T, m *machine) { must(t, os.RemoveAll(m.project)); m.options.Registry = "" },
 		"the right to write": func(t *testing.T, m *machine) {
-			must(t, m.do(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+			must(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, other := withShop(t), newMachine(t, "shop")
+			m, other := newMachineWithShop(t), newMachine(t, "shop")
 			lose(t, m)
 			file := m.export(false)
-			mentions(t, "the preview", notesOf(other.held(file, "commands_in_backup")), "Left out: no ")
+			expectMentions(t, "the preview", notesOf(other.expectHolds(file, "commands_in_backup")), "Left out: no ")
 			other.restoreTaking(file)
 			if got := other.operations(); !slices.Equal(got, shopOperations) {
 				t.Errorf("the backup has %q", got)
@@ -43,8 +43,8 @@ func TestCommitsThatCanBeReadGetABackup_Slow(t *testing.T) {
 
 func TestARetiredStoreIsNotBackedUpForALostOne(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	m := newMachineWithShop(t)
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	must(t, m.commit("after the move"))
 	must(t, os.Remove(m.place.Journal()))
 	m.exportsNothing(t, m.goal(), false, "no_store_is_authority")
@@ -64,14 +64,14 @@ func TestAnIncompleteBackupIsWrittenAndFails(t *testing.T) {
 			must(t, os.Mkdir(m.stateFile(), 0o700))
 		},
 	} {
-		m, file := withShop(t), filepath.Join(t.TempDir(), "shop.tar.gz")
+		m, file := newMachineWithShop(t), filepath.Join(t.TempDir(), "shop.tar.gz")
 		spoil(m)
-		if err := m.do(migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}); err == nil || pathname.Exists(file) {
+		if err := m.runRequest(migrate.Request{Command: migrate.Export, Backup: file, HandOver: true}); err == nil || pathname.Exists(file) {
 			t.Errorf("%s: it was handed over", want)
 		}
-		err := m.do(exportTo(file))
-		refused(t, err, want)
-		mentions(t, "the error", err.Error(), "was written, but is incomplete")
+		err := m.runRequest(exportTo(file))
+		expectRefusal(t, err, want)
+		expectMentions(t, "the error", err.Error(), "was written, but is incomplete")
 		newMachine(t, "shop").restoreTaking(file)
 	}
 }
@@ -80,9 +80,9 @@ func TestAnOperationIDRepeatsOnlyTheSameGoalsBackup(t *testing.T) {
 	t.Parallel()
 	r := migrate.Request{Command: migrate.Export, Backup: t.TempDir(), OperationID: "nightly"}
 	other := newMachine(t, "imp")
-	must(t, other.restore(saved(t, backuptest.State)))
-	for _, m := range []*machine{withShop(t), other, other} {
-		must(t, m.do(r))
+	must(t, other.restore(saveBackup(t, backuptest.State)))
+	for _, m := range []*machine{newMachineWithShop(t), other, other} {
+		must(t, m.runRequest(r))
 	}
 	if files, err := os.ReadDir(r.Backup); err != nil || len(files) != 2 {
 		t.Errorf("the folder has %v: %v", files, err)
@@ -91,7 +91,7 @@ func TestAnOperationIDRepeatsOnlyTheSameGoalsBackup(t *testing.T) {
 
 func TestWhatTheTableDoesNotKnowIsNamed(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	for path, text := range map[string]string{
 		"project/.loopx/deepresearch/a/b.md": "", "project/.loopx/lark-kanban.json": "", "project/.loopx/goals/README.md": "",
 		"project/.loopx/goals/other/notes.md": "", "project/.loopx/registry.json.lock": "", "project/.local/loopx/recall/shop/1.json": "",
@@ -102,18 +102,18 @@ func TestWhatTheTableDoesNotKnowIsNamed(t *testing.T) {
 	m.edit(t, m.options.Registry, `"goals": [`, `"agent_backends": [], "goals": [`)
 	plan, err := m.goal().Preview(t.Context(), exportTo(filepath.Join(t.TempDir(), "x")))
 	must(t, err)
-	mentions(t, "the preview", filepath.ToSlash(notesOf(plan)), ".loopx/deepresearch stays", "lark-kanban.json stays", "goals/README.md stays", "recall/shop (",
+	expectMentions(t, "the preview", filepath.ToSlash(notesOf(plan)), ".loopx/deepresearch stays", "lark-kanban.json stays", "goals/README.md stays", "recall/shop (",
 		"runtime/later stays", "runtime/index stays", "agent_backends", "!other", "!.lock", "!unrelated")
 	if n := strings.Count(notesOf(plan), "Left out"); n != 7 {
 		t.Errorf("it names %d things:\n%s", n, notesOf(plan))
 	}
-	theirs := saved(t, backuptest.Unchecked(t, backuptest.State).With(backuptest.File("project/.loopx/deepresearch/a.md", "x")).Pack(t))
-	mentions(t, "the preview", notesOf(newMachine(t, "shop").held(theirs, "commands_in_backup")), ".loopx/deepresearch stays")
+	theirs := saveBackup(t, backuptest.Unchecked(t, backuptest.State).With(backuptest.File("project/.loopx/deepresearch/a.md", "x")).Pack(t))
+	expectMentions(t, "the preview", notesOf(newMachine(t, "shop").expectHolds(theirs, "commands_in_backup")), ".loopx/deepresearch stays")
 }
 
 func TestExportsAtOnceLeaveEachOtherAlone_Slow(t *testing.T) {
 	t.Parallel()
-	m, folder := withShop(t), t.TempDir()
+	m, folder := newMachineWithShop(t), t.TempDir()
 	var exports sync.WaitGroup
 	for range 8 {
 		goal := m.goal()

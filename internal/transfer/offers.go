@@ -22,7 +22,7 @@ func (x *restore) chooseOffers(context.Context) error {
 	wanted := validation.Digests(validation.Missing(validation.Missing(needs, staged), installed))
 	theirs, err := gateway.OfferedValidations(x.stage.Place, wanted)
 	if err != nil {
-		x.note("Warning", "the backup's "+parts.Offers.Name+" cannot be read: "+hold.FirstLine(err))
+		x.addNote("Warning", "the backup's "+parts.Offers.Name+" cannot be read: "+hold.FirstLine(err))
 	}
 	x.offered, _ = gateway.OfferedValidations(x.f.Place, wanted) // a damaged record is replaced
 	var brought []validation.Command
@@ -34,14 +34,14 @@ func (x *restore) chooseOffers(context.Context) error {
 	if len(brought) == 0 {
 		return nil
 	}
-	x.lacks(parts.Offers.Name)
+	x.recordMissing(parts.Offers.Name)
 	x.warnings = append(x.warnings, "other hosts had offered "+screen.Count(len(brought), "validation command")+"; agents need you to review and accept each with project --confirm")
 	text, err := json.Marshal(brought)
 	x.offers = string(text)
 	return err
 }
 
-func (in installation) offers(context.Context) error {
+func (in installation) installOffers(context.Context) error {
 	var commands []validation.Command
 	if in.open.Offers == "" {
 		return nil

@@ -32,7 +32,7 @@ func NothingMissing(err error) bool {
 // file that has other versions goes ahead, and keeps them in the quarantine.
 func (x *restore) checkSomethingIsLacking(context.Context) error {
 	others, fenced := x.namesWith(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
-	if !x.keepsStore || x.writesParts() || len(others) > 0 && !x.isRepeat() || x.joinsServer() && !fenced {
+	if !x.keepsStore || x.writesParts() || len(others) > 0 && !x.isRepeatedRestore() || x.joinsServer() && !fenced {
 		return nil
 	}
 	x.writesNothing = true
@@ -56,15 +56,15 @@ func (x *restore) checkSomethingIsLacking(context.Context) error {
 	return refusal
 }
 
-func (x *restore) writesParts() bool { return len(x.restored)+len(x.namesWith(removed)) > 0 }
+func (x *restore) writesParts() bool { return len(x.restoredKinds)+len(x.namesWith(removed)) > 0 }
 
 // explainNothingMissing adds to that refusal the parts that differ, and the command that takes the backup's.
 func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
-	if take := x.otherChoices(); len(take) > 0 {
+	if take := x.reversingChoices(); len(take) > 0 {
 		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
 	}
 	if x.joinsServer() {
-		result.Next = joinServer(x.f, x.here.server.binding)
+		result.Next = adoptServerStep(x.f, x.here.server.binding)
 	}
 	if len(x.differences) > 0 && !x.r.Execute {
 		x.plan.Holds, x.plan.Notes = nil, x.differenceNotes(true)
@@ -77,38 +77,38 @@ func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 // intent: each part is complete once it is written, and a new restore finds those that are still lacking.
 func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 	if x.joinsServer() {
-		if err := x.buildFence(op); err != nil {
+		if err := x.stageWriterFence(op); err != nil {
 			return cutover.Result{}, err
 		}
 	}
 	if err := x.finishStage(); err != nil {
 		return cutover.Result{}, err
 	}
-	done := x.intent(op, x.here.authority())
+	done := x.intentRecord(op, x.here.currentAuthority())
 	in := installation{x.f, &done, x.stage}
-	steps := []func(context.Context) error{in.keepLosers, in.files, in.instructions, in.offers}
+	steps := []func(context.Context) error{in.quarantineUnchosen, in.installFiles, in.installInstructions, in.installOffers}
 	if x.joinsServer() { // first, or the restored files would be a second Goal
-		steps = slices.Insert(steps, 0, in.writerFence)
+		steps = slices.Insert(steps, 0, in.installWriterFence)
 	}
 	if x.state != nil {
-		steps = append(steps, x.stageStateFile, in.stateFile)
+		steps = append(steps, x.stageStateFile, in.installStateFile)
 	}
 	if x.entry != nil { // last, so that LoopX finds the Goal whole
-		steps = append(steps, in.register)
+		steps = append(steps, in.installRegistryEntry)
 	}
-	steps = append(steps, in.projectRecord)
-	err := lockedForInstall(ctx, x.f, x.stateFile, func() error {
+	steps = append(steps, in.installProjectRecord)
+	err := withInstallLocks(ctx, x.f, x.stateFile, func() error {
 		if now, err := legacy.ReadState(x.stateFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		} else if x.state != nil && !bytes.Equal(now, x.here.state) {
 			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's state file changed while the backup was read")
 		}
-		return inOrder(ctx, steps...)
+		return runInOrder(ctx, steps...)
 	})
 	if err != nil {
 		return cutover.Result{Effect: "some parts may have been restored; run restore again for the rest"}, err
 	}
-	result, err := in.conclude(ctx)
+	result, err := in.finishRestore(ctx)
 	if err == nil {
 		err = done.Keep(x.f.Folder, record.Restored)
 	}
@@ -123,9 +123,9 @@ func (x *restore) stageStateFile(ctx context.Context) error {
 	if x.staysInMarkdown() {
 		return side.PutFile(x.stage.StateFile(), x.state)
 	}
-	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), x.here.authority()), side.History.Load)
+	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), x.here.currentAuthority()), side.History.Load)
 	if err != nil {
 		return err
 	}
-	return x.stageDisplayed(now)
+	return x.stageRenderedStateFile(now)
 }

@@ -71,8 +71,8 @@ func notesOf(plan migrate.Plan) string {
 	return text.String()
 }
 
-// mentions fails unless a text has each of the words, and none of those that begin with "!".
-func mentions(t *testing.T, what, text string, words ...string) {
+// expectMentions fails unless a text has each of the words, and none of those that begin with "!".
+func expectMentions(t *testing.T, what, text string, words ...string) {
 	t.Helper()
 	for _, word := range words {
 		if word, absent := strings.CutPrefix(word, "!"); strings.Contains(text, word) == absent {
@@ -227,7 +227,7 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				must(t, err)
 				write(t, filepath.Join(m.place.Root(), registry.Global), string(route))
 				project.place, project.options.RuntimeRoot = m.place, m.place.Root()
-				refused(t, project.restore(file), "goal_exists")
+				expectRefusal(t, project.restore(file), "goal_exists")
 				must(t, os.Remove(m.options.Registry))
 				return project, file
 			},
@@ -236,21 +236,21 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, file := c.prepare(t, withShop(t))
+			m, file := c.prepare(t, newMachineWithShop(t))
 			selector, _ := os.ReadFile(m.place.Selector())
-			mentions(t, "the preview", notesOf(m.held(file)), c.preview...)
+			expectMentions(t, "the preview", notesOf(m.expectHolds(file)), c.preview...)
 			must(t, m.restore(file))
 
-			mentions(t, "the state file", read(t, m.stateFile()), c.prose...)
-			mentions(t, "the registry", read(t, m.options.Registry), append(c.entry, string(registry.Quote(m.project)), string(registry.Quote(m.place.Root())))...)
+			expectMentions(t, "the state file", read(t, m.stateFile()), c.prose...)
+			expectMentions(t, "the registry", read(t, m.options.Registry), append(c.entry, string(registry.Quote(m.project)), string(registry.Quote(m.place.Root())))...)
 			for name, word := range c.quarantined {
-				mentions(t, name, m.quarantined(t, name), word)
+				expectMentions(t, name, m.readQuarantined(t, name), word)
 			}
-			if rows, _ := m.live(); len(rows) != c.commits || (read(t, m.place.Selector()) == string(selector)) != c.keepsStore {
+			if rows, _ := m.expectLive(); len(rows) != c.commits || (read(t, m.place.Selector()) == string(selector)) != c.keepsStore {
 				t.Errorf("there are %d commits, and the selector is %s", len(rows), read(t, m.place.Selector()))
 			}
 			must(t, m.commit("afterwards"))
-			refused(t, m.restore(file), "goal_exists")
+			expectRefusal(t, m.restore(file), "goal_exists")
 		})
 	}
 }
@@ -265,7 +265,7 @@ func TestLogsAndCadence_Slow(t *testing.T) {
 		{cadence, `{"revision": 2, "rules": [45]}`, `{"revision": 1, "rules": [30]}`, `{"revision": 2, "rules": [45]}`},
 		{cadence, "{\"revision\": 2,\n\"rules\": [45]}", "{\"revision\": 3,\n\"rules\": []}", "{\"revision\": 3,\n\"rules\": []}"},
 	} {
-		m := withShop(t)
+		m := newMachineWithShop(t)
 		path := filepath.Join(m.place.Root(), c.path)
 		write(t, path, c.backup)
 		file := m.export(false)
@@ -279,34 +279,34 @@ func TestLogsAndCadence_Slow(t *testing.T) {
 
 func TestARepackedHandOverIsRecognized(t *testing.T) {
 	t.Parallel()
-	file, next := withShop(t).export(true), newMachine(t, "shop")
+	file, next := newMachineWithShop(t).export(true), newMachine(t, "shop")
 	must(t, next.restore(file, "commands_in_backup"))
 	next.addRule(t, "No credit.")
 	repacked := backuptest.Unpack(t, []byte(read(t, file))).With(backuptest.File(".DS_Store", "")).Pack(t)
-	refused(t, next.restore(saved(t, repacked)), "goal_exists")
+	expectRefusal(t, next.restore(saveBackup(t, repacked)), "goal_exists")
 }
 
 func TestTwoLiveHistories(t *testing.T) {
 	t.Parallel()
-	desk := withShop(t)
+	desk := newMachineWithShop(t)
 	laptop := desk.clone(t)
 	must(t, laptop.restore(desk.export(false)))
 	must(t, desk.commit("at-the-desk"))
 	must(t, laptop.commit("on the road"))
-	refused(t, laptop.restore(desk.export(false)), "goal_exists")
+	expectRefusal(t, laptop.restore(desk.export(false)), "goal_exists")
 	file := desk.export(true)
-	laptop.held(file, "other_commits:5")
+	laptop.expectHolds(file, "other_commits:5")
 	must(t, laptop.restore(file, "other_commits:5"))
-	if got := laptop.operations(); !slices.Contains(got, "at-the-desk") || !strings.Contains(laptop.quarantined(t, "*.sqlite"), "on the road") {
+	if got := laptop.operations(); !slices.Contains(got, "at-the-desk") || !strings.Contains(laptop.readQuarantined(t, "*.sqlite"), "on the road") {
 		t.Errorf("the store has %q", got)
 	}
 
 	namesake, other := newMachine(t, "notes"), newMachine(t, "notes")
 	for _, m := range []*machine{namesake, other} { // each import has a first commit of its own
-		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: map[bool]string{true: "hard_lease", false: "soft_claim"}[m == other]}))
+		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: saveBackup(t, backuptest.State), HandoffMode: map[bool]string{true: "hard_lease", false: "soft_claim"}[m == other]}))
 	}
 	file = other.export(false)
-	namesake.held(file, "other_commits:1")
+	namesake.expectHolds(file, "other_commits:1")
 	must(t, namesake.restore(file, "other_commits:1"))
 	if got, want := namesake.operations(), other.operations(); !slices.Equal(got, want) {
 		t.Errorf("the store has %q, want %q", got, want)
@@ -316,7 +316,7 @@ func TestTwoLiveHistories(t *testing.T) {
 // A clone has the Markdown files of a Goal that never ran on this machine.
 func TestAMarkdownGoalInAClone(t *testing.T) {
 	t.Parallel()
-	state, file := string(backuptest.Unpack(t, backuptest.State).Content(t, "goals/notes/ACTIVE_GOAL_STATE.md")), saved(t, backuptest.State)
+	state, file := string(backuptest.Unpack(t, backuptest.State).Content(t, "goals/notes/ACTIVE_GOAL_STATE.md")), saveBackup(t, backuptest.State)
 	r := migrate.Request{Command: migrate.Restore, Backup: file, HandoffMode: "hard_lease"}
 	cloned := func(state string) *machine {
 		m := newMachine(t, "notes")
@@ -326,14 +326,14 @@ func TestAMarkdownGoalInAClone(t *testing.T) {
 	}
 	m := cloned(state)
 	must(t, m.restoreWith(r))
-	m.live()
+	m.expectLive()
 
 	reworded := strings.Replace(state, "Old todo", "Changed todo", 1)
-	refused(t, cloned(reworded).restoreWith(r), "commits_missing")
+	expectRefusal(t, cloned(reworded).restoreWith(r), "commits_missing")
 	m = cloned(reworded)
 	m.checkIn(t, time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	must(t, m.restoreWith(r))
-	mentions(t, "the state file", read(t, m.project, "GOAL.md"), "Old todo", "!Changed todo")
+	expectMentions(t, "the state file", read(t, m.project, "GOAL.md"), "Old todo", "!Changed todo")
 }
 
 func TestARolledBackGoalKeepsItsReceipts(t *testing.T) {
@@ -342,19 +342,19 @@ func TestARolledBackGoalKeepsItsReceipts(t *testing.T) {
 	write(t, m.options.Registry, `{"goals": [{"id": "bakery", "repo": ".", "state_file": ".loopx/goals/bakery/ACTIVE_GOAL_STATE.md"}]}`)
 	write(t, m.stateFile(), "---\nstatus: active\n---\n\n## Agent Todo\n\n- [ ] Bake\n  <!-- loopx:todo todo_id=todo_0123456789ab status=open -->\n")
 	must(t, os.Mkdir(m.place.Root(), 0o700))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease"}))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, HandoffMode: "hard_lease"}))
 	must(t, m.commit("before the rollback"))
-	before, _ := m.live()
+	before, _ := m.expectLive()
 	back := migrate.Request{Command: migrate.Rollback}
 	plan, _ := m.goal().Preview(t.Context(), back)
 	for _, h := range plan.Holds { // about what Markdown files cannot hold
 		back = accepting(back, h.Code+":"+h.Record)
 	}
-	must(t, m.do(back))
+	must(t, m.runRequest(back))
 
 	other := newMachine(t, "bakery")
 	must(t, other.restoreWith(migrate.Request{Command: migrate.Restore, Backup: m.export(false), HandoffMode: "hard_lease"}))
-	if rows, _ := other.live(); len(rows) != 3 || !slices.Equal(rows[:2], before) {
+	if rows, _ := other.expectLive(); len(rows) != 3 || !slices.Equal(rows[:2], before) {
 		t.Errorf("the history is %q, and was %q", rows, before)
 	}
 }
@@ -367,7 +367,7 @@ func (m *machine) changeHead(key, value string) {
 	defer opened.Close()
 	now, err := opened.Load(m.t.Context())
 	must(m.t, err)
-	_, next := m.live()
+	_, next := m.expectLive()
 	next.Members[key] = []byte(value)
 	_, err = opened.Commit(m.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: key, Events: []byte("[]"), Receipts: []byte("[]"), Projection: next.Spell()})
 	must(m.t, err)
@@ -375,7 +375,7 @@ func (m *machine) changeHead(key, value string) {
 
 func TestEveryCommandIsListed(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	m.changeHead("goal_acceptance", `{"document":{"criteria":[{"validation_argv":["touch","accepted"]}]}}`)
 	goal := filepath.Join(m.place.Root(), "goals", "shop")
 	write(t, filepath.Join(goal, "runs", "index.jsonl"), `{"command": "quota spend", "operator_gate": {"agent_command": "gate"}}
@@ -395,7 +395,7 @@ func TestEveryCommandIsListed(t *testing.T) {
 		goal, err := migrate.OpenBackup(t.Context(), file, newMachine(t, "shop").options)
 		must(t, err)
 		plan, err := goal.Preview(t.Context(), migrate.Request{Command: migrate.Restore, Backup: file})
-		refused(t, err, "commands_in_backup")
+		expectRefusal(t, err, "commands_in_backup")
 		var got []string
 		for _, note := range plan.Notes {
 			if note.Label == "Command" {
@@ -411,24 +411,24 @@ func TestEveryCommandIsListed(t *testing.T) {
 
 func TestAFolderThatIsNoProject(t *testing.T) {
 	t.Parallel()
-	file := withShop(t).export(false)
+	file := newMachineWithShop(t).export(false)
 	for sign, doubted := range map[string]bool{"holiday.jpg": true, ".git/HEAD": false} {
 		m := newMachine(t, "shop")
 		m.project = filepath.Join(m.dir, "Downloads")
 		m.options.Registry = filepath.Join(m.project, ".loopx", "registry.json")
 		write(t, filepath.Join(m.project, sign), "")
-		plan := m.held(file, "commands_in_backup")
+		plan := m.expectHolds(file, "commands_in_backup")
 		if warned := strings.Contains(notesOf(plan), "no sign of the project"); warned != doubted || transfer.NewProject(plan.Plan) != doubted {
 			t.Errorf("with %s the preview is\n%s", sign, notesOf(plan))
 		}
-		mentions(t, "the preview", notesOf(plan), "Old project: ")
+		expectMentions(t, "the preview", notesOf(plan), "Old project: ")
 	}
 }
 
 func TestARefusedFirstRestoreSaysNothingOfAgents(t *testing.T) {
 	t.Parallel()
-	damaged := saved(t, backuptest.Unchecked(t, backuptest.State).Replace(shopCapture, "Write the manual", "Write the manuel").Pack(t))
-	for _, file := range []string{saved(t, backuptest.State), damaged} {
+	damaged := saveBackup(t, backuptest.Unchecked(t, backuptest.State).Replace(shopCapture, "Write the manual", "Write the manuel").Pack(t))
+	for _, file := range []string{saveBackup(t, backuptest.State), damaged} {
 		m := newMachine(t, "shop")
 		must(t, os.Mkdir(m.place.Root(), 0o700))
 		write(t, m.stateFile(), fixture.BakeryState)

@@ -16,45 +16,45 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// describe writes the plan's effects, and the notes that a person decides by.
-func (x *restore) describe() {
+// describePlan writes the plan's effects, and the notes that a person decides by.
+func (x *restore) describePlan() {
 	p, details := &x.plan, x.plan.Notes
 	made := "a portable archive, which has no prose, agents or run history"
 	if !x.file.Portable {
 		made = "written " + strings.Replace(x.file.Created[:min(len(x.file.Created), len("2006-01-02T15:04"))], "T", " ", 1) + " UTC"
 	}
-	p.Notes = []cutover.Note{note("Backup", made), note("Project", x.f.Registration.Project), note("Runtime root", x.f.Place.Root())}
+	p.Notes = []cutover.Note{newNote("Backup", made), newNote("Project", x.f.Registration.Project), newNote("Runtime root", x.f.Place.Root())}
 	if x.goal.Project != "" && x.goal.Project != x.f.Registration.Project {
-		x.note("Old project", x.goal.Project)
+		x.addNote("Old project", x.goal.Project)
 	}
-	if !x.showsProject() {
+	if !x.looksLikeProject() {
 		p.Limits[limitNewProject] = "true"
 		p.Notes = append(p.Notes, newProjectWarning(x.f.Registration.Project))
 	}
-	if len(x.restored) > 0 {
-		x.note("Restores", strings.Join(x.restored, ", "))
+	if len(x.restoredKinds) > 0 {
+		x.addNote("Restores", strings.Join(x.restoredKinds, ", "))
 	}
-	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.otherChoices()) > 0 {
-		x.note("To choose", "add --take backup:PART or --take host:PART; without :PART it stands for every part that differs")
+	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.reversingChoices()) > 0 {
+		x.addNote("To choose", "add --take backup:PART or --take host:PART; without :PART it stands for every part that differs")
 	}
 	p.Notes = append(p.Notes, x.warningNotes()...)
 	p.Notes = append(p.Notes, details...)
 	x.noteOmissions()
 	switch {
 	case x.joinsServer():
-		x.note("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
+		x.addNote("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
 	case x.keepsStore:
-		x.note("History", "stays as it is; agents can go on working")
+		x.addNote("History", "stays as it is; agents can go on working")
 	default:
 		x.describeHistory()
 	}
-	p.Effects = x.effects()
+	p.Effects = x.listEffects()
 }
 
 func (x *restore) warningNotes() (notes []cutover.Note) {
 	for _, text := range append(slices.Clone(x.warnings), x.unrestorable) {
 		if text != "" {
-			notes = append(notes, note("Warning", text))
+			notes = append(notes, newNote("Warning", text))
 		}
 	}
 	return notes
@@ -67,33 +67,33 @@ func (x *restore) describeHistory() {
 			Bytes: x.history.Bytes, HeadBytes: int64(len(x.head))}
 		for _, h := range hold.OpenWork(x.head, x.f.Now()) {
 			if h.Code == hold.LeaseActive {
-				x.note("Lease", h.Record+" stays leased to its holder")
+				x.addNote("Lease", h.Record+" stays leased to its holder")
 			}
 		}
 	}
-	if earlier := x.earlier; earlier != nil {
-		x.note("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
+	if earlier := x.earlierRestore; earlier != nil {
+		x.addNote("Warning", "this file was already restored here on "+earlier.At.Format("2006-01-02"))
 	}
-	x.note("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
+	x.addNote("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
 }
 
 // noteOmissions names what belongs to the Goal and will not be here.
 func (x *restore) noteOmissions() {
 	for _, sentence := range x.contents.Omitted {
-		x.note("Left out", sentence)
+		x.addNote("Left out", sentence)
 	}
 	if _, external := parts.Travelling(x.goal.Entry); len(external) > 0 {
-		x.note("Left out", "the settings "+strings.Join(external, ", ")+", which name a server, an extension or a log")
+		x.addNote("Left out", "the settings "+strings.Join(external, ", ")+", which name a server, an extension or a log")
 	}
-	absent := slices.DeleteFunc(documents(x.finalEntry()), func(path string) bool {
+	absent := slices.DeleteFunc(documentPaths(x.finalEntry()), func(path string) bool {
 		return pathname.Exists(pathname.Resolve(path, x.f.Registration.Project))
 	})
 	if len(absent) > 0 {
-		x.note("Warning", fmt.Sprintf("agents are told to read documents that the project lacks: %.400s", strings.Join(absent, ", ")))
+		x.addNote("Warning", fmt.Sprintf("agents are told to read documents that the project lacks: %.400s", strings.Join(absent, ", ")))
 	}
 }
 
-func (x *restore) effects() (effects []string) {
+func (x *restore) listEffects() (effects []string) {
 	add := func(when bool, effect string) {
 		if when {
 			effects = append(effects, effect)
@@ -120,12 +120,12 @@ const limitNewProject = "new_project"
 func NewProject(p cutover.Plan) bool { return p.Limits[limitNewProject] != "" }
 
 func newProjectWarning(folder string) cutover.Note {
-	return note("Warning", folder+" shows no sign of the project, and becomes the folder that the Goal's agents work in")
+	return newNote("Warning", folder+" shows no sign of the project, and becomes the folder that the Goal's agents work in")
 }
 
-// showsProject reports whether the folder looks like the Goal's project. The home folder is often a
+// looksLikeProject reports whether the folder looks like the Goal's project. The home folder is often a
 // repository of settings, and ~/.loopx is the runtime root.
-func (x *restore) showsProject() bool {
+func (x *restore) looksLikeProject() bool {
 	project := x.f.Registration.Project
 	if x.here.anyEntry() != nil || x.here.state != nil || filepath.Base(project) == filepath.Base(filepath.FromSlash(x.goal.Project)) {
 		return true
@@ -133,7 +133,7 @@ func (x *restore) showsProject() bool {
 	if home, err := os.UserHomeDir(); err == nil && pathname.Same(pathname.Resolve(home, ""), project) {
 		return false
 	}
-	return slices.ContainsFunc(append(documents(x.goal.Entry), ".git", ".hg", ".jj"), func(name string) bool {
+	return slices.ContainsFunc(append(documentPaths(x.goal.Entry), ".git", ".hg", ".jj"), func(name string) bool {
 		return filepath.IsLocal(name) && pathname.Exists(filepath.Join(project, name))
 	})
 }

@@ -17,8 +17,8 @@ const (
 func (x *restore) chooseProjectRecord(context.Context) error {
 	project := x.finalEntry().Text("project_id")
 	found := x.here.registry.ProjectRecord(x.goal.ID, project)
-	here := x.relocatedRecord(found)
-	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocatedRecord(x.goal.ProjectRecord)))
+	here := x.relocateProjectRecord(found)
+	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocateProjectRecord(x.goal.ProjectRecord)))
 	if err != nil {
 		return err
 	}
@@ -27,18 +27,18 @@ func (x *restore) chooseProjectRecord(context.Context) error {
 		theirs = here
 	}
 	theirs = x.here.registry.Admissible(x.goal.ID, theirs)
-	v := texts("project record", nameProjectRecord, recordLines(here), recordLines(theirs))
+	v := compareTexts("project record", nameProjectRecord, recordLines(here), recordLines(theirs))
 	v.absent = here.IsZero()
 	chosen := here
-	if x.judge(v) {
+	if x.chooseVersion(v) {
 		if chosen = theirs; !v.absent {
-			x.losers[projectRecordFile] = recordJSON(here)
+			x.unchosen[projectRecordFile] = recordJSON(here)
 		}
 	} else if !v.equal {
-		x.losers[declined(projectRecordFile)] = recordJSON(theirs)
+		x.unchosen[declinedPath(projectRecordFile)] = recordJSON(theirs)
 	}
 	if !bytes.Equal(recordLines(chosen), recordLines(found)) {
-		x.lacks(v.part)
+		x.recordMissing(v.part)
 		x.projectRecord = string(recordJSON(chosen))
 	}
 	return nil
@@ -53,11 +53,11 @@ func recordJSON(p registry.ProjectRecord) []byte {
 }
 
 func recordLines(p registry.ProjectRecord) []byte {
-	return valueLines(recordJSON(p), func([]string) bool { return false })
+	return flattenJSON(recordJSON(p), func([]string) bool { return false })
 }
 
-// relocatedRecord makes this project the knowledge root, as LoopX does when it registers one. No path comes from the file.
-func (x *restore) relocatedRecord(p registry.ProjectRecord) registry.ProjectRecord {
+// relocateProjectRecord makes this project the knowledge root, as LoopX does when it registers one. No path comes from the file.
+func (x *restore) relocateProjectRecord(p registry.ProjectRecord) registry.ProjectRecord {
 	if fields, _ := registry.ParseObject(p.Project); fields.Get("knowledge_root") != nil {
 		fields.SetText("knowledge_root", x.f.Registration.Project)
 		p.Project = fields.JSON()
@@ -65,9 +65,9 @@ func (x *restore) relocatedRecord(p registry.ProjectRecord) registry.ProjectReco
 	return p
 }
 
-// projectRecord writes the chosen record. LoopX refuses to register a project whose record has no Goal,
+// installProjectRecord writes the chosen record. LoopX refuses to register a project whose record has no Goal,
 // so this comes when the restore can no longer be undone.
-func (in installation) projectRecord(ctx context.Context) error {
+func (in installation) installProjectRecord(ctx context.Context) error {
 	var chosen registry.ProjectRecord
 	if in.open.ProjectRecord == "" {
 		return nil

@@ -93,7 +93,7 @@ func TestRandomEditsOnTwoHosts_Slow(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(61, uint64(seed)))
-			sender := withShop(t)
+			sender := newMachineWithShop(t)
 			sender.meddle(t, random, 40)
 			if seed%3 == 0 {
 				sender.checkIn(t, time.Now().Add(-time.Hour))

@@ -41,10 +41,10 @@ func (m *machine) killedBeforePublishing(t *testing.T) *record.Record {
 
 func TestResumeDoesNotPublishAHandOverThatWasUnfrozen(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	open := m.killedBeforePublishing(t)
 	must(t, fence.Restore(m.place, open.Selector))
-	refused(t, m.do(migrate.Request{Command: migrate.Resume}), "hand_over_undone")
+	expectRefusal(t, m.runRequest(migrate.Request{Command: migrate.Resume}), "hand_over_undone")
 	if left, err := os.ReadDir(filepath.Dir(open.File)); err != nil || len(left) > 0 {
 		t.Errorf("%v is left at the destination: %v", left, err)
 	}
@@ -57,37 +57,37 @@ func TestResumeDoesNotPublishAHandOverThatPostgreSQLNoLongerFences(t *testing.T)
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
 	must(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = "postgres://"+operator+"@127.0.0.1:"+strconv.Itoa(d.Port())+"/"+d.Name+"?sslmode=disable", "acme"
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.PostgreSQL}}, "needs_service_runtime", "rehearsal_missing"))
 	open := m.killedBeforePublishing(t)
 
 	// The abort lifts the server's fence, and then this host's files are put back as they were before it.
 	partial := filepath.Join(filepath.Dir(open.File), ".loopx-migrate-"+open.ID, "partial")
 	frozen, content := read(t, m.place.Selector()), read(t, partial)
-	must(t, m.do(abort, "handed_over:4"))
+	must(t, m.runRequest(abort, "handed_over:4"))
 	write(t, m.place.Selector(), frozen)
 	write(t, partial, content)
 	must(t, open.Save(manifest.Open(m.place), record.Publishing))
 
-	err = m.do(migrate.Request{Command: migrate.Resume})
-	refused(t, err, "step_unfinished")
-	if mentions(t, "the refusal", err.Error(), "no longer fenced"); pathname.Exists(open.File) {
+	err = m.runRequest(migrate.Request{Command: migrate.Resume})
+	expectRefusal(t, err, "step_unfinished")
+	if expectMentions(t, "the refusal", err.Error(), "no longer fenced"); pathname.Exists(open.File) {
 		t.Error("the file was published while the server takes writes")
 	}
 }
 
 func TestRepeatingAnAbortedHandOverWritesNoFile(t *testing.T) {
 	t.Parallel()
-	m, file := withShop(t), filepath.Join(t.TempDir(), "goal.tar.gz")
+	m, file := newMachineWithShop(t), filepath.Join(t.TempDir(), "goal.tar.gz")
 	plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: file, HandOver: true})
 	must(t, err)
 	_, err = m.goal().Execute(t.Context(), plan)
 	must(t, err)
-	must(t, m.do(abort, "handed_over:4"))
+	must(t, m.runRequest(abort, "handed_over:4"))
 	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
 	_, err = m.goal().Execute(t.Context(), plan)
-	if refused(t, err, "hand_over_undone"); pathname.Exists(file) {
+	if expectRefusal(t, err, "hand_over_undone"); pathname.Exists(file) {
 		t.Error("the file was written again")
 	}
 	must(t, m.commit("still-here"))
@@ -95,7 +95,7 @@ func TestRepeatingAnAbortedHandOverWritesNoFile(t *testing.T) {
 
 func TestGoalBehindAnotherProgramsFenceIsNotHandedOver(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	opened, err := store.Opener{}.Open(t.Context(), m.database(side.AccessWrite))
 	must(t, err)
 	now, err := opened.Load(t.Context())
@@ -111,7 +111,7 @@ func TestGoalBehindAnotherProgramsFenceIsNotHandedOver(t *testing.T) {
 
 func TestFileThatRestoreWouldRefuseIsNotPublished(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	// The path still leads to the state file, but has more elements than a restore accepts.
 	m.edit(t, m.options.Registry, "ACTIVE_GOAL_STATE.md", strings.Repeat("./", 100)+"ACTIVE_GOAL_STATE.md")
 	for _, handOver := range []bool{false, true} {
@@ -124,7 +124,7 @@ func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
 	t.Parallel()
 	// resume returns the warnings, and where the copy belongs.
 	resume := func(t *testing.T, meanwhile func(m *machine, kept string)) (m *machine, warnings, kept string, err error) {
-		m = withShop(t)
+		m = newMachineWithShop(t)
 		kept = filepath.Join(m.place.Migration(), "quarantine", m.killedBeforePublishing(t).ID, "registry-at-hand-over.json")
 		meanwhile(m, kept)
 		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Resume})
@@ -146,8 +146,8 @@ func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
 				}
 			})
 			must(t, err)
-			mentions(t, "the warning", warnings, "settings were changed", filepath.Base(kept))
-			if mentions(t, "the copy", read(t, kept), "agent-east"); strings.Contains(read(t, m.options.Registry), "agent-east") {
+			expectMentions(t, "the warning", warnings, "settings were changed", filepath.Base(kept))
+			if expectMentions(t, "the copy", read(t, kept), "agent-east"); strings.Contains(read(t, m.options.Registry), "agent-east") {
 				t.Error("the Goal is still registered")
 			}
 		})
@@ -157,16 +157,16 @@ func TestSettingsChangedBetweenAKillAndResumeAreKept(t *testing.T) {
 			m.addAgent(t, "agent-east")
 			write(t, filepath.Dir(kept), "in the way")
 		})
-		refused(t, err, "step_unfinished")
-		mentions(t, "the registry", read(t, m.options.Registry), "agent-east")
+		expectRefusal(t, err, "step_unfinished")
+		expectMentions(t, "the registry", read(t, m.options.Registry), "agent-east")
 	})
 }
 
 func TestJoinedHostRestoresNoHandOverThatItsServiceTookBack(t *testing.T) {
 	t.Parallel()
-	serving, joined := withShop(t), newMachine(t, "shop")
-	file := saved(t, []byte(read(t, serving.export(true))))
-	must(t, serving.do(abort, "handed_over:4"))
+	serving, joined := newMachineWithShop(t), newMachine(t, "shop")
+	file := saveBackup(t, []byte(read(t, serving.export(true))))
+	must(t, serving.runRequest(abort, "handed_over:4"))
 
 	certificate, err := gateway.Certificate(serving.place.Root(), "", "")
 	must(t, err)
@@ -192,8 +192,8 @@ func TestJoinedHostRestoresNoHandOverThatItsServiceTookBack(t *testing.T) {
 		os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700), fence.Select(joined.place, link.Selection())))
 
 	err = joined.restore(file, "commands_in_backup")
-	refused(t, err, "goal_in_server")
-	if mentions(t, "the refusal", err.Error(), "still serves"); pathname.Exists(joined.place.Database()) || !gateway.Joined(joined.place) {
+	expectRefusal(t, err, "goal_in_server")
+	if expectMentions(t, "the refusal", err.Error(), "still serves"); pathname.Exists(joined.place.Database()) || !gateway.Joined(joined.place) {
 		t.Error("the host has a second copy of the Goal")
 	}
 }

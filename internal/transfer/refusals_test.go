@@ -60,7 +60,7 @@ func (m *machine) restoreMeddled(t *testing.T, file string, row func(*authority.
 func TestAStoreThatDiffersFromTheBackupIsNotSelected(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, "shop")
-	err := m.restoreMeddled(t, saved(t, backuptest.State), func(row *authority.Row) {
+	err := m.restoreMeddled(t, saveBackup(t, backuptest.State), func(row *authority.Row) {
 		if row.Cursor == 2 { // the store is sound, and has the right head
 			row.Receipts = []byte("[]")
 		}
@@ -76,10 +76,10 @@ func TestAWriteDuringTheRestoreIsNotOverwritten(t *testing.T) {
 		"the store":      func(m *machine) string { return m.place.Database() },
 		"the state file": (*machine).stateFile,
 	} {
-		m := withShop(t)
+		m := newMachineWithShop(t)
 		file := m.export(false)
 		must(t, os.Remove(lose(m)))
-		refused(t, m.restoreMeddled(t, file, func(*authority.Row) { write(t, m.stateFile(), "Meanwhile.\n") }), "plan_changed")
+		expectRefusal(t, m.restoreMeddled(t, file, func(*authority.Row) { write(t, m.stateFile(), "Meanwhile.\n") }), "plan_changed")
 		if read(t, m.stateFile()) != "Meanwhile.\n" {
 			t.Errorf("without %s, the new text was replaced", name)
 		}
@@ -89,25 +89,25 @@ func TestAWriteDuringTheRestoreIsNotOverwritten(t *testing.T) {
 func TestBackupsThatAreRefused(t *testing.T) {
 	t.Parallel()
 	remote := backuptest.Unchecked(t, backuptest.State).Replace("registry", `"id": "shop"`, `"id": "shop", "remote_authority": {"url": "x"}`)
-	refused(t, newMachine(t, "shop").restore(saved(t, remote.Pack(t)), "commands_in_backup"), "backup_lacks_history")
+	expectRefusal(t, newMachine(t, "shop").restore(saveBackup(t, remote.Pack(t)), "commands_in_backup"), "backup_lacks_history")
 }
 
 func TestFilesThatCannotBeExaminedAreNamed_Slow(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	notes := filepath.Dir(m.stateFile())
 	write(t, filepath.Join(notes, "large.json"), strings.Repeat(" ", system.MaxState+1))
 	write(t, filepath.Join(notes, "long.json"), `{"command": "`+strings.Repeat("x", 5<<20)+`"}`)
 	write(t, filepath.Join(notes, "nested.json"), strings.Repeat(`{"command":`, 500)+"1"+strings.Repeat("}", 500))
 	file, other := m.export(false), newMachine(t, "shop")
-	plan := other.held(file, "commands_in_backup", "commands_in_backup", "commands_in_backup") // the Todo's, the nested one and the rest
-	mentions(t, "the preview", notesOf(plan), "large.json (notes), long.json (notes)")
+	plan := other.expectHolds(file, "commands_in_backup", "commands_in_backup", "commands_in_backup") // the Todo's, the nested one and the rest
+	expectMentions(t, "the preview", notesOf(plan), "large.json (notes), long.json (notes)")
 	must(t, other.restore(file, "commands_in_backup"))
 }
 
 func TestPlacesThatAreRefused(t *testing.T) {
 	t.Parallel()
-	file := saved(t, backuptest.State)
+	file := saveBackup(t, backuptest.State)
 	for want, prepare := range map[string]func(*testing.T, *machine){
 		"flag_without_effect": func(_ *testing.T, m *machine) { m.options.StateFile = "GOAL.md" },
 		"folder_missing":      func(t *testing.T, m *machine) { must(t, os.Remove(m.project)) },
@@ -127,14 +127,14 @@ func TestPlacesThatAreRefused(t *testing.T) {
 			t.Parallel()
 			m := newMachine(t, "shop")
 			prepare(t, m)
-			refused(t, m.restore(file, "commands_in_backup"), want)
+			expectRefusal(t, m.restore(file, "commands_in_backup"), want)
 		})
 	}
 }
 
 func TestAnOperationIDBelongsToOneFile(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	first := m.export(false)
 	must(t, m.commit("later"))
 	second, other := m.export(false), newMachine(t, "shop")
@@ -143,19 +143,19 @@ func TestAnOperationIDBelongsToOneFile(t *testing.T) {
 	must(t, os.RemoveAll(filepath.Join(other.place.Migration(), "outcomes"))) // as after a kill just before the outcome is stored
 	r.Backup, r.Execute, r.PlanDigest = second, true, authority.Digest{1}.String()
 	_, err := other.goal().Run(t.Context(), r)
-	refused(t, err, "operation_identity_mismatch")
+	expectRefusal(t, err, "operation_identity_mismatch")
 }
 
 func TestFilesAreNotWrittenThroughALink(t *testing.T) {
 	t.Parallel()
-	m, outside := withShop(t), t.TempDir()
+	m, outside := newMachineWithShop(t), t.TempDir()
 	write(t, filepath.Join(m.project, ".loopx", "domain-state", "shop", "ledger.json"), "{}")
 	file, clone := m.export(false), newMachine(t, "shop")
 	must(t, os.Mkdir(filepath.Join(clone.project, ".loopx"), 0o700))
 	if os.Symlink(outside, filepath.Join(clone.project, ".loopx", "domain-state")) != nil { // Windows needs a privilege
 		return
 	}
-	mentions(t, "the preview", notesOf(clone.held(file, "commands_in_backup")), "Not restored: project/.loopx/domain-state/shop/ledger.json")
+	expectMentions(t, "the preview", notesOf(clone.expectHolds(file, "commands_in_backup")), "Not restored: project/.loopx/domain-state/shop/ledger.json")
 	must(t, clone.restore(file, "commands_in_backup"))
 	if names, err := os.ReadDir(outside); err != nil || len(names) > 0 {
 		t.Errorf("the link's target has %v: %v", names, err)
@@ -178,7 +178,7 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			m := withShop(t)
+			m := newMachineWithShop(t)
 			r := request(t, m)
 			write(t, filepath.Join(m.place.Migration(), "service", "trail.jsonl"), trail)
 			if m.status().Health.Err() == nil {
@@ -188,8 +188,8 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 			if len(plan.Holds) != 1 || !strings.Contains(plan.Holds[0].Detail, "also on laptop, spare") {
 				t.Fatalf("the holds are %+v", plan.Holds)
 			}
-			must(t, m.do(r, plan.Holds[0].Code+":"+plan.Holds[0].Record))
-			if _, last := m.live(); last.Epochs()[validated] != 3 {
+			must(t, m.runRequest(r, plan.Holds[0].Code+":"+plan.Holds[0].Record))
+			if _, last := m.expectLive(); last.Epochs()[validated] != 3 {
 				t.Errorf("the epochs are %v, and two leases may have had 1 and 2", last.Epochs())
 			}
 		})
@@ -198,17 +198,17 @@ func TestCommitsThatAnEarlierServiceAcknowledged(t *testing.T) {
 
 func TestOnlyAHandOverIsRestoredOnAJoinedHost(t *testing.T) {
 	t.Parallel()
-	serving, joined := withShop(t), newMachine(t, "shop")
+	serving, joined := newMachineWithShop(t), newMachine(t, "shop")
 	must(t, os.MkdirAll(filepath.Dir(joined.place.Selector()), 0o700))
 	must(t, fence.Select(joined.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: gateway.ServiceTenant,
 		StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
 	write(t, joined.place.WriterFence(), read(t, serving.place.WriterFence()))
 	write(t, gateway.LinkPath(joined.place), "{}") // it leads to no service
-	refused(t, joined.restore(serving.export(false), "commands_in_backup"), "goal_in_server")
+	expectRefusal(t, joined.restore(serving.export(false), "commands_in_backup"), "goal_in_server")
 	file := serving.export(true)
-	joined.held(file, "commands_in_backup", "handed_over:service")
+	joined.expectHolds(file, "commands_in_backup", "handed_over:service")
 	must(t, joined.restore(file, "commands_in_backup", "handed_over:service"))
-	if joined.live(); pathname.Exists(gateway.LinkPath(joined.place)) {
+	if joined.expectLive(); pathname.Exists(gateway.LinkPath(joined.place)) {
 		t.Error("the token is still there")
 	}
 }
@@ -240,7 +240,7 @@ func (u unselectable) Open(ctx context.Context, ref side.Ref) (side.History, err
 
 func TestAFailedRestoreIsUndone(t *testing.T) {
 	t.Parallel()
-	source := withShop(t)
+	source := newMachineWithShop(t)
 	clone, damaged := source.clone(t), source.clone(t)
 	must(t, damaged.restore(source.export(false)))
 	write(t, damaged.place.Database(), "damaged")
@@ -274,7 +274,7 @@ func TestAFailedRestoreIsUndone(t *testing.T) {
 			t.Errorf("%s: it has\n%q, and had\n%q", name, after, before)
 		}
 		must(t, m.restore(file))
-		m.live()
+		m.expectLive()
 	}
 }
 
@@ -282,12 +282,12 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 	t.Parallel()
 	all := backuptest.Unchecked(t, backuptest.State)
 	t.Run("a mode for a store", func(t *testing.T) {
-		r := migrate.Request{Command: migrate.Restore, Backup: saved(t, backuptest.State), HandoffMode: "hard_lease"}
-		refused(t, newMachine(t, "shop").restoreWith(r), "flag_without_effect")
+		r := migrate.Request{Command: migrate.Restore, Backup: saveBackup(t, backuptest.State), HandoffMode: "hard_lease"}
+		expectRefusal(t, newMachine(t, "shop").restoreWith(r), "flag_without_effect")
 	})
 	t.Run("an operation id that SQLite cannot hold", func(t *testing.T) {
-		m := withShop(t)
-		must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+		m := newMachineWithShop(t)
+		must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 		journal := (&side.Goal{Place: m.place}).Ref(authority.KindFile, side.AccessWrite)
 		must(t, m.direct(journal, "lone-\xed\xa0\x80"))
 		archive := filepath.Join(t.TempDir(), "shop.jsonl")
@@ -295,29 +295,29 @@ func TestHistoriesThatAreRefused(t *testing.T) {
 			return export.WriteArchive(ctx, archive, history)
 		})
 		must(t, err)
-		refused(t, newMachine(t, "shop").restore(archive), "operation_id_not_unicode")
+		expectRefusal(t, newMachine(t, "shop").restore(archive), "operation_id_not_unicode")
 	})
 	t.Run("a creation that is none", func(t *testing.T) {
 		archive, m := all.Content(t, "ff3f/authority.jsonl"), newMachine(t, "imp")
 		first := regexp.MustCompile(`"operation_id":("[^"]+")`).FindSubmatch(archive)[1]
 		write(t, m.options.Registry, fmt.Sprintf(`{"goals": [{"id": "imp", "repo": %s, "creation_operation_id": %s}]}`, registry.Quote(m.project), first))
-		refused(t, m.restore(saved(t, archive)), "backup_invalid")
+		expectRefusal(t, m.restore(saveBackup(t, archive)), "backup_invalid")
 	})
 }
 
 func TestWhatThisHostRecordedIsAHold(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file, fork := m.export(false), m.clone(t)
 	must(t, fork.restore(file))
 	must(t, fork.commit("elsewhere"))
 	must(t, m.commit("here"))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	must(t, errors.Join(os.Remove(m.place.Journal()), os.RemoveAll(filepath.Join(m.place.Migration(), "retired"))))
-	mentions(t, "the hold", m.held(fork.export(false), "commits_missing:5").Holds[0].Detail, "other commits up to cursor 5")
+	expectMentions(t, "the hold", m.expectHolds(fork.export(false), "commits_missing:5").Holds[0].Detail, "other commits up to cursor 5")
 
 	write(t, filepath.Join(m.place.Migration(), "seen.json"), "{")
-	m.held(file, "commits_missing:4", "seen_unreadable:seen.json")
+	m.expectHolds(file, "commits_missing:4", "seen_unreadable:seen.json")
 }
 
 func TestAnUnfinishedTransferComesFirst(t *testing.T) {
@@ -325,7 +325,7 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 	resume := migrate.Request{Command: migrate.Resume}
 	// interrupted leaves the record of a command that was killed.
 	interrupted := func(t *testing.T, state string, change func(*machine, *record.Record)) (*machine, string) {
-		m := withShop(t)
+		m := newMachineWithShop(t)
 		file := m.export(false)
 		r := &record.Record{ID: "restore-1", GoalID: "shop", Command: migrate.Restore, OperationID: "op-1", Registry: m.options.Registry, Project: m.project,
 			StateFile: m.stateFile(), Selector: fence.ReadSelector(m.place).Original(), Replaces: "an earlier state",
@@ -339,22 +339,22 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 	}
 	t.Run("a hand-over", func(t *testing.T) {
 		m, file := interrupted(t, record.Freezing, func(*machine, *record.Record) {})
-		refused(t, m.restore(file), "step_unfinished")
+		expectRefusal(t, m.restore(file), "step_unfinished")
 	})
 	t.Run("another file's store is selected", func(t *testing.T) {
 		m, file := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
 			r.Store = manifest.Binding{Kind: migrate.SQLite, Identity: m.status().Verdict.Identity}
 		})
-		refused(t, m.restore(file), "step_unfinished")
-		refused(t, m.do(abort), "step_unfinished")
-		must(t, m.do(resume))
-		m.live()
+		expectRefusal(t, m.restore(file), "step_unfinished")
+		expectRefusal(t, m.runRequest(abort), "step_unfinished")
+		must(t, m.runRequest(resume))
+		m.expectLive()
 	})
 	t.Run("the Goal has changed since", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(_ *machine, r *record.Record) { r.Before = &record.Before{} }) // the Goal was created since
-		refused(t, m.do(resume), "step_unfinished")
-		must(t, m.do(abort))
-		m.live()
+		expectRefusal(t, m.runRequest(resume), "step_unfinished")
+		must(t, m.runRequest(abort))
+		m.expectLive()
 	})
 	t.Run("a person has edited since", func(t *testing.T) {
 		var kept string
@@ -365,9 +365,9 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 		})
 		m.addRule(t, "No credit.")
 		m.addAgent(t, "agent-west")
-		must(t, m.do(abort))
-		mentions(t, "the project", read(t, m.stateFile())+read(t, m.options.Registry), "!No credit.", "!agent-west")
-		mentions(t, "the quarantine", read(t, kept, "edited", "ACTIVE_GOAL_STATE.md")+read(t, kept, "edited", "registry-entry.json"), "No credit.", "agent-west")
+		must(t, m.runRequest(abort))
+		expectMentions(t, "the project", read(t, m.stateFile())+read(t, m.options.Registry), "!No credit.", "!agent-west")
+		expectMentions(t, "the quarantine", read(t, kept, "edited", "ACTIVE_GOAL_STATE.md")+read(t, kept, "edited", "registry-entry.json"), "No credit.", "agent-west")
 	})
 	t.Run("the state file cannot be put back", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
@@ -378,14 +378,14 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 		must(t, err)
 		result, err := m.goal().Execute(t.Context(), plan)
 		must(t, err)
-		mentions(t, "the result", fmt.Sprint(result.Notes), "the state file was not put back", "restore-1")
-		m.live()
+		expectMentions(t, "the result", fmt.Sprint(result.Notes), "the state file was not put back", "restore-1")
+		m.expectLive()
 	})
 	t.Run("the stage is gone", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(m *machine, r *record.Record) {
 			must(t, fence.Freeze(m.place, fence.Frozen{MigrationID: r.ID, FenceID: r.FenceID(), Original: r.Selector, From: migrate.SQLite}))
 		})
-		refused(t, m.do(resume), "plan_changed")
+		expectRefusal(t, m.runRequest(resume), "plan_changed")
 		if got := m.operations(); !slices.Equal(got, shopOperations) {
 			t.Errorf("the store has %q", got)
 		}
@@ -394,7 +394,7 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 
 func TestAQuarantinedFileIsNeverReplaced(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	clone := m.clone(t)
 	m.addRule(t, "No discounts.")
 	r := migrate.Request{Command: migrate.Restore, Backup: m.export(false), OperationID: "again"}
@@ -409,7 +409,7 @@ func TestAQuarantinedFileIsNeverReplaced(t *testing.T) {
 	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "outcomes"))) // as after a kill
 	must(t, os.RemoveAll(filepath.Join(clone.place.Migration(), "transfers")))
 	must(t, clone.restoreWith(r))
-	if clone.quarantined(t, "ACTIVE_GOAL_STATE.md") != first || strings.Contains(clone.quarantined(t, "ACTIVE_GOAL_STATE.md.*"), "> Ship it") {
+	if clone.readQuarantined(t, "ACTIVE_GOAL_STATE.md") != first || strings.Contains(clone.readQuarantined(t, "ACTIVE_GOAL_STATE.md.*"), "> Ship it") {
 		t.Error("the quarantine does not have both versions")
 	}
 }

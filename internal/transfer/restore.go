@@ -40,7 +40,7 @@ type restore struct {
 	stage       backup.Stage
 	contents    backup.Contents
 	backupState []byte // nil if the backup has no state file
-	history     history
+	history     backupHistory
 	here        destination
 
 	// keepsStore says that this host's authority stays. Otherwise an execution fills the staged store.
@@ -49,13 +49,13 @@ type restore struct {
 	// head is that of the authority after the restore. It is nil for Markdown files.
 	head authority.Canonical
 
-	choices choices
-	// earlier is the record of an earlier restore of the same file here, or nil.
-	earlier     *record.Record
-	wroteFile   bool     // it is a hand-over of this host that has ended
-	restored    []string // the kinds of part that are written
-	differences []difference
-	diffs       int // how many of them have one
+	choices takeChoices
+	// earlierRestore is the record of an earlier restore of the same file here, or nil.
+	earlierRestore *record.Record
+	isOwnHandOver  bool     // it is a hand-over of this host that has ended
+	restoredKinds  []string // the kinds of part that are written
+	differences    []difference
+	diffCount      int // how many of them have one
 	// unrestorable describes something that the backup has and that this host will go on lacking, or is "".
 	unrestorable  string
 	warnings      []string // for the preview and the result
@@ -68,13 +68,13 @@ type restore struct {
 	removes               map[string]bool
 	instructions          []record.Instruction
 	projectRecord, offers string
-	// losers are the versions that lose and are no file of the Goal's folders, by their paths in the quarantine.
-	losers  map[string][]byte
-	offered map[string]validation.Command // after the restore, by digest
+	// unchosen are the versions that lose and are no file of the Goal's folders, by their paths in the quarantine.
+	unchosen map[string][]byte
+	offered  map[string]validation.Command // after the restore, by digest
 	// suggestedMode completes the next command where Markdown files need a handoff mode.
 	suggestedMode string
-	// adoptsFirst is the server that has the Goal, if the restore was refused because this host has not selected it.
-	adoptsFirst *manifest.Binding
+	// serverToAdopt is the server that has the Goal, if the restore was refused because this host has not selected it.
+	serverToAdopt *manifest.Binding
 
 	// open is the record once it may be on disk. Until then the stage is disposable.
 	open *record.Record
@@ -85,7 +85,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if f.Registration.Path == "" || filepath.Base(f.Registration.Path) == registry.Global {
 		return cutover.Result{}, hold.Refuse(hold.KindUsage, "registry_required", "restore needs the project's registry: run it in the project's folder")
 	}
-	x := &restore{f: f, r: r, file: file, id: idOf("restore", f.Principal, r.OperationID), losers: map[string][]byte{}, removes: map[string]bool{}}
+	x := &restore{f: f, r: r, file: file, id: recordID("restore", f.Principal, r.OperationID), unchosen: map[string][]byte{}, removes: map[string]bool{}}
 	var err error
 	if x.choices, err = parseChoices(r.Take); err != nil {
 		return cutover.Result{}, err
@@ -93,9 +93,9 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before once makes the root
 		return cutover.Result{}, err
 	}
-	result, err := x.once(ctx, cutover.Deed{
+	result, err := x.runOnce(ctx, cutover.Deed{
 		Found: func(ctx context.Context, op cutover.Operation) (result *cutover.Result, err error) {
-			x.open, result, err = begun(ctx, f, op, x.id)
+			x.open, result, err = finishIfRecorded(ctx, f, op, x.id)
 			return result, err
 		},
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
@@ -116,8 +116,8 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if x.suggestedMode != "" && len(result.Next) > 0 {
 		result.Next[0].Do.HandoffMode = x.suggestedMode
 	}
-	if x.adoptsFirst != nil {
-		result.Next = joinServer(f, *x.adoptsFirst)
+	if x.serverToAdopt != nil {
+		result.Next = adoptServerStep(f, *x.serverToAdopt)
 	}
 	if x.writesNothing {
 		return x.explainNothingMissing(result), err
@@ -133,12 +133,12 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 			return result, err
 		}
 	}
-	return checked(ctx, f, x.open, result, nil)
+	return checkRestoreWithLoopX(ctx, f, x.open, result, nil)
 }
 
-// once runs the deed. A new machine has no runtime root, whose owner would hold the first grant:
+// runOnce runs the deed. A new machine has no runtime root, whose owner would hold the first grant:
 // it is made if this user owns the folder above it, and otherwise left to the user who runs LoopX.
-func (x *restore) once(ctx context.Context, deed cutover.Deed) (cutover.Result, error) {
+func (x *restore) runOnce(ctx context.Context, deed cutover.Deed) (cutover.Result, error) {
 	f, root := x.f, x.f.Place.Root()
 	nearest := side.Nearest(root)
 	if owner, _ := manifest.OwnerOf(nearest); nearest == root || owner != f.Principal {
@@ -169,9 +169,9 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	case open == nil, open.State == record.HandedOver:
 	case open.State != record.Restoring:
 		return open.Refusal()
-	case resumable(ctx, x.f, open) && open.SHA256 != x.file.SHA256:
+	case canResumeRestore(ctx, x.f, open) && open.SHA256 != x.file.SHA256:
 		return open.Refusal()
-	case resumable(ctx, x.f, open):
+	case canResumeRestore(ctx, x.f, open):
 		x.open, x.plan = open, planToFinish(x.f, x.r, open)
 		return nil
 	}
@@ -181,37 +181,37 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if registry.IsRemote(x.goal.Entry) {
 		return hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup's registry says that another host had the authority of Goal %s", x.goal.ID)
 	}
-	x.plan, x.earlier = newPlan(x.f, x.r), x.restoredBefore()
+	x.plan, x.earlierRestore = newPlan(x.f, x.r), x.findEarlierRestore()
 	x.plan.Source = cutover.PlanSide{Kind: kindBackup, Place: x.file.SHA256.String()}
 	x.plan.Target = cutover.PlanSide{Kind: authority.KindSQLite, Place: cutover.Target{Path: x.f.Registration.Path}.Place()}
 	if x.rootMissing {
-		x.hold("runtime_root_lost", x.goal.ID, "the runtime root that the project's registry names does not exist; if it is only unmounted, the Goal may be healthy there")
+		x.addHold("runtime_root_lost", x.goal.ID, "the runtime root that the project's registry names does not exist; if it is only unmounted, the Goal may be healthy there")
 	}
-	if err := x.examine(ctx, open); err != nil {
+	if err := x.examineDestination(ctx, open); err != nil {
 		return err
 	}
-	if err := inOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts); err != nil {
+	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts); err != nil {
 		return err
 	}
 	if err := x.choices.checkAllKnown(); err != nil {
 		return err
 	}
-	if err := inOrder(ctx, x.checkSomethingIsLacking, x.listCommands); err != nil {
+	if err := runInOrder(ctx, x.checkSomethingIsLacking, x.listCommands); err != nil {
 		return err
 	}
 	asked := x.r.Accept
 	if x.importIsHeld() { // the other holds cannot be known yet
-		asked = raised(asked, x.plan.Holds)
+		asked = acceptancesFor(asked, x.plan.Holds)
 	} else if err := x.checkNewStore(ctx); err != nil {
 		return err
 	}
 	hold.Sort(x.plan.Holds)
-	x.describe()
+	x.describePlan()
 	x.plan.Accepted, err = hold.Accept(x.plan.Holds, asked)
 	return err
 }
 
-func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+func runInOrder(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -232,13 +232,13 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 		if read, err := x.readHistory(ctx); !read {
 			return err
 		}
-		x.wroteFile = x.isOwnEndedHandOver()
-		if err := x.reconcile(); err != nil {
+		x.isOwnHandOver = x.isOwnEndedHandOver()
+		if err := x.compareHistories(); err != nil {
 			return err
 		}
 	}
 	if x.head = x.history.head; x.keepsStore {
-		x.head, x.plan.Target.Kind = x.here.head, x.here.authority().Kind
+		x.head, x.plan.Target.Kind = x.here.head, x.here.currentAuthority().Kind
 		if x.head != nil && x.contents.Kind == authority.KindLegacy {
 			if lacking := legacy.Unknown(x.backupState, x.head); len(lacking) > 0 {
 				x.unrestorable = "the backup's Markdown files have " + screen.Count(len(lacking), "Todo") + " that the store lacks, such as " + lacking[0]
@@ -252,11 +252,11 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 func (x *restore) chooseParts(ctx context.Context) error {
 	steps := []func(context.Context) error{x.prepareFiles, x.chooseEntry, x.chooseProjectRecord, x.chooseOffers, x.chooseFiles, x.chooseInstructions}
 	if !x.importIsHeld() {
-		steps = slices.Insert(steps, 4, x.chooseState)
+		steps = slices.Insert(steps, 4, x.chooseStateFile)
 	} else {
 		x.choices.sourceOf(nameProse) // it is judged once the holds are cleared
 	}
-	if err := inOrder(ctx, steps...); err != nil {
+	if err := runInOrder(ctx, steps...); err != nil {
 		return err
 	}
 	if x.plan.Limits["parts"] = x.partsDigest(); !x.keepsStore {
@@ -289,42 +289,44 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 	if x.plan.Holds = append(x.plan.Holds, room...); err != nil {
 		return err
 	}
-	return x.askLoopX(ctx)
+	return x.checkLoopXCompatibility(ctx)
 }
 
-// raised keeps the acceptances of the kinds of these holds.
-func raised(asked []manifest.Accepted, holds []hold.Hold) []manifest.Accepted {
+// acceptancesFor keeps the acceptances of the kinds of these holds.
+func acceptancesFor(asked []manifest.Accepted, holds []hold.Hold) []manifest.Accepted {
 	return slices.DeleteFunc(slices.Clone(asked), func(a manifest.Accepted) bool {
 		return !slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == a.Hold })
 	})
 }
 
-func (x *restore) hold(code, record, detail string) {
+func (x *restore) addHold(code, record, detail string) {
 	x.plan.Holds = append(x.plan.Holds, hold.Hold{Code: code, Record: record, Detail: detail, Acceptable: true})
 }
 
-func (x *restore) holds(codes ...string) bool {
+func (x *restore) hasHold(codes ...string) bool {
 	return slices.ContainsFunc(x.plan.Holds, func(h hold.Hold) bool { return slices.Contains(codes, h.Code) })
 }
 
-func (x *restore) note(label, text string) { x.plan.Notes = append(x.plan.Notes, note(label, text)) }
+func (x *restore) addNote(label, text string) {
+	x.plan.Notes = append(x.plan.Notes, newNote(label, text))
+}
 
-// stages is where restores of a Goal unpack. It is on the file system of the store.
-func stages(f *cutover.Flow) string { return filepath.Join(f.Folder.Dir(), "restoring") }
+// stagesDir is where restores of a Goal unpack. It is on the file system of the store.
+func stagesDir(f *cutover.Flow) string { return filepath.Join(f.Folder.Dir(), "restoring") }
 
 func stageOf(f *cutover.Flow, id string) (backup.Stage, error) {
-	return backup.NewStage(filepath.Join(stages(f), id), f.Place.GoalID())
+	return backup.NewStage(filepath.Join(stagesDir(f), id), f.Place.GoalID())
 }
 
 // unpack extracts the Goal. A preview may not write to the runtime root, and uses the temporary folder.
 func (x *restore) unpack(ctx context.Context) (err error) {
 	if x.r.Execute {
-		if err := faultio.RemoveAll(stages(x.f)); err != nil { // of runs that died before their intent
+		if err := faultio.RemoveAll(stagesDir(x.f)); err != nil { // of runs that died before their intent
 			return err
 		}
 		x.stage, err = stageOf(x.f, x.id)
 	} else {
-		x.stage, err = scratch(os.TempDir(), x.goal.ID)
+		x.stage, err = temporaryStage(os.TempDir(), x.goal.ID)
 	}
 	if err == nil {
 		err = atomicfile.MkdirAll(x.stage.Dir, 0o700)
@@ -338,7 +340,7 @@ func (x *restore) unpack(ctx context.Context) (err error) {
 	return err
 }
 
-func scratch(dir, goal string) (backup.Stage, error) {
+func temporaryStage(dir, goal string) (backup.Stage, error) {
 	dir, err := filepath.Abs(filepath.Join(dir, "loopx-migrate-restore-"+uuid.NewString()))
 	if err != nil {
 		return backup.Stage{}, err
@@ -346,41 +348,41 @@ func scratch(dir, goal string) (backup.Stage, error) {
 	return backup.NewStage(dir, goal)
 }
 
-// intent is the record of this restore.
-func (x *restore) intent(op cutover.Operation, store manifest.Binding) record.Record {
-	r := intent(x.f, op, x.id, x.plan.Accepted)
+// intentRecord is the record of this restore.
+func (x *restore) intentRecord(op cutover.Operation, store manifest.Binding) record.Record {
+	r := newIntentRecord(x.f, op, x.id, x.plan.Accepted)
 	r.File, r.SHA256, r.Store, r.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
 	r.FileID = x.fileID()
-	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.before()
-	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.otherChoices(), x.projectRecord, x.offers
+	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.stateBeforeRestore()
+	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.reversingChoices(), x.projectRecord, x.offers
 	return r
 }
 
 // execute builds the new store, and installs it once the intent is recorded.
 func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 	if x.open != nil {
-		return install(ctx, x.f, x.open)
+		return runInstallation(ctx, x.f, x.open)
 	}
 	if x.keepsStore {
 		return x.installParts(ctx, op)
 	}
-	store, err := x.build(ctx, op)
+	store, err := x.buildStage(ctx, op)
 	if err != nil {
 		return cutover.Result{}, err
 	}
-	err = locked(ctx, x.f, x.stateFile, CommandRestore, func() error {
-		if now, err := fingerprint(ctx, x.f, x.stateFile); err != nil {
+	err = withLoopXLocks(ctx, x.f, x.stateFile, CommandRestore, func() error {
+		if now, err := destinationFingerprint(ctx, x.f, x.stateFile); err != nil {
 			return err
 		} else if now != x.plan.Limits["replaces"] {
 			return hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's store or state file changed while the backup was read; stop its agents")
 		}
-		if lost := x.here.lost; lost != nil {
+		if lost := x.here.lostServer; lost != nil {
 			if err := lost.GiveUp(x.f.Goal(), x.plan.Accepted); err != nil {
 				return err
 			}
 		}
-		open := x.intent(op, store)
+		open := x.intentRecord(op, store)
 		if away := x.here.handedOver; away != nil {
 			open.Ends = away.ID
 			if err := away.Keep(x.f.Folder, record.Returned); err != nil {
@@ -395,15 +397,15 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		if err != nil {
 			return err
 		}
-		return freeze(x.f, x.open) // before a writer gets the locks back
+		return freezeSelector(x.f, x.open) // before a writer gets the locks back
 	})
 	switch {
 	case x.open == nil:
 		return cutover.Result{}, err
 	case err != nil:
-		return installation{x.f, x.open, x.stage}.fail(ctx, err)
+		return installation{x.f, x.open, x.stage}.undoAfterError(ctx, err)
 	}
-	return install(ctx, x.f, x.open)
+	return runInstallation(ctx, x.f, x.open)
 }
 
 // stagedStore is where the new store is built.

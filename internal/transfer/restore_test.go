@@ -37,9 +37,9 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, file := newMachine(t, "shop"), saved(t, content)
+			m, file := newMachine(t, "shop"), saveBackup(t, content)
 			before := fixture.TreeHash(t, m.dir)
-			plan := m.held(file, "commands_in_backup")
+			plan := m.expectHolds(file, "commands_in_backup")
 			fixture.Unchanged(t, m.dir, before)
 			if !slices.Contains(plan.Notes, cutover.Note{Label: "Command", Text: `"make test"`}) {
 				t.Errorf("the preview does not list the command: %q", plan.Notes)
@@ -66,7 +66,7 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 				t.Errorf("the runtime root has the Goals %v: %v", names, err)
 			}
 			must(t, m.commit("after"))
-			refused(t, m.restore(file), "goal_exists")
+			expectRefusal(t, m.restore(file), "goal_exists")
 		})
 	}
 }
@@ -74,10 +74,10 @@ func TestRestoreOnAnotherMachine(t *testing.T) {
 func TestMarkdownGoesThroughCutover(t *testing.T) {
 	t.Parallel()
 	for id, content := range map[string][]byte{"notes": backuptest.State, "imp": backuptest.Import} {
-		m, file := newMachine(t, id), saved(t, content)
-		m.held(file, "handoff_mode_unsaid")
+		m, file := newMachine(t, id), saveBackup(t, content)
+		m.expectHolds(file, "handoff_mode_unsaid")
 		must(t, m.restoreWith(migrate.Request{Command: migrate.Restore, Backup: file, HandoffMode: "hard_lease"}))
-		_, last := m.live()
+		_, last := m.expectLive()
 		state := read(t, m.project, ".codex", "goals", id, "ACTIVE_GOAL_STATE.md")
 		if !strings.Contains(string(last.Spell()), "Old todo") || last.Members.Text("handoff_mode") != "hard_lease" || !strings.Contains(state, "Old todo") {
 			t.Errorf("%s: the head is %s, and the state file\n%s", id, last.Spell(), state)
@@ -88,8 +88,8 @@ func TestMarkdownGoesThroughCutover(t *testing.T) {
 func TestPortableArchive(t *testing.T) {
 	t.Parallel()
 	all := backuptest.Unpack(t, backuptest.State)
-	m, file := newMachine(t, "shop"), saved(t, all.Content(t, shopCapture))
-	m.held(file, "validation_missing")
+	m, file := newMachine(t, "shop"), saveBackup(t, all.Content(t, shopCapture))
+	m.expectHolds(file, "validation_missing")
 	must(t, m.restore(file, "validation_missing:"+validated))
 	if got := m.operations(); !slices.Equal(got, shopOperations) {
 		t.Errorf("the store has %q", got)
@@ -100,7 +100,7 @@ func TestPortableArchive(t *testing.T) {
 	must(t, supplied.restore(file))
 
 	plain := newMachine(t, "imp")
-	must(t, plain.restore(saved(t, all.Content(t, "9bd65b64aa13ed0aee217b1954e908f7279782863f8576c6751a89275148ff3f/authority.jsonl"))))
+	must(t, plain.restore(saveBackup(t, all.Content(t, "9bd65b64aa13ed0aee217b1954e908f7279782863f8576c6751a89275148ff3f/authority.jsonl"))))
 	if state := read(t, plain.stateFile()); !strings.Contains(state, "Old todo") {
 		t.Errorf("the state file is\n%s", state)
 	}
@@ -121,7 +121,7 @@ func TestDamagedHistoriesAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t, "shop")
 			before := fixture.TreeHash(t, m.dir)
-			refused(t, m.restore(saved(t, content), "commands_in_backup"), "backup_invalid")
+			expectRefusal(t, m.restore(saveBackup(t, content), "commands_in_backup"), "backup_invalid")
 			fixture.Unchanged(t, m.dir, before)
 		})
 	}
@@ -137,8 +137,8 @@ func TestTheBackupChoosesNoDestinationAndNoServer(t *testing.T) {
 			Replace("index.jsonl", oldMachine+"/home/.loopx/goals/shop/runs/2026-12-25T20-20-07-00-00.md", "/etc/passwd").
 			Replace("index.jsonl", `"json_path"`, `"python_reads": NaN, "json_path": "/etc/group", "json_path"`).
 			Replace("registry", "check --scan-root", "check; id; loopx check --scan-root")
-		file := saved(t, all.Pack(t))
-		m.held(file, "commands_in_backup", "commands_in_backup", "commands_in_backup")
+		file := saveBackup(t, all.Pack(t))
+		m.expectHolds(file, "commands_in_backup", "commands_in_backup", "commands_in_backup")
 		must(t, m.restore(file, "commands_in_backup"))
 		written := read(t, m.options.Registry) + read(t, m.place.Root(), "goals", "shop", "runs", "index.jsonl")
 		if !strings.Contains(written, usual) || strings.Contains(written, `"/etc/`) || strings.Contains(written, "old.example") {
@@ -160,21 +160,21 @@ func TestALinkInTheProjectIsNotFollowed(t *testing.T) {
 	m := newMachine(t, "shop")
 	must(t, os.MkdirAll(filepath.Join(m.project, ".loopx"), 0o700))
 	must(t, os.Symlink(t.TempDir(), filepath.Join(m.project, ".loopx", "goals")))
-	refused(t, m.restore(saved(t, backuptest.State), "commands_in_backup"), "state_file_outside")
+	expectRefusal(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"), "state_file_outside")
 }
 
 func TestWhichGoal(t *testing.T) {
 	t.Parallel()
-	file := saved(t, backuptest.State)
+	file := saveBackup(t, backuptest.State)
 	for id, want := range map[string]string{"": "goal_id_required", "shoq": "backup_lacks_goal"} {
 		m := newMachine(t, "shop")
 		m.options.GoalID = id
 		err := m.restore(file)
-		if refused(t, err, want); !strings.Contains(err.Error(), "imp, notes, shop") {
+		if expectRefusal(t, err, want); !strings.Contains(err.Error(), "imp, notes, shop") {
 			t.Errorf("%v does not list the Goals", err)
 		}
 	}
-	refused(t, newMachine(t, "shop").restore(file+".missing"), "backup_unreadable")
+	expectRefusal(t, newMachine(t, "shop").restore(file+".missing"), "backup_unreadable")
 }
 
 // A project folder that was copied from the old machine names that machine's paths.
@@ -183,23 +183,23 @@ func TestCopiedRegistryIsCorrected(t *testing.T) {
 	m, all := newMachine(t, "shop"), backuptest.Unpack(t, backuptest.State)
 	write(t, m.options.Registry, strings.ReplaceAll(string(all.Content(t, "project/.loopx/registry.json")), oldMachine, "/nowhere"))
 	write(t, m.stateFile(), string(all.Content(t, "goals/shop/ACTIVE_GOAL_STATE.md")))
-	must(t, m.restore(saved(t, backuptest.State))) // the project has the command already
+	must(t, m.restore(saveBackup(t, backuptest.State))) // the project has the command already
 	m.options.RuntimeRoot = ""
-	if m.live(); strings.Contains(read(t, m.options.Registry), "/nowhere") {
+	if m.expectLive(); strings.Contains(read(t, m.options.Registry), "/nowhere") {
 		t.Error(read(t, m.options.Registry))
 	}
 }
 
 func TestWhatIsNotLostIsRefused(t *testing.T) {
 	t.Parallel()
-	file := saved(t, backuptest.State)
+	file := saveBackup(t, backuptest.State)
 	t.Run("markdown", func(t *testing.T) {
 		m, all := newMachine(t, "notes"), backuptest.Unpack(t, backuptest.State)
 		write(t, m.options.Registry, `{"goals": [{"id": "notes", "repo": ".", "state_file": "GOAL.md"}]}`)
 		write(t, filepath.Join(m.project, "GOAL.md"), string(all.Content(t, "goals/notes/ACTIVE_GOAL_STATE.md")))
 		write(t, filepath.Join(m.place.Root(), "goals", "notes", "rollout-event-log.jsonl"), "") // LoopX has worked on it here
 		must(t, m.restore(file))                                                                 // the entry lacks its settings
-		refused(t, m.restore(file), "goal_exists")
+		expectRefusal(t, m.restore(file), "goal_exists")
 		if kind := m.status().Verdict.Kind; kind != authority.KindLegacy {
 			t.Errorf("the Goal has moved to %s", kind)
 		}
@@ -207,7 +207,7 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 		write(t, stored.options.Registry, `{"goals": [{"id": "shop", "repo": ".", "state_file": "GOAL.md"}]}`)
 		write(t, filepath.Join(stored.project, "GOAL.md"), fixture.BakeryState)
 		write(t, filepath.Join(stored.place.Root(), "goals", "shop", "rollout-event-log.jsonl"), "")
-		refused(t, stored.restore(file), "goal_exists")
+		expectRefusal(t, stored.restore(file), "goal_exists")
 	})
 	t.Run("another project's", func(t *testing.T) {
 		m, other := newMachine(t, "shop"), t.TempDir()
@@ -215,23 +215,23 @@ func TestWhatIsNotLostIsRefused(t *testing.T) {
 		must(t, err)
 		write(t, filepath.Join(m.place.Root(), "registry.global.json"), string(entry))
 		write(t, filepath.Join(other, "GOAL.md"), "# Theirs\n")
-		refused(t, m.restore(file, "commands_in_backup"), "goal_exists")
+		expectRefusal(t, m.restore(file, "commands_in_backup"), "goal_exists")
 	})
 	t.Run("frozen", func(t *testing.T) {
-		m := withShop(t)
-		must(t, m.do(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
-		refused(t, m.restore(file), "goal_exists")
+		m := newMachineWithShop(t)
+		must(t, m.runRequest(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.File}}))
+		expectRefusal(t, m.restore(file), "goal_exists")
 	})
 	t.Run("in a server that does not answer", func(t *testing.T) {
-		m := withShop(t)
+		m := newMachineWithShop(t)
 		must(t, fence.Select(m.place, fence.Selection{Provider: migrate.PostgreSQL, GoalID: "shop", TenantID: "t", StoreIdentity: "postgresql:a5dd2fa5af404c79a0cf18a7b7b5e5c4"}))
-		refused(t, m.restore(file), "goal_in_server")
+		expectRefusal(t, m.restore(file), "goal_in_server")
 	})
 	t.Run("only the selector is lost", func(t *testing.T) {
-		m := withShop(t)
+		m := newMachineWithShop(t)
 		must(t, m.commit("later"))
 		must(t, os.Remove(m.place.Selector()))
-		refused(t, m.restore(file), "backup_outdated")
+		expectRefusal(t, m.restore(file), "backup_outdated")
 	})
 }
 
@@ -243,7 +243,7 @@ func (m *machine) lease(epoch int64) {
 	defer opened.Close()
 	now, err := opened.Load(m.t.Context())
 	must(m.t, err)
-	_, next := m.live()
+	_, next := m.expectLive()
 	next.PassOver(map[string]int64{validated: epoch - 1}, time.Now())
 	_, err = opened.Commit(m.t.Context(), authority.CommitRequest{Expected: now.Revision, OperationID: "lease", Events: []byte("[]"), Receipts: []byte("[]"), Projection: next.Spell()})
 	must(m.t, err)
@@ -264,7 +264,7 @@ func TestALostStoreIsReplaced(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := withShop(t)
+			m := newMachineWithShop(t)
 			file := m.export(false)
 			m.lease(7)
 			m.status() // this host has seen the lease
@@ -275,16 +275,16 @@ func TestALostStoreIsReplaced(t *testing.T) {
 			spoil(t, m.place.Database())
 			damaged, _ := os.ReadFile(m.place.Database())
 
-			m.held(file, "commits_missing:4")
+			m.expectHolds(file, "commits_missing:4")
 			must(t, m.restore(file, "commits_missing:4"))
-			rows, last := m.live()
+			rows, last := m.expectLive()
 			if len(rows) != 5 || last.Epochs()[validated] != 8 {
 				t.Errorf("there are %d commits, and the epochs are %v", len(rows), last.Epochs())
 			}
-			if !strings.HasSuffix(read(t, m.stateFile()), "- Written after the backup.\n") || m.quarantined(t, "ACTIVE_GOAL_STATE.md") != prose || !strings.HasSuffix(read(t, runs), "}\n{}\n") {
+			if !strings.HasSuffix(read(t, m.stateFile()), "- Written after the backup.\n") || m.readQuarantined(t, "ACTIVE_GOAL_STATE.md") != prose || !strings.HasSuffix(read(t, runs), "}\n{}\n") {
 				t.Error("the newer prose or run history was not kept")
 			}
-			if damaged != nil && m.quarantined(t, "*.sqlite") != string(damaged) || name == "overwritten" && m.quarantined(t, "*-wal") != "its log" {
+			if damaged != nil && m.readQuarantined(t, "*.sqlite") != string(damaged) || name == "overwritten" && m.readQuarantined(t, "*-wal") != "its log" {
 				t.Error("the damaged store was not kept as it was")
 			}
 		})
@@ -293,11 +293,11 @@ func TestALostStoreIsReplaced(t *testing.T) {
 
 func TestTheStateFileAloneRevealsLostCommits(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(false)
 	write(t, m.stateFile(), strings.ReplaceAll(read(t, m.stateFile()), ":4 records", ":9 records"))
 	must(t, os.RemoveAll(m.place.Root()))
-	m.held(file, "commits_missing:4", "runtime_root_lost:shop")
+	m.expectHolds(file, "commits_missing:4", "runtime_root_lost:shop")
 	must(t, m.restore(file, "commits_missing:4", "runtime_root_lost:shop"))
 }
 
@@ -305,43 +305,43 @@ func TestATodoOnlyInAnOlderStateFileIsAHold(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, "shop")
 	write(t, m.stateFile(), fixture.BakeryState)
-	m.held(saved(t, backuptest.State), "commands_in_backup", "commits_missing:4")
+	m.expectHolds(saveBackup(t, backuptest.State), "commands_in_backup", "commits_missing:4")
 }
 
 func TestOtherGoalsKeepTheirRuntimeRoot(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, "shop")
 	write(t, m.options.Registry, `{"common_runtime_root": "../unmounted/loopx", "goals": [{"id": "other", "repo": "."}]}`)
-	refused(t, m.restore(saved(t, backuptest.State), "commands_in_backup"), "two_runtime_roots")
+	expectRefusal(t, m.restore(saveBackup(t, backuptest.State), "commands_in_backup"), "two_runtime_roots")
 }
 
 func TestARestoreClosesTheManifest(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	old := m.export(false)
 	must(t, m.commit("before the move"))
-	must(t, m.do(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
 	must(t, m.commit("after the move"))
 	file := m.export(false)
 	write(t, m.place.Journal(), "{")
-	refused(t, m.restore(old), "backup_outdated") // the retired store has more
+	expectRefusal(t, m.restore(old), "backup_outdated") // the retired store has more
 	must(t, m.restore(file))
-	if rows, _ := m.live(); len(rows) != 6 || m.status().Manifest != nil || m.quarantined(t, "*.json") != "{" {
+	if rows, _ := m.expectLive(); len(rows) != 6 || m.status().Manifest != nil || m.readQuarantined(t, "*.json") != "{" {
 		t.Errorf("there are %d commits, and the manifest is %v", len(rows), m.status().Manifest)
 	}
 }
 
 func TestAPlanBindsWhatItReplaces(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	file := m.export(false)
 	must(t, os.Remove(m.place.Database()))
-	plan := m.held(file)
+	plan := m.expectHolds(file)
 	write(t, m.stateFile(), read(t, m.stateFile())+"- Meanwhile.\n")
 	_, err := m.goal().Execute(t.Context(), plan)
-	refused(t, err, "plan_changed")
+	expectRefusal(t, err, "plan_changed")
 
-	plan = m.held(file)
+	plan = m.expectHolds(file)
 	for _, want := range []string{"done", "replayed"} {
 		if result, err := m.goal().Execute(t.Context(), plan); err != nil || result.Status != want {
 			t.Errorf("got %q, want %q: %v", result.Status, want, err)

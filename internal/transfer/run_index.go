@@ -39,7 +39,7 @@ func (x *restore) repointRunIndex() error {
 		return nil
 	}
 	err := atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
-		return eachLine(index, func(row []byte) error { return writeRow(out, repointed(row, runs)) })
+		return eachLine(index, func(row []byte) error { return writeRow(out, repointRow(row, runs)) })
 	})
 	if errors.Is(err, bufio.ErrTooLong) { // LoopX writes a few kilobytes
 		return hold.Refuse(hold.KindRefused, "backup_invalid", "a row of the run history's index.jsonl exceeds %s", system.MiB(system.MaxState))
@@ -52,11 +52,11 @@ func writeRow(out io.Writer, row []byte) error {
 	return err
 }
 
-// repointed makes a row of the run history's index name its files in runs. It keeps only the
+// repointRow makes a row of the run history's index name its files in runs. It keeps only the
 // base name of each path, so that a row cannot make LoopX read another file.
-func repointed(line []byte, runs string) (row []byte) {
+func repointRow(line []byte, runs string) (row []byte) {
 	done := 0
-	for at, value := range valuesOf(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
+	for at, value := range scanJSONValues(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
 		var old string
 		if json.Unmarshal(value, &old) != nil || old == "" {
 			continue
@@ -68,11 +68,11 @@ func repointed(line []byte, runs string) (row []byte) {
 	return append(row, line[done:]...)
 }
 
-// chooseRuns plans to join the indexes if this host's lacks a row.
-func (x *restore) chooseRuns(index stagedFile) error {
+// planRunIndexMerge plans to join the indexes if this host's lacks a row.
+func (x *restore) planRunIndexMerge(index stagedFile) error {
 	here, lacking, gates, err := countRows(index)
 	if lacking > 0 {
-		x.lacks(index.part.Name)
+		x.recordMissing(index.part.Name)
 	}
 	if gates > 0 && len(here) > 0 {
 		x.warnings = append(x.warnings, "this host recorded runs while it lacked "+screen.Count(gates, "operator gate")+
@@ -100,12 +100,12 @@ func countRows(index stagedFile) (here map[authority.Digest]int, lacking, gates 
 
 // rowDigest is the same for a row that names its files under an earlier path of the runtime root.
 func (index stagedFile) rowDigest(row []byte) authority.Digest {
-	return authority.DigestOf(repointed(row, filepath.Dir(index.target)))
+	return authority.DigestOf(repointRow(row, filepath.Dir(index.target)))
 }
 
-// joinRunIndex gives this host's index the staged rows that it lacks. The backup's rows come first,
+// mergeRunIndex gives this host's index the staged rows that it lacks. The backup's rows come first,
 // because a later row of one run, such as a reward, overrides the earlier ones.
-func joinRunIndex(index stagedFile) error {
+func mergeRunIndex(index stagedFile) error {
 	left, lacking, _, err := countRows(index)
 	if err != nil || lacking == 0 {
 		return err
@@ -126,9 +126,9 @@ func joinRunIndex(index stagedFile) error {
 	})
 }
 
-// lockedForInstall runs do while LoopX's writers are kept out, also those of the run index. LoopX takes
+// withInstallLocks runs do while LoopX's writers are kept out, also those of the run index. LoopX takes
 // the locks of the index in this order, and before any other.
-func lockedForInstall(ctx context.Context, f *cutover.Flow, stateFile string, do func() error) (err error) {
+func withInstallLocks(ctx context.Context, f *cutover.Flow, stateFile string, do func() error) (err error) {
 	if index := runIndexOf(f); isFolder(filepath.Dir(index)) {
 		kernel, failed := lockfile.AcquireKernel(ctx, index, f.LockWait, "loopx-migrate "+CommandRestore)
 		if failed != nil {
@@ -141,5 +141,5 @@ func lockedForInstall(ctx context.Context, f *cutover.Flow, stateFile string, do
 		}
 		defer func() { err = errors.Join(err, marker.Release()) }()
 	}
-	return locked(ctx, f, stateFile, CommandRestore, do)
+	return withLoopXLocks(ctx, f, stateFile, CommandRestore, do)
 }

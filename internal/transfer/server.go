@@ -22,8 +22,8 @@ import (
 
 // A Goal in PostgreSQL stays there. Beside a server that has it open, a restore brings back the other parts.
 
-// server is the Goal in a PostgreSQL server that answers.
-type server struct {
+// serverGoal is the Goal in a PostgreSQL server that answers.
+type serverGoal struct {
 	reconcile.Copy
 	binding manifest.Binding
 	// unselected marks a new machine. The restore fences its Markdown files, and adopt then selects the server.
@@ -33,13 +33,13 @@ type server struct {
 // findServer looks for the Goal in the server that this host uses, or that a new machine is configured for.
 func (x *restore) findServer(ctx context.Context) (err error) {
 	d, g := &x.here, x.f.Goal()
-	s := server{binding: d.authority()}
+	s := serverGoal{binding: d.currentAuthority()}
 	switch o := d.status.Observation; {
 	case d.handedOver != nil, gateway.Joined(x.f.Place), registry.IsRemote(d.anyEntry()):
 		return nil
 	case s.binding.Tenant != "" && d.status.Position.Live():
 	case o.Selector.State == fence.SelectorAbsent && len(o.Stores()) == 0 && d.status.Manifest == nil && x.f.Server != "" &&
-		(o.WriterFence.State == fence.WriterFenceEngaged || !usedHere(x.f)):
+		(o.WriterFence.State == fence.WriterFenceEngaged || !wasUsedOnThisHost(x.f)):
 		s.binding, s.unselected = manifest.Binding{Kind: authority.KindPostgreSQL, Tenant: cmp.Or(x.f.Tenant, x.file.Tenant)}, true
 	default:
 		return nil
@@ -59,12 +59,12 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 
 // checkServerOfHandOver requires that the server which a hand-over has fenced is still fenced, or lost.
 func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record) error {
-	unconfirmed := stillFenced(ctx, x.f, away)
+	unconfirmed := checkStillFenced(ctx, x.f, away)
 	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
 		return unconfirmed
 	}
 	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store)
-	if x.here.lost = lost; lost != nil {
+	if x.here.lostServer = lost; lost != nil {
 		return nil
 	}
 	return cmp.Or(err, unconfirmed)
@@ -86,8 +86,8 @@ func (x *restore) compareWithServer() error {
 // joinsServer reports whether this host will have the Goal's parts, and has yet to select its server.
 func (x *restore) joinsServer() bool { return x.here.server != nil && x.here.server.unselected }
 
-// joinServer is the command that follows such a restore.
-func joinServer(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+// adoptServerStep is the command that follows such a restore.
+func adoptServerStep(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
 	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
 }
@@ -109,13 +109,13 @@ func (x *restore) holdBackupOfServer(ctx context.Context) error {
 		case err != nil && !errors.Is(err, authority.ErrMissing):
 			return err
 		case now.Open && now.End.Cursor > 0:
-			x.adoptsFirst = &store
+			x.serverToAdopt = &store
 			return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, and this host has a Goal of that id, "+
 				"such as one that loopx bootstrap made; adopt the server's first, and then restore again", x.goal.ID)
 		default:
 			advice = "the given server does not have it open in tenant " + store.Tenant + ", so check --postgres and --tenant"
 		}
 	}
-	x.hold("goal_in_server", x.file.Tenant, "the Goal was in PostgreSQL and may still be live there; "+advice+"; accepting makes a second Goal in SQLite")
+	x.addHold("goal_in_server", x.file.Tenant, "the Goal was in PostgreSQL and may still be live there; "+advice+"; accepting makes a second Goal in SQLite")
 	return nil
 }

@@ -32,9 +32,9 @@ func inServer(t *testing.T, d *pgtest.Database) (*machine, side.Ref) {
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
 	must(t, err)
 	t.Setenv("PGPASSWORD", d.Password())
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	m.options.Postgres, m.options.Tenant = urlOf(d, operator), "acme"
-	must(t, m.do(toServer, "needs_service_runtime", "rehearsal_missing"))
+	must(t, m.runRequest(toServer, "needs_service_runtime", "rehearsal_missing"))
 	return m, side.Ref{Kind: migrate.PostgreSQL, Goal: "shop", Server: m.options.Postgres, Tenant: "acme", Access: side.AccessWrite}
 }
 
@@ -44,7 +44,7 @@ func (m *machine) acceptingAll(r migrate.Request) error {
 	for _, h := range plan.Holds {
 		r = accepting(r, h.Code+":"+h.Record)
 	}
-	return m.do(r)
+	return m.runRequest(r)
 }
 
 func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
@@ -55,17 +55,17 @@ func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 
 	must(t, os.Remove(desk.stateFile()))
 	must(t, desk.restore(file))
-	mentions(t, "the state file", read(t, desk.stateFile()), "> Ship it", "provider_revision=postgresql:")
+	expectMentions(t, "the state file", read(t, desk.stateFile()), "> Ship it", "provider_revision=postgresql:")
 
 	laptop := newMachine(t, "shop")
-	mentions(t, "the hold", laptop.held(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "docs/backup.md")
+	expectMentions(t, "the hold", laptop.expectHolds(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "docs/backup.md")
 	laptop.options.Postgres = desk.options.Postgres
 	result, err := laptop.restored(file)
 	must(t, err)
 	if pathname.Exists(laptop.place.Database()) || laptop.commit("second-goal") == nil || laptop.status().Verdict.Kind != "" {
 		t.Fatal("the laptop has a Goal of its own")
 	}
-	must(t, laptop.do(result.Next[0].Do))
+	must(t, laptop.runRequest(result.Next[0].Do))
 	laptop.options.Postgres = urlOf(d, pgtest.Admin)
 	must(t, laptop.acceptingAll(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}))
 	if s := laptop.status(); !s.Position.Live() || s.Verdict.Kind != migrate.PostgreSQL {
@@ -75,7 +75,7 @@ func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 	separate := newMachine(t, "shop")
 	must(t, separate.restore(file, "commands_in_backup", "goal_in_server:acme"))
 	must(t, separate.commit("elsewhere"))
-	refused(t, laptop.restore(separate.export(true)), "goal_in_server")
+	expectRefusal(t, laptop.restore(separate.export(true)), "goal_in_server")
 
 	// The steps that the manual gives for a hand-over between machines that use one server.
 	next := newMachine(t, "shop")
@@ -105,10 +105,10 @@ func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	m.status()
 	m.options.Postgres = onStandby
 	file := filepath.Join(t.TempDir(), "shop.tar.gz")
-	err := m.do(exportTo(file))
-	refused(t, err, hold.CommitsMissing)
-	mentions(t, "the remedy", diagnosis.Of(err).Remedy, "primary")
-	mentions(t, "the error", err.Error(), "was written", "1 commit", "standby")
+	err := m.runRequest(exportTo(file))
+	expectRefusal(t, err, hold.CommitsMissing)
+	expectMentions(t, "the remedy", diagnosis.Of(err).Remedy, "primary")
+	expectMentions(t, "the error", err.Error(), "was written", "1 commit", "standby")
 	other := newMachine(t, "shop")
 	must(t, other.restore(file, "commands_in_backup", "goal_in_server:acme"))
 	if slices.Contains(other.operations(), "not-replayed") {
@@ -129,10 +129,10 @@ func TestAHandOverComesBackAfterItsServerIsLost(t *testing.T) {
 			if desk.options.Postgres = urlOf(d, pgtest.Admin); replaced {
 				_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
 				must(t, err)
-			} else if err := desk.do(migrate.Request{Command: migrate.Abort}); err != nil {
-				mentions(t, "abort", hold.AsRefusal(err).Sentence, "restore the newest file")
+			} else if err := desk.runRequest(migrate.Request{Command: migrate.Abort}); err != nil {
+				expectMentions(t, "abort", hold.AsRefusal(err).Sentence, "restore the newest file")
 			}
-			desk.held(back, "server_lost:acme")
+			desk.expectHolds(back, "server_lost:acme")
 			must(t, desk.restore(back, "server_lost:acme"))
 			must(t, desk.commit("on-the-desk"))
 			if got := desk.operations(); !slices.Contains(got, "on-the-laptop") {
@@ -153,5 +153,5 @@ func TestANewMachineMakesNoSecondGoalBesideItsServer(t *testing.T) {
 		t.Errorf("with an unknown role: %v", err)
 	}
 	laptop.options.Postgres = strings.Replace(desk.options.Postgres, "/"+d.Name+"?", "/mistyped?", 1)
-	mentions(t, "the hold", laptop.held(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "no such database")
+	expectMentions(t, "the hold", laptop.expectHolds(file, "commands_in_backup", "goal_in_server:acme").Holds[1].Detail, "no such database")
 }

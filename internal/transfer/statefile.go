@@ -59,10 +59,10 @@ func (x *restore) locateStateFile() error {
 	usual := slices.ContainsFunc(parts.Copied(), func(p parts.File) bool { return p.Name == parts.Notes.Name && folder == p.Path(id)+"/" })
 	if !usual || path.Ext(name) != ".md" || !filepath.IsLocal(name) {
 		if rest = parts.Notes.Path(id) + "/ACTIVE_GOAL_STATE.md"; x.goal.StateFile != "" {
-			x.note("State file", "moves to "+rest+", since a backup may not choose another place")
+			x.addNote("State file", "moves to "+rest+", since a backup may not choose another place")
 		}
 	}
-	if x.stateFile = filepath.Join(at.Project, filepath.FromSlash(rest)); linked(at.Project, x.stateFile) {
+	if x.stateFile = filepath.Join(at.Project, filepath.FromSlash(rest)); hasLinkBelow(at.Project, x.stateFile) {
 		return hold.Refuse(hold.KindRefused, hold.StateOutside, "a link is in the way of the state file %s", rest)
 	}
 	return nil
@@ -72,9 +72,9 @@ func (x *restore) locateStateFile() error {
 const loopxStub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
 	"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore."
 
-// chooseState judges the prose or, where the Markdown files stay the authority, the whole state file.
+// chooseStateFile judges the prose or, where the Markdown files stay the authority, the whole state file.
 // x.state stays nil if that is not to be written.
-func (x *restore) chooseState(ctx context.Context) error {
+func (x *restore) chooseStateFile(ctx context.Context) error {
 	here := x.here.state
 	theirs, err := x.otherVersion(nameProse, x.backupState)
 	if err != nil {
@@ -84,17 +84,17 @@ func (x *restore) chooseState(ctx context.Context) error {
 	if x.staysInMarkdown() {
 		partOf, isEmpty = wholeFile, isBlank
 	}
-	v := texts(nameProse, nameProse, partOf(here), partOf(theirs))
+	v := compareTexts(nameProse, nameProse, partOf(here), partOf(theirs))
 	v.absent = here == nil || isEmpty(here)
 	// A stub is never taken for a version, so that it replaces no prose.
 	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
-	v.evidence = func() age { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
+	v.evidence = func() ageEvidence { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
 	if v.absent && isStub(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
 		x.unrestorable = "the prose of its state file was lost before this backup was written; restore an earlier one"
 	}
-	take := x.judge(v)
+	take := x.chooseVersion(v)
 	if !take && !v.equal {
-		x.losers[declined(filepath.Base(x.stateFile))] = theirs
+		x.unchosen[declinedPath(filepath.Base(x.stateFile))] = theirs
 	}
 	switch {
 	case theirs != nil && (take || x.isHandOver() && !x.keepsStore && v.equal):
@@ -110,15 +110,15 @@ func (x *restore) chooseState(ctx context.Context) error {
 		return nil
 	}
 	x.holdLostTodos(ctx)
-	known, err := x.declarations()
+	known, err := x.knownValidations()
 	if err != nil {
 		return err
 	}
 	_, err = legacy.Display(x.state, x.head, "preview", known)
 	if render, is := errors.AsType[*legacy.RenderError](err); is && render.Reason == "validation_missing" {
-		x.missingValidations(known)
+		x.holdMissingValidations(known)
 	} else if err != nil {
-		x.note("Warning", "the state file cannot show the restored Todos, and stays as it is: "+hold.FirstLine(err))
+		x.addNote("Warning", "the state file cannot show the restored Todos, and stays as it is: "+hold.FirstLine(err))
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func isStub(state []byte) bool {
 // isOldCheckout reports whether the project's state file, Todos included, is as git had it before the
 // backup was written, and differs from the backup's.
 func (x *restore) isOldCheckout(ctx context.Context) bool {
-	return !texts("", "", x.here.state, x.backupState).equal && x.committedAge(ctx, x.stateFile, x.here.state, wholeFile).older
+	return !compareTexts("", "", x.here.state, x.backupState).equal && x.committedAge(ctx, x.stateFile, x.here.state, wholeFile).older
 }
 
 // holdLostTodos raises a hold for work that only the project's state file has, since that file is about to be rendered again.
@@ -179,13 +179,13 @@ func (x *restore) holdLostTodos(ctx context.Context) {
 		}
 	}
 	slices.Sort(lost)
-	if lost = slices.Compact(lost); len(lost) > 0 && !x.holds(hold.CommitsMissing, hold.OtherCommits) {
-		x.hold(hold.CommitsMissing, x.history.End.Cursor.String(), fmt.Sprintf("the state file has work on %d Todo(s) that the backup lacks, such as %s", len(lost), lost[0]))
+	if lost = slices.Compact(lost); len(lost) > 0 && !x.hasHold(hold.CommitsMissing, hold.OtherCommits) {
+		x.addHold(hold.CommitsMissing, x.history.End.Cursor.String(), fmt.Sprintf("the state file has work on %d Todo(s) that the backup lacks, such as %s", len(lost), lost[0]))
 	}
 }
 
-// declarations returns the validation commands that the backup and this host have.
-func (x *restore) declarations() (known []legacy.Validation, err error) {
+// knownValidations returns the validation commands that the backup and this host have.
+func (x *restore) knownValidations() (known []legacy.Validation, err error) {
 	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
 	local, _ := legacy.Load(x.f.Place, x.stateFile, nil) // what cannot be read is not known
 	staged.State = x.backupState
@@ -200,7 +200,7 @@ func (x *restore) declarations() (known []legacy.Validation, err error) {
 	return slices.DeleteFunc(known, func(v legacy.Validation) bool { return v == legacy.Validation{} }), err
 }
 
-func (x *restore) missingValidations(known []legacy.Validation) {
+func (x *restore) holdMissingValidations(known []legacy.Validation) {
 	have := map[string]bool{"": true}
 	for digest := range x.offered {
 		have[digest] = true
@@ -210,15 +210,15 @@ func (x *restore) missingValidations(known []legacy.Validation) {
 	}
 	for todo := range canonical.Elements(canonical.Member(x.head, "todos")) {
 		if !have[strings.TrimPrefix(canonical.Text(canonical.Member(todo, "completion_validation_sha256")), "sha256:")] {
-			x.hold("validation_missing", canonical.Text(canonical.Member(todo, "todo_id")),
+			x.addHold("validation_missing", canonical.Text(canonical.Member(todo, "todo_id")),
 				"the backup lacks the Todo's validation command; quota should-run fails until you claim the Todo and set the command again")
 		}
 	}
 }
 
-// displayed is the chosen state file with the Todos of a head, where it can show them.
-func (x *restore) displayed(now authority.Head) ([]byte, error) {
-	known, err := x.declarations()
+// renderStateFile is the chosen state file with the Todos of a head, where it can show them.
+func (x *restore) renderStateFile(now authority.Head) ([]byte, error) {
+	known, err := x.knownValidations()
 	if shown, failed := legacy.Display(x.state, now.Projection, now.Revision, known); failed == nil {
 		return shown.State, err
 	}

@@ -27,8 +27,8 @@ const (
 
 var restoreID = regexp.MustCompile(`^restore-[0-9a-f]{16}$`)
 
-// choices are the values of --take.
-type choices struct {
+// takeChoices are the values of --take.
+type takeChoices struct {
 	sources map[string]string // by part; "" stands for every part that is not named
 	// quarantines are the restores of which every part is wanted.
 	quarantines []string
@@ -37,11 +37,11 @@ type choices struct {
 	known       map[string]bool // the parts of sources that the restore has met
 }
 
-func parseChoices(values []string) (choices, error) {
-	c := choices{sources: map[string]string{}, quarantined: map[string]string{}, known: map[string]bool{"": true}}
+func parseChoices(values []string) (takeChoices, error) {
+	c := takeChoices{sources: map[string]string{}, quarantined: map[string]string{}, known: map[string]bool{"": true}}
 	for _, value := range values {
 		source, part, named := strings.Cut(value, ":")
-		switch other, twice := c.sources[spelled(part)]; {
+		switch other, twice := c.sources[toValidUTF8(part)]; {
 		case source != takeBackup && source != takeHost && !restoreID.MatchString(source), named && part == "":
 			return c, hold.Refuse(hold.KindUsage, "flag_value", "--take is %q and must be backup, host or restore-ID, alone or followed by :PART", value)
 		case !named && restoreID.MatchString(source):
@@ -49,17 +49,17 @@ func parseChoices(values []string) (choices, error) {
 		case twice && other != source:
 			return c, hold.Refuse(hold.KindUsage, "flags_exclude", "--take asks for both %s and %s", other, value)
 		default:
-			c.sources[spelled(part)] = source
+			c.sources[toValidUTF8(part)] = source
 		}
 	}
 	return c, nil
 }
 
-// spelled is a name as JSON has it, which holds only UTF-8.
-func spelled(name string) string { return string([]rune(name)) }
+// toValidUTF8 is a name as JSON has it, which holds only UTF-8.
+func toValidUTF8(name string) string { return string([]rune(name)) }
 
 // sourceOf returns the version that the user has chosen for a part, or "".
-func (c *choices) sourceOf(name string) string {
+func (c *takeChoices) sourceOf(name string) string {
 	if source, named := c.sources[name]; named {
 		c.known[name] = true
 		return source
@@ -68,7 +68,7 @@ func (c *choices) sourceOf(name string) string {
 }
 
 // checkAllKnown refuses a part that the Goal does not have, so that a typing error does not pass for a choice.
-func (c *choices) checkAllKnown() error {
+func (c *takeChoices) checkAllKnown() error {
 	for _, name := range slices.Sorted(maps.Keys(c.sources)) {
 		if !c.known[name] {
 			return hold.Refuse(hold.KindUsage, "flag_value", "--take names %q, which is no part in the backup; the preview without --take lists the parts that differ", name)
@@ -89,7 +89,7 @@ func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) e
 		case names[rel] != "":
 			return visit(names[rel], rel, file)
 		case top == baseNames[parts.Root], top == baseNames[parts.Project], top == instructionsFolder:
-			return visit(spelled(rel), rel, file)
+			return visit(toValidUTF8(rel), rel, file)
 		}
 		return nil
 	})
@@ -108,7 +108,7 @@ func (x *restore) findQuarantined() error {
 			}
 			c.sources[name], c.quarantined[name], c.known[name] = source, file, true
 			if base, rest, isFile := splitName(rel); isFile {
-				return x.restage(file, filepath.Join(x.stage.Base(base), filepath.FromSlash(rest)))
+				return x.stageQuarantinedFile(file, filepath.Join(x.stage.Base(base), filepath.FromSlash(rest)))
 			}
 			return nil
 		})
@@ -126,14 +126,14 @@ func (x *restore) findQuarantined() error {
 	return nil
 }
 
-// restage puts a quarantined file in the place of the backup's, and of any staged file that is in the way.
-func (x *restore) restage(from, staged string) error {
+// stageQuarantinedFile puts a quarantined file in the place of the backup's, and of any staged file that is in the way.
+func (x *restore) stageQuarantinedFile(from, staged string) error {
 	for dir := filepath.Dir(staged); pathname.Within(dir, x.stage.Dir); dir = filepath.Dir(dir) {
 		if pathname.Exists(dir) && !isFolder(dir) {
-			return errors.Join(remove(dir), copyTo(from, staged))
+			return errors.Join(removeIfExists(dir), copyFile(from, staged))
 		}
 	}
-	return errors.Join(faultio.RemoveAll(staged), copyTo(from, staged))
+	return errors.Join(faultio.RemoveAll(staged), copyFile(from, staged))
 }
 
 // otherVersion is the quarantined version of a part if --take asks for that, and otherwise the backup's.
@@ -147,8 +147,8 @@ func (x *restore) otherVersion(name string, ofBackup []byte) ([]byte, error) {
 // factOtherVersions is among the facts of a restore that chose between versions. OtherVersions reads it.
 const factOtherVersions = "other_versions"
 
-// otherChoices are the values of --take that reverse each choice of this restore.
-func (x *restore) otherChoices() (values []string) {
+// reversingChoices are the values of --take that reverse each choice of this restore.
+func (x *restore) reversingChoices() (values []string) {
 	const mostNamed = 8
 	add := func(source string, names []string) {
 		if len(names) > mostNamed {

@@ -37,7 +37,7 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		},
 		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
 			if open.State == record.Restoring {
-				return abandon(ctx, f, open)
+				return abandonRestore(ctx, f, open)
 			}
 			open.Accepted = append(open.Accepted, accepted...)
 			return takeBack(ctx, f, open)
@@ -56,7 +56,7 @@ func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open 
 	case open.State == record.TakingBack:
 		return planToFinish(f, r, open), nil
 	}
-	if err := stillFenced(ctx, f, open); err != nil && hold.AsRefusal(err).Reason != "goal_in_server" {
+	if err := checkStillFenced(ctx, f, open); err != nil && hold.AsRefusal(err).Reason != "goal_in_server" {
 		refusal := *hold.AsRefusal(err)
 		if open.State == record.HandedOver && diagnosis.Of(err).Condition.Gone() {
 			refusal.Sentence += "; if the server is gone for good, restore the newest file of the Goal instead, such as " + open.File
@@ -71,7 +71,7 @@ func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open 
 		if err := g.Holds(ctx, g.Live(open.Store, side.AccessUntouched), open.Store); err != nil {
 			return p, err
 		}
-		p.Notes = []cutover.Note{note("File", open.File)}
+		p.Notes = []cutover.Note{newNote("File", open.File)}
 		p.Effects = []string{"remove the file of the hand-over, if it is still there", "register the Goal again", p.Effects[1]}
 		p.Holds = []hold.Hold{{Code: "handed_over", Record: open.Store.Cursor.String(), Acceptable: true,
 			Detail: "the file may have been restored on another machine; then two copies of the Goal take writes, and they cannot be merged"}}
@@ -89,7 +89,7 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 		return result, err
 	}
 	if err := open.Save(f.Folder, record.TakingBack); err != nil {
-		return cutover.Result{}, unfinished(open, err)
+		return cutover.Result{}, unfinishedError(open, err)
 	}
 	// The files go first, so that none exists beside a live Goal. Whoever accepted the hold has also
 	// accepted that one may, so neither a drive nor a registry that cannot be written keeps the Goal frozen.
@@ -97,14 +97,14 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	if err := ctx.Err(); err != nil {
 		return cutover.Result{}, err
 	}
-	if err := errors.Join(register(ctx, f, open), unfreeze(ctx, f, open)); err != nil {
-		return cutover.Result{}, withWarnings(unfinished(open, err), left)
+	if err := errors.Join(registerGoal(ctx, f, open), unfreezeGoal(ctx, f, open)); err != nil {
+		return cutover.Result{}, withWarnings(unfinishedError(open, err), left)
 	}
 	if len(left) > 0 {
 		left = removeBackups(ctx, open)
 	}
 	result.Notes = slices.Concat(left, syncGlobal(ctx, f, open))
-	return result, withWarnings(unfinished(open, open.Close(f.Folder, record.TakenBack)), left)
+	return result, withWarnings(unfinishedError(open, open.Close(f.Folder, record.TakenBack)), left)
 }
 
 // withWarnings adds to a failure what could not be removed, since a failed command shows no notes.
@@ -121,7 +121,7 @@ func withWarnings(err error, left []cutover.Note) error {
 
 // undoHandOver returns the Goal after a failure that left its file without a name, and returns that failure.
 func undoHandOver(ctx context.Context, f *cutover.Flow, open *record.Record, failure error) error {
-	ctx, failure = context.WithoutCancel(ctx), ofDestination(open.File, failure)
+	ctx, failure = context.WithoutCancel(ctx), wrapDestinationError(open.File, failure)
 	if open.State != record.Freezing {
 		// If this fails too, handOver sees by the selector that the record is out of date.
 		_ = open.Save(f.Folder, record.Freezing)
@@ -133,19 +133,19 @@ func undoHandOver(ctx context.Context, f *cutover.Flow, open *record.Record, fai
 // discardHandOver undoes a hand-over whose file never had its name. The unfreeze comes first, and
 // needs neither the destination nor the record.
 func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (left []cutover.Note, err error) {
-	if err := unfreeze(ctx, f, open); err != nil && !takesWrites(ctx, f, open) {
-		return nil, unfinished(open, err)
+	if err := unfreezeGoal(ctx, f, open); err != nil && !isGoalWritable(ctx, f, open) {
+		return nil, unfinishedError(open, err)
 	}
 	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
-		left = []cutover.Note{note("Warning", "the folder "+work+" could not be removed; delete it, and restore nothing from it")}
+		left = []cutover.Note{newNote("Warning", "the folder "+work+" could not be removed; delete it, and restore nothing from it")}
 	}
 	open.SHA256 = authority.Digest{}
-	return left, unfinished(open, open.Close(f.Folder, record.TakenBack))
+	return left, unfinishedError(open, open.Close(f.Folder, record.TakenBack))
 }
 
-// takesWrites reports whether a local Goal is neither frozen nor fenced. Then a failure of LoopX's
+// isGoalWritable reports whether a local Goal is neither frozen nor fenced. Then a failure of LoopX's
 // locks, which may be what stopped the hand-over, does not concern its undo.
-func takesWrites(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
+func isGoalWritable(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 	if selector := fence.ReadSelector(f.Place); selector.Frozen != nil || selector.Original() != open.Selector || open.Store.Tenant != "" {
 		return false
 	}
@@ -159,7 +159,7 @@ func removeBackups(ctx context.Context, r *record.Record) (left []cutover.Note) 
 		work := workFolder(written.File, written.ID)
 		for path, err := range map[string]error{work: removeWorkFolder(work), written.File: removeBackup(ctx, written)} {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) { // a drive may have been taken away
-				left = append(left, note("Warning", path+" could not be removed; delete it if it is there, and never restore it"))
+				left = append(left, newNote("Warning", path+" could not be removed; delete it if it is there, and never restore it"))
 			}
 		}
 	}
@@ -183,14 +183,14 @@ func removeBackup(ctx context.Context, written record.Export) error {
 	return ctx.Err()
 }
 
-// unfreeze restores the selector before it lifts the store's own fence, as a migration does.
-func unfreeze(ctx context.Context, f *cutover.Flow, open *record.Record) error {
-	return locked(ctx, f, open.StateFile, cutover.CommandAbort, func() error {
+// unfreezeGoal restores the selector before it lifts the store's own fence, as a migration does.
+func unfreezeGoal(ctx context.Context, f *cutover.Flow, open *record.Record) error {
+	return withLoopXLocks(ctx, f, open.StateFile, cutover.CommandAbort, func() error {
 		if now := fence.ReadSelector(f.Place); now.Selection == nil && (now.Frozen == nil || now.Frozen.MigrationID == open.ID) {
 			if err := fence.Restore(f.Place, open.Selector); err != nil {
 				return err
 			}
 		}
-		return asOwner(ctx, f, open, func(store side.Store) error { return store.Open(ctx, open.FenceID()) })
+		return changeFenceAsOwner(ctx, f, open, func(store side.Store) error { return store.Open(ctx, open.FenceID()) })
 	})
 }

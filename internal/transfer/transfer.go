@@ -55,10 +55,12 @@ func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 			}
 			return planToFinish(f, r, open), nil
 		},
-		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) { return finish(ctx, f, open) },
+		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
+			return finishRecorded(ctx, f, open)
+		},
 	})
 	if open != nil && open.State == record.Restored {
-		return checked(ctx, f, open, result, err)
+		return checkRestoreWithLoopX(ctx, f, open, result, err)
 	}
 	return result, err
 }
@@ -74,24 +76,24 @@ func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutov
 	return p
 }
 
-// finish runs an open record to its end.
-func finish(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+// finishRecorded runs an open record to its end.
+func finishRecorded(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch open.State {
 	case record.Restoring:
-		return install(ctx, f, open)
+		return runInstallation(ctx, f, open)
 	case record.TakingBack:
 		return takeBack(ctx, f, open)
 	}
-	return handOver(ctx, f, open)
+	return runHandOver(ctx, f, open)
 }
 
-// idOf names the record of an operation.
-func idOf(prefix, principal, operationID string) string {
+// recordID names the record of an operation.
+func recordID(prefix, principal, operationID string) string {
 	return prefix + "-" + authority.DigestOf([]byte(principal + "\n" + operationID)).String()[:16]
 }
 
-// begun finishes an operation that has a record and no outcome. It returns nil for a new operation.
-func begun(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string) (*record.Record, *cutover.Result, error) {
+// finishIfRecorded finishes an operation that has a record and no outcome. It returns nil for a new operation.
+func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string) (*record.Record, *cutover.Result, error) {
 	known, err := record.Open(f.Folder)
 	open := known != nil && known.ID == id
 	if err == nil && !open {
@@ -107,19 +109,19 @@ func begun(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string
 	case known.State == record.Abandoned:
 		return nil, nil, nil
 	case !open || known.State == record.HandedOver:
-		return known, &cutover.Result{Facts: facts(known)}, nil
+		return known, &cutover.Result{Facts: recordFacts(known)}, nil
 	}
-	result, err := finish(ctx, f, known)
+	result, err := finishRecorded(ctx, f, known)
 	return known, &result, err
 }
 
-// intent begins the record of an operation.
-func intent(f *cutover.Flow, op cutover.Operation, id string, accepted []manifest.Accepted) record.Record {
+// newIntentRecord begins the record of an operation.
+func newIntentRecord(f *cutover.Flow, op cutover.Operation, id string, accepted []manifest.Accepted) record.Record {
 	return record.Record{ID: id, GoalID: op.GoalID, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal, Actor: f.Actor,
 		Fingerprint: op.Fingerprint, Accepted: accepted, At: f.Now(), Selector: fence.ReadSelector(f.Place).Original(), Global: true}
 }
 
-func facts(r *record.Record) map[string]string {
+func recordFacts(r *record.Record) map[string]string {
 	facts := map[string]string{"cursor": r.Store.Cursor.String(), "backup_sha256": r.SHA256.String()}
 	if r.Command == CommandRestore && r.Replaces == "" {
 		delete(facts, "cursor")
@@ -131,8 +133,8 @@ func facts(r *record.Record) map[string]string {
 	return facts
 }
 
-// unfinished is an error after the intent. It must not be stored as the outcome, since resume goes on from it.
-func unfinished(open *record.Record, err error) error {
+// unfinishedError is an error after the intent. It must not be stored as the outcome, since resume goes on from it.
+func unfinishedError(open *record.Record, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -144,8 +146,8 @@ func unfinished(open *record.Record, err error) error {
 		Sentence: open.Called() + " did not finish: " + refusal.Sentence}
 }
 
-// locked runs do while LoopX's writers are kept out.
-func locked(ctx context.Context, f *cutover.Flow, stateFile, command string, do func() error) error {
+// withLoopXLocks runs do while LoopX's writers are kept out.
+func withLoopXLocks(ctx context.Context, f *cutover.Flow, stateFile, command string, do func() error) error {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: stateFile, Wait: f.LockWait, Operation: "loopx-migrate " + command})
 	if err != nil {
 		return err
@@ -153,13 +155,13 @@ func locked(ctx context.Context, f *cutover.Flow, stateFile, command string, do 
 	return errors.Join(do(), held.Release())
 }
 
-func freeze(f *cutover.Flow, open *record.Record) error {
+func freezeSelector(f *cutover.Flow, open *record.Record) error {
 	return fence.Freeze(f.Place, fence.Frozen{MigrationID: open.ID, FenceID: open.FenceID(), Original: open.Selector, From: open.Store.Kind})
 }
 
-// asOwner changes the fence of a record's store. In a server that is a step which no manifest
+// changeFenceAsOwner changes the fence of a record's store. In a server that is a step which no manifest
 // knows, so this root claims the Goal again afterwards, as adopt does.
-func asOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
+func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
 	g := f.Goal()
 	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}
 	store := g.Store(m, side.Source)
@@ -193,4 +195,4 @@ func inServer[T any](ctx context.Context, g *side.Goal, store side.Store, change
 	})
 }
 
-func note(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }
+func newNote(label, text string) cutover.Note { return cutover.Note{Label: label, Text: text} }

@@ -30,8 +30,8 @@ import (
 // editedFolder holds, in the quarantine, what a person changed between an interrupted restore and its undo.
 const editedFolder = "edited"
 
-// before is what an undo needs to know of this host.
-func (x *restore) before() *record.Before {
+// stateBeforeRestore is what an undo needs to know of this host.
+func (x *restore) stateBeforeRestore() *record.Before {
 	b := &record.Before{Root: x.here.registry.Root(), StateFile: x.here.state != nil, WriterFence: pathname.Exists(x.f.Place.WriterFence())}
 	selector := fence.ReadSelector(x.f.Place)
 	b.Selector = manifest.Selector{Present: selector.State != fence.SelectorAbsent, Text: string(selector.Text)}
@@ -43,27 +43,27 @@ func (x *restore) before() *record.Before {
 
 // canUndo reports whether a restore has not selected its store. Release 0.4.0 recorded too little to undo one that has frozen the Goal.
 func (in installation) canUndo() bool {
-	return !in.selected() && (in.open.Before != nil || !in.frozen())
+	return !in.isNewStoreSelected() && (in.open.Before != nil || !in.isSelectorFrozen())
 }
 
 // blocksWriters reports whether the restore keeps agents out: by its frozen selector, or by a writer fence that an undo had to leave.
 func (in installation) blocksWriters() bool {
-	if frozen := in.frozen(); frozen || in.open.Before == nil || in.open.Before.WriterFence {
+	if frozen := in.isSelectorFrozen(); frozen || in.open.Before == nil || in.open.Before.WriterFence {
 		return frozen
 	}
 	// LoopX may have created a Goal of that id since, with a fence of its own.
-	grown, related, err := growth(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
+	grown, related, err := comparePrefix(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
 	return err == nil && related && grown == 0
 }
 
-// fail undoes a restore after an error, so that a fault which lasts leaves no Goal frozen.
-func (in installation) fail(ctx context.Context, cause error) (cutover.Result, error) {
+// undoAfterError undoes a restore after an error, so that a fault which lasts leaves no Goal frozen.
+func (in installation) undoAfterError(ctx context.Context, cause error) (cutover.Result, error) {
 	if !in.canUndo() {
-		return cutover.Result{}, unfinished(in.open, cause)
+		return cutover.Result{}, unfinishedError(in.open, cause)
 	}
-	result, err := abandon(context.WithoutCancel(ctx), in.f, in.open)
+	result, err := abandonRestore(context.WithoutCancel(ctx), in.f, in.open)
 	if err != nil {
-		return cutover.Result{}, unfinished(in.open, errors.Join(cause, err))
+		return cutover.Result{}, unfinishedError(in.open, errors.Join(cause, err))
 	}
 	effect := "the restore was undone, except for any logs, notes and instructions that it had written"
 	for _, warning := range result.Notes {
@@ -84,12 +84,12 @@ func planAbandon(f *cutover.Flow, r cutover.Request, open *record.Record) (cutov
 	return p, nil
 }
 
-// abandon undoes a restore and closes its record. The notes name what it could not put back.
-func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) (result cutover.Result, err error) {
+// abandonRestore undoes a restore and closes its record. The notes name what it could not put back.
+func abandonRestore(ctx context.Context, f *cutover.Flow, open *record.Record) (result cutover.Result, err error) {
 	stage, err := stageOf(f, open.ID)
 	if in := (installation{f, open, stage}); err == nil && in.blocksWriters() {
 		// The state file's lock is in the project, which may be what failed. The selector or the fence keeps its writers out.
-		err = locked(ctx, f, "", cutover.CommandAbort, func() (err error) {
+		err = withLoopXLocks(ctx, f, "", cutover.CommandAbort, func() (err error) {
 			result.Notes, err = in.undo(ctx)
 			return err
 		})
@@ -97,7 +97,7 @@ func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) (result 
 	if err != nil {
 		return result, err
 	}
-	switch away, unread := reopened(f, open); {
+	switch away, unread := loadEndedHandOver(f, open); {
 	case unread != nil:
 		return result, unread
 	case away != nil:
@@ -106,7 +106,7 @@ func abandon(ctx context.Context, f *cutover.Flow, open *record.Record) (result 
 		err = open.Close(f.Folder, record.Abandoned)
 	}
 	if err == nil {
-		_ = faultio.RemoveAll(stages(f)) // else the next restore removes it
+		_ = faultio.RemoveAll(stagesDir(f)) // else the next restore removes it
 	}
 	return result, err
 }
@@ -117,16 +117,16 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 	if err := in.undoStore(ctx); err != nil {
 		return nil, err
 	}
-	for i, err := range []error{in.putBack(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx), in.putBackRemoved()} {
+	for i, err := range []error{in.putBackFile(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx), in.putBackRemoved()} {
 		if err != nil {
-			left = append(left, note("Warning", fmt.Sprintf("the %s was not put back (%s), and any earlier one is in %s",
-				[]string{"state file", partEntry, "content of the Goal's folders"}[i], hold.FirstLine(err), in.kept(""))))
+			left = append(left, newNote("Warning", fmt.Sprintf("the %s was not put back (%s), and any earlier one is in %s",
+				[]string{"state file", partEntry, "content of the Goal's folders"}[i], hold.FirstLine(err), in.quarantinePath(""))))
 		}
 	}
 	if len(left) > 0 && !before.WriterFence { // without the fence, the restored files would be a Goal in Markdown files
 		return nil, errors.Join(fence.Restore(in.f.Place, before.Selector), hold.Refuse(hold.KindUnproved, "step_unfinished", "%s", left[0].Text))
 	}
-	if err := in.putBack(in.f.Place.WriterFence(), in.stage.Place.WriterFence(), before.WriterFence); err != nil {
+	if err := in.putBackFile(in.f.Place.WriterFence(), in.stage.Place.WriterFence(), before.WriterFence); err != nil {
 		return nil, err
 	}
 	return left, fence.Restore(in.f.Place, before.Selector)
@@ -134,13 +134,13 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 
 func (in installation) undoStore(ctx context.Context) error {
 	place := in.f.Place
-	if in.entered(ctx) && move(place.Database(), stagedStore(in.stage, "").Path) != nil { // in the stage, resume can still use it
-		if err := remove(place.Database()); err != nil {
+	if in.isNewStoreInPlace(ctx) && moveIfExists(place.Database(), stagedStore(in.stage, "").Path) != nil { // in the stage, resume can still use it
+		if err := removeIfExists(place.Database()); err != nil {
 			return err
 		}
 	}
 	for _, old := range storeFiles(place) {
-		if kept := in.kept(filepath.Base(old)); move(kept, old) != nil {
+		if kept := in.quarantinePath(filepath.Base(old)); moveIfExists(kept, old) != nil {
 			if err := atomicfile.Copy(kept, old); err != nil {
 				return err
 			}
@@ -149,11 +149,11 @@ func (in installation) undoStore(ctx context.Context) error {
 	return nil
 }
 
-// putBack returns a file from the quarantine, or removes one that the restore has added. If somebody
+// putBackFile returns a file from the quarantine, or removes one that the restore has added. If somebody
 // has edited it since, it keeps a copy first.
-func (in installation) putBack(path, staged string, existed bool) error {
+func (in installation) putBackFile(path, staged string, existed bool) error {
 	name := filepath.Base(path)
-	earlier, err := system.ReadAtMost(in.kept(name), system.MaxState)
+	earlier, err := system.ReadAtMost(in.quarantinePath(name), system.MaxState)
 	if existed && errors.Is(err, fs.ErrNotExist) { // it was not replaced
 		return nil
 	} else if existed && err != nil {
@@ -166,12 +166,12 @@ func (in installation) putBack(path, staged string, existed bool) error {
 	case err != nil, existed && bytes.Equal(now, earlier):
 		return err
 	case !bytes.Equal(now, installed):
-		if err := side.PutFile(in.vacancy(editedFolder+"/"+name, authority.DigestOf(now)), now); err != nil {
+		if err := side.PutFile(in.freeQuarantinePath(editedFolder+"/"+name, authority.DigestOf(now)), now); err != nil {
 			return err
 		}
 	}
 	if !existed {
-		return remove(path)
+		return removeIfExists(path)
 	}
 	return side.PutFile(path, earlier)
 }
@@ -184,7 +184,7 @@ func (in installation) undoEntry(ctx context.Context) error {
 		return err
 	}
 	if now := entry.JSON(); !sameJSON(now, in.open.Entry) {
-		if err := side.PutFile(in.vacancy(editedFolder+"/"+entryFile, authority.DigestOf(now)), now); err != nil {
+		if err := side.PutFile(in.freeQuarantinePath(editedFolder+"/"+entryFile, authority.DigestOf(now)), now); err != nil {
 			return err
 		}
 	}
@@ -206,7 +206,7 @@ func sameJSON(a []byte, b string) bool {
 	return json.Compact(&first, a) == nil && json.Compact(&second, []byte(b)) == nil && bytes.Equal(first.Bytes(), second.Bytes())
 }
 
-func remove(path string) error {
+func removeIfExists(path string) error {
 	if there, err := side.Exists(path); err != nil || !there {
 		return err
 	}

@@ -46,7 +46,7 @@ func TestBackupWithoutTheGoalsHistoryIsNeitherVerifiedNorRestored(t *testing.T) 
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			path, m := saved(t, c.members.Pack(t)), newMachine(t, c.id)
+			path, m := saveBackup(t, c.members.Pack(t)), newMachine(t, c.id)
 			file, err := backup.Open(t.Context(), path)
 			must(t, err)
 			if _, err := transfer.Verify(t.Context(), store.Opener{}, file, c.id); err == nil || hold.AsRefusal(err).Reason != c.reason || !strings.Contains(err.Error(), c.says) {
@@ -55,7 +55,7 @@ func TestBackupWithoutTheGoalsHistoryIsNeitherVerifiedNorRestored(t *testing.T) 
 			if c.id == "notes" { // a restore has holds for Markdown files
 				return
 			}
-			refused(t, m.restore(path, "commands_in_backup"), c.reason)
+			expectRefusal(t, m.restore(path, "commands_in_backup"), c.reason)
 			if pathname.Exists(m.place.Database()) || pathname.Exists(m.options.Registry) {
 				t.Error("the Goal was restored")
 			}
@@ -65,7 +65,7 @@ func TestBackupWithoutTheGoalsHistoryIsNeitherVerifiedNorRestored(t *testing.T) 
 
 func TestInstructionsOfAnUnknownFormatAreNotOverwritten(t *testing.T) {
 	t.Parallel()
-	m := withShop(t)
+	m := newMachineWithShop(t)
 	m.instruct(t, "hours 02 Open at six")
 	file := m.export(false)
 	_, dir := m.preferences()
@@ -81,7 +81,7 @@ func TestInstructionsOfAnUnknownFormatAreNotOverwritten(t *testing.T) {
 	must(t, err)
 	before := read(t, path)
 	must(t, os.Remove(m.place.Database()))
-	mentions(t, "the preview", notesOf(m.held(file)), "their format is unknown")
+	expectMentions(t, "the preview", notesOf(m.expectHolds(file)), "their format is unknown")
 	if must(t, m.restore(file)); read(t, path) != before {
 		t.Error("the journal was changed")
 	}

@@ -76,7 +76,7 @@ func (f Format) Read(path string, record any) error {
 
 // Decode is Read for the text of a file. It fails with a *NewerError or a *TamperedError.
 func (f Format) Decode(file string, text []byte, record any) error {
-	body, err := f.body(file, text)
+	body, err := f.extractBody(file, text)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (f Format) CheckReplaceable(path string) error {
 	if err != nil {
 		return err
 	}
-	body, err := f.body(filepath.Base(path), text)
+	body, err := f.extractBody(filepath.Base(path), text)
 	if err == nil {
 		_, err = f.schemaOf(filepath.Base(path), body)
 	}
@@ -184,7 +184,7 @@ func CheckVersion(file string, text []byte, known string) error {
 	return nil
 }
 
-func (f Format) body(file string, text []byte) ([]byte, error) {
+func (f Format) extractBody(file string, text []byte) ([]byte, error) {
 	if f.Encoding == Sealed {
 		return unseal(file, text)
 	}

@@ -149,11 +149,13 @@ func (r *Record) Refusal() error {
 
 // Open reads the open record of a Goal. It returns nil if there is none.
 func Open(folder *manifest.Folder) (*Record, error) {
-	return read(filepath.Join(folder.Dir(), openName))
+	return readRecord(filepath.Join(folder.Dir(), openName))
 }
 
 // Closed reads a closed record. It returns nil if there is none.
-func Closed(folder *manifest.Folder, id string) (*Record, error) { return read(closedPath(folder, id)) }
+func Closed(folder *manifest.Folder, id string) (*Record, error) {
+	return readRecord(closedPath(folder, id))
+}
 
 func closedPath(folder *manifest.Folder, id string) string {
 	return filepath.Join(folder.Dir(), "transfers", id+".json")
@@ -161,25 +163,25 @@ func closedPath(folder *manifest.Folder, id string) string {
 
 // History lists the closed records that can be read.
 func History(folder *manifest.Folder) []*Record {
-	return matching(filepath.Join(folder.Dir(), "transfers"), "*.json")
+	return readMatching(filepath.Join(folder.Dir(), "transfers"), "*.json")
 }
 
 // Under lists the open records of a runtime root that can be read.
 func Under(root string) []*Record {
-	return matching(root, "authority-transition/loopx-migrate/*/"+openName)
+	return readMatching(root, "authority-transition/loopx-migrate/*/"+openName)
 }
 
-func matching(dir, pattern string) (records []*Record) {
+func readMatching(dir, pattern string) (records []*Record) {
 	names, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a malformed pattern
 	for _, name := range names {
-		if r, err := read(filepath.Join(dir, filepath.FromSlash(name))); err == nil && r != nil {
+		if r, err := readRecord(filepath.Join(dir, filepath.FromSlash(name))); err == nil && r != nil {
 			records = append(records, r)
 		}
 	}
 	return records
 }
 
-func read(path string) (*Record, error) {
+func readRecord(path string) (*Record, error) {
 	var r Record
 	if err := format.Read(path, &r); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
