@@ -1,11 +1,10 @@
-// Package atomicfile changes files so that a reader, a crash or a power loss
-// meets the old content or the new, never a part of either.
+// Package atomicfile changes files atomically and durably: a reader sees either the old content or the new, also
+// after a crash or a power loss.
 //
-// A new content is written to a temporary file beside its destination, named
-// PATH.tmp-PID-UUID as LoopX names its own, synced, moved into place, and its
-// directory synced. An error removes the temporary file. A killed process may
-// leave it behind; LoopX's readers and ours ignore such leftovers, and a later
-// call is not disturbed by them.
+// New content is written to a temporary file beside its destination, named PATH.tmp-PID-UUID like LoopX's own.
+// That file is synced and renamed, and then its directory is synced. After an error the temporary file is removed.
+// A killed process may leave it behind; LoopX and this program ignore such files, and they do not affect a later
+// call.
 package atomicfile
 
 import (
@@ -23,17 +22,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// ErrUnsettled marks an error that came after the change was visible: it may or
-// may not survive a power loss, so the caller must neither report success nor
-// assume that nothing happened. Any other error of this package means that the
-// destination is as it was.
+// ErrUnsettled marks an error that occurred after the change became visible. The change may or may not survive a
+// power loss, so the caller must neither report success nor assume that nothing happened. Any other error of this
+// package means that the destination is unchanged.
 var ErrUnsettled = errors.New("the change is in place but not known to be durable")
 
-// bufferSize bounds the memory of ReplaceFrom and keeps its writes few.
+// bufferSize limits the memory of ReplaceFrom and reduces the number of its writes.
 const bufferSize = 256 << 10
 
-// Replace puts data at path, whether or not something is there. The umask applies
-// to perm; the permission of a file that was there is not kept.
+// Replace writes data to path, replacing any existing file. The umask applies to perm; the permissions of the old
+// file are not kept.
 func Replace(path string, perm fs.FileMode, data []byte) error {
 	return replace(path, perm, func(file *faultio.File) error {
 		_, err := file.Write(data)
@@ -41,8 +39,8 @@ func Replace(path string, perm fs.FileMode, data []byte) error {
 	})
 }
 
-// ReplaceLeased is Replace of a file that has a lease before it has its name. The lease is nil where
-// there are none. The caller releases it, also after an error.
+// ReplaceLeased is like Replace, but takes a kernel lease on the new file before renaming it into place. The lease
+// is nil where leases are unavailable. The caller releases it, also after an error.
 func ReplaceLeased(path string, perm fs.FileMode, data []byte) (lease *system.Lease, err error) {
 	err = replace(path, perm, func(file *faultio.File) error {
 		lease = file.Lease()
@@ -52,14 +50,14 @@ func ReplaceLeased(path string, perm fs.FileMode, data []byte) (lease *system.Le
 	return lease, err
 }
 
-// ReplaceFrom is Replace of what write writes. An error of write is returned
-// wrapped and leaves path as it was.
+// ReplaceFrom is like Replace, with the content produced by write. If write fails, its error is returned wrapped
+// and path is unchanged.
 func ReplaceFrom(path string, perm fs.FileMode, write func(io.Writer) error) error {
 	return replace(path, perm, withBuffer(write))
 }
 
-// Stage writes and syncs a temporary file beside path, and returns its name. The caller checks the
-// file and then gives it to Move, or removes it. There is none after an error.
+// Stage writes and syncs a temporary file beside path, and returns its name. The caller checks the file and then
+// passes it to Move, or removes it. No file remains after an error.
 func Stage(path string, perm fs.FileMode, write func(io.Writer) error) (temp string, err error) {
 	return writeTemp(path, perm, withBuffer(write))
 }
@@ -92,9 +90,9 @@ func replaceWithoutDirSync(path string, perm fs.FileMode, fill func(*faultio.Fil
 	return nil
 }
 
-// Create puts data at path, where nothing may be: fs.ErrExist otherwise, with what
-// is there untouched. Of several processes exactly one succeeds, unless the file system has
-// neither hard links nor an exclusive rename.
+// Create writes data to a new file at path. If path exists, it is left untouched and the error is fs.ErrExist. Of
+// several concurrent processes exactly one succeeds, unless the file system has neither hard links nor an
+// exclusive rename.
 func Create(path string, perm fs.FileMode, data []byte) error {
 	temp, err := writeTemp(path, perm, func(file *faultio.File) error {
 		_, err := file.Write(data)
@@ -107,7 +105,7 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 	case system.Unsupported(err):
 		err = faultio.RenameNoReplace(temp, path)
 	case err == nil && faultio.Remove(temp) != nil:
-		_ = removeTemp(temp) // the file is in place, and its second name is only a leftover
+		_ = removeTemp(temp) // the file is in place, so a remaining temporary name is harmless
 	}
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, errors.Join(err, removeTemp(temp)))
@@ -115,8 +113,7 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 	return syncParentDir("create", path)
 }
 
-// writeTemp returns the path of a synced temporary file beside path. There is none
-// after an error.
+// writeTemp writes and syncs a temporary file beside path, and returns its path. No file remains after an error.
 func writeTemp(path string, perm fs.FileMode, fill func(*faultio.File) error) (string, error) {
 	temp := fmt.Sprintf("%s.tmp-%d-%s", path, os.Getpid(), uuid.NewString())
 	file, err := faultio.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
@@ -144,7 +141,7 @@ func removeTemp(temp string) error {
 // Settle syncs the directory of a file that ReplaceUnsettled has written.
 func Settle(path string) error { return syncParentDir("replace", path) }
 
-// syncParentDir syncs the directory of a change that is visible already.
+// syncParentDir makes a visible change to path durable by syncing its directory.
 func syncParentDir(act, path string) error {
 	if err := faultio.SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("%s %s: %w: %w", act, path, ErrUnsettled, err)
@@ -160,14 +157,13 @@ func Remove(path string) error {
 	return syncParentDir("remove", path)
 }
 
-// Move renames a file or directory within one file system and syncs both
-// directories. It never overwrites: when to is there it fails with fs.ErrExist (see
-// system.RenameNoReplace for concurrent creators).
+// Move renames a file or directory within one file system and syncs both directories. It never overwrites: if the
+// destination exists, it fails with fs.ErrExist (see system.RenameNoReplace for concurrent creators).
 func Move(from, to string) error {
 	if err := faultio.RenameNoReplace(from, to); err != nil {
 		return fmt.Errorf("move: %w", err)
 	}
-	// The destination first: after a power loss in between, two names are better than none.
+	// Sync the destination first, so that a power loss in between leaves two names rather than none.
 	if err := syncParentDir("move to", to); err != nil {
 		return err
 	}
@@ -177,8 +173,8 @@ func Move(from, to string) error {
 	return syncParentDir("move from", from)
 }
 
-// MkdirAll makes path and the directories above it that are missing, and syncs the
-// parent of each new one, outermost first. What is there already is left alone.
+// MkdirAll creates path and any missing directories above it, and syncs the parent of each new one, outermost
+// first. Existing directories are left unchanged.
 func MkdirAll(path string, perm fs.FileMode) error {
 	info, err := os.Stat(path)
 	switch {
@@ -192,8 +188,8 @@ func MkdirAll(path string, perm fs.FileMode) error {
 	if err := MkdirAll(filepath.Dir(path), perm); err != nil {
 		return err
 	}
-	// Another process may have been quicker; its directory is as good as ours, and
-	// syncing its name once more does no harm.
+	// Another process may have created the directory first. That is fine, and syncing its parent again is
+	// harmless.
 	if err := faultio.Mkdir(path, perm); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make directory: %w", err)
 	}

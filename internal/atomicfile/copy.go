@@ -34,7 +34,7 @@ func CopyScratch(from, to string, perm os.FileMode) (err error) {
 		return err
 	}
 	if _, err = io.Copy(target, source); err == nil && perm != 0o600 {
-		err = target.Chmod(perm) // whatever the umask is
+		err = target.Chmod(perm) // regardless of the umask
 	}
 	return errors.Join(err, target.Close())
 }

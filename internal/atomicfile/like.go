@@ -9,15 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// ReplaceLike is Replace that gives the new file the mode, owner and group of an old one, whatever
-// the umask. A process that may not give a file away leaves it the access that its folder grants too,
-// so that the former owner is not locked out.
+// ReplaceLike is like Replace, but gives the new file the mode, owner and group of old, regardless of the umask.
+// If this process may not change the owner, the file also keeps the access that it inherited from its folder, so
+// that the former owner is not locked out.
 func ReplaceLike(path string, old fs.FileInfo, data []byte) error {
 	return replace(path, old.Mode().Perm(), writeWithAttributes(old, data))
 }
 
-// ReplaceUnsettled is ReplaceLike, or Replace of a private file if old is nil, without the sync of the
-// directory. The caller syncs it once for all its files; until then a power loss may undo any of them.
+// ReplaceUnsettled is like ReplaceLike, but does not sync the directory. If old is nil, the file gets mode 0600.
+// The caller syncs the directory once for all its files; until then a power loss may undo any of the changes.
 func ReplaceUnsettled(path string, old fs.FileInfo, data []byte) error {
 	if old != nil {
 		return replaceWithoutDirSync(path, old.Mode().Perm(), writeWithAttributes(old, data))

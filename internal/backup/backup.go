@@ -1,11 +1,11 @@
-// Package backup reads the files that a Goal can be restored from, and writes one.
+// Package backup reads and writes the backup files from which a Goal can be restored.
 //
 // There are three kinds: the tar.gz of loopx backup-state, the tar.gz that LoopX writes before its
 // own import, and a portable archive. [Write] produces the first layout for a single Goal. A tar.gz
 // may also have been decompressed, repacked or unpacked into a folder.
 //
-// A backup is untrusted. [Open] reads every member and notes its defects. [File.Extract] copies the
-// members of one Goal into a private folder, and refuses only the defects of those members.
+// A backup is untrusted. [Open] reads every member (an entry of the tar file) and notes its defects.
+// [File.Extract] copies the members of one Goal into a private folder, and fails only on defects in those members.
 package backup
 
 import (
@@ -30,32 +30,32 @@ import (
 // File is a backup that passed the checks of Open.
 type File struct {
 	Path string
-	// SHA256 is that of the file. For a folder it covers the names and contents of the members.
+	// SHA256 is the digest of the file. For a folder it covers the names and contents of the members.
 	SHA256 authority.Digest
 	// Portable marks a portable archive, which has a history and nothing else.
 	Portable bool
 	// HandOver marks a file whose writer retired its own copy of the Goal.
 	HandOver bool
-	// HandOverID is the same in every file of one hand-over. It is "" before version 3.
+	// HandOverID is the same in every file of one hand-over. It is "" before format version 3.
 	HandOverID string
-	// Tenant is the Goal's tenant if its store was PostgreSQL, and otherwise "". It is "" before version 3.
+	// Tenant is the Goal's tenant if its store was PostgreSQL, and otherwise "". It is "" before format version 3.
 	Tenant string
 	// ExecuteBits says that the file records which members their owner could execute.
 	ExecuteBits bool
-	// OperationID is that of the export that wrote the file, or "".
+	// OperationID is the operation id of the export that wrote the file, or "".
 	OperationID string
-	// Created is the time that the file states, or "".
+	// Created is the creation time that the file states, or "".
 	Created string
-	// IDs are the Goals in the file.
+	// IDs are the ids of the Goals in the file.
 	IDs []string
 
 	size       int64
 	folder     string      // where the manifest of an unpacked backup is
 	topEntries []string    // the entries of that folder that belong to the backup
-	spool      io.ReaderAt // what came through a pipe
+	spool      io.ReaderAt // temporary copy of a backup that was read from a pipe
 	members    map[string]*member
-	names      []string // of the members, sorted
-	registries []string // the members that may be registries, the best first
+	names      []string // sorted names of the members
+	registries []string // the members that may be registries, in order of preference
 	manifest   tarManifest
 }
 
@@ -97,12 +97,13 @@ func openFile(ctx context.Context, path string) (*File, error) {
 	return f, nil
 }
 
-// Carries reports whether the file's format has a part at all, so that a file which it lacks did not exist.
+// Carries reports whether the backup's format version includes a part. If it does, a file that the backup lacks
+// did not exist when it was written.
 func (f *File) Carries(part parts.File) bool {
 	return f.manifest.own.SchemaVersion != schemaV1 || part == parts.GoalFolder
 }
 
-// reopen returns the bytes of a backup that is no folder.
+// reopen opens the backup for another pass. The backup must not be a folder.
 func (f *File) reopen() (io.ReadCloser, error) {
 	if f.spool != nil {
 		return io.NopCloser(io.NewSectionReader(f.spool, 0, f.size)), nil
@@ -127,7 +128,7 @@ func (f *File) readHeader(in *bufio.Reader) error {
 	return errors.Join(checkID(f.IDs[0]), archive.Close())
 }
 
-// checkID is stricter than LoopX, since the id becomes a file name and an argument.
+// checkID validates a Goal id. It is stricter than LoopX, since the id becomes a file name and an argument.
 func checkID(id string) error {
 	if authority.CheckGoalID(id) != nil || !filepath.IsLocal(id) || strings.ContainsFunc(id, isControl) || len(id) > 255 || id != strings.TrimSpace(id) {
 		return invalidBackupError("its Goal id %q cannot be the name of a folder", truncateName(id))
@@ -162,7 +163,7 @@ func truncateName(name string) string {
 	return name
 }
 
-// cancellableReader ends a long read with its context.
+// cancellableReader stops a long read when its context ends.
 type cancellableReader struct {
 	ctx context.Context
 	io.Reader

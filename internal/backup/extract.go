@@ -26,10 +26,11 @@ import (
 
 // Contents says where the history of an extracted Goal is, and what was left out.
 type Contents struct {
-	// Archive is the path of a portable archive. Without one, Kind names the raw store in the stage.
+	// Archive is the path of a portable archive. If it is "", Kind is the kind of store whose files were staged.
 	Archive string
 	Kind    authority.Kind
-	// Retained is the history that the Markdown files of a rolled-back Goal continue, or nil. It is staged and not yet proved.
+	// Retained is the archive of commits from before a rollback to Markdown files, or nil. It is staged but not
+	// yet verified.
 	Retained *manifest.Archive
 	// Omitted has a sentence for each thing of the Goal that is not staged, or not under its own name.
 	Omitted []string
@@ -37,8 +38,8 @@ type Contents struct {
 
 var errChanged = invalidBackupError("it changed while it was read")
 
-// Extract copies what a Goal needs into an empty stage. It creates only regular files and
-// folders, and syncs nothing. Of a mode, only the owner's execute bit comes from the backup.
+// Extract copies what a Goal needs into an empty stage. It creates only regular files and folders, and syncs
+// nothing. The owner's execute bit is the only permission taken from the backup.
 func (f *File) Extract(ctx context.Context, g Goal, stage Stage) (Contents, error) {
 	if f.Portable {
 		return f.extractPortable(ctx, stage)
@@ -104,7 +105,7 @@ func (s *selection) checkSpace() error {
 	return err
 }
 
-// eachMember reads the backup again.
+// eachMember reads the backup again, and calls visit for each member.
 func (f *File) eachMember(ctx context.Context, visit memberVisitor) error {
 	if f.folder != "" {
 		return f.eachInFolder(ctx, visit)
@@ -113,11 +114,11 @@ func (f *File) eachMember(ctx context.Context, visit memberVisitor) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }() // it was only read
+	defer func() { _ = in.Close() }() // the file was only read
 	return f.eachInTar(ctx, bufio.NewReaderSize(cancellableReader{ctx, in}, bufferSize), visit)
 }
 
-// copyMembers writes the selected members to the stage. Each must be the one that Open saw.
+// copyMembers writes the selected members to the stage. It fails if a member has changed since Open read it.
 func (s *selection) copyMembers(ctx context.Context) error {
 	pending := map[string][]stagedMember{}
 	for _, file := range s.files {
@@ -154,7 +155,7 @@ func (s *selection) copyMembers(ctx context.Context) error {
 	return err
 }
 
-// stageFile stages one file and returns its path.
+// stageFile writes one member to the stage, and returns the file's path.
 func (s *selection) stageFile(file stagedMember, content io.Reader, buffer []byte) (string, error) {
 	out, err := s.createStaged(file)
 	if err != nil {
@@ -165,7 +166,7 @@ func (s *selection) stageFile(file stagedMember, content io.Reader, buffer []byt
 		err = errChanged
 	}
 	if m.modified.Unix() > 0 {
-		_ = system.Touch(out.Fd(), m.modified) // the time only informs people
+		_ = system.Touch(out.Fd(), m.modified) // the time is only informational
 	}
 	return out.Name(), errors.Join(err, out.Close())
 }
@@ -186,8 +187,8 @@ var (
 	notOnWindows = regexp.MustCompile(`[\\:*?"<>|\x00-\x1f]`)
 )
 
-// createStaged creates a file under its own name. If this system cannot hold that name, or takes it
-// for another, a user's file gets a new one, and one of LoopX's is refused.
+// createStaged creates a staged file under its original name. If this file system cannot hold that name, or treats
+// it as equal to another, a user's file is renamed, and a file that LoopX looks up by name is refused.
 func (s *selection) createStaged(file stagedMember) (*faultio.File, error) {
 	err, mode := error(syscall.EINVAL), privateMode(s.f.members[file.name].executable)
 	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !notOnWindows.MatchString(file.rest)) {

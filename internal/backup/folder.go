@@ -32,7 +32,7 @@ func openFolder(ctx context.Context, dir string) (f *File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	f.topEntries = m.topFolders() // the folder may have much else, as Downloads does
+	f.topEntries = m.topFolders() // the folder may contain unrelated files, as Downloads does
 	if err := f.scan(func(visit memberVisitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func findUnpacked(dir string) (string, error) {
 	return "", hold.Refuse(hold.KindRefused, "backup_invalid", "the folder is not an unpacked backup: it has no %s", manifestName)
 }
 
-// eachInFolder shows the files of an unpacked backup as the members that they were. It follows no link.
+// eachInFolder visits the files of an unpacked backup as if they were tar members. It follows no link.
 func (f *File) eachInFolder(ctx context.Context, visit memberVisitor) error {
 	entries, err := os.ReadDir(f.folder)
 	if err != nil {

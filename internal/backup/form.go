@@ -16,15 +16,15 @@ import (
 
 const (
 	bufferSize = 64 << 10
-	// A file may expand to slack plus ratio times its size. Deflate cannot exceed 1,032.
+	// A file may expand to expansionSlack plus expansionRatio times its size. Deflate's maximum ratio is 1,032.
 	expansionSlack, expansionRatio = 256 << 20, 400
 	// maxLayers allows for a web server that compresses a tar.gz again.
 	maxLayers = 2
 )
 
-// peekHeader returns as much of the beginning of a stream as shows its form.
+// peekHeader returns enough of the beginning of a stream to recognize its format.
 func peekHeader(in *bufio.Reader) []byte {
-	head, _ := in.Peek(512) // the next read has the error
+	head, _ := in.Peek(512) // the next read returns any error
 	return head
 }
 
@@ -32,7 +32,8 @@ func isGzip(head []byte) bool { return bytes.HasPrefix(head, []byte{0x1f, 0x8b})
 
 func isTar(head []byte) bool { return bytes.HasPrefix(head[min(len(head), 257):], []byte("ustar")) }
 
-// otherFormats are what a backup becomes on its way, or is mistaken for. The patterns see each byte as one character.
+// otherFormats are the formats into which a backup may have been converted, or that may be mistaken for one. The
+// patterns treat each byte as one character.
 var otherFormats = []struct {
 	begins *regexp.Regexp
 	is     string
@@ -52,7 +53,8 @@ var otherFormats = []struct {
 	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database; write it to an archive with export --from sqlite:FILE --to archive:ARCHIVE"},
 }
 
-// unknownFormatError refuses a file that begins with head, and names its form if it can.
+// unknownFormatError returns the refusal of a file that begins with head, and names its format if it is
+// recognized.
 func unknownFormatError(head []byte) *hold.Refusal {
 	text := make([]rune, len(head))
 	for i, b := range head {
@@ -73,7 +75,7 @@ func wrongFormatError(format string, args ...any) *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "backup_form", format, args...)
 }
 
-// memberVisitor is shown a member. It need not read the content.
+// memberVisitor is called for each member of a backup. It need not read the content.
 type memberVisitor func(h *tar.Header, content io.Reader) error
 
 func (f *File) expansionLimit() int64 { return expansionSlack + expansionRatio*f.size }
@@ -98,7 +100,7 @@ func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit memberVisi
 		case errors.Is(err, io.EOF):
 			_, err = io.Copy(io.Discard, in) // gzip's checksum comes last
 			return wrapReadError(ctx, err)
-		case err != nil && !errors.Is(err, tar.ErrInsecurePath): // the scan notes those
+		case err != nil && !errors.Is(err, tar.ErrInsecurePath): // the scan handles unsafe paths itself
 			return wrapReadError(ctx, err)
 		case h.Size > limit && !isSparse(h):
 			return wrapReadError(ctx, errExpands)
@@ -111,8 +113,8 @@ func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit memberVisi
 
 var errExpands = errors.New("it expands to more than 400 times its size")
 
-// gzipReader reads gzip streams that follow each other. Like gzip -d, it ignores what comes after the
-// last one: bsdtar pads its output with zeros.
+// gzipReader reads concatenated gzip streams. Like gzip -d, it ignores any data after the last one, since bsdtar
+// pads its output with zeros.
 type gzipReader struct {
 	in     *bufio.Reader
 	stream *gzip.Reader
@@ -141,7 +143,7 @@ func (g *gzipReader) Read(p []byte) (n int, _ error) {
 func (g *gzipReader) nextStream() error {
 	if head, err := g.in.Peek(2); !isGzip(head) {
 		if err == nil {
-			_, err = io.Copy(io.Discard, g.in) // an outer layer has its checksum there
+			_, err = io.Copy(io.Discard, g.in) // an outer gzip layer has its checksum at the end
 		}
 		if err == nil {
 			err = io.EOF
@@ -157,7 +159,7 @@ func (g *gzipReader) nextStream() error {
 	return err
 }
 
-// memberReader tells the errors of reading a member from those of writing it somewhere.
+// memberReader marks the errors of reading a member, to distinguish them from errors of writing it elsewhere.
 type memberReader struct {
 	ctx context.Context
 	io.Reader

@@ -13,7 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Goal is what a backup says of one Goal. Its paths are those of the old machine, and never destinations.
+// Goal is a backup's description of one Goal. Its paths are those of the machine that wrote the backup, and are
+// never used as destinations.
 type Goal struct {
 	ID string
 	// Entry is the Goal's registry entry. It is nil for a portable archive and for a Goal that was in no registry.
@@ -24,8 +25,8 @@ type Goal struct {
 	Home string
 }
 
-// registryPatterns are the members that can be registries. A project's own comes before the
-// machine's, whose entries are abridged.
+// registryPatterns match the members that can be registries. A project's registry comes before the machine's,
+// whose entries are abridged.
 var registryPatterns = []string{"registry-goals/*/source-registry/*", "project/.loopx/registry.json", "authority-source/*",
 	"configuration/registry.source.json", "runtime-root/" + registry.Global}
 
@@ -51,7 +52,7 @@ func (f *File) findGoals() error {
 			defect = cmp.Or(defect, m.refusal(name))
 		} else if r, err := registry.Parse(m.text); err == nil {
 			f.IDs = append(f.IDs, r.IDs()...)
-		} else if m.isFile() && path.Ext(name) == ".json" { // an import's members are numbered, and most are no registry
+		} else if m.isFile() && path.Ext(name) == ".json" { // LoopX's import numbers its members, and most are not registries
 			defect = cmp.Or(defect, invalidBackupError("its registry %q cannot be read: %s", truncateName(name), truncateName(err.Error())))
 		}
 	}
@@ -62,7 +63,7 @@ func (f *File) findGoals() error {
 	return nil
 }
 
-// Goal looks a Goal up.
+// Goal returns the backup's description of the Goal with this id.
 func (f *File) Goal(id string) (g Goal, err error) {
 	if g.ID = id; !slices.Contains(f.IDs, id) {
 		return g, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
@@ -74,7 +75,7 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	if err != nil {
 		return g, err
 	}
-	if g.Entry = r.Entry(id); len(g.Entry) == 1 { // only the id
+	if g.Entry = r.Entry(id); len(g.Entry) == 1 { // the entry has only the id
 		g.Entry = nil
 	}
 	g.ProjectRecord = r.ProjectRecord(id, g.Entry.Text("project_id"))
@@ -94,7 +95,7 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	return g, nil
 }
 
-// registryOf returns the best registry that has a Goal's entry.
+// registryOf returns the most preferred registry that has a Goal's entry.
 func (f *File) registryOf(id string) (registry.Registry, error) {
 	for _, name := range append([]string{f.findIncluded("registry_source_registry:" + id).Member}, f.registries...) {
 		m := f.members[name]
@@ -127,10 +128,11 @@ func (f *File) runtimeRoot(id string) string {
 			return t.Source
 		}
 	}
-	return f.manifest.RuntimeRoot // an import's backup has only parts of it
+	return f.manifest.RuntimeRoot // the backup made by LoopX's import includes only parts of the root
 }
 
-// homeFolder takes the home folder from the manifest, or from a folder that is in its default place.
+// homeFolder returns the home folder that the manifest states, or derives it from a folder at its default
+// location.
 func (f *File) homeFolder() string {
 	if f.manifest.own.Home != "" {
 		return f.manifest.own.Home
@@ -143,9 +145,9 @@ func (f *File) homeFolder() string {
 	return ""
 }
 
-// membersFor lists the members that would hold a file or folder of the old machine.
+// membersFor returns the member names under which a path of the original machine would be stored.
 func (f *File) membersFor(source string) (members []string) {
-	const most = 16 // LoopX writes up to three
+	const most = 16 // LoopX stores a path up to three times
 	for _, t := range f.manifest.Included {
 		if rest, inside := Below(t.Source, source); inside && source != "" && len(members) < most {
 			members = append(members, path.Join(t.Member, rest))
@@ -161,7 +163,8 @@ func (f *File) membersUnder(folder string) []string {
 	return f.names[from:to]
 }
 
-// folderMembers returns the members that hold the contents of a folder of the old machine, by their paths in it.
+// folderMembers returns the members that hold the contents of a folder of the original machine, keyed by their
+// paths relative to that folder.
 func (f *File) folderMembers(source string) (map[string]string, error) {
 	found, budget := map[string]string{}, 20*maxMembers
 	add := func(at, name string) {
@@ -183,7 +186,7 @@ func (f *File) folderMembers(source string) (map[string]string, error) {
 	for _, folder := range f.membersFor(source) {
 		addAll("", folder)
 	}
-	for _, t := range f.manifest.Included { // an import's backup has single files and folders
+	for _, t := range f.manifest.Included { // the backup made by LoopX's import lists single files and subfolders
 		if rest, inside := Below(source, t.Source); inside && rest != "." {
 			add(rest, t.Member)
 			addAll(rest+"/", t.Member)
@@ -195,8 +198,8 @@ func (f *File) folderMembers(source string) (map[string]string, error) {
 	return found, nil
 }
 
-// firstIntactFile returns the first of several copies that is an intact file, or "" if none is there. If
-// there are only others, it refuses a defect, or returns the link that is in the place of the file.
+// firstIntactFile returns the first of several copies that is an intact file, or "" if there is none. In that case
+// it also returns an error if a copy has a defect, and the name of any link that is in the file's place.
 func (f *File) firstIntactFile(copies ...string) (found, link string, err error) {
 	for _, name := range copies {
 		switch m := f.members[name]; {
@@ -211,7 +214,7 @@ func (f *File) firstIntactFile(copies ...string) (found, link string, err error)
 	return "", link, err
 }
 
-// requireIntactFile is regular for a file that a link cannot stand in for.
+// requireIntactFile is like firstIntactFile, but fails if a link is in the file's place.
 func (f *File) requireIntactFile(copies ...string) (string, error) {
 	found, link, err := f.firstIntactFile(copies...)
 	if err == nil && link != "" {

@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// eventLog, beside a state file, is what LoopX renders the Markdown from if it is there.
+// eventLog is a file beside the state file. If it exists, LoopX renders the Markdown from it.
 const eventLog = "events.jsonl"
 
 // RunIndex is the file in the run history that has a row for each run.
@@ -34,17 +34,18 @@ type Inventory struct {
 	stateFile string // with links resolved
 	files     []sourceFile
 	targets   []includedPath
-	folders   []string // those that are read, with links resolved
+	folders   []string // the folders that are read, with links resolved
 	omitted   omissions
-	unread    error // of the first file that is left out because it cannot be read
+	unread    error // error of the first file that is left out as unreadable
 }
 
 type sourceFile struct {
 	member, path string
-	log          fs.FileInfo // of a file that LoopX appends to, when it was listed
+	log          fs.FileInfo // for a log that LoopX appends to: its state when it was listed
 }
 
-// TakeInventory finds the files of a Goal by the table of parts. It leaves out what cannot be read; see Unread.
+// TakeInventory lists the files of a Goal, using the table in package parts. It leaves out unreadable files; see
+// Unread.
 func TakeInventory(s Source) (*Inventory, error) {
 	root, id := s.Place.Root(), s.Place.GoalID()
 	inv := &Inventory{source: s, stateFile: pathname.Resolve(s.StateFile, ""), targets: []includedPath{{"runtime_root", root, rootMember}}}
@@ -59,7 +60,8 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if len(s.Entry) > system.MaxMarker {
 		return nil, system.TooLarge("the Goal's registry entry", system.MiB(system.MaxMarker))
 	}
-	// LoopX writes a run's files and then its row, so an index that is listed first names no file that is listed too late.
+	// List the run index first. LoopX writes a run's files before its row, so every file that the listed rows name
+	// is then found too.
 	index := filepath.Join(parts.Runs.In(root, "", id), RunIndex)
 	if info, err := os.Lstat(index); err == nil && info.Mode().IsRegular() {
 		inv.addFile(inv.runIndex(), index)
@@ -68,7 +70,8 @@ func TakeInventory(s Source) (*Inventory, error) {
 	for _, part := range parts.Copied() {
 		dir, member := part.In(root, s.Project, id), path.Join(rootMember, part.Path(id))
 		if part.Base == parts.Project {
-			if _, err := os.Lstat(dir); err != nil || s.Project == "" || slices.Contains(inv.folders, pathname.Resolve(dir, "")) { // as in a project in the home folder
+			// The folder is listed already if the project is the home folder.
+			if _, err := os.Lstat(dir); err != nil || s.Project == "" || slices.Contains(inv.folders, pathname.Resolve(dir, "")) {
 				continue
 			}
 			member = path.Join("project", part.Path(id))
@@ -77,7 +80,8 @@ func TakeInventory(s Source) (*Inventory, error) {
 		inv.addFolder(member, dir)
 	}
 	inv.addFile(path.Join(rootMember, parts.Offers.Path(id)), parts.Offers.In(root, "", id))
-	if s.Store.Kind != authority.KindLegacy && fence.ReadWriterFence(s.Place).State == fence.WriterFenceEngaged { // otherwise a restore makes one
+	// Without a writer fence in the backup, a restore creates one.
+	if s.Store.Kind != authority.KindLegacy && fence.ReadWriterFence(s.Place).State == fence.WriterFenceEngaged {
 		inv.addFile(captureFolder(id)+"/writer-fence.json", s.Place.WriterFence())
 	}
 	if s.Retained != nil {
@@ -124,7 +128,7 @@ func (inv *Inventory) Covers(file string) bool {
 func (inv *Inventory) addStateFile() {
 	id, file := inv.source.Place.GoalID(), inv.source.StateFile
 	switch info, err := os.Stat(file); {
-	case file == "": // the caller has said that the project is unknown
+	case file == "": // the caller has already reported that the project is unknown
 	case errors.Is(err, fs.ErrNotExist):
 		inv.omitted.add("the backup has no prose, since the state file %q does not exist", file)
 	case err != nil:
@@ -144,8 +148,8 @@ func (inv *Inventory) addStateFile() {
 	}
 }
 
-// addFolder adds the files in a folder. It follows a link only in the place of a part, where LoopX
-// does too: any other could lead to a whole disk, or to secrets.
+// addFolder adds the files in a folder. It follows a link only where the link is a part's own folder, as LoopX
+// does: any other link could lead to a whole disk, or to secrets.
 func (inv *Inventory) addFolder(member, dir string) {
 	resolved, err := filepath.EvalSymlinks(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
@@ -173,7 +177,7 @@ func (inv *Inventory) addFolder(member, dir string) {
 		case entry.Type()&fs.ModeSymlink != 0 && inv.isPart(name):
 			inv.addFolder(name, shown)
 		case entry.Type()&fs.ModeSymlink != 0:
-			to, _ := os.Readlink(file) // it only informs
+			to, _ := os.Readlink(file) // the target is only shown in the message
 			inv.omitted.add("%s is a link to %s, which is left out; copy it yourself", quotePath(shown), quotePath(to))
 		default:
 			inv.omitted.add("%s is left out, since it is a pipe, a socket, a device, or a file in the place of a folder", quotePath(shown))
@@ -200,7 +204,7 @@ func (inv *Inventory) addFile(member, file string) (added bool) {
 	defer opened.Close()
 	listed := sourceFile{member: member, path: file}
 	if strings.HasPrefix(member, rootMember+"/") && path.Ext(member) == ".jsonl" {
-		listed.log, _ = opened.Stat() // Write fails then too
+		listed.log, _ = opened.Stat() // if Stat fails, Write fails too
 	}
 	inv.files = append(inv.files, listed)
 	return true

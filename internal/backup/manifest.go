@@ -22,7 +22,7 @@ const (
 	manifestName   = "manifest.json"
 	manifestSchema = "loopx_state_backup_v0"
 	captures       = "authority-captures"
-	stateKey       = "registry_active_state:" // with the Goal's id, the key of its state file
+	stateKey       = "registry_active_state:" // followed by the Goal's id, the manifest's key for the state file
 	rootMember     = "runtime-root"
 )
 
@@ -52,6 +52,7 @@ type tarManifest struct {
 	own ownSection // OwnText, decoded; it is empty in LoopX's backups
 }
 
+// ownSection is the section that this program adds to LoopX's manifest.json.
 type ownSection struct {
 	SchemaVersion string              `json:"schema_version"`
 	OperationID   string              `json:"operation_id"`
@@ -65,7 +66,7 @@ type ownSection struct {
 	ExecuteBits   bool                `json:"execute_bits,omitempty"`
 }
 
-// includedPath maps a file or folder of the old machine to a member.
+// includedPath maps a file or folder of the original machine to a member.
 type includedPath struct {
 	Key    string `json:"key"`
 	Source string `json:"source_path"`
@@ -81,7 +82,8 @@ type checksum struct {
 // boundedList is a JSON array of at most maxMembers elements.
 type boundedList[T any] []T
 
-// UnmarshalJSON counts while it decodes: an element takes far more memory than its shortest text.
+// UnmarshalJSON enforces the limit while it decodes, since a decoded element can take far more memory than its
+// text.
 func (l *boundedList[T]) UnmarshalJSON(text []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	if open, err := decoder.Token(); err != nil || open != json.Delim('[') {
@@ -122,7 +124,7 @@ func parseManifest(text []byte) (m tarManifest, err error) {
 	return m, nil
 }
 
-// topFolders lists the first elements of the members' names.
+// topFolders returns the top-level names in the backup, according to the manifest.
 func (m *tarManifest) topFolders() []string {
 	tops := []string{manifestName, captures}
 	add := func(member string) {
@@ -139,8 +141,8 @@ func (m *tarManifest) topFolders() []string {
 	return slices.Compact(tops)
 }
 
-// comparableName is a name as it is compared with the manifest. JSON has no bytes that are not UTF-8, and
-// a folder on macOS may give names back in another Unicode form.
+// comparableName normalizes a name for comparison with the manifest. JSON holds only valid UTF-8, and macOS may
+// return file names in another Unicode form.
 func comparableName(name string) string { return norm.NFC.String(string([]rune(name))) }
 
 // compareChecksums marks the members that differ from the manifest, and adds those that are missing.
@@ -149,7 +151,7 @@ func (f *File) compareChecksums() {
 	listed := f.manifest.Execution.Members
 	f.manifest.Execution.Members = nil
 	wanted, digests := make(map[checksum]bool, len(listed)), make(map[string]bool, len(listed))
-	absent := make(map[string]string, len(listed)) // names by their spelling
+	absent := make(map[string]string, len(listed)) // member names, keyed by comparableName
 	for _, c := range listed {
 		name, _ := normalizeName(c.Member)
 		wanted[checksum{comparableName(name), c.Size, c.SHA256}], digests[c.SHA256], absent[comparableName(name)] = true, true, name
@@ -188,8 +190,8 @@ func (f *File) findIncluded(key string) includedPath {
 	return includedPath{}
 }
 
-// Below returns the part of a path of the old machine, which may have run Windows, that lies in
-// a folder. It is "." for the folder itself.
+// Below returns the path of name relative to folder, and whether it is inside that folder. Both are paths of the
+// original machine, which may have run Windows. The result is "." for the folder itself.
 func Below(folder, name string) (rest string, inside bool) {
 	folder, name = cleanSlashes(folder), cleanSlashes(name)
 	if folder == name {

@@ -26,20 +26,22 @@ const DateLayout = "-2006-01-02T150405Z"
 
 var datedName = regexp.MustCompile(`^(.+)(-\d{4}-\d\d-\d\dT\d{6}Z)-[0-9a-f]{6}\.tar\.gz$`)
 
-// Choice is the backup that a folder has for one Goal.
+// Choice is the backup that Newest has chosen for one Goal.
 type Choice struct {
 	GoalID string
-	// Path is the newest file that is no hand-over, or "" if there is none. File is nil if Err says why it cannot be read.
+	// Path is the newest file that is not a hand-over, or "" if there is none. If that file cannot be read, File
+	// is nil and Err says why.
 	Path string
 	File *File
 	Err  error
 	// HandOver is the path of a later hand-over, or "". The Goal may be live where that was restored.
 	HandOver string
-	// OtherProject is another project of which the folder has an earlier backup under this id, or "".
+	// OtherProject is set if the folder has an earlier backup with the same Goal id from another project, and
+	// names that project.
 	OtherProject string
 }
 
-// listedBackup is one Goal in one file of a folder.
+// listedBackup is one Goal in one backup file of a folder.
 type listedBackup struct {
 	path, id, project string
 	written, modified time.Time
@@ -58,8 +60,8 @@ func isPacked(entry os.DirEntry) bool {
 	return !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") && strings.HasSuffix(entry.Name(), ".tar.gz")
 }
 
-// Newest finds each Goal's newest backup in a folder, by the time that the file states. It never
-// passes over a damaged one for an older one. ignored has a sentence for each file that is of no known Goal.
+// Newest finds each Goal's newest backup in a folder, by the time that the file states. It never skips a damaged
+// backup in favour of an older one. ignored has a sentence for each file whose Goal cannot be determined.
 func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -73,7 +75,7 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 		}
 		for _, goal := range goals {
 			if info, err := entry.Info(); err == nil {
-				goal.modified = info.ModTime() // a file states whole seconds
+				goal.modified = info.ModTime() // breaks ties, since a backup states only whole seconds
 			}
 			byGoal[goal.id] = append(byGoal[goal.id], goal)
 		}
@@ -113,21 +115,22 @@ func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 	return c
 }
 
-// listGoals says what a file has. A year of nightly backups is much to read, so of an export it reads only the beginning.
+// listGoals returns the Goals in a backup file. It reads only the beginning of a file that export wrote, since a
+// folder may hold a year of nightly backups.
 func listGoals(ctx context.Context, path string) (goals []listedBackup, err error) {
 	if first, is := peekExport(ctx, path); is {
 		return []listedBackup{first}, nil
 	}
 	file, err := Open(ctx, path)
 	if named := datedName.FindStringSubmatch(filepath.Base(path)); err != nil && named != nil {
-		written, _ := time.Parse(DateLayout, named[2]) // an impossible date is the oldest
+		written, _ := time.Parse(DateLayout, named[2]) // an invalid date sorts as the oldest
 		return []listedBackup{{path: path, id: named[1], written: written}}, nil
 	} else if err != nil {
 		return nil, err
 	}
-	written, _ := time.Parse(time.RFC3339, file.Created) // a file without a time is the oldest
+	written, _ := time.Parse(time.RFC3339, file.Created) // a file without a time sorts as the oldest
 	for _, id := range file.IDs {
-		goal, _ := file.Goal(id) // its restore reports the error
+		goal, _ := file.Goal(id) // the Goal's restore reports the error
 		goals = append(goals, listedBackup{path: path, id: id, project: goal.Project, written: written})
 	}
 	return goals, nil
@@ -140,7 +143,7 @@ func peekExport(ctx context.Context, path string) (first listedBackup, is bool) 
 		return first, false
 	}
 	defer file.Close()
-	_ = new(File).eachInTar(ctx, bufio.NewReader(file), func(h *tar.Header, content io.Reader) error { // Open reports what is wrong
+	_ = new(File).eachInTar(ctx, bufio.NewReader(file), func(h *tar.Header, content io.Reader) error { // Open reports any defect
 		text, _ := io.ReadAll(io.LimitReader(content, maxRegistry))
 		r, _ := registry.Parse(text)
 		if ids := r.IDs(); len(ids) == 1 && h.Name == registryMember(ids[0]) {

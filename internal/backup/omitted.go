@@ -25,7 +25,7 @@ type omissions []string
 
 func (o *omissions) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
 
-// addHostPart names a part that the table leaves on its host.
+// addHostPart adds a sentence about a part that stays on its host.
 func (o *omissions) addHostPart(part parts.File, where string) {
 	if part == parts.Automations {
 		o.add("the automation %s names this Goal, and stays on its machine, where it still fires", quotePath(where))
@@ -34,7 +34,7 @@ func (o *omissions) addHostPart(part parts.File, where string) {
 	}
 }
 
-// forDisplay returns as many sentences as a person will read, safe for a terminal.
+// forDisplay limits the number and length of the sentences, and removes control characters for a terminal.
 func (o omissions) forDisplay() (sentences []string) {
 	const most, longest = 40, 500
 	for _, sentence := range o[:min(len(o), most)] {
@@ -47,7 +47,7 @@ func (o omissions) forDisplay() (sentences []string) {
 	return sentences
 }
 
-// quotePath shows a path plainly unless it has unusual characters.
+// quotePath formats a path for a message, and quotes it only if it has unusual characters.
 func quotePath(path string) string {
 	if quoted := strconv.Quote(truncateName(path)); strings.ContainsFunc(path, isControl) || strings.Contains(quoted, `\x`) {
 		return quoted
@@ -55,7 +55,7 @@ func quotePath(path string) string {
 	return truncateName(path)
 }
 
-// goalPattern matches the id of a Goal as a whole word, or its hash.
+// goalPattern returns a pattern that matches a Goal's id as a whole word, or the hash of the id.
 func goalPattern(id string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|[^\w-]|\\[nt])` + regexp.QuoteMeta(strings.ToValidUTF8(id, "\ufffd")) + `($|[^\w-])|` + authority.GoalHash16(id))
 }
@@ -65,7 +65,8 @@ const automationFile = "automation.toml"
 
 var idleAutomation = regexp.MustCompile(`(?m)^status\s*=\s*"(PAUSED|DELETED)"`)
 
-// belongsToGoal reports whether a file, by its path in a part that stays and by its text, belongs to the Goal.
+// belongsToGoal reports whether a file in a part that stays on its host belongs to the Goal, judging by its
+// relative path and its text.
 func belongsToGoal(part parts.File, goal *regexp.Regexp, rest string, text func() []byte) bool {
 	switch {
 	case part == parts.Automations:
@@ -76,7 +77,8 @@ func belongsToGoal(part parts.File, goal *regexp.Regexp, rest string, text func(
 	return true
 }
 
-// noteHostParts looks on this host for the parts that stay and may be missed. What cannot be read is passed over.
+// noteHostParts adds an omission for each part on this host that no backup includes and that the user may miss.
+// Unreadable files are skipped.
 func (inv *Inventory) noteHostParts() {
 	s, id := inv.source, inv.source.Place.GoalID()
 	for _, part := range parts.Files() {
@@ -93,7 +95,7 @@ func (inv *Inventory) noteHostParts() {
 			}
 		default:
 			base := map[parts.Base]string{parts.Root: s.Place.Root(), parts.Project: s.Project}[part.Base]
-			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // the table's patterns are well formed
+			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // Glob fails only on a malformed pattern
 			for _, name := range names {
 				if found := filepath.Join(base, filepath.FromSlash(name)); len(filesOfGoal(part, id, found)) > 0 {
 					inv.omitted.addHostPart(part, found)
@@ -110,11 +112,11 @@ func (o *omissions) addUnknown(where string) {
 	o.add("%s stays on its machine, since it is no part of a Goal that this release knows; copy it if you need it", quotePath(where))
 }
 
-// noteUnknownFiles names what the table has never heard of: all of it in the project's .loopx, and in
-// the runtime root, which all Goals share, what mentions this Goal.
+// noteUnknownFiles adds an omission for each file or folder that package parts does not know. In the project's
+// .loopx it reports all of them; in the runtime root, which all Goals share, only those that mention this Goal.
 func (inv *Inventory) noteUnknownFiles() {
 	s, id := inv.source, inv.source.Place.GoalID()
-	goal, budget := goalPattern(id), 2000 // of files whose text is read; of further ones only the name counts
+	goal, budget := goalPattern(id), 2000 // files whose text is searched; after that, only names are matched
 	inv.noteUnknownIn(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
 		budget--
 		return goal.MatchString(name) || budget > 0 && goal.Match(readBeginning(file, system.MaxMarker))
@@ -124,7 +126,8 @@ func (inv *Inventory) noteUnknownFiles() {
 	}
 }
 
-// noteUnknownIn names each unknown entry in a folder of base that has a file which counts. What cannot be read is passed over.
+// noteUnknownIn adds an omission for each unknown entry in a folder of base that contains a file for which counts
+// returns true. Unreadable files are skipped.
 func (inv *Inventory) noteUnknownIn(kind parts.Base, base, folder string, counts func(file, name string) bool) {
 	id, root, named := inv.source.Place.GoalID(), inv.source.Place.Root(), ""
 	_ = fs.WalkDir(os.DirFS(base), folder, func(name string, entry fs.DirEntry, err error) error {
@@ -149,7 +152,8 @@ func (inv *Inventory) noteUnknownIn(kind parts.Base, base, folder string, counts
 	})
 }
 
-// noteUnknownFiles does the same for one of LoopX's backups, by the members' names.
+// noteUnknownFiles adds an omission for each unknown file or folder of the Goal in one of LoopX's own backups,
+// judging by the members' names.
 func (s *selection) noteUnknownFiles() error {
 	if s.f.manifest.OwnText != nil {
 		return nil
@@ -215,7 +219,8 @@ func countOpenRequests(dir, id string) (open int) {
 	return open
 }
 
-// noteHostParts looks in one of LoopX's backups for the parts of the Goal that a restore never installs.
+// noteHostParts adds an omission for each part of the Goal in one of LoopX's own backups that a restore never
+// installs.
 func (s *selection) noteHostParts() error {
 	goal := goalPattern(s.goal.ID)
 	for _, part := range parts.Files() {

@@ -80,7 +80,7 @@ func (p *pipes) open(ctx context.Context, path string) (*File, error) {
 	if err = runUntilCancelled(ctx, func() error { return p.receive(ctx, path, spool) }); err == nil {
 		f, err = openFile(ctx, name)
 	}
-	// The copy may be of a decrypted file. Without a name, it lasts only as long as this process.
+	// The copy may hold decrypted data. Unlink it, so that it lasts only as long as this process.
 	if err := errors.Join(err, faultio.Remove(name)); err != nil {
 		return nil, errors.Join(err, spool.Close())
 	}
@@ -116,7 +116,8 @@ func (p *pipes) receive(ctx context.Context, path string, spool io.Writer) error
 	return hold.Refuse(hold.KindRefused, "no_space", "the backup in the pipe is larger than %s, half of what is free in %s", screen.Size(room), os.TempDir())
 }
 
-// openPipe gives up on a named pipe that no program opens for writing. One that has may take as long as it needs.
+// openPipe opens a named pipe for reading, and gives up if no program opens it for writing. Once a writer has
+// opened it, there is no time limit.
 func openPipe(ctx context.Context, path string) (*os.File, error) {
 	const writerWait = 5 * time.Second
 	waiting, cancel := context.WithTimeout(ctx, writerWait)
@@ -157,7 +158,7 @@ func Send(ctx context.Context, file, pipe string) error {
 	})
 }
 
-// runUntilCancelled returns when the context ends, even if do is waiting for the other end of a pipe.
+// runUntilCancelled runs do, but returns when the context ends, even if do is blocked on the other end of a pipe.
 func runUntilCancelled(ctx context.Context, do func() error) error {
 	result := make(chan error, 1)
 	go func() { result <- do() }()

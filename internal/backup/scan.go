@@ -24,7 +24,7 @@ const (
 	maxMembers  = 500_000
 	maxName     = 4096
 	maxDepth    = 64
-	maxFolders  = 100_000  // of one Goal
+	maxFolders  = 100_000  // per Goal
 	maxNames    = 64 << 20 // all names together
 	maxManifest = 128 << 20
 	maxRegistry = 32 << 20
@@ -42,22 +42,23 @@ const (
 	unlisted   = "is not in its manifest"
 )
 
-// member is what the scan saw under a name.
+// member describes one entry of a backup, as the scan found it.
 type member struct {
-	kind     byte // tar.TypeReg, tar.TypeDir, or any other for what has no content here
+	kind     byte // tar.TypeReg, tar.TypeDir, or another tar type without content
 	size     int64
 	sha256   authority.Digest
 	modified time.Time
-	// stored is the name that the content has in the file: with any top folder, or that of a hard link's target.
+	// stored is the name under which the tar file holds the content. It includes any top folder, and for a hard
+	// link it is the target's name.
 	stored     string
 	hardLink   bool
-	executable bool // for its owner
+	executable bool // by its owner
 	transient  bool
 	// defect is a reason why the member cannot be used, or "".
 	defect string
-	// text is the content of a member that says what else is needed, such as a registry.
+	// text is the content of a member that determines which others are needed, such as a registry.
 	text []byte
-	// scope is that of a journal of remembered instructions.
+	// scope is set if the member is a journal of remembered instructions.
 	scope *Scope
 }
 
@@ -68,11 +69,11 @@ func (m *member) isLink() bool { return m.kind != tar.TypeReg && m.kind != tar.T
 // scanner records the members of a backup.
 type scanner struct {
 	members       map[string]*member
-	names, small  int64 // bytes in memory
+	names, small  int64 // bytes of names and of small members held in memory
 	in            *bufio.Reader
 	manifestAt    string // the manifest.json that is nearest to the top
 	manifest      []byte
-	otherManifest string // another one at the same depth
+	otherManifest string // another manifest at the same depth
 }
 
 // scan records every member, and compares them with the manifest, which usually comes last.
@@ -128,7 +129,7 @@ func (s *scanner) addMember(h *tar.Header, content io.Reader) error {
 		if err := s.readMember(m, content); err != nil {
 			return err
 		}
-	case h.Typeflag == tar.TypeLink: // tar stores the second name of a file so; it is extracted as a copy
+	case h.Typeflag == tar.TypeLink: // tar stores a file's second name as a hard link; it is extracted as a copy
 		if target, _ := normalizeName(h.Linkname); s.members[target].isFile() {
 			*m = *s.members[target]
 			m.hardLink = true
@@ -166,12 +167,12 @@ func isSparse(h *tar.Header) bool {
 	return h.Typeflag == tar.TypeGNUSparse
 }
 
-// readMember digests a regular member, and keeps what later decisions need of it.
+// readMember computes the digest of a regular member, and keeps any content that later decisions need.
 func (s *scanner) readMember(m *member, content io.Reader) error {
 	name, sum := m.stored, sha256.New()
 	s.in.Reset(io.TeeReader(content, sum))
 	m.transient = parts.Transient(path.Base(name), func() []byte {
-		head, _ := s.in.Peek(parts.MaxLock) // a stream that has failed fails again below
+		head, _ := s.in.Peek(parts.MaxLock) // a read error is returned again below
 		return head
 	})
 	manifest := path.Base(name) == manifestName && (s.manifestAt == "" || depth(name) <= depth(s.manifestAt))
@@ -205,7 +206,7 @@ func (s *scanner) readMember(m *member, content io.Reader) error {
 
 func depth(name string) int { return strings.Count(name, "/") }
 
-// inMemoryLimit is the size up to which a member stays in memory, or -1.
+// inMemoryLimit returns the size up to which a member's content is kept in memory, or -1 if it is never kept.
 func inMemoryLimit(name string) int64 {
 	matches := func(pattern string) bool { return endsWith(name, pattern) }
 	switch {

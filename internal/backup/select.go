@@ -27,21 +27,22 @@ type selection struct {
 	stage   Stage
 	files   []stagedMember
 	omitted omissions
-	// stateFiles are the old path of the state file, as the entry and as the manifest spell it.
+	// stateFiles are the state file's original path, as given by the registry entry and by the manifest.
 	stateFiles []string
 	Contents
 }
 
-// stagedMember is a member and its place in the stage.
+// stagedMember is a member and its path in the stage.
 type stagedMember struct {
 	name string
-	// The file goes to rest below dir. Only rest, which has slashes, can come from the backup.
+	// The file is written to dir/rest. Only rest, which is slash-separated, can come from the backup.
 	dir, rest string
 	// exact marks a file that LoopX would not find under another name.
 	exact bool
 }
 
-// selectMembers refuses the defects of the members that a Goal needs, and of no other.
+// selectMembers selects the members that a Goal needs. It fails on a defect in one of them, and ignores defects in
+// other members.
 func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
 	s.stateFiles = []string{cleanSlashes(g.StateFile), cleanSlashes(f.findIncluded(stateKey + g.ID).Source)}
@@ -56,7 +57,8 @@ func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	return s, nil
 }
 
-// checkExpansion counts what will be written. A hard link takes no room in the file, and becomes a copy.
+// checkExpansion refuses a selection whose total size exceeds the expansion limit. A hard link takes no room in
+// the backup, but is extracted as a full copy.
 func (s *selection) checkExpansion() error {
 	left := s.f.expansionLimit()
 	for _, file := range s.files {
@@ -80,7 +82,7 @@ func (s *selection) add(name, to string) {
 	s.files = append(s.files, stagedMember{name, filepath.Dir(to), filepath.Base(to), true})
 }
 
-// originalPath is where a part was on the old machine.
+// originalPath returns the path that a part had on the machine that wrote the backup.
 func (s *selection) originalPath(part parts.File) string {
 	base := s.goal.Root
 	if part.Base == parts.Project {
@@ -89,7 +91,7 @@ func (s *selection) originalPath(part parts.File) string {
 	return path.Join(cleanSlashes(base), part.Path(s.goal.ID))
 }
 
-// projectPath is the project's folder as LoopX's manifest spells it, which is with links resolved.
+// projectPath returns the project's folder as it appears in LoopX's manifest, that is, with links resolved.
 func (s *selection) projectPath() string {
 	if project, is := strings.CutSuffix(s.stateFiles[1], "/"+cleanSlashes(s.goal.Entry.Text("state_file"))); is && s.f.manifest.OwnText == nil {
 		return project
@@ -97,12 +99,12 @@ func (s *selection) projectPath() string {
 	return s.goal.Project
 }
 
-// membersForStaged lists the members that would hold a file of the staged runtime root.
+// membersForStaged returns the member names under which a file of the staged runtime root would be stored.
 func (s *selection) membersForStaged(staged string) []string {
 	return s.f.membersFor(path.Join(cleanSlashes(s.goal.Root), s.stage.Place.Rel(staged)))
 }
 
-// selectHistory chooses by LoopX's rules where the Goal's commits are.
+// selectHistory selects the members that hold the Goal's commits, by LoopX's rules for finding the authority.
 func (s *selection) selectHistory() error {
 	place, capture := s.stage.Place, captureFolder(s.goal.ID)
 	archive, errArchive := s.f.requireIntactFile(capture + "/authority.jsonl")
@@ -110,7 +112,8 @@ func (s *selection) selectHistory() error {
 	if err := errors.Join(errArchive, errFence); err != nil {
 		return err
 	}
-	// Without a fence the Markdown files count, whatever store there is, unless the export says that it read a store.
+	// Without a writer fence the Markdown files are the authority, even if there is a store, unless the export
+	// states that it read a store.
 	if archive != "" && (captured != "" || s.f.manifest.own.Store != "") {
 		s.Archive = filepath.Join(s.stage.Dir, "authority.jsonl")
 		if s.add(archive, s.Archive); captured != "" {
@@ -137,7 +140,7 @@ func (s *selection) selectHistory() error {
 	return s.selectRawStore(selected, frozen.MigrationID)
 }
 
-// readSmallFile returns a small file of the runtime root, or nil.
+// readSmallFile returns the backup's content for a small file of the runtime root, or nil.
 func (s *selection) readSmallFile(staged string) ([]byte, error) {
 	name, err := s.f.requireIntactFile(s.membersForStaged(staged)...)
 	if name == "" {
@@ -146,14 +149,15 @@ func (s *selection) readSmallFile(staged string) ([]byte, error) {
 	return s.f.members[name].text, nil
 }
 
-// readSelector reads the kind of store that took writes, also before a freeze. It is empty if no selector says.
+// readSelector returns the kind of store that the backup's selector names, or named before it was frozen. The kind
+// is "" if there is no valid selector.
 func (s *selection) readSelector() (kind authority.Kind, frozen fence.Frozen, err error) {
 	text, err := s.readSmallFile(s.stage.Place.Selector())
 	if json.Unmarshal(text, &frozen) == nil && frozen.SchemaVersion == fence.FrozenSchema {
 		text = []byte(frozen.Original.Text)
 	}
 	var selected fence.Selection
-	_ = json.Unmarshal(text, &selected) // the store that is there decides then
+	_ = json.Unmarshal(text, &selected) // without a valid selector, the store that exists is used
 	return selected.Provider, frozen, err
 }
 
@@ -248,9 +252,9 @@ func (s *selection) selectStateFile() error {
 	return err
 }
 
-// selectFolders selects the parts that travel as they are.
+// selectFolders selects the Goal's folders that are copied unchanged.
 func (s *selection) selectFolders() error {
-	seen := map[string]bool{} // the notes of a project in the home folder are goals/ID
+	seen := map[string]bool{} // if the project is the home folder, its notes folder is also goals/ID
 	for _, part := range parts.Copied() {
 		if source := s.originalPath(part); !seen[source] {
 			seen[source] = true
@@ -262,7 +266,7 @@ func (s *selection) selectFolders() error {
 	return nil
 }
 
-// selectFolder selects the files that were in a folder of the old machine.
+// selectFolder selects the files that were in a folder of the original machine.
 func (s *selection) selectFolder(part parts.File, source, to string) error {
 	tree, err := s.f.folderMembers(source)
 	if err != nil {
@@ -312,7 +316,7 @@ func (s *selection) selectPreferences() error {
 				return err
 			}
 		case m.scope == nil, m.defect != "":
-			if s.f.manifest.OwnText != nil && m.defect != "" { // an export has only this Goal's
+			if s.f.manifest.OwnText != nil && m.defect != "" { // an export contains only this Goal's instructions
 				return m.refusal(tree[rest])
 			}
 			s.omitted.add("the remembered instructions in %s cannot be read, and may be this Goal's", quotePath(source+"/"+folder))
@@ -323,7 +327,8 @@ func (s *selection) selectPreferences() error {
 	return nil
 }
 
-// wasInUse reports whether LoopX on the old machine used the instructions of a scope. An export has no others.
+// wasInUse reports whether LoopX on the original machine used the instructions of a scope. An export contains no
+// unused ones.
 func (s *selection) wasInUse(scope Scope) bool {
 	return scope.GoalID == s.goal.ID && (s.f.manifest.OwnText != nil ||
 		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(s.stateFiles, cleanSlashes(scope.StateRef)))

@@ -17,7 +17,7 @@ type Stage struct {
 	Place authority.Place
 }
 
-// NewStage names the places in a folder, which must be absolute.
+// NewStage returns the stage in dir, which must be absolute. It creates nothing.
 func NewStage(dir, id string) (Stage, error) {
 	place, err := authority.NewPlace(filepath.Join(dir, "root"), id)
 	return Stage{dir, place}, err
@@ -36,10 +36,10 @@ func (s Stage) Path(part parts.File) string {
 	return part.In(s.Base(parts.Root), s.Base(parts.Project), s.Place.GoalID())
 }
 
-// StateFile is the staged state file. It is not also among the notes.
+// StateFile returns the path of the staged state file, which is staged separately from the notes folder.
 func (s Stage) StateFile() string { return filepath.Join(s.Dir, "project", "ACTIVE_GOAL_STATE.md") }
 
-// Files is the staged goals/ID.
+// Files returns the path of the staged folder goals/ID.
 func (s Stage) Files() string { return s.Path(parts.GoalFolder) }
 
 // Mode is the mode that a file has in a backup and after a restore: private, with the owner's execute bit.
@@ -57,7 +57,8 @@ func Transient(path string) bool {
 	return parts.Transient(filepath.Base(path), func() []byte { return readBeginning(path, parts.MaxLock) })
 }
 
-// readBeginning returns the first bytes of a file, or none if it cannot be read, as a lock that is held on Windows.
+// readBeginning returns the first bytes of a file, or nil if it cannot be read, as with a lock file that is held
+// on Windows.
 func readBeginning(path string, most int64) []byte {
 	file, err := system.Open(path)
 	if err != nil {

@@ -28,7 +28,7 @@ type Source struct {
 	Place              authority.Place
 	Project, StateFile string
 	Entry              json.RawMessage
-	// Registry is the one that has the entry. The Goal's project record comes from it.
+	// Registry is the registry that has the entry. The Goal's project record comes from it.
 	Registry registry.Registry
 	// Store is the Goal's store. Only its kind and tenant are written.
 	Store manifest.Binding
@@ -36,12 +36,12 @@ type Source struct {
 	Home, CodexHome string
 	// Archive is the path of the Goal's history as a portable archive, or "" for a Goal in Markdown files.
 	Archive string
-	// Retained is the history that the Markdown files of a rolled-back Goal continue, or nil.
+	// Retained is the archive of commits from before a rollback to Markdown files, or nil.
 	Retained *manifest.Archive
 	// Omitted has sentences about what the caller had to leave out.
 	Omitted     []string
 	OperationID string
-	// HandOverID names the hand-over that the backup is, or is "".
+	// HandOverID identifies the hand-over if the backup is one, and is otherwise "".
 	HandOverID string
 	At         time.Time
 }
@@ -73,7 +73,7 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	r.SetRoot(s.Place.Root())
 	r.Put(s.Entry)
 	r.PutProjectRecord(id, s.Registry.ProjectRecord(id, r.Entry(id).Text("project_id")))
-	// Newest reads only this member, so it stays the first.
+	// Newest reads only this member, so it must stay first.
 	if err := w.addText(registryMember(id), r.Text(), s.At); err != nil {
 		return err
 	}
@@ -105,7 +105,8 @@ func (inv *Inventory) ownSection() ownSection {
 		Retained: s.Retained, Omitted: inv.Omitted(), Store: s.Store.Kind, Tenant: s.Store.Tenant, ExecuteBits: runtime.GOOS != "windows"}
 }
 
-// addFile adds a file. LoopX replaces its files or appends to them, and a log is cut where it ended when it was listed.
+// addFile adds a file to the backup. LoopX either replaces its files or appends to them, so a log is cut at the
+// size that it had when it was listed.
 func (w *writer) addFile(source sourceFile) error {
 	file, err := system.Open(source.path)
 	if err != nil {
@@ -137,10 +138,11 @@ func (w *writer) add(member string, size int64, mode fs.FileMode, modified time.
 	return err
 }
 
-// sourceReader tells the errors of reading a Goal's file from those of writing the backup.
+// sourceReader marks the errors of reading a Goal's file, to distinguish them from errors of writing the backup.
 type sourceReader struct{ file *os.File }
 
-// Read is never asked for more than the file had when it was opened, so its end is an error too.
+// Read treats the end of the file as an error, since it is never asked for more than the file had when it was
+// opened.
 func (r sourceReader) Read(p []byte) (int, error) {
 	n, err := r.file.Read(p)
 	if errors.Is(err, io.EOF) {

@@ -1,11 +1,10 @@
-// Package faultio is the one seam through which this tool changes durable state:
-// files, directories and the COMMITs of databases.
+// Package faultio wraps every change that this program makes to durable state (files, directories and database
+// COMMITs), so that tests can inject faults.
 //
-// In an ordinary build every function is the call it is named after, and nothing
-// more. Built with the tag faultinject, the same functions count the effects of
-// the process, from 1, and obey the environment, so that a test can break each
-// step of an operation by its number and then ask whether what must hold still
-// holds:
+// In an ordinary build, no faults are injected and each function performs the call that it is named after. With
+// the build tag faultinject, the functions number these calls, called effects, from 1, and follow the environment
+// variables below. A test can then make each step of an operation fail by its number, and check that the
+// invariants still hold:
 //
 //	LM_FAULT=kill:N          SIGKILL to itself just before effect N
 //	LM_FAULT=kill-after:N    SIGKILL to itself just after effect N

@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// op is the kind of an effect, as LM_FAULT_OP and a trace spell it.
+// op is the kind of an effect, as named in LM_FAULT_OP and in a trace.
 type op string
 
 const (
@@ -27,9 +27,8 @@ const (
 	opCommit   op = "commit"
 )
 
-// OpenFile is os.OpenFile. With O_CREATE it is the effect "create", otherwise
-// with O_TRUNC "truncate", otherwise none. A new file gets the access its folder
-// grants; see Inherit.
+// OpenFile wraps os.OpenFile. It counts as the effect "create" with O_CREATE, otherwise as "truncate" with
+// O_TRUNC, and otherwise is not counted. A new file inherits the access of its folder; see Inherit.
 func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 	var file *os.File
 	open := func() (err error) {
@@ -57,34 +56,34 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 	return &File{file: file}, nil
 }
 
-// Rename is os.Rename: to is replaced when it is there.
+// Rename wraps os.Rename, and replaces an existing destination.
 func Rename(from, to string) error {
 	return performEffect(opRename, from+" -> "+to, func() error { return system.Rename(from, to) })
 }
 
-// RenameNoReplace is system.RenameNoReplace: it fails with fs.ErrExist when to is there.
+// RenameNoReplace wraps system.RenameNoReplace, and fails with fs.ErrExist if the destination exists.
 func RenameNoReplace(from, to string) error {
 	return performEffect(opRename, from+" -> "+to, func() error { return system.RenameNoReplace(from, to) })
 }
 
-// Remove is os.Remove.
+// Remove wraps os.Remove.
 func Remove(path string) error {
 	return performEffect(opRemove, path, func() error { return system.Remove(path) })
 }
 
-// RemoveAll is os.RemoveAll, as one effect. It is meant for folders this tool
-// made for itself; nothing else may be removed unseen.
+// RemoveAll wraps os.RemoveAll, and counts as one effect. Use it only for folders that this program created for
+// itself; nothing else may be removed without being examined.
 func RemoveAll(path string) error {
 	return performEffect(opRemove, path, func() error { return system.RemoveAll(path) })
 }
 
-// Mkdir is os.Mkdir. The folder gets the access that the one above it grants; see Inherit.
+// Mkdir wraps os.Mkdir. The new folder inherits the access of its parent; see Inherit.
 func Mkdir(path string, perm fs.FileMode) error {
 	return performEffect(opMkdir, path, func() error { return mkdir(path, perm) })
 }
 
-// MkdirAll is os.MkdirAll, as one effect. Nothing is synced; atomicfile.MkdirAll does
-// that. New folders are as those of Mkdir.
+// MkdirAll is like os.MkdirAll, and counts as one effect. Unlike atomicfile.MkdirAll, it syncs nothing. New
+// folders inherit access as with Mkdir.
 func MkdirAll(path string, perm fs.FileMode) error {
 	return performEffect(opMkdir, path, func() error { return mkdirAll(path, perm) })
 }
@@ -115,8 +114,7 @@ func mkdirAll(path string, perm fs.FileMode) error {
 	return nil
 }
 
-// Link is os.Link: to becomes a second name of from, and fails with fs.ErrExist
-// when it is there.
+// Link wraps os.Link: it creates a hard link, and fails with fs.ErrExist if the destination exists.
 func Link(from, to string) error {
 	return performEffect(opLink, from+" -> "+to, func() error { return os.Link(from, to) })
 }
@@ -132,8 +130,7 @@ func Commit(label string, commit func() error) error {
 	return performEffect(opCommit, label, commit)
 }
 
-// Network names the network file system that an existing path is on, and is empty for a local
-// one.
+// Network returns the name of the network file system that an existing path is on, or "" for a local one.
 func Network(path string) (string, error) {
 	if faked, ok := fakeFSType(); ok {
 		return system.NetworkType(faked), nil

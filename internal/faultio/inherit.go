@@ -9,15 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Inherit gives a file or folder that this process has just made the access that its
-// folder grants, as far as this process may: made by root it belongs to whoever owns
-// the folder; in a folder that its group, or anybody, may write in, they may also work
-// with what is made there. Otherwise several people who work on one Goal would lock
-// each other out of it, and its owner first. In a folder that only its owner may write
-// in, and in one where names are guarded (sticky), nothing is opened up.
+// Inherit gives a file or folder that this process has just created the access that its parent folder grants, as
+// far as this process is permitted to. If root created it, it is given to the folder's owner. If the folder is
+// writable by its group or by everyone, they get the owner's permissions. Otherwise users who share a Goal would
+// lock each other out, above all its owner. No permissions are added in a folder that only its owner may write to,
+// or that has the sticky bit.
 //
-// OpenFile and Mkdir do this as part of their effect. It is for files that something
-// else made, a database driver for one. What somebody else made stays as it is.
+// OpenFile and Mkdir already do this. Call Inherit for files that other code created, such as a database driver. A
+// file of another user is left unchanged.
 func Inherit(path string) error {
 	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
@@ -26,10 +25,10 @@ func Inherit(path string) error {
 	return closeAndJoin(file, inheritAccess(file))
 }
 
-// Born makes an empty file for its owner alone, with the access that its folder grants, for a
-// driver that would make it for everybody to read. One that is there stays as it is. It is
-// no effect that is counted: the driver makes the file in its next call, and a
-// kill in between leaves what a kill within the driver leaves.
+// Born creates an empty file with mode 0600 and the access inherited from its folder, before a database driver
+// would create it readable by everyone. An existing file is left unchanged. Born is not counted as an effect: the
+// driver would create the file in its next call, so a kill in between leaves the same state as a kill inside the
+// driver.
 func Born(path string) error {
 	file, err := system.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
 	if errors.Is(err, fs.ErrExist) {
@@ -41,8 +40,8 @@ func Born(path string) error {
 	return closeAndJoin(file, inheritAccess(file))
 }
 
-// inheritAccess works on a descriptor, since in a shared folder a name may have become
-// another file's meanwhile.
+// inheritAccess implements Inherit. It works on a descriptor, since in a shared folder the name may refer to
+// another file by now.
 func inheritAccess(file *os.File) error {
 	made, err := file.Stat()
 	if err != nil {
@@ -55,7 +54,7 @@ func inheritAccess(file *os.File) error {
 	mine, ok := system.Of(made)
 	theirs, known := system.Of(folder)
 	if !ok || !known || mine.UID != os.Geteuid() {
-		return nil // it was there before
+		return nil // the owner is unknown, or another user created the file
 	}
 	inGroup, err := chownLikeFolder(file, mine, theirs, folder.Mode())
 	if err != nil {
@@ -68,11 +67,11 @@ func inheritAccess(file *os.File) error {
 	if err := file.Chmod(mode &^ fs.ModeDir); !system.Unsupported(err) {
 		return err
 	}
-	return nil // the mount decides who has access
+	return nil // the mount options determine who has access
 }
 
-// chownLikeFolder gives the file to the folder's owner and group where that is called for and
-// permitted, and reports whether it has the folder's group.
+// chownLikeFolder gives the file the folder's owner and group where that is needed and permitted. It reports
+// whether the file then has the folder's group.
 func chownLikeFolder(file *os.File, mine, theirs system.File, folder fs.FileMode) (inGroup bool, err error) {
 	uid, gid := -1, -1
 	if os.Geteuid() == 0 && theirs.UID != 0 && folder&fs.ModeSticky == 0 {
@@ -85,7 +84,7 @@ func chownLikeFolder(file *os.File, mine, theirs system.File, folder fs.FileMode
 	}
 	err = file.Chown(uid, gid)
 	if errors.Is(err, fs.ErrPermission) && uid < 0 {
-		return false, nil // not a member of that group: then the group gets no access by it
+		return false, nil // this user is not in the folder's group, so the group gets no access
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, nil // the file system has no owners
@@ -93,7 +92,8 @@ func chownLikeFolder(file *os.File, mine, theirs system.File, folder fs.FileMode
 	return err == nil, err
 }
 
-// inheritedMode is a mode with the owner's rights given to those who may write in the folder.
+// inheritedMode returns a new file's mode, with the owner's permissions extended to those who may write to the
+// folder.
 func inheritedMode(made, folder fs.FileMode, inGroup bool) fs.FileMode {
 	if folder&fs.ModeSticky != 0 {
 		return made

@@ -4,19 +4,19 @@ package faultio
 
 import "sync/atomic"
 
-// Effect is one durable effect that is about to happen.
+// Effect is one change to durable state that is about to happen.
 type Effect struct {
-	Kind  string       // as LM_FAULT_OP spells it
+	Kind  string       // as named in LM_FAULT_OP
 	Label string       // a path, "FROM -> TO", or the name of a COMMIT
-	Do    func() error // performs it
-	Half  func() error // writes the first half of a write's bytes; nil for what is no write
+	Do    func() error // performs the effect
+	Half  func() error // writes the first half of the bytes; nil unless the effect is a write
 }
 
 var interposed atomic.Pointer[func(Effect) error]
 
-// Interpose hands each effect of this process to decide, in place of the faults of the environment.
-// The program is told what decide returns. It is for a test that runs the program within its own
-// process; nil ends it.
+// Interpose passes each effect of this process to decide, instead of injecting the faults of the environment
+// variables. The error of decide becomes the result of the effect. It is for tests that run the program in their
+// own process. Interpose(nil) turns it off.
 func Interpose(decide func(Effect) error) {
 	if decide == nil {
 		interposed.Store(nil)

@@ -22,14 +22,14 @@ const (
 	actLost      faultAction = "lost"
 )
 
-// fault is what happens to one effect; the zero fault lets it pass.
+// fault is the failure to inject into one effect. The zero value injects nothing.
 type fault struct {
 	act   faultAction
 	at    int
 	errno syscall.Errno
 }
 
-// faultPlan is the environment of doc.go, read once.
+// faultPlan holds the environment variables that doc.go describes. They are read once.
 type faultPlan struct {
 	fault      fault
 	only       map[op]bool
@@ -38,7 +38,7 @@ type faultPlan struct {
 	root       string
 	pauseAt    int
 	pauseFile  string
-	flushDelay time.Duration // added to each one
+	flushDelay time.Duration // added to each counted sync, syncdir and commit
 }
 
 func (p *faultPlan) counts(kind op, label string) bool {
@@ -47,8 +47,7 @@ func (p *faultPlan) counts(kind op, label string) bool {
 
 var errnos = map[string]syscall.Errno{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EACCES": syscall.EACCES, "ENOSYS": syscall.ENOSYS}
 
-// mustParsePlan panics on a plan it cannot read: a misspelt fault would let a test pass
-// that never broke anything.
+// mustParsePlan panics on an invalid plan: a misspelt fault would let a test pass without injecting anything.
 func mustParsePlan(env func(string) string) *faultPlan {
 	p, err := parsePlan(env)
 	if err != nil {
@@ -114,7 +113,7 @@ func parseFault(text string) (fault, error) {
 
 var randomPart = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|[0-9a-f]{16,}`)
 
-// stableLabel makes a path the same in every run.
+// stableLabel removes from a path whatever differs between runs: the root, process ids and random ids.
 func (p *faultPlan) stableLabel(path string) string {
 	if p.root != "" {
 		path = strings.ReplaceAll(path, strings.TrimSuffix(p.root, "/")+"/", "")

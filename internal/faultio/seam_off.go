@@ -4,7 +4,7 @@ package faultio
 
 import "time"
 
-// Enabled reports whether this build obeys LM_FAULT. A build for use never does.
+// Enabled reports whether this build obeys LM_FAULT. A release build never does.
 const Enabled = false
 
 func performEffect(_ op, _ string, effect func() error) error { return effect() }

@@ -11,19 +11,18 @@ import (
 	"time"
 )
 
-// Enabled reports whether this build obeys LM_FAULT. A build for use never does.
+// Enabled reports whether this build obeys LM_FAULT. A release build never does.
 const Enabled = true
 
-// counter numbers the effects of this process. Effects of several goroutines are
-// numbered in the order in which they ask.
+// counter numbers the effects of this process. Effects of several goroutines are numbered in the order in which
+// they begin.
 var counter struct {
 	sync.Mutex
 	plan *faultPlan
 	n    int
 }
 
-// beginEffect numbers an effect, traces it, holds it at a pause, and returns what is to
-// become of it.
+// beginEffect numbers and traces an effect, waits if LM_PAUSE names it, and returns the fault to inject.
 func beginEffect(kind op, label string) fault {
 	counter.Lock()
 	defer counter.Unlock()
@@ -85,7 +84,7 @@ func performWrite(label string, data []byte, write func([]byte) (int, error)) (i
 	case actKill:
 		killSelf()
 	case actTorn:
-		// Whether the half arrives is of no consequence: the process dies next.
+		// The result does not matter, because the process is killed next.
 		_, _ = write(data[:len(data)/2])
 		killSelf()
 	case actError:
@@ -101,7 +100,7 @@ func performWrite(label string, data []byte, write func([]byte) (int, error)) (i
 	return n, err
 }
 
-// killSelf ends the process as a power switch would: nothing deferred runs.
+// killSelf kills this process at once, so that no deferred function runs.
 func killSelf() {
 	self, err := os.FindProcess(os.Getpid())
 	if err == nil {

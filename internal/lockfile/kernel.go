@@ -21,14 +21,14 @@ const (
 	kernelSuffix   = ".lock"
 	kernelInterval = 5 * time.Millisecond
 	holderSchema   = "file_lock_holder_v0"
-	// pythonTime is how LoopX's Python writes an instant, always in UTC.
+	// pythonTime is the timestamp layout of LoopX's Python code, always in UTC.
 	pythonTime = "2006-01-02T15:04:05.000000Z"
-	// agentID stands where LoopX's writers put the agent they act for.
+	// agentID is what this program writes in the holder record, where LoopX's writers put their agent's id.
 	agentID = "loopx-migrate"
 )
 
-// Holder is the content of a kernel lock's file: one line of JSON with sorted keys
-// (file_lock_holder_v0 of LoopX's file_lock.py). It only informs; the flock decides.
+// Holder is the content of a kernel lock's file: one line of JSON with sorted keys (file_lock_holder_v0 of LoopX's
+// file_lock.py). The record is informational; only the flock determines who holds the lock.
 type Holder struct {
 	AcquiredAt string `json:"acquired_at"` // UTC, microseconds
 	AgentID    string `json:"agent_id"`
@@ -41,10 +41,9 @@ type Holder struct {
 	Schema     string `json:"schema_version"`
 }
 
-// AcquireKernel takes the kernel lock of target, waiting at most wait (LoopX: 5 s;
-// 0 asks once). The holder's record gets operation, a short lower-case label. The
-// lock file is never removed or replaced, since another process may wait on its
-// inode. Errors are those of AcquireMarker.
+// AcquireKernel takes the kernel lock of target, waiting at most wait (LoopX waits 5 s; 0 tries once). The
+// operation, a short lower-case label, goes into the holder record. The lock file is never removed or replaced,
+// since another process may be waiting on its inode. The errors are those of AcquireMarker.
 func AcquireKernel(ctx context.Context, target string, wait time.Duration, operation string) (*Lock, error) {
 	path := target + kernelSuffix
 	return waiter{
@@ -67,13 +66,13 @@ func tryKernelLock(path, operation string) (*Lock, error) {
 }
 
 func openKernelFile(path string) (*faultio.File, error) {
-	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
+	// Without O_NONBLOCK, opening a named pipe at this path would block forever.
 	const flags = os.O_RDWR | system.NoFollow | system.NonBlock
 	file, err := faultio.OpenFile(path, flags, 0)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		file, err = faultio.OpenFile(path, flags|os.O_CREATE, 0o600)
-	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EPERM): // read-only for everybody, yet it can be locked
+	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EPERM): // a read-only file can still be locked
 		file, err = faultio.OpenFile(path, flags&^os.O_RDWR, 0)
 	}
 	if errors.Is(err, syscall.ELOOP) {
@@ -92,17 +91,18 @@ func lockKernelFile(file *faultio.File, operation string) (*Lock, error) {
 	if err := errIfTaken(system.TryLock(file.Fd())); err != nil {
 		return nil, err
 	}
-	// The holder before signed this file: to read it orders two goroutines of one process for Go too.
+	// The previous holder wrote to this file before it unlocked. Reading the file makes that order visible to Go's
+	// memory model when both holders are goroutines of one process.
 	if _, err := file.ReadAt(make([]byte, 1), 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, unlock(file))
 	}
-	// While we waited the file may have been replaced by somebody who knows no rules;
-	// an flock on a file without a name excludes nobody.
+	// A process that ignores the locking rules may have replaced the file meanwhile, and an flock on an unlinked
+	// file excludes nobody.
 	if err := checkSoleName(file); err != nil {
 		return nil, errors.Join(err, unlock(file))
 	}
 	mine := newHolder(operation)
-	_ = mine.write(file) // the record only informs, and an undo must get its lock on a disk that takes no writes
+	_ = mine.write(file) // the record is informational, and an undo must get its lock even if writes fail
 	return &Lock{
 		check: func() error { return asErrLost(checkNotReplaced(file)) },
 		release: func() error {
@@ -112,8 +112,8 @@ func lockKernelFile(file *faultio.File, operation string) (*Lock, error) {
 	}, nil
 }
 
-// ensureFirstByte gives an empty lock file one byte on Windows. LoopX writes that byte if it is missing, and
-// would fail instead of waiting while we have it locked.
+// ensureFirstByte writes one byte to an empty lock file on Windows. LoopX writes that byte if it is missing, and
+// would fail instead of waiting while this process has the byte locked.
 func ensureFirstByte(file *faultio.File) error {
 	if runtime.GOOS != "windows" {
 		return nil
@@ -128,7 +128,8 @@ func ensureFirstByte(file *faultio.File) error {
 	return err
 }
 
-// checkNotReplaced is onlyName for a lock that is held: a second name, as a backup may make, does not end it.
+// checkNotReplaced is checkSoleName for a lock that is already held. It allows a second hard link, such as a
+// backup tool may create, because that does not end the lock.
 func checkNotReplaced(file *faultio.File) error {
 	if err := checkSoleName(file); !errors.Is(err, ErrUnsafe) {
 		return err
@@ -136,8 +137,8 @@ func checkNotReplaced(file *faultio.File) error {
 	return nil
 }
 
-// checkSoleName fails with ErrUnsafe unless the file is a regular one with one name,
-// and with errChanged when that name is another file's by now.
+// checkSoleName fails with ErrUnsafe unless the file is a regular file with exactly one hard link, and with
+// errChanged if its path no longer refers to it.
 func checkSoleName(file *faultio.File) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -171,7 +172,7 @@ func newHolder(operation string) *Holder {
 	}
 }
 
-// markReleased marks a clean end.
+// markReleased records in the lock file that the lock was released normally.
 func (h *Holder) markReleased(file *faultio.File) error {
 	h.ReleasedAt = time.Now().UTC().Format(pythonTime)
 	return h.write(file)
@@ -195,7 +196,8 @@ func (h *Holder) write(file *faultio.File) (err error) {
 	return err
 }
 
-// Running returns the holder of the kernel lock of target, or the zero value. It changes nothing.
+// Running returns the record of the live process that holds the kernel lock of target, or the zero value. It
+// changes nothing.
 func Running(target string) Holder {
 	path := target + kernelSuffix
 	h := readHolder(path)
@@ -208,14 +210,14 @@ func Running(target string) Holder {
 	}
 	defer file.Close()
 	if locked, err := system.Locked(file.Fd()); err != nil || !locked {
-		return Holder{} // it died
+		return Holder{} // the holder has died
 	}
 	h.PID = kernelHolderPID(path)
 	return h
 }
 
-// kernelHolderPID prefers the kernel's list, which translates process ids between namespaces and
-// knows a holder that wrote no record.
+// kernelHolderPID returns the process id of the lock's holder. It prefers the kernel's list of locks, which
+// translates process ids between namespaces and includes a holder that wrote no record.
 func kernelHolderPID(path string) int {
 	if info, err := os.Lstat(path); err == nil {
 		if pid := system.LockHolder(info); pid > 0 {
@@ -235,7 +237,7 @@ func readHolder(path string) Holder {
 	text, err := io.ReadAll(io.LimitReader(file, maxOwnerBytes))
 	var h Holder
 	if err != nil || json.Unmarshal(text, &h) != nil || h.Schema != holderSchema || h.ReleasedAt != "" {
-		return Holder{} // the content only informs, so a strange one hinders nobody
+		return Holder{} // the record is informational, so an invalid one is ignored
 	}
 	return h
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// KernelFile is the file of target's kernel lock.
+// KernelFile returns the path of the file of target's kernel lock.
 func KernelFile(target string) string { return target + kernelSuffix }
 
 // LastHolder returns the record in target's kernel lock, released or not. It is zero if there is none.
@@ -22,15 +22,15 @@ func LastHolder(target string) (h Holder) {
 // Own reports whether this program wrote the record.
 func (h Holder) Own() bool { return h.AgentID == agentID }
 
-// HeldWithoutRecord reports whether a process has target's kernel lock that FindStuck cannot see, as
-// flock(1) does. pid is 0 if the system does not tell it.
+// HeldWithoutRecord reports whether a process holds target's kernel lock without a holder record, as flock(1)
+// does. FindStuck cannot see such a holder. pid is 0 if the system does not report it.
 func HeldWithoutRecord(target string) (pid int, held bool) {
 	path := KernelFile(target)
 	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return 0, false
 	}
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // the file was only read
 	if locked, err := system.Locked(file.Fd()); err != nil || !locked || readHolder(path).PID != 0 {
 		return 0, false
 	}

@@ -13,8 +13,8 @@ import (
 // PID namespace or below it.
 const NamespaceVariable = "LOOPX_MIGRATE_SHARED_PIDS"
 
-// sharesPIDs reports whether all processes that may use a lock file are visible from here. A
-// network or virtual-machine file system has users under another kernel.
+// sharesPIDs reports whether all processes that may use a lock file are visible from here. That is
+// false on a network or virtual-machine file system, which processes under another kernel may use.
 func sharesPIDs(path string) bool {
 	if os.Getenv(NamespaceVariable) == "1" {
 		return true
@@ -27,7 +27,7 @@ func onLocalFileSystem(path string) bool {
 	return err == nil && network == ""
 }
 
-// liveness is what can be proved about the owner of a marker.
+// liveness says whether the owner of a marker is known to be running.
 type liveness int
 
 const (
@@ -36,10 +36,12 @@ const (
 	invisible          // no such process here, but it may run elsewhere
 )
 
-// ownerLiveness returns the owner's liveness and its process id, as seen from here where possible.
+// ownerLiveness returns the liveness of the marker's owner and its process id, translated into this PID namespace
+// where possible.
 func (s *markerSnapshot) ownerLiveness() (liveness, int) {
 	if pid, ours := s.owner.pidFromToken(); ours {
-		// The kernel drops the pin when the process ends, whatever its namespace.
+		// This program pins its markers (system.TryPin), and the kernel drops the pin when the owner ends,
+		// whatever its namespace.
 		if pinned, err := system.Pinned(s.file.Fd()); pinned || err != nil {
 			if listed := system.LockHolder(s.info); listed > 0 {
 				pid = listed
@@ -47,12 +49,12 @@ func (s *markerSnapshot) ownerLiveness() (liveness, int) {
 			return alive, pid
 		}
 		if !onLocalFileSystem(s.path) && s.age() < unreadableAge {
-			return alive, pid // another kernel's pin may not show here, but its renewals do
+			return alive, pid // a pin taken on another host may be invisible, but the marker was renewed recently
 		}
 		return dead, pid
 	}
 	if !s.ownerValid {
-		// An owner that has not written its marker yet checks it afterwards, so this is safe.
+		// Removing an old marker without an owner is safe: a slow owner checks its marker after writing it.
 		if s.age() >= unreadableAge {
 			return dead, 0
 		}

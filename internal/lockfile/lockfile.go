@@ -1,19 +1,18 @@
-// Package lockfile takes the two families of locks that LoopX's writers take.
+// Package lockfile acquires the two kinds of file lock that LoopX's writers use.
 //
-// A marker lock is the file TARGET.ts-effect.lock, created exclusively, that names
-// its owner by process id and token; LoopX's TypeScript writers use it. A kernel
-// lock is an flock on TARGET.lock, whose content only tells people who holds it;
-// LoopX's Python writers use that. Neither family knows of the other, so whoever
-// wants to stop all writers takes both, the marker first.
+// A marker lock is the file TARGET.ts-effect.lock, created exclusively, which names its owner by process id and
+// token; LoopX's TypeScript writers use it. A kernel lock is an flock on TARGET.lock, whose content is only
+// informational; LoopX's Python writers use it. Neither kind excludes the other, so a caller that must stop all
+// writers takes both, the marker first.
 //
-// Rules and file formats are LoopX's (effect_runtime_io.ts, file_lock.py), since
-// its processes must understand ours and the other way round.
+// The rules and file formats are LoopX's (effect_runtime_io.ts, file_lock.py), since LoopX and this program must
+// understand each other's locks.
 //
-// LoopX removes a marker whose process id it cannot see, which is wrong across PID
-// namespaces. But it must first create the marker's claim file, and it respects a file
-// without a process id for ten seconds after its last change. So we hold the claim
-// as long as the marker, put no process id in it, and keep renewing both. In turn we
-// remove a marker only when its owner is proved dead; see liveness.go.
+// LoopX removes a marker whose process id it cannot see, which is wrong across PID namespaces. But it must first
+// create the marker's claim file, and it respects a file without a process id for ten seconds after its last
+// change. This package therefore holds the claim as long as the marker, puts no process id in the claim, and keeps
+// renewing both files. It also pins each of them: it holds an flock on the file, which shows that the owner is
+// alive. It removes another process's marker only when the owner is known to be dead; see liveness.go.
 package lockfile
 
 import (
@@ -34,18 +33,17 @@ import (
 // Family is one of the two kinds of lock.
 type Family string
 
-// The families.
+// The kinds of lock.
 const (
 	Marker Family = "marker"
 	Kernel Family = "kernel"
 )
 
-// BusyError: another process held the lock for as long as the caller would wait.
-// Nothing was changed.
+// BusyError reports that another process held the lock for the whole waiting time. Nothing was changed.
 type BusyError struct {
-	Target string // base name of what is locked
+	Target string // base name of the locked file
 	Family Family
-	PID    int // the holder, 0 when it could not be learnt
+	PID    int // the holder, or 0 if unknown
 	Waited time.Duration
 	// Invisible says that no such process is visible, but it may run in another PID namespace.
 	Invisible bool
@@ -61,17 +59,17 @@ func (e *BusyError) Error() string {
 		e.Family, e.Target, holder, e.Waited.Round(time.Millisecond))
 }
 
-// Errors beside BusyError.
+// Errors other than BusyError.
 var (
-	// ErrLost: at release the lock was no longer ours; another process took it for
-	// abandoned, and both may have written.
+	// ErrLost means that another process considered the lock abandoned and took it over, so both processes may
+	// have written.
 	ErrLost = errors.New("the lock was taken over by another process")
-	// ErrUnsafe: what stands in the lock's place is no regular file with one name.
-	// It is left alone.
+	// ErrUnsafe means that the lock's path is not a regular file with exactly one hard link. Whatever is there is
+	// left untouched.
 	ErrUnsafe = errors.New("the lock's place is taken by something that is not a lock file")
 )
 
-// Lock is held from its acquisition until Release or the end of the process.
+// Lock is an acquired lock. It is held until Release or the end of the process.
 type Lock struct {
 	once       sync.Once
 	check      func() error
@@ -87,9 +85,8 @@ func Holding() bool { return heldLocks.Load() > 0 }
 // Check fails with ErrLost if another process has removed or replaced the lock.
 func (l *Lock) Check() error { return l.check() }
 
-// Release gives the lock up. A second call returns what the first one did. An
-// error does not mean that the lock is still held; ErrLost means that it was not
-// held to the end.
+// Release releases the lock. A second call returns the result of the first. An error does not mean that the lock
+// is still held; ErrLost means that it was lost before the call.
 func (l *Lock) Release() error {
 	l.once.Do(func() {
 		l.releaseErr = l.release()
@@ -98,14 +95,14 @@ func (l *Lock) Release() error {
 	return l.releaseErr
 }
 
-// What an attempt answers, beside success and real errors.
+// The results of an attempt to lock, other than success and real errors.
 var (
-	errTaken    = errors.New("taken")           // wait a turn
-	errChanged  = errors.New("changed, retry")  // the way may be free now: no wait, even with no time left
-	errReplaced = errors.New("not what we saw") // the file is another one by now
+	errTaken    = errors.New("taken")           // another process holds the lock: wait and retry
+	errChanged  = errors.New("changed, retry")  // the lock may be free now: retry at once, even after the deadline
+	errReplaced = errors.New("not what we saw") // the path now refers to another file
 )
 
-// waiter asks again and again until it has the lock or the time is up.
+// waiter retries a lock until it is acquired or the waiting time has passed.
 type waiter struct {
 	family   Family
 	target   string
@@ -122,7 +119,7 @@ func (w waiter) acquire(ctx context.Context) (*Lock, error) {
 	start := time.Now()
 	for taken := false; ; {
 		switch err := context.Cause(ctx); {
-		case err != nil && taken: // it ended right after a pause
+		case err != nil && taken: // the context ended right after a pause
 			return nil, fmt.Errorf("%w: %w", w.busyError(start), err)
 		case err != nil:
 			return nil, w.wrapError(err)
@@ -142,7 +139,7 @@ func (w waiter) acquire(ctx context.Context) (*Lock, error) {
 		if left <= 0 {
 			return nil, w.busyError(start)
 		}
-		turn := w.interval/2 + rand.N(w.interval) // not in step with a holder that comes back at once
+		turn := w.interval/2 + rand.N(w.interval) // jitter, to avoid lockstep with a holder that relocks at once
 		if err := Pause(ctx, min(left, turn)); err != nil {
 			return nil, fmt.Errorf("%w: %w", w.busyError(start), err)
 		}
@@ -158,8 +155,8 @@ func (w waiter) wrapError(err error) error {
 	return fmt.Errorf("%s lock of %s: %w", w.family, filepath.Base(w.target), err)
 }
 
-// Pause waits a little before another try, or ends early with the context's cause. Whatever waits
-// for somebody else, a lock or not, waits by it.
+// Pause sleeps for d, or returns the context's cause if the context ends first. It is the pause for any retry loop
+// that waits for another process, not only for locks.
 func Pause(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -171,8 +168,8 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// makeParentDir makes the directory a lock stands in, as LoopX does, which also locks
-// what does not exist yet. Locks do not survive a power loss, so nothing is synced.
+// makeParentDir creates the lock's directory if it is missing, as LoopX does, since a target that does not exist
+// yet can be locked. Locks do not survive a power loss, so nothing is synced.
 func makeParentDir(target string) error {
 	dir := filepath.Dir(target)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {

@@ -17,16 +17,15 @@ import (
 
 const (
 	markerSuffix = ".ts-effect.lock"
-	// Far shorter than LoopX's 25 ms: a writer that takes the lock again as soon as it gave
-	// it up leaves it free for a fraction of a millisecond.
+	// markerInterval is far shorter than LoopX's 25 ms, because a writer that relocks immediately leaves the lock
+	// free for only a fraction of a millisecond.
 	markerInterval = 3 * time.Millisecond
 )
 
-// AcquireMarker takes the marker lock of target, waiting at most wait (LoopX: 5 s,
-// 30 s for the maintenance lock; 0 asks once). A lock whose owner is proved dead, or that
-// names none and is ten seconds old, is cleared away at no cost of time. Errors are
-// *BusyError, the cause of ctx (joined with a *BusyError once it waited), ErrUnsafe,
-// or what the file system said. It is not re-entrant.
+// AcquireMarker takes the marker lock of target, waiting at most wait (LoopX waits 5 s, or 30 s for the
+// maintenance lock; 0 tries once). A lock whose owner is known to be dead, or that names no owner and is ten
+// seconds old, is removed without waiting. The error is a *BusyError, the cause of ctx (joined with a *BusyError
+// if the call had waited), ErrUnsafe, or an error of the file system. The lock is not re-entrant.
 func AcquireMarker(ctx context.Context, target string, wait time.Duration) (*Lock, error) {
 	path := target + markerSuffix
 	return waiter{
@@ -41,7 +40,7 @@ func markerOwner(path string) (liveness, int) {
 	if err != nil {
 		return alive, 0
 	}
-	defer func() { _ = seen.close() }() // it was only read
+	defer func() { _ = seen.close() }() // the file was only read
 	return seen.ownerLiveness()
 }
 
@@ -53,18 +52,18 @@ func tryMarkerLock(path string) (*Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A container's process id, 1 above all, could look alive to LoopX for ever.
+	// Omit a process id that is valid only in a container: to LoopX it could look alive forever, above all id 1.
 	token := unreadableToken
 	if sharesPIDs(path) && os.Getpid() != 1 {
 		m.owner.PID, token = int64(os.Getpid()), m.owner.Token
 	}
-	// The claim comes first: while the marker is empty, its age protects it.
+	// Take the claim before writing the owner. While the marker is empty, LoopX respects it because it is new.
 	claim, err := takeClaim(claimPath(path, token))
 	if err != nil {
 		return nil, errors.Join(err, m.removeAndClose())
 	}
 	if err = m.writeOwner(); err == nil && m.owner.PID == 0 {
-		err = m.renew(unreadableAge) // nothing else protects this marker
+		err = m.renew(unreadableAge) // only its modification time protects a marker without a process id
 	}
 	if err != nil {
 		return nil, errors.Join(err, m.removeAndClose(), claim.removeAndClose())
@@ -79,7 +78,7 @@ func tryMarkerLock(path string) (*Lock, error) {
 	}, nil
 }
 
-// asErrLost turns the signs of a takeover into ErrLost.
+// asErrLost converts the errors that indicate a takeover into ErrLost.
 func asErrLost(err error) error {
 	if errors.Is(err, errReplaced) || errors.Is(err, errTaken) || errors.Is(err, errChanged) {
 		return ErrLost
@@ -94,7 +93,7 @@ type marker struct {
 	file  *faultio.File
 }
 
-// createMarker makes an empty file and pins it.
+// createMarker creates an empty file and pins it, so that other processes can tell that its owner is alive.
 func createMarker(path string) (*marker, error) {
 	file, err := faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
 	if err != nil {
@@ -107,8 +106,8 @@ func createMarker(path string) (*marker, error) {
 	return m, nil
 }
 
-// writeOwner writes the owner and proves that the file is in its place: another process
-// might have cleared it away before it was written.
+// writeOwner writes the owner record, and verifies that the file is still at its path: another process might have
+// removed it while it was empty.
 func (m *marker) writeOwner() error {
 	text, err := json.Marshal(m.owner)
 	if err != nil {
@@ -125,9 +124,9 @@ func (m *marker) writeOwner() error {
 	return nil
 }
 
-// checkOwnership fails with errNotOurs unless path is the file we created, with our owner
-// in it. Our open file keeps the inode from being used again, so device and inode
-// say everything and no birth time is needed.
+// checkOwnership fails with errReplaced unless path is still the file that this process created, with the same
+// owner record. The open file keeps its inode from being reused, so comparing device and inode is enough and no
+// birth time is needed.
 func (m *marker) checkOwnership() error {
 	info, err := m.file.Stat()
 	if err != nil {
@@ -137,7 +136,7 @@ func (m *marker) checkOwnership() error {
 	return ours.checkUnchanged()
 }
 
-// removeAndClose removes the file if it is still the one we created, and closes it.
+// removeAndClose removes the file if it is still the one that this process created, and closes it.
 func (m *marker) removeAndClose() error {
 	ours, err := m.file.Stat()
 	var there fs.FileInfo
@@ -153,8 +152,8 @@ func (m *marker) removeAndClose() error {
 	return errors.Join(err, m.file.Close())
 }
 
-// release removes the lock by way of a claim and a second name, so that at no
-// moment a successor's lock can be hit.
+// release removes the lock file. It holds the claim and renames the file first, so that it can never remove the
+// lock of the next owner.
 func (m *marker) release(claim *marker, token string) error {
 	if claim.checkOwnership() == nil {
 		return errors.Join(renameAndRemove(m.path, "released", m.checkOwnership), claim.removeAndClose())
@@ -165,8 +164,8 @@ func (m *marker) release(claim *marker, token string) error {
 	return removeUnderClaim(m.path, token, "released", m.checkOwnership)
 }
 
-// removeStaleMarker clears the lock in our way if it is stale. It answers errTaken when it
-// is not, and errChanged when the way may be free.
+// removeStaleMarker removes another process's marker if it is stale. It returns errTaken if the marker is not
+// stale, and errChanged if the lock may be free now.
 func removeStaleMarker(path string) error {
 	return removeIfStale(path, errChanged, func(seen *markerSnapshot) error {
 		err := removeUnderClaim(path, seen.claimToken(), "stale", seen.checkUnchanged)
@@ -177,9 +176,9 @@ func removeStaleMarker(path string) error {
 	})
 }
 
-// removeIfStale runs clear on a lock that is stale, else it answers errTaken; gone where there is none.
-// Two processes of this tool can pass the claim when one of them breaks a dead claim; the pin on
-// the very file lets only one go on.
+// removeIfStale calls remove if the lock file at path is stale. It returns errTaken if the file is not stale, and
+// ifMissing if there is none. Two processes of this program can both get past the claim when one of them removes a
+// stale claim, so the stale file itself is pinned, which lets only one of them continue.
 func removeIfStale(path string, ifMissing error, remove func(*markerSnapshot) error) (err error) {
 	seen, err := openMarker(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -198,8 +197,8 @@ func removeIfStale(path string, ifMissing error, remove func(*markerSnapshot) er
 	return remove(seen)
 }
 
-// removeUnderClaim removes the lock at path under the claim for its token, after still
-// has confirmed that it is the lock that was meant.
+// removeUnderClaim takes the claim for token and removes the lock at path, after verify has confirmed that it is
+// still the expected lock.
 func removeUnderClaim(path, token, suffix string, verify func() error) error {
 	claim, err := takeClaim(claimPath(path, token))
 	if err != nil {
@@ -220,8 +219,9 @@ func renameAndRemove(path, suffix string, verify func() error) error {
 	return err
 }
 
-// takeClaim creates a claim. That of a dead process is removed once; a live one is errTaken.
-// Claims are not flushed: they order live processes, and none survives a power cut.
+// takeClaim creates a claim file, which gives the right to remove a marker. It removes a dead process's claim
+// once, and returns errTaken for a live one. Claims are not flushed: they only order live processes, so none has
+// to survive a power loss.
 func takeClaim(path string) (*marker, error) {
 	claim, err := createMarker(path)
 	if errors.Is(err, fs.ErrExist) {

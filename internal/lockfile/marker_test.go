@@ -46,8 +46,7 @@ func deadPID(t *testing.T) int {
 	return p.pid()
 }
 
-// TestMarkerStaleness: who counts as gone, after stores.md section 3. A lock is as
-// old as its modification time says.
+// TestMarkerStaleness checks which owners count as dead. A lock's age is taken from its modification time.
 func TestMarkerStaleness(t *testing.T) {
 	dead, live := deadPID(t), os.Getpid()
 	long := strings.Repeat("x", 257)

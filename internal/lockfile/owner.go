@@ -21,15 +21,16 @@ import (
 )
 
 const (
-	maxOwnerBytes  = 64 << 10 // beyond any owner record: the token has at most 256 units
-	maxTokenUnits  = 256      // UTF-16, as JavaScript counts
+	maxOwnerBytes  = 64 << 10 // larger than any owner record, whose token has at most 256 units
+	maxTokenUnits  = 256      // UTF-16 code units, as JavaScript counts
 	maxSafeInteger = 1<<53 - 1
-	// unreadableAge is how old a lock without a readable owner must be before it
-	// counts as abandoned: a young one may be between its creation and its write.
+	// unreadableAge is how old a lock without a readable owner must be to count as abandoned. A newer one may have
+	// been created but not yet written.
 	unreadableAge = 10 * time.Second
-	// unreadableToken stands in for the token of a lock that has none.
+	// unreadableToken replaces the token of a lock that has none.
 	unreadableToken = "__invalid_lock_reclaim__"
-	// tokenPrefix begins our tokens, loopx-migrate:PID:UUID. It promises that a live owner pins the file.
+	// tokenPrefix begins this program's tokens, loopx-migrate:PID:UUID. A file with such a token is pinned for as
+	// long as its owner lives.
 	tokenPrefix = "loopx-migrate:"
 )
 
@@ -39,9 +40,8 @@ type owner struct {
 	Token string `json:"token"`
 }
 
-// parseOwner accepts what LoopX accepts: other keys are ignored, pid is any
-// spelling of a safe integer. It decodes by hand since encoding/json would also
-// take "PID" for "pid".
+// parseOwner parses a marker as LoopX does: other keys are ignored, and pid is any JSON number that is a safe
+// integer. It matches the keys itself, since encoding/json would also accept "PID" for "pid".
 func parseOwner(text []byte) (owner, bool) {
 	var object map[string]json.RawMessage
 	if json.Unmarshal(text, &object) != nil || object == nil {
@@ -62,11 +62,11 @@ func parseOwner(text []byte) (owner, bool) {
 	return owner{int64(pid), *token}, true
 }
 
-// isJavaScriptSpace is JavaScript's idea of white space: with U+FEFF and without U+0085.
+// isJavaScriptSpace reports whether JavaScript treats r as white space, which includes U+FEFF but not U+0085.
 func isJavaScriptSpace(r rune) bool { return r == '\uFEFF' || unicode.IsSpace(r) && r != '\u0085' }
 
-// pidFromToken returns the process id in a file that this program wrote. LoopX's claim on a dead marker of
-// ours repeats our token, but beside its own process id.
+// pidFromToken returns the process id in a token, and whether this program wrote the file. When LoopX claims a
+// stale marker of this program, its claim repeats the token but has LoopX's own process id.
 func (o owner) pidFromToken() (pid int, ours bool) {
 	rest, ours := strings.CutPrefix(o.Token, tokenPrefix)
 	number, _, _ := strings.Cut(rest, ":")
@@ -74,8 +74,8 @@ func (o owner) pidFromToken() (pid int, ours bool) {
 	return pid, ours && err == nil && (o.PID == 0 || o.PID == int64(pid))
 }
 
-// markerSnapshot is a lock file as it stood at one moment. The file stays open, so that
-// its inode cannot be given to another one that would then look the same.
+// markerSnapshot is the state of a lock file at one moment. The file stays open, so that its inode cannot be
+// reused by another file that would then compare equal.
 type markerSnapshot struct {
 	path       string
 	file       *os.File
@@ -84,9 +84,9 @@ type markerSnapshot struct {
 	ownerValid bool
 }
 
-// openMarker looks at the lock file at path. fs.ErrNotExist when there is none.
+// openMarker opens and reads the lock file at path. It returns fs.ErrNotExist if there is none.
 func openMarker(path string) (*markerSnapshot, error) {
-	// Without O_NONBLOCK a named pipe in the lock's place would hold us for ever.
+	// Without O_NONBLOCK, opening a named pipe at this path would block forever.
 	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if errors.Is(err, syscall.ELOOP) {
 		return nil, ErrUnsafe
@@ -121,7 +121,7 @@ func (s *markerSnapshot) read() error {
 
 func (s *markerSnapshot) close() error { return s.file.Close() }
 
-// checkUnchanged fails with errNotOurs unless path still is this very file with this owner.
+// checkUnchanged fails with errReplaced unless path is still the same file with the same owner.
 func (s *markerSnapshot) checkUnchanged() error {
 	now, err := openMarker(s.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -148,7 +148,7 @@ func claimPath(lockPath, token string) string {
 	return fmt.Sprintf("%s.claim.%s", lockPath, hex.EncodeToString(sum[:]))
 }
 
-// errIfTaken turns a refused lock into errTaken.
+// errIfTaken converts the result of a non-blocking lock call into an error: errTaken if the lock was not free.
 func errIfTaken(free bool, err error) error {
 	if err == nil && !free {
 		return errTaken

@@ -9,12 +9,13 @@ import (
 
 const (
 	renewEvery = 500 * time.Millisecond
-	// claimLifetime is how long LoopX respects a claim after its last renewal. It is below LoopX's lock
-	// time-out of 5 s, so a writer outlasts the claim of a killed process.
+	// claimLifetime is how long LoopX respects a claim after its last renewal. It is below LoopX's lock timeout of
+	// 5 s, so a waiting writer outlasts the claim of a killed process.
 	claimLifetime = 4 * time.Second
 )
 
-// renew makes LoopX, which judges a file without a process id by its age, respect it for life.
+// renew sets the file's modification time so that LoopX, which judges a file without a process id by its age,
+// respects it for the given lifetime.
 func (m *marker) renew(lifetime time.Duration) error {
 	return system.Touch(m.file.Fd(), time.Now().Add(lifetime-unreadableAge))
 }

@@ -13,7 +13,7 @@ const longestWait = 30 * time.Second
 // Cause says why a lock is not being released.
 type Cause string
 
-// The causes.
+// The causes of a stuck lock.
 const (
 	Suspended Cause = "suspended" // a signal has stopped the holder
 	Abandoned Cause = "abandoned" // left by this program, and its process id is in use again
@@ -50,7 +50,8 @@ func FindStuck(target string) []Stuck {
 	return found
 }
 
-// Unusable names a lock file of target that acquiring would refuse with ErrUnsafe, or is empty. It changes nothing.
+// Unusable returns the path of a lock file of target that acquiring would refuse with ErrUnsafe, or "". It changes
+// nothing.
 func Unusable(target string) string {
 	for _, path := range []string{target + markerSuffix, target + kernelSuffix} {
 		info, err := os.Lstat(path)
@@ -69,7 +70,7 @@ func findStuckMarker(path string) (Cause, int) {
 	if err != nil {
 		return "", 0
 	}
-	defer func() { _ = seen.close() }() // it was only read
+	defer func() { _ = seen.close() }() // the file was only read
 	state, pid := seen.ownerLiveness()
 	switch {
 	case pid == 0 || seen.checkUnchanged() != nil: // released meanwhile
@@ -79,7 +80,7 @@ func findStuckMarker(path string) (Cause, int) {
 		return Suspended, pid
 	case state == alive && seen.age() > longestWait:
 		return Overdue, pid
-	case state == invisible && seen.age() > time.Second: // not a write in passing
+	case state == invisible && seen.age() > time.Second: // too old for a write that is in progress
 		return Invisible, pid
 	}
 	return "", 0

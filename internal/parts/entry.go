@@ -14,21 +14,21 @@ import (
 type Group uint8
 
 const (
-	// Policy is what the owner decided or described. It follows.
+	// Policy keys hold the owner's settings and descriptions. They are backed up, and shared with joined hosts.
 	Policy Group = iota
-	// Identity ties the Goal to its folders and its creation. It travels, and a restore adapts it.
+	// Identity keys tie the Goal to its folders and its creation. They are backed up, and a restore adapts them.
 	Identity
-	// Binding connects the Goal to this host's private settings and accounts. It travels.
+	// Binding keys connect the Goal to this host's private settings and accounts. They are backed up.
 	Binding
-	// External names a server, an extension, or a path that LoopX writes to. A restore never installs it.
+	// External keys name a server, an extension, or a path that LoopX writes to. A restore never installs them.
 	External
-	// Derived is written by LoopX into the machine's registry only.
+	// Derived keys are written by LoopX into the machine's registry only.
 	Derived
-	// Command is handed to an agent. It travels, and a restore lists it.
+	// Command keys hold a command that LoopX passes to an agent. They are backed up, and a restore lists them.
 	Command
 )
 
-// Reach says how far the keys of a group go.
+// Reach returns where the keys of a group are copied to.
 func (g Group) Reach() Reach {
 	switch g {
 	case Policy:
@@ -40,7 +40,7 @@ func (g Group) Reach() Reach {
 	}
 }
 
-// keysByGroup has the paths of each group, with dots between the levels. A final * matches any ending.
+// keysByGroup lists the key paths of each group, with dots between the levels. A final * matches any suffix.
 var keysByGroup = map[Group][]string{
 	Policy: {"activation", "activation_state", "quota", "adapter", "waiting_on", "workspace_guard_policy", "guards",
 		"execution_profile", "spawn_policy", "explore_graph", "control_plane", "status", "role", "domain", "display_name",
@@ -77,7 +77,8 @@ func GroupOf(path ...string) (group Group, known bool) {
 // Summarized reports whether the machine's registry has only LoopX's summary of a top-level key.
 func Summarized(key string) bool { return key == "authority_sources" || key == "authority_registry" }
 
-// Travelling returns the entry without the keys that stay, and the names of the External ones among them.
+// Travelling returns the entry without the keys that stay on their host, and the names of the External keys that
+// it removed.
 func Travelling(entry registry.Object) (kept registry.Object, external []string) {
 	kept = slices.DeleteFunc(slices.Clone(entry), func(f registry.Field) bool {
 		group, _ := GroupOf(f.Key)
@@ -105,13 +106,13 @@ func IsHostPath(text string) bool { return hostPath.MatchString(text) }
 // One may begin like a path, as "/api/v1 is frozen" does.
 func IsSentenceKey(key string) bool { return key == "guards" || key == "objective" }
 
-// maxDepth bounds the work on an entry from another host. What lies deeper is withheld.
+// maxDepth limits the work spent on an entry from another host. Values nested deeper are withheld.
 const maxDepth = 32
 
-// PolicyOf returns the part of an entry that follows. At any depth it withholds commands, secrets, absolute
-// paths and pointers into .loopx/config, but no sentence. withheld has the paths of these and of the bindings, such
-// as "authority_sources[2]" or "adapter.command".
-// It serves both the sender and the receiver of a policy.
+// PolicyOf returns the part of an entry that is shared with joined hosts. At any depth it withholds commands,
+// secrets, absolute paths and references to .loopx/config, but never a sentence for agents (see IsSentenceKey).
+// withheld lists the key paths of those values and of the Binding keys, such as "authority_sources[2]" or
+// "adapter.command". Both the sender and the receiver of a policy use it.
 func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string) {
 	var f policyFilter
 	policy = f.filterObject(entry, nil, "")
@@ -120,13 +121,14 @@ func PolicyOf(entry registry.Object) (policy registry.Object, withheld []string)
 
 type policyFilter struct{ withheld []string }
 
-// filterObject filters the members of an object. path has its keys, and label spells it for people.
+// filterObject filters the members of an object. path is the object's key path, and label is that path formatted
+// for messages.
 func (f *policyFilter) filterObject(o registry.Object, path []string, label string) registry.Object {
 	kept := registry.Object{}
 	for _, field := range o {
 		path, label := append(slices.Clip(path), field.Key), strings.TrimPrefix(label+"."+field.Key, ".")
 		switch group, _ := GroupOf(path...); {
-		case group == Identity, group == Derived, group == Command: // every host has its own
+		case group == Identity, group == Derived, group == Command: // each host keeps its own value
 		case group != Policy, IsHostPath(field.Key), (IsCommandKey(field.Key) || secretKey.MatchString(field.Key)) && !isBoolOrNull(field.Value):
 			f.withheld = append(f.withheld, label)
 		default:
@@ -138,7 +140,7 @@ func (f *policyFilter) filterObject(o registry.Object, path []string, label stri
 	return kept
 }
 
-// filterValue returns what follows of a value, or nil.
+// filterValue returns the part of a value that may be shared, or nil.
 func (f *policyFilter) filterValue(value json.RawMessage, path []string, label string) json.RawMessage {
 	var text string
 	var list []json.RawMessage
@@ -155,7 +157,7 @@ func (f *policyFilter) filterValue(value json.RawMessage, path []string, label s
 			}
 		}
 		return registry.List(kept)
-	case strings.HasPrefix(strings.TrimSpace(string(value)), "{"): // it has too many keys to be examined
+	case strings.HasPrefix(strings.TrimSpace(string(value)), "{"): // the object has too many keys to be examined
 	case json.Unmarshal(value, &text) != nil || !IsHostPath(text), IsSentenceKey(path[0]) && (len(path) == 1 || len(path) == 2 && path[1] == "[]"):
 		return value
 	}
@@ -163,7 +165,8 @@ func (f *policyFilter) filterValue(value json.RawMessage, path []string, label s
 	return nil
 }
 
-// isBoolOrNull reports whether a value cannot be a command, as in "allow_commands": false.
+// isBoolOrNull reports whether a value is true, false or null. Such a value cannot be a command, as in
+// "allow_commands": false.
 func isBoolOrNull(value json.RawMessage) bool {
 	return slices.Contains([]string{"true", "false", "null"}, string(value))
 }
@@ -176,7 +179,8 @@ func WithPolicy(local, other registry.Object) registry.Object {
 	return replacePolicy(local, own, wanted)
 }
 
-// replacePolicy turns the part own of local into wanted. It keeps the order and spelling of what does not change.
+// replacePolicy returns local with its policy, own, replaced by wanted. It keeps the order and formatting of
+// unchanged keys.
 func replacePolicy(local, own, wanted registry.Object) registry.Object {
 	result := slices.Clone(local)
 	for _, field := range own {

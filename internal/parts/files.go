@@ -1,6 +1,6 @@
-// Package parts is the table of what a Goal consists of besides its commits: its files, the keys
-// of its registry entry, and the sections of its state file. For each part it says whether it
-// travels in a backup, follows to joined hosts, or stays on its host.
+// Package parts lists what a Goal consists of besides its commits: its files, the keys of its registry entry, and
+// the sections of its state file. For each such part it says whether it stays on its host, is included in backups,
+// or is also shared with joined hosts.
 //
 // The package reads and writes nothing. A test in package interop configures a Goal with LoopX,
 // and fails on any file or key that is not in the table.
@@ -15,22 +15,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Reach says how far a part goes. Each value includes the ones before it.
+// Reach says where a part is copied to. Each value includes the ones before it.
 type Reach uint8
 
 const (
-	// Stays marks a part that belongs to its host.
+	// Stays marks a part that is never copied from its host.
 	Stays Reach = iota
-	// Travels marks a part that a backup carries.
+	// Travels marks a part that backups include.
 	Travels
-	// Follows marks a part that travels, and that joined hosts take, whole or in part, from the serving host.
+	// Follows marks a part that backups include, and that joined hosts also copy, wholly or partly, from the
+	// serving host.
 	Follows
 )
 
 // Base is the folder that the path of a File starts from.
 type Base uint8
 
-// The bases.
+// The base folders.
 const (
 	Root    Base = iota // LoopX's runtime root
 	Project             // the project's folder
@@ -39,47 +40,49 @@ const (
 
 // File is a file of a Goal, or a folder with everything in it.
 type File struct {
-	// Name is what messages call it.
+	// Name is the part's name in messages.
 	Name string
 	Base Base
-	// pattern has slashes. A segment may have one *, and the placeholders of expand.
+	// pattern is the slash-separated path. A segment may have one *, and the placeholders of expandPattern.
 	pattern string
 	Reach   Reach
 	// Commands marks a part that can hold a command which LoopX runs or hands to an agent.
 	Commands bool
-	// Named marks a part that stays and may be missed, so the preview of a backup names it.
+	// Named marks a part that stays on its host and that the user may miss, so the preview of a backup names it.
 	Named bool
-	// Shared marks a Named part that has the files of all Goals. Only those that name a Goal are its own.
+	// Shared marks a Named part that holds the files of all Goals. A file in it belongs to a Goal only if it
+	// mentions that Goal.
 	Shared bool
 }
 
-// The parts that need treatment of their own.
+// The parts that other packages handle specially.
 var (
-	// Runs is the run history. Of it only the newest operator gate follows.
+	// Runs is the run history. Joined hosts copy only its newest operator gate.
 	Runs = File{Name: "run history", pattern: "goals/{id}/runs", Reach: Follows, Commands: true}
-	// Declarations follow only after a person has accepted them.
+	// Declarations are the validation commands. A joined host copies them only after a person has accepted them.
 	Declarations = File{Name: "validation commands", pattern: "goals/{id}/todo-validation-declarations", Reach: Follows, Commands: true}
-	// Leases are those of a Goal in Markdown files.
+	// Leases are the lease files of a Goal in Markdown files.
 	Leases = File{Name: "leases", pattern: "goals/{id}/task-leases", Reach: Travels}
 	// GoalFolder contains Runs, Declarations and Leases.
 	GoalFolder = File{Name: "logs and results", pattern: "goals/{id}", Reach: Travels}
-	// Cadence is the owner's automation cadence. Its "rules" follow, and its "starts" do not.
+	// Cadence is the owner's automation cadence. Joined hosts copy its "rules", but not its "starts".
 	Cadence = File{Name: "automation cadence", Reach: Follows,
 		pattern: "goals/{scoped}/scheduler-state/" + scopedSegment("owner-policy") + "/" + scopedSegment("quota") + "/" + authority.GoalHash16("automation-cadence-v1") + ".json"}
 	// Scheduler contains Cadence.
 	Scheduler = File{Name: "scheduler state", pattern: "goals/{scoped}", Reach: Travels}
-	// Preferences has one folder for each agent of every Goal. Its name is a hash that includes the
-	// state file's absolute path, so the records are selected by their scope and written anew.
+	// Preferences has one folder for each agent of every Goal. A folder's name is a hash that includes the state
+	// file's absolute path, so a restore selects the records by their scope and writes them again.
 	Preferences = File{Name: "remembered instructions", pattern: "agent-preferences", Reach: Travels}
 	// Retained has the commits of a Goal that was rolled back to Markdown files.
 	Retained = File{Name: "receipts kept by a rollback", pattern: "authority-transition/loopx-migrate/{hash16}/retained", Reach: Travels}
-	// Offers are the validation commands that joined hosts have offered. They come back as offers, which LoopX does not read.
+	// Offers are the validation commands that joined hosts have offered. They are restored as offers, which LoopX
+	// does not read.
 	Offers = File{Name: "offered validation commands", pattern: "authority-transition/loopx-migrate/{hash16}/service/offered.json", Reach: Travels}
 	// Notes usually contains the state file, which the registry entry may also put elsewhere.
 	Notes = File{Name: "notes", Base: Project, pattern: ".loopx/goals/{id}", Reach: Travels, Commands: true}
 	// Ledgers are written by LoopX's domain packs.
 	Ledgers = File{Name: "domain ledgers", Base: Project, pattern: ".loopx/domain-state/{id}", Reach: Travels}
-	// Requests are those between the agents of all Goals.
+	// Requests holds the requests between agents, for all Goals.
 	Requests = File{Name: "requests between agents", pattern: ".local/manager-context", Named: true, Shared: true}
 	// Automations belong to a Goal if their prompt names it.
 	Automations = File{Name: "automations", Base: Home, pattern: ".codex/automations", Commands: true, Named: true, Shared: true}
@@ -92,12 +95,12 @@ var formerNotes = []File{
 	{Name: "notes", Base: Project, pattern: ".local/goals/{id}", Reach: Travels, Commands: true},
 }
 
-// files lists a part before any folder that contains it.
+// files is the table of parts. A part comes before any folder that contains it.
 var files = []File{
 	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained, Offers,
 	Notes, formerNotes[0], formerNotes[1], formerNotes[2], Ledgers, Requests, Automations,
 
-	// A backup has the history as a portable archive, and the Goal's entry; a restore rebuilds these.
+	// A restore rebuilds the next four from the backup's portable archive and registry entry.
 	{Name: "stores and selectors", pattern: "authority"},
 	{Name: "fences, locks and migration records", pattern: "authority-transition"},
 	{Name: "the machine's registry", pattern: "registry.global.json"},
@@ -118,10 +121,10 @@ var files = []File{
 	{Name: "recall receipts", Base: Project, pattern: ".local/loopx/*/{id}", Named: true},
 }
 
-// Files returns the table.
+// Files returns the table of parts.
 func Files() []File { return slices.Clone(files) }
 
-// Copied returns the folders that travel as they are. None of them contains another.
+// Copied returns the folders that backups include unchanged. None of them contains another.
 func Copied() []File { return append([]File{GoalFolder, Scheduler, Notes, Ledgers}, formerNotes...) }
 
 // Classify finds the part of Goal id that a path belongs to. The path has slashes and is relative to base.
@@ -134,8 +137,8 @@ func Classify(id string, base Base, path string) (part File, known bool) {
 	return File{}, false
 }
 
-// Unknown returns the outermost folder or file on a path that the table has never heard of, or "". The
-// path is that of a file, as for Classify. What lies in another Goal's folder is not unknown.
+// Unknown returns the outermost folder or file on a path that is not in the table, or "". The path is that of a
+// file, as for Classify. A file in another Goal's folder is not unknown.
 func Unknown(id string, base Base, path string) string {
 	if _, known := Classify(id, base, path); known {
 		return ""
@@ -158,7 +161,8 @@ func Unknown(id string, base Base, path string) string {
 	return strings.Join(segments[:deepest+1], "/")
 }
 
-// Path returns the path of the part below its base, with slashes. A few that stay have a * in it.
+// Path returns the slash-separated path of the part below its base. For a few parts that stay on their host, it
+// contains a *.
 func (f File) Path(id string) string { return expandPattern(f.pattern, id) }
 
 // In returns the path on this host of a part in the runtime root or the project.
@@ -174,7 +178,7 @@ func (f File) Contains(id, path string) bool {
 	for pattern := range strings.SplitSeq(f.pattern, "/") {
 		var segment string
 		segment, path, _ = strings.Cut(path, "/")
-		prefix, suffix, wild := strings.Cut(pattern, "*") // before expand, since an id may have a *
+		prefix, suffix, wild := strings.Cut(pattern, "*") // before expandPattern, since an id may contain a *
 		rest, matches := strings.CutPrefix(segment, expandPattern(prefix, id))
 		if !matches || segment == "" || !wild && rest != "" || !strings.HasSuffix(rest, suffix) {
 			return false
@@ -198,7 +202,7 @@ func expandPattern(pattern, id string) string {
 
 var unsafeInSegment = regexp.MustCompile(`[^0-9A-Za-z_.-]+`)
 
-// scopedSegment is scopedSegment of LoopX's scheduler/state_store.ts.
+// scopedSegment returns a name's path segment, like the function of that name in LoopX's scheduler/state_store.ts.
 func scopedSegment(name string) string {
 	const longest = 47
 	label := strings.Trim(unsafeInSegment.ReplaceAllString(name, "-"), "-._")

@@ -2,9 +2,9 @@ package parts
 
 import "strings"
 
-// SectionReach classifies a section of the state file by the text of its "## " heading. LoopX writes
-// Next Action and Progress Ledger on each host, so a host takes them once, when it joins. The Todo
-// sections are no prose: each host renders them from the store.
+// SectionReach classifies a section of the state file by the text of its "## " heading. LoopX writes Next Action
+// and Progress Ledger on each host, so a host copies them only once, when it joins. The Todo sections are not
+// classified here: each host renders them from the store.
 func SectionReach(heading string) Reach {
 	switch strings.ToLower(strings.TrimSpace(heading)) {
 	case "next action", "progress ledger":

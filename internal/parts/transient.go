@@ -5,11 +5,12 @@ import (
 	"regexp"
 )
 
-// MaxLock is more than the size of any of LoopX's lock files.
+// MaxLock is an upper bound on the size of LoopX's lock files.
 const MaxLock = 4096
 
 var (
-	// The markers of effect_runtime_io.ts, and the temporary files of LoopX's atomic writes and of ours.
+	// temporaryName matches LoopX's marker locks (effect_runtime_io.ts), and the temporary files of atomic writes
+	// by LoopX and by this program.
 	temporaryName = regexp.MustCompile(`\.ts-effect\.lock(\.(claim|released)\.[0-9a-f-]+)?$|(\.tmp-\d+-[0-9a-f-]{36}|\.\d+\.[0-9a-f-]{32,36}\.tmp)$`)
 	lockName      = regexp.MustCompile(`\.lock(\.holder(\.json)?)?$`)
 )

@@ -18,19 +18,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Copy is one copy of a Goal.
+// Copy is one copy of a Goal, in a store, an archive or Markdown files, with its verified history.
 type Copy struct {
 	History
-	Ref        side.Ref         // with the identity that the store has
-	Operations []string         // by cursor, from 1
-	Epochs     map[string]int64 // of the leases in its head
+	Ref        side.Ref         // includes the store's actual identity
+	Operations []string         // the operation id of each commit, from cursor 1
+	Epochs     map[string]int64 // the lease epochs in its head, by Todo
 	Selected   bool             // LoopX on this host uses it
-	// Unfenced marks legacy files that writers can change. They keep no commits, so History ends
-	// with a digest that no store has, which stands for whatever was written to them.
+	// Unfenced marks Markdown files that writers can change. They keep no commits, so History ends with a digest
+	// that no store has, which represents whatever was written to them.
 	Unfenced bool
 	Format   authority.Format // empty where it cannot be read
-	Claimed  authority.Cursor // where the store says that it ends
-	Endless  bool             // it cannot say, so Claimed is only what verified
+	Claimed  authority.Cursor // the last cursor that the store itself reports
+	Endless  bool             // the store cannot report it, so Claimed is the last verified cursor
 	// Damaged marks a copy that does not verify. History then has the rows that were verified before the
 	// first defect, and Loads is set for a database whose head can still be read.
 	Damaged, Loads bool
@@ -45,13 +45,14 @@ func Read(ctx context.Context, g *side.Goal, ref side.Ref) (c Copy, err error) {
 	return c, err
 }
 
-// isEmptyFile reports a file without a byte, as a power loss can leave. SQLite takes it for a database of an unknown format.
+// isEmptyFile reports whether a store's file has zero length, as after a power loss. SQLite takes such a file for
+// a database of an unknown format.
 func isEmptyFile(ref side.Ref) bool {
 	info, err := os.Stat(ref.Path)
 	return err == nil && info.Size() == 0
 }
 
-// Examine is Read for which damage is a finding and no error.
+// Examine is like Read, but reports damage in the returned Copy instead of as an error.
 func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c, err := Read(ctx, g, ref)
 	frozen := damage.Frozen(err) && fence.ReadSelector(g.Place).State == fence.SelectorFrozen
@@ -63,7 +64,7 @@ func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 		c.Claimed, c.Ref.Identity = now.End.Cursor, now.Identity
 	}
 	c.Claimed = max(c.Claimed, c.End())
-	_ = g.With(ctx, c.Ref, func(store side.History) (err error) { // what cannot be read stays unknown
+	_ = g.With(ctx, c.Ref, func(store side.History) (err error) { // if the head cannot be read, its fields stay unset
 		var newest authority.Head
 		if journal, is := store.(peeker); is {
 			c.Format, newest.Projection, err = journal.Peek(ctx)
@@ -80,7 +81,7 @@ func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	return c, ctx.Err()
 }
 
-// peeker is a journal, whose head can be read without verifying it.
+// peeker is implemented by a journal, whose head can be read without verifying it.
 type peeker interface {
 	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
@@ -101,9 +102,9 @@ func (c *Copy) readHistory(ctx context.Context, store authority.Auditor) error {
 	return err
 }
 
-// Local reads the copies in the runtime root: those at the default locations, and those that the
-// manifest, which may be nil, retired, staged or quarantined. Damaged stores are among them.
-// One that fails otherwise is left out, unless it is at a default location: that one may have the newest commits.
+// Local reads the copies in the runtime root: those at the default locations, and those that the manifest, which
+// may be nil, retired, staged or quarantined. It includes damaged stores. A store that fails for another reason is
+// left out, but is an error at a default location, where it may have the newest commits.
 func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Observation) (copies []Copy, err error) {
 	refs, err := copyLocations(g, m)
 	if err != nil {
@@ -140,19 +141,19 @@ func Local(ctx context.Context, g *side.Goal, m *manifest.Manifest, o fence.Obse
 	return copies, nil
 }
 
-// Traits are those of a kind of store.
+// Traits returns the properties of a kind of store.
 func Traits(g *side.Goal, kind authority.Kind) side.Traits {
 	return g.Store(&manifest.Manifest{Source: manifest.Binding{Kind: kind}}, side.Source).Traits()
 }
 
-// InPlace reports whether a local copy is where LoopX looks for its kind.
+// InPlace reports whether a local copy is at the default location for its kind.
 func InPlace(g *side.Goal, ref side.Ref) bool {
 	return Traits(g, ref.Kind).Files || ref.Path != "" && ref.Path == g.Ref(ref.Kind, ref.Access).Path
 }
 
 func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	refs := []side.Ref{g.Ref(authority.KindFile, side.AccessUntouched), g.Ref(authority.KindSQLite, side.AccessUntouched)}
-	adoptions, _ := os.ReadDir(g.Folder.Quarantine("")) // there may be none
+	adoptions, _ := os.ReadDir(g.Folder.Quarantine("")) // the folder may not exist
 	for _, adoption := range adoptions {
 		rebuilt := refs[1]
 		rebuilt.Path = filepath.Join(g.Folder.Quarantine(adoption.Name()), verifiedDir, filepath.Base(rebuilt.Path))
@@ -184,7 +185,7 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	if m.Previous == "" || m.Promotion != nil {
 		return refs, nil
 	}
-	// Until this migration is promoted, the store that the one before retired may be the only other copy.
+	// Until this migration is promoted, the store that the previous migration retired may be the only other copy.
 	previous, err := g.Folder.LoadClosed(m.Previous)
 	if err != nil || previous.Manifest == nil {
 		return refs, err
@@ -196,7 +197,8 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 	return refs, err
 }
 
-// markdownCopy describes writable legacy files by the archive that their last rollback left.
+// markdownCopy returns the Copy for writable Markdown files. Its history comes from the archive that their last
+// rollback left.
 func markdownCopy(ctx context.Context, g *side.Goal, m *manifest.Manifest) (c Copy, err error) {
 	kept := m.BroughtBack()
 	if m != nil && m.Rollback != nil && m.Rollback.Archive != nil {

@@ -21,12 +21,11 @@ import (
 // FactOwnsGoal is set in the outcome of an adoption that made this runtime root the Goal's owner.
 const FactOwnsGoal = "owner"
 
-// LostServer is a PostgreSQL server without which the Goal cannot go on, and which does not answer or no
-// longer has the Goal.
+// LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable or no longer has the Goal.
 type LostServer struct {
 	lostserver.Server
-	Cause string // what was found in its place
-	Err   error  // why it could not be asked; nil if an empty database answered
+	Cause string // what was found at its address instead
+	Err   error  // the connection error; nil if an empty database answered
 }
 
 // FindLostServer returns the server that this runtime root may give up, or nil. It is nil if the Goal does not
@@ -96,13 +95,14 @@ func ownsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) {
 		return true
 	}
-	outcomes, _ := g.Folder.Outcomes() // those that cannot be read prove nothing
+	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
 	return slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
 		return o.Tenant == store.Tenant && o.Facts["leads"] == root.Name && o.Facts[FactOwnsGoal]+o.Facts[manifest.FactPreviousOwner] != ""
 	})
 }
 
-// askWhetherGone returns what is at ref in place of the Goal's database, or "" if that may still be there.
+// askWhetherGone queries the server at ref, and returns why the Goal's database is considered gone, or "" if it
+// may still be there.
 func askWhetherGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause string, err error) {
 	now, err := g.Stores.Glance(ctx, ref)
 	switch found := diagnosis.Of(err); {
@@ -115,7 +115,8 @@ func askWhetherGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause stri
 	return "", err
 }
 
-// Hold returns the hold by which the owner gives the server up, for a copy that ends at cursor end.
+// Hold returns the hold that the owner accepts to give up the server and continue from a copy that ends at cursor
+// end.
 func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
 	return hold.Hold{Code: reason.ServerLost, Record: s.Tenant, Acceptable: true, Detail: fmt.Sprintf(
 		"the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
@@ -140,13 +141,13 @@ func (s *LostServer) GiveUp(g *side.Goal, accepted []manifest.Accepted) error {
 	return lostserver.Add(g.Folder, entry)
 }
 
-// GivenUpServer is a server on the list of lost servers, and what it says now.
+// GivenUpServer is a server on the list of lost servers, with its current state.
 type GivenUpServer struct {
 	lostserver.Server
 	// Ref and Now are zero unless the same database has answered.
 	Ref side.Ref
 	Now authority.Glance
-	// Owned is set if it has answered, and this runtime root still owns the Goal there.
+	// Owned is set if the database has answered, and this runtime root still owns the Goal there.
 	Owned bool
 }
 

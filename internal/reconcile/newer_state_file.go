@@ -14,8 +14,8 @@ import (
 
 // When a store is lost, the state file that LoopX rendered from it may be all that is left of its newest Todos.
 
-// LastKnownCursor returns the newest commit that a store is known to have had, from the manifest, which may be
-// nil, from what this host saw there, and from the state file.
+// LastKnownCursor returns the newest commit that a store is known to have had, according to the manifest (which
+// may be nil), this host's record of the commits it has seen, and the state file.
 func LastKnownCursor(g *side.Goal, m *manifest.Manifest, store manifest.Binding) authority.Cursor {
 	_, last := readStateFile(g)
 	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
@@ -38,7 +38,7 @@ func readStateFile(g *side.Goal) (state []byte, rendered authority.Cursor) {
 
 // ShownCursor returns the cursor that a state file displays, or 0.
 func ShownCursor(state []byte) (cursor authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // a file that cannot be read shows none
+	marks, _ := legacy.Watermarks(state) // an unreadable file shows no cursor
 	for _, mark := range marks {
 		fields := strings.Split(string(mark.Revision), ":")
 		at := fields[len(fields)-1]
@@ -65,8 +65,8 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 }
 
 // KeepStateFile saves a state file that shows commits after cursor end in the quarantine folder id, and returns
-// the copy's path relative to the runtime root. If the Goal continues in Markdown files, the rendered Todos
-// become the file's own.
+// the copy's path relative to the runtime root. If the Goal continues in Markdown files, it removes the marks of
+// rendering, so that the displayed Todos become the Goal's Todos.
 func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
 	state, rendered := readStateFile(g)
 	if rendered > end {

@@ -18,9 +18,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Home is the store that Rebuild replaces. It has the kind, format and identity of the damaged one, so that
-// the agents' LoopX reads it and their revisions stay valid. Sealed rows in a server are never rewritten:
-// that history goes into a local store.
+// Home returns the store that Rebuild replaces. It has the kind, format and identity of the damaged store, so that
+// the agents' LoopX can read it and their revisions stay valid. Checksummed rows in a server are never rewritten,
+// so a server's history is rebuilt in a local store.
 func (r Repair) Home(m *manifest.Manifest) side.Ref {
 	like := r.Store
 	if like.Ref.Path == "" {
@@ -47,15 +47,15 @@ func (r Repair) Home(m *manifest.Manifest) side.Ref {
 	return home
 }
 
-// Rebuild writes the history into a new store in dir, verifies it, and renames it over home in one step. What
-// stood there is kept in dir. The caller keeps writers out; what they committed since Plan is included.
+// Rebuild writes the history into a new store in dir, verifies it, and atomically renames it over home. The
+// replaced store is kept in dir. The caller keeps writers out; commits made since Plan are included.
 func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	if err := r.requireBaseUnchanged(ctx); err != nil {
 		return err
 	}
 	built := home
 	built.Path = filepath.Join(dir, "rebuilt", filepath.Base(home.Path))
-	if err := faultio.RemoveAll(filepath.Dir(built.Path)); err != nil { // of a run that died
+	if err := faultio.RemoveAll(filepath.Dir(built.Path)); err != nil { // left by a run that died
 		return err
 	}
 	if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(built.Path), 0o700), atomicfile.MkdirAll(filepath.Dir(home.Path), 0o700)); err != nil {
@@ -82,8 +82,9 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	if logged, err := side.Exists(home.Path + "-wal"); err != nil {
 		return err
 	} else if logged {
-		// The log has to go before the rename, and a database without it may lack commits. So a crash
-		// must leave no database in place, and the verified one where the next adopt finds it.
+		// The write-ahead log must be moved away before the rename, and a database without its log may lack
+		// commits. So a crash must leave no database at the default location, and must leave the verified one
+		// where the next adopt finds it.
 		verified := filepath.Join(dir, verifiedDir, filepath.Base(home.Path))
 		if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(verified), 0o700), atomicfile.Move(built.Path, verified)); err != nil {
 			return err
@@ -99,7 +100,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	return faultio.SyncDir(filepath.Dir(home.Path))
 }
 
-// requireBaseUnchanged refuses to replace a sound store whose newest commits the plan does not have.
+// requireBaseUnchanged refuses to replace an intact store that has taken commits since it was compared.
 func (r Repair) requireBaseUnchanged(ctx context.Context) error {
 	if r.Ref.Kind == "" || Traits(r.g, r.Ref.Kind).Files {
 		return nil
@@ -157,7 +158,8 @@ func Move(ctx context.Context, g *side.Goal, from side.Ref, to string) error {
 	return transferStore(ctx, g, from, to, atomicfile.Move)
 }
 
-// transferStore transfers a store's file. A damaged database cannot empty its log, so that goes with it.
+// transferStore checkpoints a store and then moves or copies its file with transfer. A damaged database cannot be
+// checkpointed, so its write-ahead log is moved along with it.
 func transferStore(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
 	if there, err := side.Exists(from.Path); err != nil || !there {
 		return err

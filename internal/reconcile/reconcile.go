@@ -1,5 +1,6 @@
-// Package reconcile decides which copy of a Goal continues after a restore or a failover.
-// [Read] and [Local] gather the copies; [Decide] is pure.
+// Package reconcile decides which copy of a Goal continues after a restore, a failover or damage. [Read] and
+// [Local] gather the copies, [Decide] chooses among them without any I/O, and [Plan] finds what can be saved of
+// damaged ones.
 package reconcile
 
 import (
@@ -8,14 +9,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// History has the logical digest through each cursor, from 1. Two stores of any kind have the same
-// digest at a cursor exactly if they have the same commits up to it.
+// History has one logical digest for each cursor, from 1, which covers all commits up to that cursor. Two stores
+// of any kind have the same digest at a cursor exactly if they have the same commits up to it.
 type History []authority.Digest
 
 // End is the cursor of the last commit.
 func (h History) End() authority.Cursor { return authority.Cursor(len(h)) }
 
-// Has reports whether the history has a digest at a cursor. Every history has cursor 0.
+// Has reports whether the history has this digest at this cursor. Every history has cursor 0.
 func (h History) Has(cursor authority.Cursor, digest authority.Digest) bool {
 	return cursor == 0 || cursor <= h.End() && h[cursor-1] == digest
 }

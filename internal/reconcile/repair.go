@@ -11,7 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Contradicts reports whether a copy that verifies has another history than the manifest, which may be nil, recorded.
+// Contradicts reports whether an undamaged copy's history differs from what the manifest recorded. m may be nil.
 func (c Copy) Contradicts(m *manifest.Manifest) bool {
 	return !c.Damaged && slices.ContainsFunc(recordedHeads(m), c.contradicts)
 }
@@ -25,7 +25,7 @@ func recordedHeads(m *manifest.Manifest) []manifest.Binding {
 		return nil
 	}
 	var heads []manifest.Binding
-	if m.Phase != manifest.PhasePlanned { // else it may be that of legacy files that have changed since
+	if m.Phase != manifest.PhasePlanned { // before the freeze, the source may be Markdown files that have changed since
 		heads = append(heads, m.Source)
 	}
 	if m.Copied != nil {
@@ -37,8 +37,9 @@ func recordedHeads(m *manifest.Manifest) []manifest.Binding {
 	return heads
 }
 
-// Separate sorts out the copies that do not verify, and those that were rewritten: they have the operations of
-// a copy that the manifest vouches for, with other content. Other differences are for Decide.
+// Separate splits copies into sound and damaged ones. A copy is damaged if it does not verify, or if it was
+// rewritten: it has the same operation ids as a copy that matches the manifest, but other content. Other
+// differences are left to Decide.
 func Separate(m *manifest.Manifest, copies []Copy) (sound, damaged []Copy) {
 	for _, c := range copies {
 		c.rewritten = !c.Damaged && slices.ContainsFunc(recordedHeads(m), func(b manifest.Binding) bool {
@@ -57,13 +58,13 @@ func Separate(m *manifest.Manifest, copies []Copy) (sound, damaged []Copy) {
 
 // Repair is the longest history that verifies: a sound copy, followed by later rows of damaged ones.
 type Repair struct {
-	Copy                     // that history; Ref is the sound copy's, and has no kind if there is none
-	Store   Copy             // the damaged copy that matters most
-	Missing authority.Cursor // how many commits the history lacks, of those that damaged copies had
-	// Rebuilds is set if the history has to be written into a new store, and false if the sound copy serves.
+	Copy                     // the repaired history; Ref is the sound copy's, and has no kind if there is none
+	Store   Copy             // the main damaged copy: preferably one in use, then the longest
+	Missing authority.Cursor // how many commits of the damaged copies the history lacks
+	// Rebuilds is set if the history has to be written into a new store, and false if the sound copy can be used.
 	Rebuilds bool
-	// AsIs is set if Store is a database that LoopX can go on with, and that has commits which the history
-	// lacks. Keeping it loses less than rebuilding it.
+	// AsIs is set if Store is a database that LoopX can still use, and that has commits which the history lacks.
+	// Keeping it loses less than rebuilding it.
 	AsIs bool
 
 	g       *side.Goal
@@ -71,8 +72,8 @@ type Repair struct {
 	tails   []*tail
 }
 
-// tail is a damaged copy whose rows continue a history. Agents may still commit to it, so the
-// first reading fixes the last row that counts.
+// tail is a damaged copy whose rows continue a history. Agents may still commit to it, so the first read
+// determines the last row that is used.
 type tail struct {
 	Copy
 	through authority.Cursor
@@ -101,8 +102,8 @@ func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair,
 	return r, nil
 }
 
-// salvagePending extends the history by the pending copies, in one reading of each. It returns the damaged
-// copies that are worth another one, because a different copy has since filled the gap at which they stopped.
+// salvagePending extends the history with rows of the pending copies, reading each once. It returns the damaged
+// copies that are worth reading again, because a different copy has since filled the gap at which they stopped.
 func (r *Repair) salvagePending(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
 	longer, end := *r, r.End()
 	longer.Copy, longer.tails = Copy{Ref: r.Ref, Format: r.Format}, slices.Clone(r.tails)
@@ -124,16 +125,16 @@ func (r *Repair) salvagePending(ctx context.Context, damaged, pending []Copy) (a
 	}), nil
 }
 
-// countMissing is how many commits of a damaged copy the history does not have.
+// countMissing returns how many commits of a damaged copy the history lacks.
 func (r Repair) countMissing(c Copy) authority.Cursor {
 	kept := r.End()
 	if shared := c.Shared(r.History); !c.rewritten && shared < min(c.End(), r.End()) {
-		kept = shared // it went another way before it was damaged
+		kept = shared // the copy diverged before it was damaged
 	}
 	return c.Claimed - min(c.Claimed, kept)
 }
 
-// Audit reads the history again, always from the first row, and each of its parts once.
+// Audit reads the repaired history again, always from the first row. It reads each contributing copy once.
 func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	trail, err := authority.NewTrail(nil, visit)
 	switch last := len(r.tails) - 1; {
@@ -157,14 +158,15 @@ func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(aut
 	return trail.Lineage, err
 }
 
-// salvager is a store that can read rows behind damaged ones.
+// salvager is a store that can read the rows that follow damaged ones.
 type salvager interface {
 	Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error
 }
 
 var errOtherState = errors.New("the rewritten copy went on from another state")
 
-// forwardedHistory is a history that goes into a trail while a salvager reads it, so that it is read only once.
+// forwardedHistory is a history that passes its rows to a trail while a salvager reads it, so that it is read only
+// once.
 type forwardedHistory struct {
 	history Repair
 	trail   *authority.Trail
@@ -187,7 +189,7 @@ func (p *forwardedHistory) Audit(ctx context.Context, _ *authority.Bookmark, vis
 	return p.lineage, p.err
 }
 
-// appendToTrail shows a history and then the rows of the damaged copy that follow it.
+// appendToTrail passes the rows of the history before to the trail, and then the later rows of the damaged copy.
 func (t *tail) appendToTrail(ctx context.Context, before Repair, trail *authority.Trail) error {
 	prefix := &forwardedHistory{history: before, trail: trail}
 	var visitors error
@@ -210,7 +212,7 @@ func (t *tail) appendToTrail(ctx context.Context, before Repair, trail *authorit
 		_, err := store.Audit(ctx, nil, show)
 		return err
 	})
-	if _, failed := prefix.Audit(ctx, nil, nil); failed != nil { // a copy that cannot be opened has not read it
+	if _, failed := prefix.Audit(ctx, nil, nil); failed != nil { // reads the history here if the copy could not be opened
 		return failed
 	}
 	if !t.fixed {

@@ -8,8 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// damageMarkerPath is an empty file that exists after a command has found a store damaged. It names no store: it only makes
-// status verify them, so that restoring a backup needs no command to clear it.
+// damageMarkerPath returns the path of an empty file that exists after a command has found a damaged store. The
+// file names no store and only makes status verify them all, so no command is needed to clear it after a backup is
+// restored.
 func damageMarkerPath(g *side.Goal) string { return filepath.Join(g.Folder.Dir(), "damaged") }
 
 type thoroughKey struct{}
@@ -25,7 +26,7 @@ func Suspect(ctx context.Context, g *side.Goal) bool {
 	return marked || ctx.Value(thoroughKey{}) != nil
 }
 
-// Remember keeps for Suspect whether a verification has found damage.
+// Remember records whether a verification has found damage, for later calls of Suspect.
 func Remember(g *side.Goal, damaged bool) error {
 	marked, err := side.Exists(damageMarkerPath(g))
 	switch {

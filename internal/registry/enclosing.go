@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Enclosing returns the registry of the nearest project at or above a folder, or "". Like git, it
-// stops at one that belongs to another user: a project chooses which LoopX is run.
+// Enclosing returns the registry of the nearest project at or above a folder, or "". Like git, it stops at a
+// project that belongs to another user, because a project determines which LoopX program is run.
 func Enclosing(folder string) string {
 	for below := ""; folder != below; below, folder = folder, filepath.Dir(folder) {
 		path := filepath.Join(folder, ".loopx", "registry.json")

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Object is a JSON object that keeps the order of its keys and the spelling of its values,
-// so that an edit of a user's file changes nothing else.
+// Object is a JSON object that keeps the order of its keys and the exact text of its values, so that an edit of a
+// user's file changes nothing else.
 type Object []Field
 
 // Field is one member of an Object.
@@ -22,7 +22,7 @@ const maxFields = 1000
 
 var errTooManyKeys = errors.New("it has too many keys")
 
-// ParseObject reads an object. Of a repeated key the last value counts, as in LoopX.
+// ParseObject parses a JSON object. If a key is repeated, the last value counts, as in LoopX.
 func ParseObject(text []byte) (Object, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	if open, err := decoder.Token(); err != nil || open != json.Delim('{') || !json.Valid(text) {
@@ -41,7 +41,7 @@ func ParseObject(text []byte) (Object, error) {
 		if err := decoder.Decode(&value); err != nil {
 			return nil, err
 		}
-		key, _ := token.(string) // the text is valid
+		key, _ := token.(string) // in valid JSON, a key is a string
 		o.Set(key, value)
 	}
 	return o, nil
@@ -61,7 +61,7 @@ func (o Object) Text(key string) (text string) {
 	return text
 }
 
-// Scalar is Text, and also gives the digits of a whole number: LoopX takes "id": 7 for "7".
+// Scalar is like Text, but also returns the digits of a non-zero integer, since LoopX treats "id": 7 as "7".
 func (o Object) Scalar(key string) string {
 	var number int64
 	if json.Unmarshal(o.Get(key), &number) == nil && number != 0 {
@@ -79,7 +79,7 @@ func (o *Object) Set(key string, value json.RawMessage) {
 	*o = append(*o, Field{key, value})
 }
 
-// SetText is Set of a string.
+// SetText sets a key to a string.
 func (o *Object) SetText(key, text string) { o.Set(key, Quote(text)) }
 
 // Delete removes keys.
@@ -91,7 +91,7 @@ func (o Object) index(key string) int {
 	return slices.IndexFunc(o, func(f Field) bool { return f.Key == key })
 }
 
-// JSON spells the object on one line, with Python's separators.
+// JSON encodes the object on one line, with Python's separators.
 func (o Object) JSON() json.RawMessage {
 	members := make([][]byte, len(o))
 	for i, f := range o {
@@ -100,7 +100,7 @@ func (o Object) JSON() json.RawMessage {
 	return slices.Concat([]byte("{"), bytes.Join(members, []byte(", ")), []byte("}"))
 }
 
-// Quote spells a string without escaping it for HTML.
+// Quote encodes a string as JSON, without escaping it for HTML.
 func Quote(text string) json.RawMessage {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
@@ -109,7 +109,7 @@ func Quote(text string) json.RawMessage {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-// List spells values as a JSON array.
+// List encodes values as a JSON array.
 func List(values []json.RawMessage) json.RawMessage {
 	list := []byte("[")
 	for i, value := range values {

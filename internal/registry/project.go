@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// The lists that loopx project register and bind-session keep beside the Goals.
+// The keys of the lists that loopx project register and bind-session store in a registry, beside the Goals.
 const (
 	projectsKey = "projects"
 	bindingsKey = "session_bindings"
 )
 
-// ProjectRecord is what a registry says of a Goal outside its entry.
+// ProjectRecord holds a registry's data about a Goal outside the Goal's entry.
 type ProjectRecord struct {
 	// Project is the record that the entry's project_id names, or nil.
 	Project json.RawMessage `json:"project,omitempty"`
@@ -19,20 +19,20 @@ type ProjectRecord struct {
 	Bindings []json.RawMessage `json:"session_bindings,omitempty"`
 }
 
-// IsZero reports whether the registry has nothing of the kind.
+// IsZero reports whether the record has neither a project nor bindings.
 func (p ProjectRecord) IsZero() bool { return p.Project == nil && len(p.Bindings) == 0 }
 
 func (r Registry) list(key string) (items []json.RawMessage) {
-	_ = json.Unmarshal(r.fields.Get(key), &items) // LoopX cannot use anything but a list either
+	_ = json.Unmarshal(r.fields.Get(key), &items) // ignore a value that is not a list, which LoopX cannot use either
 	return items
 }
 
 func textField(item json.RawMessage, key string) string {
-	fields, _ := ParseObject(item) // what is no object has no keys
+	fields, _ := ParseObject(item) // a value that is not an object has no keys
 	return fields.Text(key)
 }
 
-// ProjectRecord returns that of a Goal whose entry has the given project_id, which may be "".
+// ProjectRecord returns the record of a Goal whose entry has the given project_id, which may be "".
 func (r Registry) ProjectRecord(goal, project string) (p ProjectRecord) {
 	for _, item := range r.list(projectsKey) {
 		if project != "" && textField(item, "project_id") == project {
@@ -44,8 +44,8 @@ func (r Registry) ProjectRecord(goal, project string) (p ProjectRecord) {
 	return p
 }
 
-// Admissible returns a Goal's record without what would change another Goal: a session that is bound to
-// one stays so, and a project that one belongs to keeps its record.
+// Admissible returns a Goal's record without the parts that would change another Goal. A session that is bound to
+// another Goal stays bound to it, and a project that another Goal belongs to keeps its current record.
 func (r Registry) Admissible(goal string, p ProjectRecord) ProjectRecord {
 	taken := map[string]bool{"": true} // LoopX refuses a list with a nameless or repeated session
 	for _, item := range r.list(bindingsKey) {
@@ -85,7 +85,7 @@ func (r *Registry) PutProjectRecord(goal string, p ProjectRecord) {
 	}
 }
 
-// UnknownKeys lists the top-level keys that this package has never heard of.
+// UnknownKeys lists the top-level keys that this package does not know.
 func (r Registry) UnknownKeys() (keys []string) {
 	for _, field := range r.fields {
 		if !slices.Contains([]string{"schema_version", "registry_role", "updated_at", "common_runtime_root", "goals", projectsKey, bindingsKey}, field.Key) {

@@ -40,7 +40,7 @@ type goal struct {
 func parseGoal(text json.RawMessage) (goal, error) {
 	entry, err := ParseObject(text)
 	if !errors.Is(err, errTooManyKeys) {
-		err = nil // LoopX skips what is no object
+		err = nil // LoopX skips an item that is not an object
 	}
 	return goal{entry.Scalar("id"), text}, err
 }
@@ -116,7 +116,7 @@ func (r Registry) Entry(id string) Object {
 	if i < 0 {
 		return nil
 	}
-	entry, _ := ParseObject(r.goals[i].text) // it has an id
+	entry, _ := ParseObject(r.goals[i].text) // an entry with an id was parsed before
 	return entry
 }
 
@@ -157,7 +157,7 @@ func (r *Registry) Remove(id string) {
 	r.goals = slices.DeleteFunc(r.goals, func(g goal) bool { return g.id == id })
 }
 
-// Text spells the registry as LoopX does.
+// Text encodes the registry in LoopX's formatting.
 func (r Registry) Text() []byte {
 	fields := slices.Clone(r.fields)
 	entries := make([]json.RawMessage, len(r.goals))

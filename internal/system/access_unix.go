@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unwritable reports whether the system would refuse this user a new file in a directory.
+// Unwritable reports whether this user is denied creating files in a directory.
 func Unwritable(dir string) bool {
 	err := unix.Access(dir, unix.W_OK|unix.X_OK)
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS)

@@ -1,6 +1,6 @@
 package system
 
-// Unwritable is false: Windows has no test short of writing.
+// Unwritable returns false: on Windows only an attempt to write can tell.
 func Unwritable(string) bool { return false }
 
 // ReadOnlyMount is never true on Windows.

@@ -1,13 +1,11 @@
-// Package system is what operating systems do differently: renames that replace nothing,
-// durable names, locks, links that are not followed, and the life of other processes. Each
-// system has a file of its own; docs/install.md says what follows for an operator.
+// Package system hides the differences between operating systems: exclusive renames, directory syncs, file locks,
+// opening files without following links, and inspecting other processes. Each system has its own files;
+// docs/install.md describes the consequences for an operator.
 //
-// Nothing here is counted or broken by tests. Changes to files go through internal/faultio,
-// which calls this package.
+// No faults are injected here. Changes to files go through internal/faultio, which calls this package.
 package system
 
-// File tells one file from all others, and says who may do what with it. The zero value is a
-// file of which the system says none of this.
+// File is the identity and ownership of a file. The zero value means that the system provides neither.
 type File struct {
 	Device, Inode, Links uint64
 	UID, GID             int

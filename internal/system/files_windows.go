@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Flags of OpenFile. NoFollow opens a link itself, which is then no regular file.
+// Flags of OpenFile. With NoFollow the link itself is opened, and is reported as not a regular file.
 const (
 	NoFollow = windows.FILE_FLAG_OPEN_REPARSE_POINT
 	NonBlock = 0
@@ -22,8 +22,8 @@ const (
 // retryTimeout bounds the wait for a virus scanner, an indexer or a reader to close a file.
 const retryTimeout = 2 * time.Second
 
-// retryWhileInUse repeats an operation that another handle obstructs. A pending deletion and an open rename
-// target both appear as ERROR_ACCESS_DENIED.
+// retryWhileInUse repeats an operation that fails because another handle has the file open. A pending deletion and
+// an open rename target both appear as ERROR_ACCESS_DENIED.
 func retryWhileInUse(operation func() error) error {
 	deadline := time.Now().Add(retryTimeout)
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
@@ -44,7 +44,7 @@ func InUse(err error) bool {
 		errors.Is(err, windows.ERROR_DELETE_PENDING)
 }
 
-// Unsupported reports whether an error is one by which file systems say that they lack an operation.
+// Unsupported reports whether an error means that the file system does not support the operation.
 func Unsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION)
 }
@@ -55,13 +55,13 @@ func DiskFull(err error) bool {
 		errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)
 }
 
-// BrokenPipe reports whether the reader of an output has gone.
+// BrokenPipe reports whether a write failed because the pipe's reader has closed it.
 func BrokenPipe(err error) bool {
 	return errors.Is(err, windows.ERROR_BROKEN_PIPE) || errors.Is(err, windows.ERROR_NO_DATA)
 }
 
-// LongPath spells a path so that the limit of 260 characters does not apply to it, or to the files
-// that SQLite creates beside it.
+// LongPath returns a form of path to which the limit of 260 characters does not apply, nor to the files that
+// SQLite creates beside it.
 func LongPath(path string) string {
 	const short = 240
 	full, err := filepath.Abs(path)
@@ -94,7 +94,7 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	if flag&(os.O_WRONLY|os.O_RDWR) != 0 {
 		access |= windows.GENERIC_WRITE
 	} else {
-		flags |= windows.FILE_FLAG_BACKUP_SEMANTICS // a folder opens too
+		flags |= windows.FILE_FLAG_BACKUP_SEMANTICS // allows opening a folder too
 	}
 	switch flag & (os.O_CREATE | os.O_EXCL) {
 	case os.O_CREATE | os.O_EXCL:
@@ -116,11 +116,11 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 // Remove is os.Remove with retries.
 func Remove(path string) error { return retryWhileInUse(func() error { return os.Remove(path) }) }
 
-// RemoveAll is os.RemoveAll. What that leaves, because a file is open or the file system lacks the
-// newer way to delete, is removed entry by entry with retries. Links are not followed.
+// RemoveAll calls os.RemoveAll. If entries remain, because a file is open or the file system lacks the newer
+// deletion API, it removes them one by one with retries. Links are not followed.
 func RemoveAll(path string) error {
 	first := os.RemoveAll(path)
-	if first == nil || errors.Is(first, syscall.EINVAL) { // it refuses "."
+	if first == nil || errors.Is(first, syscall.EINVAL) { // os.RemoveAll refuses "." with EINVAL
 		return first
 	}
 	var left []string
@@ -139,10 +139,10 @@ func RemoveAll(path string) error {
 	return nil
 }
 
-// Rename replaces to, and returns when the change is on disk.
+// Rename renames a file, replacing any destination, and returns when the change is on disk.
 func Rename(from, to string) error { return moveFile(from, to, windows.MOVEFILE_REPLACE_EXISTING) }
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there.
+// RenameNoReplace renames atomically, and fails with fs.ErrExist if the destination exists.
 func RenameNoReplace(from, to string) error { return moveFile(from, to, 0) }
 
 func moveFile(from, to string, flags uint32) error {

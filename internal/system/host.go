@@ -2,11 +2,12 @@ package system
 
 import "os"
 
-// HostVariable names the machine where the machine's own id says nothing, as in a container.
+// HostVariable is the environment variable that identifies the machine where its own id is meaningless, as in a
+// container.
 const HostVariable = "LOOPX_MIGRATE_HOST_ID"
 
-// Host is what names this machine, empty for a container that nobody named: those of one image share their
-// id, and lose it when they are made anew.
+// Host returns the id of this machine. In a container it returns "" unless HostVariable is set, because containers
+// of one image share their machine id, and lose it when they are recreated.
 func Host() string { return hostID(MachineID) }
 
 // FormerHost is what Host returned in earlier releases. It differs on macOS only.

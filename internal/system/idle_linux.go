@@ -10,7 +10,7 @@ import (
 
 // Processes lists the visible processes whose arguments match. Each argument ends in a NUL.
 func Processes(match func(args []byte) bool) (pids []int) {
-	entries, _ := os.ReadDir("/proc") // without it none is visible
+	entries, _ := os.ReadDir("/proc") // without /proc, no process is visible
 	for _, entry := range entries {
 		if pid, err := strconv.Atoi(entry.Name()); err == nil {
 			if args, err := os.ReadFile("/proc/" + entry.Name() + "/cmdline"); err == nil && match(args) {
@@ -29,16 +29,16 @@ func Idle(pid int) bool {
 	threads, _ := os.ReadDir(tasks)
 	for _, thread := range threads {
 		stat, _ := os.ReadFile(tasks + thread.Name() + "/stat")
-		// The state follows the name, which is in parentheses and may contain any.
+		// The state follows the command name, which is in parentheses and may itself contain parentheses.
 		if state := stat[bytes.LastIndexByte(stat, ')')+1:]; bytes.HasPrefix(state, []byte(" R")) || bytes.HasPrefix(state, []byte(" D")) {
 			return false
 		}
 	}
-	// Otherwise one thread may have woken another that had been looked at already.
+	// Compare the CPU time too: a thread may have woken another one that the loop had already checked.
 	return processorTime(pid) == before
 }
 
-// processorTime reads the clock that clock_getcpuclockid(3) returns, or is zero.
+// processorTime returns the CPU time of a process, from the clock of clock_getcpuclockid(3), or zero on failure.
 func processorTime(pid int) (used unix.Timespec) {
 	const scheduler = 2 // CPUCLOCK_SCHED
 	_ = unix.ClockGettime(int32(^pid<<3|scheduler), &used)

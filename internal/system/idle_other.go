@@ -2,8 +2,8 @@
 
 package system
 
-// Processes finds none: it needs Linux's /proc.
+// Processes returns nil: listing processes needs Linux's /proc.
 func Processes(func(args []byte) bool) []int { return nil }
 
-// Idle is true: the threads of other processes cannot be seen.
+// Idle returns true: the threads of other processes cannot be inspected here.
 func Idle(int) bool { return true }

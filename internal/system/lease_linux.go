@@ -22,7 +22,7 @@ func TakeLease(file uintptr) *Lease {
 	}
 	l := &Lease{os.NewFile(uintptr(fd), "leased file")}
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
-		_ = l.file.Close() // nothing was written through it
+		_ = l.file.Close() // nothing was written through this descriptor
 		return nil
 	}
 	_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETOWN, 0) // no SIGIO for each waiter; Go would ignore it anyway
@@ -40,12 +40,13 @@ func (l *Lease) Holds(path string, content []byte) bool {
 	leased, err := l.file.Stat()
 	named, missing := os.Lstat(path)
 	text := make([]byte, len(content)+1)
-	n, _ := l.file.ReadAt(text, 0) // a short read differs
+	n, _ := l.file.ReadAt(text, 0) // after a short read, the comparison fails
 	return err == nil && missing == nil && os.SameFile(leased, named) && string(text[:n]) == string(content)
 }
 
-// Release lets the waiting processes open the file. They read content, unless that is nil or the file still has
-// a name: no file that could be found after a crash is changed. Call it once.
+// Release ends the lease, so that waiting processes can open the file. If content is not nil and the file has been
+// unlinked, Release first writes content for them to read. A file that still has a name is never changed, since it
+// could be found after a crash. Call Release once.
 func (l *Lease) Release(content []byte) {
 	if l == nil {
 		return

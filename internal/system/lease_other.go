@@ -5,13 +5,13 @@ package system
 // Lease is always nil: only Linux has file leases.
 type Lease struct{}
 
-// TakeLease returns nil.
+// TakeLease returns nil: only Linux has file leases.
 func TakeLease(uintptr) *Lease { return nil }
 
-// Leased is false.
+// Leased returns false: only Linux has file leases.
 func Leased(error) bool { return false }
 
-// Holds is false.
+// Holds returns false: only Linux has file leases.
 func (*Lease) Holds(string, []byte) bool { return false }
 
 // Release does nothing.

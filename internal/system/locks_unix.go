@@ -16,17 +16,17 @@ import (
 // open file has it.
 func TryLock(file uintptr) (bool, error) { return flock(file, unix.LOCK_EX) }
 
-// Unlock gives a lock up at once. Closing the file alone would not: a child that is just being
-// started holds a copy of the descriptor for a moment.
+// Unlock releases a lock at once. Closing the file is not enough, because a child process that is being started
+// briefly holds a copy of the descriptor.
 func Unlock(file uintptr) error {
 	_, err := flock(file, unix.LOCK_UN)
 	return err
 }
 
-// TryPin takes a lock that hinders no reader and lasts until the file is closed.
+// TryPin takes, without waiting, a lock that does not block readers and lasts until the file is closed.
 func TryPin(file uintptr) (bool, error) { return TryLock(file) }
 
-// Locked reports whether another open file holds TryLock.
+// Locked reports whether another open file holds the lock of TryLock.
 func Locked(file uintptr) (bool, error) {
 	free, err := flock(file, unix.LOCK_SH)
 	if !free {
@@ -35,7 +35,7 @@ func Locked(file uintptr) (bool, error) {
 	return false, Unlock(file)
 }
 
-// Pinned reports whether another open file holds TryPin.
+// Pinned reports whether another open file holds the lock of TryPin.
 func Pinned(file uintptr) (bool, error) { return Locked(file) }
 
 func flock(file uintptr, how int) (bool, error) {
@@ -81,8 +81,9 @@ func DatabaseUsers(database string) []int {
 	return []int{max(int(lock.Pid), 0)}
 }
 
-// walIndexes stay open until they are deleted. Closing a descriptor drops every POSIX lock that this
-// process has on the file, including those of its own SQLite connections.
+// walIndexes holds the -shm files that were opened. They stay open until they are deleted, because closing a
+// descriptor drops every POSIX lock that this process has on the file, including those of its own SQLite
+// connections.
 var walIndexes struct {
 	sync.Mutex
 	open []*os.File
@@ -95,7 +96,7 @@ func openWALIndex(path string, want os.FileInfo) (found *os.File, err error) {
 			return false
 		}
 		if stat, _ := Of(info); stat.Links == 0 {
-			_ = file.Close() // it was only read
+			_ = file.Close() // the file was only read
 			return true
 		}
 		if os.SameFile(info, want) {

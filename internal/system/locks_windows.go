@@ -21,18 +21,18 @@ func TryLock(file uintptr) (bool, error) {
 	return lockByte(file, loopxByte, windows.LOCKFILE_EXCLUSIVE_LOCK)
 }
 
-// Unlock releases TryLock.
+// Unlock releases the lock of TryLock.
 func Unlock(file uintptr) error { return unlockByte(file, loopxByte) }
 
-// TryPin takes a lock that hinders no reader and lasts until the file is closed.
+// TryPin takes, without waiting, a lock that does not block readers and lasts until the file is closed.
 func TryPin(file uintptr) (bool, error) {
 	return lockByte(file, pinByte, windows.LOCKFILE_EXCLUSIVE_LOCK)
 }
 
-// Locked reports whether another open file holds TryLock.
+// Locked reports whether another open file holds the lock of TryLock.
 func Locked(file uintptr) (bool, error) { return byteLocked(file, loopxByte) }
 
-// Pinned reports whether another open file holds TryPin.
+// Pinned reports whether another open file holds the lock of TryPin.
 func Pinned(file uintptr) (bool, error) { return byteLocked(file, pinByte) }
 
 func byteLocked(file uintptr, offset uint32) (bool, error) {
@@ -55,7 +55,7 @@ func unlockByte(file uintptr, offset uint32) error {
 	return os.NewSyscallError("UnlockFileEx", windows.UnlockFileEx(windows.Handle(file), 0, 1, 0, &windows.Overlapped{Offset: offset}))
 }
 
-// LockHolder is unknown: Windows does not list locks.
+// LockHolder returns 0: Windows does not list the holders of locks.
 func LockHolder(fs.FileInfo) int { return 0 }
 
 // Touch sets the modification time of an open file.

@@ -10,5 +10,5 @@ import (
 // mountID is the drive of a resolved Windows path, and empty elsewhere.
 func mountID(path string) string { return strings.ToUpper(filepath.VolumeName(path)) }
 
-// MountPoint is false: only Linux is asked whether a single file is mounted.
+// MountPoint returns false: the check for a file that is a mount point exists only on Linux.
 func MountPoint(string) bool { return false }

@@ -18,7 +18,7 @@ const (
 	MaxFile   = 1 << 30  // any other file; the first releases wrote and read that much
 )
 
-// What can stand in the place of a file, beside a file.
+// Errors for a path that cannot be read as an ordinary file.
 var (
 	ErrNotRegular = errors.New("is no regular file")
 	ErrTooLong    = errors.New("is too large")
@@ -35,7 +35,7 @@ func TooLarge(path, limit string) error {
 	return &fs.PathError{Op: "read", Path: path, Err: &LimitError{Name: filepath.Base(path), Limit: limit}}
 }
 
-// MiB spells a limit in bytes.
+// MiB formats a number of bytes as whole mebibytes.
 func MiB(limit int) string { return strconv.Itoa(limit>>20) + " MiB" }
 
 // Error names the limit.
@@ -47,9 +47,9 @@ func (e *LimitError) Sentence() string { return e.Name + " " + e.Error() }
 // Unwrap returns ErrTooLong.
 func (e *LimitError) Unwrap() error { return ErrTooLong }
 
-// Open opens a file to read it. A named pipe would hold whoever opens it until somebody writes,
-// and a device may never end, so both are refused at once with ErrNotRegular. A folder opens, as
-// with os.Open, and refuses to be read.
+// Open opens a file for reading. It refuses named pipes and devices with ErrNotRegular, since opening a pipe
+// blocks until there is a writer, and a device may never end. As with os.Open, a folder can be opened but not
+// read.
 func Open(path string) (*os.File, error) {
 	file, err := OpenFile(path, os.O_RDONLY|NonBlock, 0)
 	if err != nil {
@@ -65,7 +65,7 @@ func Open(path string) (*os.File, error) {
 	return file, nil
 }
 
-// ReadFile reads a whole file of at most MaxFile bytes that Open opens.
+// ReadFile opens a file with Open and reads all of it, up to MaxFile bytes.
 func ReadFile(path string) ([]byte, error) { return ReadAtMost(path, MaxFile) }
 
 // ReadAtMost is ReadFile with another limit. A larger file is refused unread, with a *LimitError.
@@ -87,7 +87,7 @@ func ReadAll(file *os.File, limit int) ([]byte, error) {
 	if info.Size() > int64(limit) && !info.IsDir() {
 		return nil, TooLarge(file.Name(), MiB(limit))
 	}
-	text := make([]byte, 0, max(info.Size(), 0)+1) // one more than is there meets the end without growing
+	text := make([]byte, 0, max(info.Size(), 0)+1) // the extra byte lets Read reach EOF without growing the buffer
 	for {
 		n, err := file.Read(text[len(text):cap(text)])
 		text = text[:len(text)+n]

@@ -17,8 +17,8 @@ func renameExclusive(from, to string) error {
 	return unix.RenamexNp(from, to, unix.RENAME_EXCL)
 }
 
-// Born tells a file from every copy of it: its inode, and when that was made, in nanoseconds
-// since 1970.
+// Born returns a file's inode and creation time, in nanoseconds since 1970. Together they distinguish the file
+// from any copy of it.
 func Born(path string) (inode uint64, born int64, err error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -28,17 +28,16 @@ func Born(path string) (inode uint64, born int64, err error) {
 	return s.Ino, s.Birthtimespec.Nano(), nil
 }
 
-// Changed is when a file's content and its inode were last changed, in nanoseconds since 1970.
+// Changed returns when a file's content and its inode were last changed, in nanoseconds since 1970.
 func Changed(info fs.FileInfo) (content, inode int64) {
 	s := info.Sys().(*syscall.Stat_t)
 	return s.Mtimespec.Nano(), s.Ctimespec.Nano()
 }
 
-// FileTime is the time that a file gets which is changed now, in nanoseconds since 1970, or one
-// before it.
+// FileTime returns a lower bound for the timestamp of a file that is changed now, in nanoseconds since 1970.
 func FileTime() int64 { return estimatedFileTime() }
 
-// Network names the network file system that a path is on, and is empty for a local one.
+// Network returns the name of the network file system that a path is on, or "" for a local one.
 func Network(path string) (string, error) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(path, &stat); err != nil {
@@ -50,15 +49,15 @@ func Network(path string) (string, error) {
 	return unix.ByteSliceToString(stat.Fstypename[:]), nil
 }
 
-// NetworkType knows no types: this system names its file systems.
+// NetworkType returns "": macOS identifies file systems by name, not by type number.
 func NetworkType(uint64) string { return "" }
 
-// LockHolder is not to be found here.
+// LockHolder returns 0: macOS does not list the holders of locks.
 func LockHolder(fs.FileInfo) int { return 0 }
 
 func sharedLockHolders(fs.FileInfo) []int { return nil }
 
-// Name is what a process calls itself, empty for one that is gone.
+// Name returns the command name of a process, or "" if the process does not exist.
 func Name(pid int) string {
 	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
 	if err != nil {
@@ -74,7 +73,7 @@ func Stopped(pid int) bool {
 	return err == nil && info.Proc.P_stat == stopped
 }
 
-// EndWithParent does nothing: this system tells no child that its parent has died.
+// EndWithParent does nothing: macOS cannot signal a child when its parent dies.
 func EndWithParent(*exec.Cmd) {}
 
 // KillWithParent does nothing.
@@ -95,7 +94,7 @@ var hardwareUUID = sync.OnceValue(func() string {
 	return id
 })
 
-// formerMachineID names the kernel build, which earlier releases took for the machine.
+// formerMachineID returns the id of the kernel build, which earlier releases used as the machine id.
 func formerMachineID() string {
 	id, err := unix.Sysctl("kern.uuid")
 	if err != nil {
@@ -104,5 +103,5 @@ func formerMachineID() string {
 	return id
 }
 
-// Suspended is how long this machine was suspended since it started.
+// Suspended returns how long this machine has been suspended since it booted.
 func Suspended() time.Duration { return clockDifference(unix.CLOCK_MONOTONIC, unix.CLOCK_UPTIME_RAW) }

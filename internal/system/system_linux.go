@@ -19,8 +19,8 @@ func renameExclusive(from, to string) error {
 	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
 }
 
-// Born tells a file from every copy of it: its inode, and when that was made, in nanoseconds
-// since 1970. A file system that keeps no such time says 0.
+// Born returns a file's inode and creation time, in nanoseconds since 1970. Together they distinguish the file
+// from any copy of it. The time is 0 if the file system does not record it.
 func Born(path string) (inode uint64, born int64, err error) {
 	var stat unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_BTIME, &stat); err != nil {
@@ -29,15 +29,14 @@ func Born(path string) (inode uint64, born int64, err error) {
 	return stat.Ino, stat.Btime.Sec*1e9 + int64(stat.Btime.Nsec), nil
 }
 
-// Changed is when a file's content and its inode were last changed, in nanoseconds since 1970.
+// Changed returns when a file's content and its inode were last changed, in nanoseconds since 1970.
 func Changed(info fs.FileInfo) (content, inode int64) {
 	s := info.Sys().(*syscall.Stat_t)
 	return s.Mtim.Nano(), s.Ctim.Nano()
 }
 
-// FileTime is the time that a file gets which is changed now, in nanoseconds since 1970, or one
-// before it.
-// The kernel takes the time of its last tick.
+// FileTime returns a lower bound for the timestamp of a file that is changed now, in nanoseconds since 1970. The
+// kernel stamps files with the time of its last tick.
 func FileTime() int64 {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil {
@@ -46,7 +45,7 @@ func FileTime() int64 {
 	return now.Nano()
 }
 
-// networkFileSystems are file systems that other hosts write to as well, by the types of statfs(2).
+// networkFileSystems names the file systems that other hosts can also write to, by their statfs(2) type.
 var networkFileSystems = map[uint64]string{
 	0x6969:     "NFS",
 	0xff534d42: "SMB",
@@ -61,7 +60,7 @@ var networkFileSystems = map[uint64]string{
 	0x564c:     "NCP",
 }
 
-// Network names the network file system that a path is on, and is empty for a local one.
+// Network returns the name of the network file system that a path is on, or "" for a local one.
 func Network(path string) (string, error) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(path, &stat); err != nil {
@@ -70,11 +69,11 @@ func Network(path string) (string, error) {
 	return NetworkType(uint64(stat.Type)), nil
 }
 
-// NetworkType is Network for a type as statfs(2) gives it.
+// NetworkType returns the name of the network file system with a statfs(2) type, or "" for a local one.
 func NetworkType(kind uint64) string { return networkFileSystems[kind&0xffffffff] }
 
-// LockHolder is the process that holds the lock of a file, 0 when that is not to be found. The
-// lines of /proc/locks read
+// LockHolder returns the id of the process that holds a file's flock, or 0 if it is unknown. The lines of
+// /proc/locks read
 //
 //	1: FLOCK  ADVISORY  WRITE 4711 fe:00:1234 0 EOF
 //
@@ -86,8 +85,8 @@ func LockHolder(info fs.FileInfo) int {
 	return 0
 }
 
-// sharedLockHolders are the processes that share a POSIX lock of a file, none when they are not to be found.
-// Whoever has an SQLite database open in WAL mode shares one of its -shm file.
+// sharedLockHolders returns the processes that hold a shared POSIX lock on a file, or nil if they are unknown.
+// Every process that has an SQLite database open in WAL mode holds such a lock on its -shm file.
 func sharedLockHolders(info fs.FileInfo) []int { return lockHolders(info, "POSIX", "READ") }
 
 func lockHolders(info fs.FileInfo, family, mode string) (pids []int) {
@@ -107,22 +106,22 @@ func lockHolders(info fs.FileInfo, family, mode string) (pids []int) {
 	return pids
 }
 
-// readLockTable is the text of /proc/locks, some of its lines more than once. The kernel gives it a page
-// at a time, and a lock that is released between two pages hides the first line of the next one: pages
-// are therefore read that overlap, and a longer table is read again.
+// readLockTable returns the text of /proc/locks, in which lines may be repeated. The kernel returns one page at a
+// time, and a lock that is released between two reads makes the next page skip its first line. The reads therefore
+// overlap, and a table of more than one page is read three times.
 func readLockTable() (table []byte) {
 	file, err := os.Open("/proc/locks")
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // the file was only read
 	page := make([]byte, os.Getpagesize())
 	for range 3 {
 		for at, err := 0, error(nil); err == nil; at += len(page) / 2 {
 			var n int
 			n, err = file.ReadAt(page, int64(at))
 			lines := page[:n]
-			if at > 0 { // it begins within a line
+			if at > 0 { // the page begins in the middle of a line
 				_, lines, _ = bytes.Cut(lines, []byte("\n"))
 			}
 			table = append(append(table, lines...), '\n')
@@ -134,7 +133,7 @@ func readLockTable() (table []byte) {
 	return table
 }
 
-// Name is what a process calls itself, empty for one that is gone.
+// Name returns the command name of a process, or "" if the process does not exist.
 func Name(pid int) string {
 	name, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
 	if err != nil {
@@ -150,7 +149,7 @@ func EndWithParent(command *exec.Cmd) { sysProcAttr(command).Pdeathsig = syscall
 // KillWithParent is EndWithParent with SIGKILL, which also ends a command that was paused.
 func KillWithParent(command *exec.Cmd) { sysProcAttr(command).Pdeathsig = syscall.SIGKILL }
 
-// MachineID names this machine, and is empty where it has no such name.
+// MachineID returns the content of /etc/machine-id, or "" if it cannot be read.
 func MachineID() string {
 	id, err := os.ReadFile("/etc/machine-id")
 	if err != nil {
@@ -159,7 +158,7 @@ func MachineID() string {
 	return string(id)
 }
 
-// Suspended is how long this machine was suspended since it started.
+// Suspended returns how long this machine has been suspended since it booted.
 func Suspended() time.Duration { return clockDifference(unix.CLOCK_BOOTTIME, unix.CLOCK_MONOTONIC) }
 
 func formerMachineID() string { return MachineID() }

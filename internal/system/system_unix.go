@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Flags of os.OpenFile. Without NonBlock a named pipe in the place of a file would hold whoever
-// opens it for ever.
+// Flags of os.OpenFile. Without NonBlock, opening a path that is a named pipe could block forever.
 const (
 	NoFollow = unix.O_NOFOLLOW
 	NonBlock = unix.O_NONBLOCK
@@ -28,10 +27,10 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 // Rename is os.Rename.
 func Rename(from, to string) error { return os.Rename(from, to) }
 
-// RenameNoReplace renames in one step and fails with fs.ErrExist when to is there. Where the file system
-// has no exclusive rename (NFS, 9p, ZFS before 2.2, many FUSE mounts), it checks and then renames, so only
-// a lock excludes a concurrent creator of to. A link and an unlink would exclude it, but a crash between
-// them would leave a store under two names.
+// RenameNoReplace renames atomically, and fails with fs.ErrExist if the destination exists. Where the file system
+// has no exclusive rename (NFS, 9p, ZFS before 2.2, many FUSE mounts), it checks and then renames, so only a lock
+// excludes a concurrent creator of the destination. A link followed by an unlink would exclude it too, but a crash
+// between them would leave a store under two names.
 func RenameNoReplace(from, to string) error {
 	err := renameExclusive(from, to)
 	if Unsupported(err) {
@@ -48,8 +47,8 @@ func RenameNoReplace(from, to string) error {
 	return nil
 }
 
-// Unsupported reports whether an error is one by which file systems say that they lack an operation. FAT
-// answers EPERM to link and chmod, and so do container sandboxes to system calls that they do not know.
+// Unsupported reports whether an error means that the file system does not support the operation. That includes
+// EPERM, which FAT returns for link and chmod, and container sandboxes for unknown system calls.
 func Unsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EPERM)
 }
@@ -60,10 +59,10 @@ func Remove(path string) error { return os.Remove(path) }
 // RemoveAll is os.RemoveAll.
 func RemoveAll(path string) error { return os.RemoveAll(path) }
 
-// LongPath returns path: only Windows spells long paths differently.
+// LongPath returns path unchanged: only Windows needs a special form for long paths.
 func LongPath(path string) string { return path }
 
-// InUse is false: an open file hinders nobody here.
+// InUse returns false: on Unix, an open file does not block other operations.
 func InUse(error) bool { return false }
 
 // DiskFull reports whether an operation failed for lack of space or quota.
@@ -71,7 +70,7 @@ func DiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// BrokenPipe reports whether the reader of an output has gone.
+// BrokenPipe reports whether a write failed because the pipe's reader has closed it.
 func BrokenPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }
 
 // Foreign reports whether a file belongs to neither this user nor root.
@@ -83,7 +82,8 @@ func Foreign(_ string, info fs.FileInfo) bool {
 // EnableEscapes does nothing: terminals here obey escape sequences.
 func EnableEscapes(...*os.File) {}
 
-// Of reads what a stat says, and false where it is not a file of this system.
+// Of returns the identity and ownership in a stat result, or false if info does not come from the operating
+// system.
 func Of(info fs.FileInfo) (File, bool) {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -112,13 +112,13 @@ func SyncDir(path string) error {
 	return errors.Join(err, dir.Close())
 }
 
-// Alive reports whether there is a process of that number.
+// Alive reports whether a process with this id exists.
 func Alive(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)
 }
 
-// FreeSpace is what a file system has left for this user, in bytes.
+// FreeSpace returns the bytes available to this user on the file system of path.
 func FreeSpace(path string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
@@ -134,7 +134,7 @@ func Group(command *exec.Cmd) {
 	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
 }
 
-// As has a command run as another user, who must be allowed to this one.
+// As makes a command run as another user. This process must be permitted to switch to that user.
 func As(command *exec.Cmd, account Account) {
 	sysProcAttr(command).Credential = &syscall.Credential{Uid: uint32(account.UID), Gid: uint32(account.GID)}
 }
@@ -149,20 +149,20 @@ func sysProcAttr(command *exec.Cmd) *syscall.SysProcAttr {
 // Pause stops a process until Continue.
 func Pause(process *os.Process) error { return process.Signal(syscall.SIGSTOP) }
 
-// Continue lets a paused process go on.
+// Continue resumes a paused process.
 func Continue(process *os.Process) error { return process.Signal(syscall.SIGCONT) }
 
-// Used is the processor time of this process, in nanoseconds.
+// Used returns the CPU time that this process has used, in nanoseconds.
 func Used() int64 {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
-		panic("getrusage of this process: " + err.Error()) // it has no way to fail
+		panic("getrusage of this process: " + err.Error()) // cannot happen
 	}
 	return used.Utime.Nano() + used.Stime.Nano()
 }
 
-// LimitFiles lets no file of this process grow beyond so many bytes, as on a full disk: a write
-// fails with EFBIG. restore takes the limit back.
+// LimitFiles limits the size of the files that this process writes, to simulate a full disk: a write beyond the
+// limit fails with EFBIG. restore removes the limit.
 func LimitFiles(bytes uint64) (restore func() error, err error) {
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &before); err != nil {
@@ -176,7 +176,7 @@ func LimitFiles(bytes uint64) (restore func() error, err error) {
 	return func() error { return set(before) }, set(limited)
 }
 
-// clockDifference is how far one clock of the kernel is ahead of another, and 0 where it has one of them not.
+// clockDifference returns how far one kernel clock is ahead of another, or 0 if either is unavailable.
 func clockDifference(ahead, behind int32) time.Duration {
 	var a, b unix.Timespec
 	if unix.ClockGettime(behind, &b) != nil || unix.ClockGettime(ahead, &a) != nil {

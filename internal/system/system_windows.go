@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/windows/registry"
 )
 
-// Of says nothing: a stat here has neither inode nor owner.
+// Of returns false: a stat result on Windows has neither inode nor owner.
 func Of(fs.FileInfo) (File, bool) { return File{}, false }
 
-// Name is not asked for where no process is found.
+// Name returns "": process names are not looked up on Windows.
 func Name(int) string { return "" }
 
-// Alive reports whether there is a process of that number.
+// Alive reports whether a process with this id is running.
 func Alive(pid int) bool {
 	const access = windows.PROCESS_QUERY_LIMITED_INFORMATION
 	process, err := windows.OpenProcess(access, false, uint32(pid))
@@ -32,8 +32,8 @@ func Alive(pid int) bool {
 	return err == nil && code == uint32(windows.STATUS_PENDING)
 }
 
-// Born tells a file from every copy of it: its number, and when it was made, in nanoseconds
-// since 1970.
+// Born returns a file's index number and creation time, in nanoseconds since 1970. Together they distinguish the
+// file from any copy of it.
 func Born(path string) (inode uint64, born int64, err error) {
 	found, err := describe(path)
 	return fileIndex(found), found.CreationTime.Nanoseconds(), err
@@ -61,17 +61,16 @@ func fileIndex(file windows.ByHandleFileInformation) uint64 {
 	return uint64(file.FileIndexHigh)<<32 | uint64(file.FileIndexLow)
 }
 
-// Changed is when a file's content was last changed, in nanoseconds since 1970, twice: this system
-// keeps one such time.
+// Changed returns a file's modification time, in nanoseconds since 1970, as both results: Windows reports no
+// separate time for a change of the inode.
 func Changed(info fs.FileInfo) (content, inode int64) {
 	return info.ModTime().UnixNano(), info.ModTime().UnixNano()
 }
 
-// FileTime is the time that a file gets which is changed now, in nanoseconds since 1970, or one
-// before it.
+// FileTime returns a lower bound for the timestamp of a file that is changed now, in nanoseconds since 1970.
 func FileTime() int64 { return estimatedFileTime() }
 
-// FreeSpace is what a drive has left for this user, in bytes.
+// FreeSpace returns the bytes available to this user on the drive of path.
 func FreeSpace(path string) (free uint64, err error) {
 	name, err := widePath(path)
 	if err != nil {
@@ -81,7 +80,7 @@ func FreeSpace(path string) (free uint64, err error) {
 	return free, err
 }
 
-// Network names the kind of drive where a path is on another host's, and is empty for a local one.
+// Network returns a description of the drive if a path is on a network drive, and otherwise "".
 func Network(path string) (string, error) {
 	name, err := windows.UTF16PtrFromString(filepath.VolumeName(path) + `\`)
 	if err == nil && windows.GetDriveType(name) == windows.DRIVE_REMOTE {
@@ -90,10 +89,10 @@ func Network(path string) (string, error) {
 	return "", err
 }
 
-// NetworkType knows no types.
+// NetworkType returns "": Windows has no type numbers for file systems.
 func NetworkType(uint64) string { return "" }
 
-// Group keeps Ctrl-C from a command, and ends its process tree when its context is canceled.
+// Group shields a command from Ctrl-C, and kills its process tree when its context is canceled.
 func Group(command *exec.Cmd) {
 	command.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 	command.Cancel = func() error {
@@ -105,7 +104,7 @@ func Group(command *exec.Cmd) {
 	}
 }
 
-// Stopped is false: Windows has no signal that suspends a process.
+// Stopped returns false: Windows has no signal that suspends a process.
 func Stopped(int) bool { return false }
 
 // EnableEscapes makes consoles obey the escape sequences for colour and progress.
@@ -113,7 +112,7 @@ func EnableEscapes(streams ...*os.File) {
 	for _, stream := range streams {
 		var mode uint32
 		if console := windows.Handle(stream.Fd()); windows.GetConsoleMode(console, &mode) == nil {
-			_ = windows.SetConsoleMode(console, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) // only appearance depends on it
+			_ = windows.SetConsoleMode(console, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) // a failure affects only appearance
 		}
 	}
 }
@@ -127,17 +126,17 @@ func EndWithParent(*exec.Cmd) {}
 // KillWithParent does nothing.
 func KillWithParent(*exec.Cmd) {}
 
-// Pause cannot stop a process here.
+// Pause is not supported on Windows.
 func Pause(*os.Process) error { return errors.ErrUnsupported }
 
-// Continue has nothing to do.
+// Continue does nothing, since Pause is not supported.
 func Continue(*os.Process) error { return nil }
 
-// Used is the processor time of this process, in nanoseconds.
+// Used returns the CPU time that this process has used, in nanoseconds.
 func Used() int64 {
 	var created, ended, kernel, user windows.Filetime
 	if err := windows.GetProcessTimes(windows.CurrentProcess(), &created, &ended, &kernel, &user); err != nil {
-		panic("processor time of this process: " + err.Error()) // it has no way to fail
+		panic("processor time of this process: " + err.Error()) // cannot happen
 	}
 	ticks := func(t windows.Filetime) int64 { return int64(t.HighDateTime)<<32 | int64(t.LowDateTime) }
 	return 100 * (ticks(kernel) + ticks(user))
@@ -158,8 +157,8 @@ func MachineID() string {
 
 func formerMachineID() string { return MachineID() }
 
-// LimitFiles cannot limit files here.
+// LimitFiles is not supported on Windows.
 func LimitFiles(uint64) (func() error, error) { return nil, errors.ErrUnsupported }
 
-// Suspended is not known here.
+// Suspended returns 0: the time spent suspended is not measured on Windows.
 func Suspended() time.Duration { return 0 }

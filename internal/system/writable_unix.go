@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Writable returns why a user cannot write to a file or directory, without opening it. For another
-// user than this process's, only the mode bits can be consulted: group access counts as sufficient.
+// Writable returns an error if the user uid cannot write to a file or directory. It does not open the path. For a
+// user other than this process's, it can check only the mode bits, and accepts group access as sufficient.
 func Writable(path string, uid int) error {
 	err := unix.Access(path, unix.W_OK)
 	if uid != os.Geteuid() && (err == nil || errors.Is(err, unix.EACCES)) {

@@ -5,7 +5,8 @@ import (
 	"os"
 )
 
-// Writable returns why a file cannot be written. It consults the read-only attribute, and no access control list.
+// Writable returns an error if a file cannot be written. It checks the read-only attribute, but no access control
+// list.
 func Writable(path string, _ int) error {
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() && info.Mode()&0o200 == 0 {
@@ -14,5 +15,5 @@ func Writable(path string, _ int) error {
 	return err
 }
 
-// SpaceFor is FreeSpace.
+// SpaceFor returns the result of FreeSpace, whatever the user.
 func SpaceFor(path string, _ int) (uint64, error) { return FreeSpace(path) }

@@ -22,7 +22,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// buildStage makes the stage hold, durably, everything that install needs. The backup is not read again afterwards.
+// buildStage durably writes to the stage everything that runInstallation needs. The backup is not read again
+// afterwards.
 func (x *restore) buildStage(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
 	proof, err := x.verifyStagedStore(ctx)
 	if err != nil {
@@ -45,7 +46,8 @@ func (x *restore) stageRenderedStateFile(now authority.Head) error {
 	return side.PutFile(x.stage.StateFile(), state)
 }
 
-// verifyStagedStore verifies the staged store, and has it skip the lease epochs that this host knows.
+// verifyStagedStore verifies the staged store. It then advances the store's lease epochs past those that this host
+// has seen, and verifies it again.
 func (x *restore) verifyStagedStore(ctx context.Context) (side.Proof, error) {
 	g, ref := x.f.Goal(), x.store
 	proof, err := g.ProveCandidate(ctx, ref, nil)
@@ -64,7 +66,8 @@ func (x *restore) verifyStagedStore(ctx context.Context) (side.Proof, error) {
 	return g.ProveCandidate(ctx, ref, &proof)
 }
 
-// stageWriterFence stages the writer fence: the backup's, this host's, or one made from the first commit.
+// stageWriterFence stages a writer fence: the backup's, or else this host's, or else a new one derived from the
+// first commit.
 func (x *restore) stageWriterFence(op cutover.Operation) error {
 	staged, first := x.stage.Place, x.history.firstEvent
 	switch fence.ReadWriterFence(staged).State {
@@ -96,7 +99,8 @@ func (x *restore) stageWriterFence(op cutover.Operation) error {
 	return err
 }
 
-// finishStage adds the versions that lost, makes the extracted files durable, and drops the locks that an import left among them.
+// finishStage adds the unchosen versions to the stage, syncs the extracted files, and removes any lock files that
+// an import left among them.
 func (x *restore) finishStage() error {
 	for _, name := range slices.Sorted(maps.Keys(x.unchosen)) {
 		folder := replacedFolder
@@ -112,7 +116,7 @@ func (x *restore) finishStage() error {
 		case err != nil:
 			return err
 		case name == x.stage.Place.Migration(), name == filepath.Join(x.stage.Place.Root(), "authority"):
-			return fs.SkipDir // the source of the copy
+			return fs.SkipDir // these held only the store that was copied from
 		case entry.IsDir():
 			return faultio.SyncDir(name)
 		case name == x.contents.Archive, backup.Transient(name):

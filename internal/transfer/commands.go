@@ -25,10 +25,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// commandToken matches anywhere in a text, so that no difference between parsers can hide a command.
+// commandToken matches a validation command anywhere in a text, so that no difference between parsers can hide
+// one.
 var commandToken = regexp.MustCompile(`(?i)validation[_-]command(?:[_-]argv)?=([^\s<>]+)`)
 
-// These bound a listing that a person has to read.
+// Limits on the list of commands, which a person has to read.
 const (
 	maxCommands     = 10_000
 	maxCommandBytes = 4 << 20
@@ -36,11 +37,11 @@ const (
 
 var errUnlisted = errors.New("its commands are too many, too long or unreadable")
 
-// commandSet is a set of command lines and argument lists.
+// commandSet is a set of shell commands and argument lists.
 type commandSet struct {
 	set   map[string]bool
 	bytes int
-	// unlisted names the files that may have more.
+	// unlisted names the files that could not be scanned in full, and so may contain more commands.
 	unlisted []string
 }
 
@@ -55,14 +56,14 @@ func (c *commandSet) add(command string) error {
 	return nil
 }
 
-// noteIfUnlisted notes a file whose examination has failed. That must not make a backup useless.
+// noteIfUnlisted records a file if scanning it has failed. Such a failure must not make the backup unusable.
 func (c *commandSet) noteIfUnlisted(name string, err error) {
 	if err != nil {
 		c.unlisted = append(c.unlisted, name)
 	}
 }
 
-// listCommands raises a hold for each command that the backup brings and this host does not have yet.
+// listCommands raises a hold for each command in the backup that this host does not have yet.
 func (x *restore) listCommands(ctx context.Context) error {
 	if err := x.checkDeclarations(); err != nil {
 		return err
@@ -78,7 +79,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 	if away := x.here.handedOver; away != nil {
 		own = append(own, []byte(away.Entry))
 	}
-	for name, file := range x.choices.quarantined { // they were this host's own
+	for name, file := range x.choices.quarantined { // quarantined versions came from this host, so their commands are known
 		if base, rest, isFile := splitName(name); isFile {
 			part, _ := parts.Classify(x.goal.ID, base, rest)
 			_ = known.addFolder(ctx, part, file)
@@ -86,7 +87,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 			own = append(own, text)
 		}
 	}
-	_ = known.addText(x.here.state) // what cannot be read is not known
+	_ = known.addText(x.here.state) // a command that cannot be read counts as unknown
 	for _, text := range own {
 		_ = known.addJSON(text, parts.IsCommandKey)
 	}
@@ -117,7 +118,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 // checkDeclarations refuses a validation declaration that LoopX might read and this program cannot.
 func (x *restore) checkDeclarations() error {
 	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
-	for _, file := range staged.Validations { // Python reads more than this program does, such as NaN
+	for _, file := range staged.Validations { // Python accepts more JSON than Go, such as NaN
 		declared := legacy.Files{Validations: []legacy.LeaseEntry{file}}.Declarations()
 		if !file.Folder && (len(declared) == 0 || declared[0].Command+declared[0].Argv == "") {
 			return hold.Refuse(hold.KindRefused, "backup_invalid", "the command in the backup's validation declaration %.120q cannot be read", file.Name)
@@ -129,7 +130,8 @@ func (x *restore) checkDeclarations() error {
 func (c *commandSet) addFolder(ctx context.Context, part parts.File, dir string) error {
 	isKey := parts.IsCommandKey
 	if part == parts.Runs {
-		// A run also records what was run, under keys such as "command". LoopX hands out only a gate's.
+		// A run also logs past commands, under keys such as "command". LoopX passes only an operator gate's
+		// command to an agent.
 		isKey = func(key string) bool { return key == "agent_command" }
 	}
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -149,14 +151,14 @@ func (c *commandSet) addFile(part parts.File, path string, isKey func(string) bo
 		text, err := system.ReadAtMost(path, system.MaxState)
 		return errors.Join(err, c.addJSON(text, isKey))
 	case ".md":
-		if part != parts.Runs { // those are reports for people
+		if part != parts.Runs { // in the run history, Markdown files are only reports for people
 			return eachLine(path, c.addText)
 		}
 	}
 	return nil
 }
 
-// eachLine visits the lines of a file without their ends. It has closed the file when it returns.
+// eachLine calls visit for each line of a file, without the line ending. It closes the file before it returns.
 func eachLine(path string, visit func([]byte) error) error {
 	file, err := system.Open(path)
 	if err != nil {
@@ -194,7 +196,7 @@ func (c *commandSet) addJSON(text []byte, isKey func(string) bool) (err error) {
 		switch {
 		case value == nil:
 			err = errUnlisted
-		case json.Unmarshal(value, &command) == nil: // also null
+		case json.Unmarshal(value, &command) == nil: // also accepts null
 			err = c.add(normalizeCommand(command))
 		case !slices.Contains([]string{"true", "false", "[]", "{}"}, string(value)):
 			err = c.add(normalizeCommand(string(value)))
@@ -206,9 +208,9 @@ func (c *commandSet) addJSON(text []byte, isKey func(string) bool) (err error) {
 	return err
 }
 
-// scanJSONValues yields the offset and the value, or nil if that cannot be read, of each key that isKey accepts and that is not
-// inside such a value. It does not parse the document, because Python reads some that Go refuses, and of two
-// equal keys either might count.
+// scanJSONValues yields the offset and value of each key that isKey accepts, except keys nested in such a value.
+// The value is nil if it cannot be decoded. It scans the text instead of parsing it, because Python accepts some
+// documents that Go refuses, and because either of two duplicate keys might be used.
 func scanJSONValues(text []byte, isKey func(string) bool) iter.Seq2[int, json.RawMessage] {
 	return func(yield func(int, json.RawMessage) bool) {
 		for colon := 0; colon < len(text); colon++ {
@@ -239,7 +241,7 @@ func keyBefore(text []byte) (key string) {
 	return key
 }
 
-// normalizeCommand spells an argument list one way, since the files that hold it differ in spaces.
+// normalizeCommand formats a JSON argument list uniformly, since files differ in its white space.
 func normalizeCommand(command string) string {
 	var argv []string
 	if json.Unmarshal([]byte(command), &argv) != nil || argv == nil {

@@ -11,39 +11,40 @@ import (
 type outcome uint8
 
 const (
-	missing    outcome = iota // this host lacks it, and takes the backup's
-	removed                   // only this host has it, and a hand-over moves it to the quarantine
-	replaced                  // this host's version goes to the quarantine
-	kept                      // this host's version stays, and lacks something that the backup's has
-	extended                  // this host's version stays, and has all of the backup's
-	obstructed                // a link or a folder is in the way of the backup's file
+	missing    outcome = iota // this host lacks the part, and gets the backup's version
+	removed                   // only this host has the part, and restoring a hand-over quarantines it
+	replaced                  // this host's version is quarantined and replaced
+	kept                      // this host's version stays, although it lacks something in the backup's
+	extended                  // this host's version stays, and contains all of the backup's
+	obstructed                // a link or a folder blocks the path of the backup's file
 )
 
-// ageEvidence is what a part's own evidence says of this host's version. The zero value says nothing.
+// ageEvidence says whether this host's version of a part is older than the backup's, and why. The zero value means
+// that there is no evidence.
 type ageEvidence struct {
 	older  bool
 	reason string
 }
 
-// partVersions are this host's and the backup's version of a part.
+// partVersions holds this host's version of a part and the other version, which is usually the backup's.
 type partVersions struct {
-	part string // what messages call its kind
-	name string // what --take calls it
-	// here and theirs are the texts that are shown and searched for each other. Both are nil if the part is no text.
+	part string // the kind of part, as named in messages
+	name string // the part's name in --take
+	// here and other are the texts that are compared and shown as a diff. Both are nil if the part is not text.
 	here, other []byte
-	// equal means the same bytes, apart from line ends and what a restore rewrites.
+	// equal says that the versions have the same bytes, apart from line endings and what a restore rewrites.
 	equal bool
 	// absent says that this host has no version, or only an empty one or a stub.
 	absent bool
 	// remark describes a difference that the texts do not show.
 	remark string
-	// evidence may be nil. It is asked for only if nothing else decides.
+	// evidence finds out which version is older. It may be nil, and is called only if nothing else decides.
 	evidence func() ageEvidence
-	// hostContains and backupContains say that one version has all of the other, in order.
+	// hostContains and backupContains say that this version has all lines of the other, in order.
 	hostContains, backupContains bool
 }
 
-// compareTexts makes the versions of a part that is text.
+// compareTexts compares the two versions of a part that is text.
 func compareTexts(part, name string, here, theirs []byte) partVersions {
 	v := partVersions{part: part, name: name, here: unixLineEnds(here), other: unixLineEnds(theirs)}
 	if v.equal = bytes.Equal(v.here, v.other); !v.equal {
@@ -64,10 +65,11 @@ func containsLines(whole, some []byte) bool {
 	return len(some) == 0
 }
 
-// isBlank reports whether a file was emptied, as a redirection or a power loss leaves it.
+// isBlank reports whether a text has only white space and NULs, as after a shell redirection or a power loss.
 func isBlank(text []byte) bool { return len(bytes.Trim(text, "\x00\t\r\n ")) == 0 }
 
-// chooseVersion decides a part, records any difference, and reports whether the other version is to be written.
+// chooseVersion chooses between the versions of a part and records any difference. It reports whether the other
+// version is to be written.
 func (x *restore) chooseVersion(v partVersions) (take bool) {
 	source := x.choices.sourceOf(v.name)
 	if v.equal {
@@ -78,8 +80,8 @@ func (x *restore) chooseVersion(v partVersions) (take bool) {
 	return o == missing || o == replaced
 }
 
-// decideOutcome has every rule by which one version of a part wins. No common ancestor is known, so
-// without the user's word or evidence in the part itself, this host's stays.
+// decideOutcome holds all rules for choosing a version. No common ancestor is known, so this host's version stays
+// unless the user chooses otherwise or there is evidence that it is older.
 func (x *restore) decideOutcome(v partVersions, source string) (_ outcome, why string) {
 	switch {
 	case v.absent:
@@ -114,20 +116,21 @@ func (x *restore) decideOutcome(v partVersions, source string) (_ outcome, why s
 	return kept, "nothing shows which is later"
 }
 
-// isHandOver reports whether the Goal comes from where it has been working. A hand-over that this host
-// has restored before, has worked on from, or wrote before the Goal came back, is an ordinary backup.
+// isHandOver reports whether the file is restored as a hand-over, that is, as the Goal's latest state. A hand-over
+// file counts as an ordinary backup if this host has restored it before, has later commits, has the Goal open in a
+// server, or wrote the file itself and has since got the Goal back.
 func (x *restore) isHandOver() bool {
 	return x.file.HandOver && !x.here.hasLaterCommits && x.here.server == nil && x.earlierRestore == nil && !x.isOwnHandOver
 }
 
-// isOwnEndedHandOver reports whether this host has the Goal again, after it handed over the backup's store.
+// isOwnEndedHandOver reports whether this host once handed over the backup's store, and has the Goal again.
 func (x *restore) isOwnEndedHandOver() bool {
 	return x.here.handedOver == nil && slices.ContainsFunc(record.History(x.f.Folder), func(r *record.Record) bool {
 		return r.Command == CommandExport && r.Store.Identity == x.history.Identity
 	})
 }
 
-// isRepeatedRestore reports whether the Goal is here, and this file was restored to it before.
+// isRepeatedRestore reports whether this host keeps its store, and has restored the same file before.
 func (x *restore) isRepeatedRestore() bool { return x.keepsStore && x.earlierRestore != nil }
 
 // difference is a part in which this host and the backup differ.
@@ -138,7 +141,7 @@ type difference struct {
 	diff    []string
 }
 
-// shownDiffs bounds the diffs of a preview. Every part that differs is named.
+// shownDiffs limits the number of diffs in a preview. Parts beyond the limit are still named.
 const shownDiffs = 20
 
 func (x *restore) recordOutcome(v partVersions, o outcome, why string) {
@@ -155,7 +158,7 @@ func (x *restore) recordOutcome(v partVersions, o outcome, why string) {
 	x.differences = append(x.differences, d)
 }
 
-// recordMissing records a part that comes back without a version of this host to compare it with.
+// recordMissing records that a part is restored of which this host has no version.
 func (x *restore) recordMissing(part string) { x.recordOutcome(partVersions{part: part}, missing, "") }
 
 // namesWith lists the parts that have one of the outcomes.

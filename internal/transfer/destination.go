@@ -26,26 +26,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// destination is what this host has of the Goal before a restore.
+// destination is this host's state of the Goal before a restore.
 type destination struct {
 	status     cutover.Status
 	handedOver *record.Record
-	registry   registry.Registry   // the project's
+	registry   registry.Registry   // the project's registry
 	entry      registry.Object     // in the project's registry, or nil
 	global     registry.Object     // in the machine's registry, or nil
-	synced     registry.Object     // global, if it is a copy of this project's entry
+	synced     registry.Object     // same as global, if that was copied from this project's entry
 	state      []byte              // nil without a state file
-	head       authority.Canonical // of the store that was last the authority, if that is sound
+	head       authority.Canonical // head of the store that was last the authority, if it is intact
 
-	copies            []reconcile.Copy // those that verify, also retired ones
-	damaged           bool             // a store at a default location does not
-	damagedVerifiedTo authority.Cursor // before its first defect
+	copies            []reconcile.Copy // the stores that verify, including retired ones
+	damaged           bool             // a store at a default location fails verification
+	damagedVerifiedTo authority.Cursor // that store's last commit before its first defect
 	server            *serverGoal      // nil unless the Goal is open in PostgreSQL
-	// unrelatedStore marks a live store that shares no commit with the backup's: it is another Goal of this id.
+	// unrelatedStore says that the live store shares no commit with the backup: it is another Goal with the same
+	// id.
 	unrelatedStore  bool
 	hasLaterCommits bool // this host has seen commits that continue the backup
 
-	// recordedHead is the newest head in the manifest or the hand-over, and seen the highest cursor that anything shows.
+	// recordedHead is the newest head in the manifest or the hand-over's record. highestCursor is the highest
+	// cursor of which this host has any evidence.
 	recordedHead  manifest.Binding
 	highestCursor authority.Cursor
 	epochs        map[string]int64
@@ -60,7 +62,7 @@ func (d *destination) noteCursorAndEpochs(cursor authority.Cursor, epochs map[st
 	}
 }
 
-// anyEntry is the project's entry or, if that is lost, the machine's copy of it.
+// anyEntry returns the project's registry entry or, if that is lost, its copy in the machine's registry.
 func (d *destination) anyEntry() registry.Object {
 	if d.entry == nil {
 		return d.synced
@@ -87,13 +89,14 @@ func (d *destination) liveStore() *reconcile.Copy {
 	return &d.copies[i]
 }
 
-// isStoreUnused reports whether the live store has only the commit with which LoopX created a Goal.
+// isStoreUnused reports whether the live store has only the commit with which LoopX created the Goal.
 func (d *destination) isStoreUnused() bool {
 	live := d.liveStore()
 	return live != nil && d.server == nil && live.End() == 1 && strings.HasPrefix(live.Operations[0], "goal-create:")
 }
 
-// examineDestination gathers what this host has and knows. It refuses a Goal that no backup may be restored to.
+// examineDestination fills in x.here with this host's state of the Goal. It refuses a Goal to which no backup may
+// be restored.
 func (x *restore) examineDestination(ctx context.Context, open *record.Record) (err error) {
 	d := &x.here
 	d.epochs = map[string]int64{}
@@ -149,7 +152,7 @@ func (x *restore) readRegistryEntries() (err error) {
 	if d.registry, err = readRegistry(at.Path); err != nil {
 		return err
 	}
-	machine, _ := registry.Read(filepath.Join(x.f.Place.Root(), registry.Global)) // LoopX cannot use a damaged one either
+	machine, _ := registry.Read(filepath.Join(x.f.Place.Root(), registry.Global)) // ignore a damaged registry, which LoopX cannot use either
 	d.entry, d.global = d.registry.Entry(x.goal.ID), machine.Entry(x.goal.ID)
 	if pathname.Same(pathname.Resolve(d.global.Text("source_registry"), at.Project), at.Path) {
 		d.synced = d.global
@@ -157,8 +160,8 @@ func (x *restore) readRegistryEntries() (err error) {
 	return nil
 }
 
-// checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost server, which
-// the Goal's owner may give up, and the hand-over of a service that this host had joined.
+// checkNotInServer refuses a Goal whose authority is a server or a service. The exceptions are a lost server,
+// which the Goal's owner may give up, and a hand-over from a service that this host had joined.
 func (x *restore) checkNotInServer(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if away := d.handedOver; away != nil {
@@ -176,7 +179,7 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	served := selected.Tenant != "" || registry.IsRemote(d.anyEntry()) || mayBeInServer(m)
 	if there := side.InServer(g, m); !served && there.Tenant != "" {
 		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
-		// Only this root's own manifests can prove that the Goal has left a server that does not answer.
+		// If the server is unreachable, only this runtime root's own manifests can show that the Goal has left it.
 		closed, _ := x.f.Folder.Closed()
 		if err != nil && !errors.Is(err, authority.ErrMissing) && m == nil && len(closed) == 0 {
 			return err
@@ -189,7 +192,8 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	return nil
 }
 
-// confirmHandOverWithService lets a joined host restore a hand-over if its service says that it has handed the Goal over.
+// confirmHandOverWithService lets a joined host restore a hand-over if its service confirms that it has handed the
+// Goal over.
 func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 	service := x.f.Goal().Live(side.InServer(x.f.Goal(), nil), side.AccessUntouched)
 	_, err := side.Ask(ctx, x.f.Stores, service, side.History.Load)
@@ -203,7 +207,8 @@ func (x *restore) confirmHandOverWithService(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// mayBeInServer reports whether a manifest, which may be nil, ends in a server or has a step open that involves one.
+// mayBeInServer reports whether a manifest, which may be nil, leaves the Goal in a server, or has an unfinished
+// step that involves one.
 func mayBeInServer(m *manifest.Manifest) bool {
 	switch {
 	case !m.Served():
@@ -216,7 +221,7 @@ func mayBeInServer(m *manifest.Manifest) bool {
 	return true
 }
 
-// checkIDNotTaken refuses an id that another project uses under this runtime root.
+// checkIDNotTaken refuses a Goal id that another project uses under this runtime root.
 func (x *restore) checkIDNotTaken() error {
 	other, err := fence.ReadRegistry(filepath.Join(x.f.Place.Root(), registry.Global), x.goal.ID)
 	if err != nil || x.here.handedOver != nil || pathname.Same(other.Project, x.f.Registration.Project) || !pathname.Exists(other.StateFile) {
@@ -224,14 +229,14 @@ func (x *restore) checkIDNotTaken() error {
 	}
 	if source := x.here.global.Text("source_registry"); source != "" {
 		if theirs, err := registry.Read(pathname.Resolve(source, other.Project)); err == nil && theirs.Entry(x.goal.ID) == nil {
-			return nil // that project has given the Goal up
+			return nil // that project no longer has the Goal
 		}
 	}
 	return hold.Refuse(hold.KindRefused, "goal_exists", "the project %s has a Goal %s under this runtime root; restore it there, give another --runtime-root, "+
 		"or remove the Goal from that project's .loopx/registry.json if it does not belong there", other.Project, x.goal.ID)
 }
 
-// checkNotFrozen refuses a Goal that resume or abort can unfreeze.
+// checkNotFrozen refuses a frozen Goal that resume or abort can unfreeze.
 func (x *restore) checkNotFrozen() error {
 	d := &x.here
 	switch frozen := d.status.Observation.Selector.Frozen; {
@@ -243,8 +248,9 @@ func (x *restore) checkNotFrozen() error {
 	return nil
 }
 
-// keepsAuthority reports whether this host's authority stays whatever the backup's history is. Markdown
-// files have no commits to compare, so they replace only Markdown files that are behind.
+// keepsAuthority reports whether this host keeps its authority regardless of the backup's history. A backup of
+// Markdown files has no commits to compare, so the only live authority that it replaces is outdated Markdown files
+// or an unused store.
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
 	if d.liveStore() != nil {
@@ -262,17 +268,18 @@ func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// wasUsedOnThisHost reports whether LoopX has worked on the Goal under this runtime root. Until then a
-// registry entry and a state file are only a checkout.
+// wasUsedOnThisHost reports whether LoopX has worked on the Goal under this runtime root. If it has not, a
+// registry entry and a state file merely come from a checkout of the project.
 func wasUsedOnThisHost(f *cutover.Flow) bool {
-	machine, _ := registry.Read(filepath.Join(f.Place.Root(), registry.Global))                                                 // LoopX cannot use a damaged one either
-	snapshot, _ := f.Folder.Load()                                                                                              // status reports a damaged one
-	undone := slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool { return r.State == record.Abandoned }) // it leaves the run history
+	machine, _ := registry.Read(filepath.Join(f.Place.Root(), registry.Global)) // ignore a damaged registry, which LoopX cannot use either
+	snapshot, _ := f.Folder.Load()                                              // status reports a damaged manifest
+	// An undone restore leaves the run history behind.
+	undone := slices.ContainsFunc(record.History(f.Folder), func(r *record.Record) bool { return r.State == record.Abandoned })
 	return machine.Entry(f.Place.GoalID()) != nil || snapshot.Manifest != nil || !undone && pathname.Exists(hostPath(f, parts.GoalFolder))
 }
 
-// AfterRefusal corrects the result of a restore that failed on a machine without the Goal. To the
-// engine such a machine looks like one whose Goal is in Markdown files.
+// AfterRefusal corrects the result of a restore that failed on a machine without the Goal. The engine would
+// otherwise describe that machine as having the Goal in Markdown files.
 func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 	if wasUsedOnThisHost(f) || Pending(f) || pathname.Exists(f.Place.Selector()) || pathname.Exists(f.Place.WriterFence()) {
 		return result
@@ -282,7 +289,7 @@ func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 	return result
 }
 
-// readCopies verifies the copies that adopt would compare.
+// readCopies reads and verifies this host's copies of the Goal, the same ones that adopt would compare.
 func (x *restore) readCopies(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if d.server != nil {
@@ -293,7 +300,7 @@ func (x *restore) readCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority judges Markdown files
+	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority handles Markdown files
 	for _, c := range all {
 		d.noteCursorAndEpochs(0, c.Epochs)
 	}
@@ -324,12 +331,13 @@ func (x *restore) readHead(ctx context.Context) error {
 	}
 	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), store), side.History.Load)
 	if d.head = now.Projection; d.handedOver != nil {
-		return ctx.Err() // that store may be lost, and then its commands are listed again
+		return ctx.Err() // that store may be lost; its commands then count as new
 	}
 	return err
 }
 
-// destinationFingerprint changes when anything is written to what the restore replaces.
+// destinationFingerprint returns a digest of the selector, state file and stores that a restore would replace. Any
+// write to them changes it.
 func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile string) (string, error) {
 	state, err := legacy.ReadState(stateFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -337,13 +345,14 @@ func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile stri
 	}
 	text := fmt.Appendf(nil, "%q %s", fence.ReadSelector(f.Place).Text, authority.DigestOf(state))
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindFile} {
-		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessUntouched)) // one that does not answer takes no commit
+		now, _ := f.Stores.Glance(ctx, f.Goal().Ref(kind, side.AccessUntouched)) // a store that cannot be read takes no commits
 		text = fmt.Appendf(text, " %s", now.End.Revision)
 	}
 	return authority.DigestOf(text).String(), nil
 }
 
-// compareHistories compares the backup with every copy here and with every commit that this host saw.
+// compareHistories compares the backup with every copy on this host, and with every commit that this host has
+// seen.
 func (x *restore) compareHistories() error {
 	d, file := &x.here, x.history.digests
 	end := x.history.End.Cursor
@@ -430,7 +439,8 @@ func (x *restore) holdHandedOver() {
 	}
 }
 
-// fileID names the hand-over or export that wrote the file, or is empty. Unlike the digest, it outlasts repacking.
+// fileID identifies the hand-over or export that wrote the file, or is "". Unlike the file's digest, it survives
+// repacking.
 func (x *restore) fileID() string {
 	if x.file.HandOverID != "" {
 		return x.file.HandOverID
@@ -441,7 +451,7 @@ func (x *restore) fileID() string {
 	return x.file.OperationID + " " + x.file.Created
 }
 
-// findEarlierRestore is the record of an earlier restore of the same file here, or nil.
+// findEarlierRestore returns the record of an earlier restore of the same file on this host, or nil.
 func (x *restore) findEarlierRestore() *record.Record {
 	for _, earlier := range record.History(x.f.Folder) {
 		if earlier.State == record.Restored && (earlier.SHA256 == x.file.SHA256 || earlier.FileID != "" && earlier.FileID == x.fileID()) {

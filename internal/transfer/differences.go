@@ -14,7 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// differenceNotes names every part that differs, and first those that only this host has.
+// differenceNotes returns a note for every part that differs, beginning with the parts that only this host has.
 func (x *restore) differenceNotes(withDiffs bool) (notes []cutover.Note) {
 	says := map[outcome]struct{ label, text string }{
 		removed:    {"Only here", "goes to the quarantine"},
@@ -34,10 +34,10 @@ func (x *restore) differenceNotes(withDiffs bool) (notes []cutover.Note) {
 	return notes
 }
 
-// invisibleSpace matches the white space that a table would drop.
+// invisibleSpace matches the white space that would be lost when a diff is printed in a table.
 var invisibleSpace = regexp.MustCompile(`^ +| +$|  +|\t`)
 
-// formatDiff spells a unified diff from this host's version to the other.
+// formatDiff returns a unified diff from this host's version to the other.
 func formatDiff(v partVersions) (lines []string) {
 	const most, width = 30, 300
 	const header = 3 // lines that name the two files

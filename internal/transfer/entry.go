@@ -21,10 +21,11 @@ import (
 const (
 	partEntry = "registry entry"
 	nameEntry = "settings"
-	entryFile = "registry-entry.json" // in the quarantine
+	entryFile = "registry-entry.json" // the entry's file name in the quarantine
 )
 
-// chooseEntry judges the registry entry, and adapts the chosen one to this machine.
+// chooseEntry chooses between this host's registry entry and the backup's, and adapts the chosen one to this
+// machine.
 func (x *restore) chooseEntry(ctx context.Context) error {
 	here, theirs := x.hostEntry(), x.backupEntry()
 	if text, err := x.otherVersion(nameEntry, nil); err != nil {
@@ -40,12 +41,12 @@ func (x *restore) chooseEntry(ctx context.Context) error {
 	v := compareTexts(partEntry, nameEntry, settingsLines(here), settingsLines(theirs))
 	v.absent, v.equal = here == nil, v.equal || theirs == nil
 	v.evidence = func() ageEvidence { return x.entryAge(ctx) }
-	// Where the Goal has been in use, a setting that only the backup has may be a permission that was taken away.
+	// If the Goal has been used on this host, a setting that only the backup has may be a revoked permission.
 	v.backupContains = v.backupContains && !wasUsedOnThisHost(x.f)
 	take := x.chooseVersion(v) || here == nil
 	if !take && !v.equal {
 		x.unchosen[declinedPath(entryFile)] = theirs.JSON()
-	} else if take && here != nil && x.here.entry == nil { // register quarantines only the project's
+	} else if take && here != nil && x.here.entry == nil { // installRegistryEntry quarantines only the project's entry
 		x.unchosen[entryFile] = here.JSON()
 	}
 	switch away := x.here.handedOver; {
@@ -53,7 +54,7 @@ func (x *restore) chooseEntry(ctx context.Context) error {
 		x.entry = here
 	case theirs != nil:
 		x.entry = theirs
-		for _, field := range here { // a backup never has these, so they cannot be behind
+		for _, field := range here { // a restore never installs External keys, so keep this host's
 			if group, _ := parts.GroupOf(field.Key); group == parts.External {
 				x.entry.Set(field.Key, field.Value)
 			}
@@ -71,13 +72,14 @@ func (x *restore) chooseEntry(ctx context.Context) error {
 	return x.setEntryPaths()
 }
 
-// belongsToProject reports whether an entry, which may be nil, was written for a project and not copied from another path.
+// belongsToProject reports whether an entry, which may be nil, was written for this project and not copied from
+// another path.
 func belongsToProject(entry registry.Object, project string) bool {
 	return pathname.Same(pathname.Resolve(entry.Text("repo"), project), project)
 }
 
-// hostEntry is this host's version of the entry, or nil. If the project has lost its own, the
-// machine's registry still has the settings, which may be later than the backup's.
+// hostEntry returns this host's version of the registry entry, or nil. If the project has lost its entry, the
+// machine's registry still has the settings, which may be newer than the backup's.
 func (x *restore) hostEntry() registry.Object {
 	if x.here.entry != nil {
 		return x.relocateEntry(x.here.entry, x.here.entry.Text("repo"))
@@ -97,7 +99,7 @@ func (x *restore) hostEntry() registry.Object {
 	return entry
 }
 
-// backupEntry is what travels of the backup's entry, or nil.
+// backupEntry returns the backup's entry without the keys that stay on their host, or nil.
 func (x *restore) backupEntry() registry.Object {
 	if x.goal.Entry == nil {
 		return nil
@@ -106,12 +108,13 @@ func (x *restore) backupEntry() registry.Object {
 	return x.relocateEntry(entry, x.goal.Project)
 }
 
-// entryAge asks git, or the time at which LoopX copied the entry to the machine's registry. The project
-// registry's updated_at is no evidence, since any of its Goals changes it.
+// entryAge finds out whether this host's entry is older than the backup, from git or from the time at which LoopX
+// copied the entry to the machine's registry. The project registry's updated_at is no evidence, since a change to
+// any of its Goals updates it.
 func (x *restore) entryAge(ctx context.Context) ageEvidence {
 	if x.here.entry != nil {
 		return x.committedAge(ctx, x.f.Registration.Path, settingsLines(x.here.entry), func(text []byte) []byte {
-			committed, _ := registry.Parse(text) // one that is no registry has no settings
+			committed, _ := registry.Parse(text) // a text that cannot be parsed has no settings
 			return settingsLines(committed.Entry(x.goal.ID))
 		})
 	}
@@ -121,10 +124,11 @@ func (x *restore) entryAge(ctx context.Context) ageEvidence {
 	return ageEvidence{}
 }
 
-// rewrittenKeys are those that placeEntry sets or removes.
+// rewrittenKeys are the keys that setEntryPaths sets or removes.
 var rewrittenKeys = []string{"repo", "state_file", "creation_operation_id", "coordination.storage_target"}
 
-// settingsLines spells each value of an entry as a line, except those that a restore rewrites or never installs.
+// settingsLines formats an entry with one line per value, except the values that a restore rewrites or never
+// installs.
 func settingsLines(entry registry.Object) []byte {
 	return flattenJSON(entry.JSON(), func(path []string) bool {
 		group, _ := parts.GroupOf(path...)
@@ -132,14 +136,14 @@ func settingsLines(entry registry.Object) []byte {
 	})
 }
 
-// flattenJSON spells a JSON object with a line for each value, in the order of its keys and of its lists.
+// flattenJSON formats a JSON object with one line per value. Keys are sorted, and lists keep their order.
 func flattenJSON(text []byte, skip func(path []string) bool) []byte {
 	var lines bytes.Buffer
 	encoder := json.NewEncoder(&lines)
 	encoder.SetEscapeHTML(false)
 	line := func(label string, value any) {
 		lines.WriteString(label + ": ")
-		_ = encoder.Encode(value) // it was decoded from JSON
+		_ = encoder.Encode(value) // a decoded value always encodes
 	}
 	var add func(path []string, value any)
 	add = func(path []string, value any) {
@@ -148,7 +152,7 @@ func flattenJSON(text []byte, skip func(path []string) bool) []byte {
 		items, isList := value.([]any)
 		switch {
 		case skip(path):
-		case isObject && (len(object) > 0 || label == "" || label == "coordination"): // placeEntry may empty that one
+		case isObject && (len(object) > 0 || label == "" || label == "coordination"): // setEntryPaths may leave coordination empty
 			for _, key := range slices.Sorted(maps.Keys(object)) {
 				add(append(slices.Clip(path), key), object[key])
 			}
@@ -164,12 +168,12 @@ func flattenJSON(text []byte, skip func(path []string) bool) []byte {
 	var fields any
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
-	_ = decoder.Decode(&fields) // it was parsed before
+	_ = decoder.Decode(&fields) // the text was parsed before
 	add(nil, fields)
 	return lines.Bytes()
 }
 
-// newEntry is the entry of a Goal whose backup has none.
+// newEntry returns a default registry entry, for a backup that has none.
 func newEntry(id string, coordination registry.Object) registry.Object {
 	entry, _ := registry.ParseObject([]byte(`{"id": "", "domain": "project-goal-control-plane", "status": "active", "role": "controller",
 		"repo": "", "state_file": "", "authority_sources": [], "adapter": {"kind": "generic_project_goal_v0", "status": "connected"}}`))
@@ -188,7 +192,8 @@ func (x *restore) localNextProbe() string {
 	return "loopx --registry " + rest + " check --scan-root " + at.Project
 }
 
-// relocateEntry moves the paths in an entry, such as those of its documents, from another project to this one.
+// relocateEntry rewrites the paths in an entry, such as those of its documents, from another project's folder to
+// this one's.
 func (x *restore) relocateEntry(entry registry.Object, from string) registry.Object {
 	entry = slices.Clone(entry)
 	if probe := defaultProbe.FindStringSubmatch(entry.Text("next_probe")); probe != nil && slices.Contains([]string{from, entry.Text("repo"), x.goal.Project}, probe[1]) {
@@ -204,8 +209,8 @@ func (x *restore) relocateEntry(entry registry.Object, from string) registry.Obj
 	return entry
 }
 
-// setEntryPaths gives the chosen entry this project's paths. The receipt of a Goal's creation hashes its
-// paths, so loopx connect refuses an entry that names that creation from anywhere else.
+// setEntryPaths gives the chosen entry this project's paths. If the Goal has moved, it also drops the reference to
+// the Goal's creation: that receipt hashes the original paths, so loopx connect would refuse the entry.
 func (x *restore) setEntryPaths() error {
 	project, root := x.f.Registration.Project, x.f.Place.Root()
 	moved := x.entry.Text("repo") != project || cmp.Or(x.goal.Project, project) != project ||
@@ -226,7 +231,7 @@ func (x *restore) setEntryPaths() error {
 // documentPaths returns the paths of the documents that an entry tells agents to read.
 func documentPaths(entry registry.Object) (paths []string) {
 	var sources []json.RawMessage
-	_ = json.Unmarshal(entry.Get("authority_sources"), &sources) // anything else names no document
+	_ = json.Unmarshal(entry.Get("authority_sources"), &sources) // a value that is not a list names no document
 	for _, source := range sources {
 		if fields, _ := registry.ParseObject(source); fields.Text("path") != "" {
 			paths = append(paths, fields.Text("path"))

@@ -28,7 +28,8 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	if r.HandOver {
 		return beginHandOver(ctx, f, r)
 	}
-	// As with an archive, the file is the outcome, and the runtime root may be read-only.
+	// As with an archive, no outcome is stored: the file itself is the result, and the runtime root may be
+	// read-only.
 	if err := f.Permitted(ctx, r); err != nil {
 		return cutover.Result{}, err
 	}
@@ -59,7 +60,7 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	return done, nil
 }
 
-// findEarlierExport finds the file of an execution that is being repeated.
+// findEarlierExport returns the file that an earlier execution with the same operation id wrote, or nil.
 func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) *backup.File {
 	if !r.Execute || backup.IsPipe(r.Backup) {
 		return nil
@@ -67,7 +68,7 @@ func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) 
 	candidates := []string{r.Backup}
 	if isFolder(r.Backup) {
 		candidates = nil
-		names, _ := fs.Glob(os.DirFS(r.Backup), "*"+datedSuffix(f, r)) // the pattern is well formed
+		names, _ := fs.Glob(os.DirFS(r.Backup), "*"+datedSuffix(f, r)) // Glob fails only on a malformed pattern
 		for _, name := range names {
 			candidates = append(candidates, filepath.Join(r.Backup, name))
 		}
@@ -80,8 +81,8 @@ func findEarlierExport(ctx context.Context, f *cutover.Flow, r cutover.Request) 
 	return nil
 }
 
-// writeAndPublish writes a backup that no record has to precede. One that lacks a file or a commit is
-// still the best there is, so it is published, and then reported as a failure.
+// writeAndPublish writes a backup and gives it its final name, without recording an intent. A backup that lacks a
+// file or a commit is still better than none, so it is published and then reported as a failure.
 func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s exportSource) (cutover.Result, error) {
 	s.ID, s.OperationID = exportID(f, r), r.OperationID
 	work := workFolder(s.File, s.ID)
@@ -109,7 +110,7 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 		cause := hold.AsRefusal(incomplete)
 		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)
 		if errors.Is(incomplete, diagnosis.ErrStandby) {
-			refusal.Err = diagnosis.ErrStandby // for its remedy
+			refusal.Err = diagnosis.ErrStandby // so that the advice for a standby is shown
 		}
 		return cutover.Result{Effect: "the backup is " + cmp.Or(result.Facts["file"], "in the pipe")}, refusal
 	}
@@ -124,7 +125,8 @@ func exportResult(r *record.Record) cutover.Result {
 	return result
 }
 
-// exportAgain replaces the lost file of a hand-over. It is recorded, so that an abort removes it too.
+// exportAgain writes a new file for a hand-over whose file was lost. It records the file, so that an abort removes
+// it too.
 func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
 	result, err := f.Once(ctx, r, cutover.Deed{
@@ -134,7 +136,7 @@ func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutov
 		},
 		Do: func(ctx context.Context, _ cutover.Operation) (result cutover.Result, err error) {
 			away, err := record.Open(f.Folder)
-			if err == nil && away != nil { // else it was taken back meanwhile, and this is a plain backup
+			if err == nil && away != nil { // otherwise the hand-over was aborted meanwhile, and this is a plain backup
 				away.Again = append(away.Again, record.Export{ID: exportID(f, r), OperationID: r.OperationID, File: source.File})
 				err = away.Save(f.Folder, record.HandedOver)
 			}
@@ -150,8 +152,8 @@ func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutov
 	return result, err
 }
 
-// planBackup verifies the authority, and describes it as a record would. Commits made after the
-// preview are included, so the plan binds the store and no cursor.
+// planBackup verifies the authority, and returns the export's source and plan. The backup includes commits made
+// after the preview, so the plan is tied to the store but not to a cursor.
 func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source exportSource, p cutover.Plan, err error) {
 	if source, err = findSource(ctx, f, r); err != nil {
 		return source, p, err
@@ -195,7 +197,7 @@ func planBackup(ctx context.Context, f *cutover.Flow, r cutover.Request) (source
 	return source, p, err
 }
 
-// previewFileNotes tells a preview where the backup goes, and what of the Goal it leaves out.
+// previewFileNotes returns the preview's notes on where the backup is written and what it leaves out.
 func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, source *exportSource) ([]cutover.Note, error) {
 	files, err := newBackupSource(ctx, f, &source.Record, source.omissions)
 	if err != nil {
@@ -208,7 +210,8 @@ func previewFileNotes(ctx context.Context, f *cutover.Flow, r cutover.Request, s
 	if err != nil {
 		return nil, err
 	}
-	// A hand-over must be whole, and the files are all that a Goal in Markdown has.
+	// An unreadable file is an error for a hand-over, which must be complete, and for a Goal in Markdown files,
+	// which has nothing but files.
 	if err := inventory.Unread(); err != nil && (r.HandOver || source.State != "" || source.Store.Kind == authority.KindLegacy) {
 		return nil, err
 	}

@@ -28,20 +28,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// exportSource is the Goal that an export reads, described as the record of a hand-over would.
+// exportSource describes the Goal that an export reads, in the form of a hand-over's record.
 type exportSource struct {
 	record.Record
 	// omissions has a sentence for each thing that the Goal has lost, and that its backup therefore lacks.
 	omissions []string
 }
 
-// findSource finds the authority and the project's registry entry. A Goal that was handed over
-// has both in its record, so that a lost file can be written again.
+// findSource finds the authority and the project's registry entry. For a Goal that was handed over, it takes both
+// from the hand-over's record, so that a lost file can be written again.
 func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s exportSource, err error) {
 	switch open, err := record.Open(f.Folder); {
 	case err != nil:
 		return s, err
-	// A nightly export into a folder must not go on writing hand-overs of a Goal that lives elsewhere.
+	// A nightly export into a folder must not keep writing hand-over files of a Goal that is now elsewhere.
 	case open != nil && open.State == record.HandedOver && !r.HandOver && !isFolder(r.Backup):
 		return exportSource{Record: *open}, checkStillFenced(ctx, f, open)
 	case open != nil:
@@ -55,8 +55,8 @@ func findSource(ctx context.Context, f *cutover.Flow, r cutover.Request) (s expo
 	return s, s.findEntry(f, r)
 }
 
-// findStore takes the authority. If the selector or the writer fence no longer leads to one, it takes
-// the store on this host that has the commits of all others.
+// findStore sets s.Store to the authority. If the selector or the writer fence no longer identifies one, it uses
+// the store on this host that contains the commits of all others.
 func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	now, err := f.Look(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	if errors.Is(o.SelectedErr, authority.ErrUnavailable) {
 		return o.SelectedErr
 	}
-	state, _ := legacy.ReadState(s.StateFile) // the inventory reports it
+	state, _ := legacy.ReadState(s.StateFile) // the inventory reports an unreadable state file
 	unfenced := now.Verdict.Kind == authority.KindLegacy && o.Selector.Selection != nil && (state == nil || reconcile.ShownCursor(state) > 0)
 	if s.Store = now.Authority(); !now.Verdict.Blocked && !unfenced {
 		return nil
@@ -85,8 +85,8 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	return hold.Refuse(hold.KindRefused, "no_store_is_authority", "no store is the authority now: %s", cause)
 }
 
-// mostCompleteStore returns nil if the Goal's newest commits may be elsewhere: in a server, in
-// Markdown files, or in a store that is damaged or was moved aside.
+// mostCompleteStore returns the local store that contains the commits of all others. It returns nil if the newest
+// commits may be elsewhere: in a server, in Markdown files, or in a store that is damaged or was moved aside.
 func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (*reconcile.Copy, error) {
 	o, m := now.Observation, now.Snapshot.Manifest
 	if selected := o.Selector.Selection; selected != nil && (selected.TenantID != "" || !slices.Contains(o.Stores(), selected.Provider)) {
@@ -106,10 +106,11 @@ func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (
 	return nil, err
 }
 
-// findEntry takes the entry of the project's registry. A plain backup does with the machine's copy, or without any.
+// findEntry reads the Goal's entry from the project's registry. A plain backup falls back to the machine's
+// registry, or to no entry at all.
 func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
 	id, machinePath := s.GoalID, filepath.Join(f.Place.Root(), registry.Global)
-	machine, _ := registry.Read(machinePath) // LoopX cannot use a damaged one either
+	machine, _ := registry.Read(machinePath) // ignore a damaged registry, which LoopX cannot use either
 	s.Global = machine.Entry(id) != nil
 	given, err := registry.Read(s.Registry)
 	if own := given.Entry(id).Text("source_registry"); err == nil && own != "" && filepath.Base(s.Registry) == registry.Global {
@@ -133,7 +134,7 @@ func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
 	return nil
 }
 
-// noteMissingCommands names the validation commands that neither this host nor its service has.
+// noteMissingCommands adds to the omissions each validation command that neither this host nor its service has.
 func (s *exportSource) noteMissingCommands(f *cutover.Flow, head authority.Canonical) {
 	needs := validation.Needs(head)
 	if len(needs) == 0 {
@@ -146,12 +147,12 @@ func (s *exportSource) noteMissingCommands(f *cutover.Flow, head authority.Canon
 	}
 }
 
-// newBackupSource is what a backup needs to know of the Goal's files. An archive of a rollback that is
-// not as it was written is left out, so that it does not prevent a backup of the rest.
+// newBackupSource describes the Goal's files for package backup. It leaves out a rollback's archive that is
+// missing or damaged, so that the rest can still be backed up.
 func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, lost []string) (backup.Source, error) {
 	s := backup.Source{Place: f.Place, Project: r.Project, StateFile: r.StateFile, Entry: []byte(r.Entry), Store: r.Store,
 		OperationID: r.OperationID, At: f.Now(), CodexHome: os.Getenv("CODEX_HOME"), Omitted: slices.Clone(lost)}
-	s.Registry, _ = registry.Read(r.Registry) // findEntry has read it
+	s.Registry, _ = registry.Read(r.Registry) // findEntry has already handled any error
 	if r.State != "" {
 		s.HandOverID = r.At.UTC().Format(time.RFC3339Nano) + " " + r.Fingerprint.String()[:16]
 	}
@@ -178,7 +179,8 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 	return s, ctx.Err()
 }
 
-// checkHasSeenCommits refuses a history that lacks commits that this host had seen before it was read.
+// checkHasSeenCommits returns an error if the exported history lacks commits that this host had seen before the
+// export.
 func checkHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Binding, seen manifest.Seen) error {
 	if store.Kind == authority.KindLegacy || seen.Cursor == 0 {
 		return nil

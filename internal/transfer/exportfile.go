@@ -25,7 +25,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// chooseBackupPath returns the path that a backup will have, and refuses a destination that cannot take it.
+// chooseBackupPath returns the path that a backup will have, and refuses a destination where it cannot be written.
 func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string, error) {
 	file := r.Backup
 	switch {
@@ -44,7 +44,7 @@ func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string
 	}
 	if there, err := side.Exists(file); err != nil {
 		return "", wrapDestinationError(file, err)
-	} else if there && (r.Execute || file == r.Backup) { // a dated name that is taken is that of the same operation, whose execution is replayed
+	} else if there && (r.Execute || file == r.Backup) { // an existing dated name comes from the same operation, whose execution is replayed
 		return "", hold.Refuse(hold.KindConflict, "archive_exists", "%s exists already, and is never overwritten; --to backup:FOLDER picks a new name each time", filepath.Base(file))
 	}
 	if err := system.Writable(dir, os.Geteuid()); err != nil {
@@ -53,10 +53,11 @@ func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string
 	return file, nil
 }
 
-// unportableChars matches what some drives refuse in a name, and the dot that would hide a file.
+// unportableChars matches the characters that some file systems refuse in a name, and a leading dot or dash.
 var unportableChars = regexp.MustCompile(`^[.-]|[^\pL\pN._-]`)
 
-// datedSuffix ends the name that export picks in a folder. A repeated execution finds its file by it.
+// datedSuffix returns the end of the file name that export generates in a folder. It depends on the operation id,
+// so that a repeated execution finds its file.
 func datedSuffix(f *cutover.Flow, r cutover.Request) string {
 	return recordID("", f.Principal, r.OperationID)[:len("-123456")] + ".tar.gz"
 }
@@ -66,7 +67,8 @@ func isFolder(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// wrapDestinationError words an error of the drive that a backup goes to, and passes on any other.
+// wrapDestinationError turns a file error at the backup's destination into a refusal, and returns any other error
+// unchanged.
 func wrapDestinationError(file string, err error) error {
 	var path string
 	var cause error
@@ -96,7 +98,8 @@ func unwritableError(file string, err error) error {
 
 const workPrefix = ".loopx-migrate-"
 
-// workFolder holds a backup until it has its name. It is beside the file, so that one rename publishes it.
+// workFolder returns the folder in which a backup is written before it gets its final name. The folder is beside
+// the destination, so that one rename publishes the file.
 func workFolder(file, id string) string {
 	if backup.IsPipe(file) {
 		return filepath.Join(os.TempDir(), workPrefix+id)
@@ -108,7 +111,8 @@ func unpublishedPath(r *record.Record) string {
 	return filepath.Join(workFolder(r.File, r.ID), "partial")
 }
 
-// exportIDPrefix begins the id of every backup that this host makes of the Goal, other than a hand-over.
+// exportIDPrefix returns the prefix of the id of every backup that this host makes of the Goal, other than a
+// hand-over.
 func exportIDPrefix(f *cutover.Flow) string {
 	return recordID("backup", system.Host(), f.Place.Root()+"\n"+f.Place.GoalID())[:len("backup-12345678")]
 }
@@ -117,7 +121,8 @@ func exportID(f *cutover.Flow, r cutover.Request) string {
 	return exportIDPrefix(f) + recordID("", f.Principal, r.OperationID)[len("-12345678"):]
 }
 
-// makeWorkFolder makes an empty one. It does not take over a folder that another user has put there.
+// makeWorkFolder creates an empty work folder. It never reuses an existing one, which another user may have put
+// there.
 func makeWorkFolder(work string) error {
 	if err := faultio.RemoveAll(work); err != nil {
 		return err
@@ -128,8 +133,8 @@ func makeWorkFolder(work string) error {
 	return faultio.SyncDir(filepath.Dir(work))
 }
 
-// removeWorkFolder succeeds on a read-only drive if there is nothing to remove. It tries twice,
-// since its failure is only a warning and no later command comes back to a hand-over's folder.
+// removeWorkFolder removes a work folder, and succeeds on a read-only drive if there is none. It tries twice,
+// since a failure is only a warning and no later command cleans up a hand-over's folder.
 func removeWorkFolder(work string) error {
 	if there, err := side.Exists(work); err == nil && !there || faultio.RemoveAll(work) == nil {
 		return nil
@@ -137,8 +142,8 @@ func removeWorkFolder(work string) error {
 	return faultio.RemoveAll(work)
 }
 
-// makeLockedWorkFolder makes a work folder and shows other exports that it is in use, where the drive has
-// locks. Until then they may take it for an abandoned one, so it is made again if it is gone.
+// makeLockedWorkFolder creates a work folder and, where the drive has locks, locks it to show other exports that
+// it is in use. Until it is locked they may remove it as abandoned; it is then created again.
 func makeLockedWorkFolder(work string) (release func(), err error) {
 	const attempts = 100
 	for range attempts {
@@ -147,7 +152,7 @@ func makeLockedWorkFolder(work string) (release func(), err error) {
 		}
 		dir, err := system.Open(work)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return func() {}, nil // without locks, the folder's age decides
+			return func() {}, nil // without locks, only the folder's age shows whether it is abandoned
 		} else if err != nil {
 			continue
 		}
@@ -155,16 +160,17 @@ func makeLockedWorkFolder(work string) (release func(), err error) {
 			return func() { _ = dir.Close() }, nil
 		}
 		_ = dir.Close()
-		time.Sleep(time.Millisecond) // the other export is removing it
+		time.Sleep(time.Millisecond) // another export is removing the folder
 	}
 	return nil, hold.Refuse(hold.KindUnreachable, "lock_timeout", "another export holds the folder %s", work)
 }
 
-// removeAbandonedWork removes what killed exports have left in a folder. A lock on a network drive may
-// not be seen by other hosts, so it decides only for this host's exports of this Goal.
+// removeAbandonedWork removes the work folders that killed exports have left in dir. A lock on a network drive may
+// be invisible to other hosts, so a free lock suffices only for this host's exports of this Goal. Any other folder
+// must also be a day old.
 func removeAbandonedWork(f *cutover.Flow, dir string) {
 	const abandonedAfter = 24 * time.Hour
-	names, _ := fs.Glob(os.DirFS(dir), workPrefix+"backup-"+strings.Repeat("[0-9a-f]", 16)) // the pattern is well formed
+	names, _ := fs.Glob(os.DirFS(dir), workPrefix+"backup-"+strings.Repeat("[0-9a-f]", 16)) // Glob fails only on a malformed pattern
 	for _, name := range names {
 		work := filepath.Join(dir, name)
 		info, err := os.Lstat(work)
@@ -173,7 +179,7 @@ func removeAbandonedWork(f *cutover.Flow, dir string) {
 		}
 		unused, known, unlock := tryLockFolder(work)
 		if old := time.Since(info.ModTime()) > abandonedAfter; old && !known || unused && (old || strings.HasPrefix(name, workPrefix+exportIDPrefix(f))) {
-			_ = faultio.RemoveAll(work) // it must not prevent a backup, and the next one tries again
+			_ = faultio.RemoveAll(work) // a failure must not prevent the backup; the next export tries again
 		}
 		unlock()
 	}
@@ -188,7 +194,8 @@ func tryLockFolder(work string) (locked, known bool, unlock func()) {
 	return locked, err == nil, func() { _ = dir.Close() }
 }
 
-// testDestination does to a small file what a hand-over will do to its own, and leaves the work folder.
+// testDestination writes, renames and removes a small file, to check that a hand-over can write its own. The work
+// folder remains.
 func testDestination(r *record.Record) error {
 	work := workFolder(r.File, r.ID)
 	if err := makeWorkFolder(work); err != nil {
@@ -222,8 +229,8 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 	if r.Store.Kind == authority.KindLegacy {
 		err = withLoopXLocks(ctx, f, r.StateFile, CommandExport, write)
 	} else {
-		seen, _ := f.Folder.Seen() // status reports a damaged one
-		// The history comes first, so that the files have the validation command of each of its Todos.
+		seen, _ := f.Folder.Seen() // status reports a damaged file
+		// Read the history before the files, so that they include the validation command of each of its Todos.
 		source.Archive = filepath.Join(workFolder(r.File, r.ID), "history")
 		if err = writeHistory(ctx, f, r, source.Archive); err == nil {
 			if incomplete = checkHasSeenCommits(ctx, f, r.Store, seen); incomplete != nil {
@@ -251,7 +258,8 @@ func writeHistory(ctx context.Context, f *cutover.Flow, r *record.Record, path s
 	return err
 }
 
-// verifyWrittenBackup checks a new file. The reader's refusals would advise copying it again, so they get another code.
+// verifyWrittenBackup checks a new file as a restore would. It replaces the reader's reason codes, whose advice
+// would be to copy the file again.
 func verifyWrittenBackup(ctx context.Context, path, id string) (authority.Digest, error) {
 	file, err := backup.Open(ctx, path)
 	if err == nil {
@@ -266,7 +274,7 @@ func verifyWrittenBackup(ctx context.Context, path, id string) (authority.Digest
 	return file.SHA256, nil
 }
 
-// publishBackup gives the file its name, or sends it through its pipe.
+// publishBackup renames the file to its final name, or sends it through its pipe.
 func publishBackup(ctx context.Context, r *record.Record) error {
 	if backup.IsPipe(r.File) && r.State == "" {
 		err := backup.Send(ctx, unpublishedPath(r), r.File)
@@ -276,12 +284,12 @@ func publishBackup(ctx context.Context, r *record.Record) error {
 		return err
 	}
 	if there, err := side.Exists(unpublishedPath(r)); err == nil && !there && r.State == record.Publishing {
-		return nil // an earlier run did
+		return nil // an earlier run has renamed it
 	}
 	return atomicfile.Move(unpublishedPath(r), r.File)
 }
 
-// wasNeverPublished reports whether a hand-over's file is known to have had no name.
+// wasNeverPublished reports whether a hand-over's file is known never to have had its final name.
 func wasNeverPublished(ctx context.Context, r *record.Record) bool {
 	info, err := os.Lstat(r.File)
 	if !pathname.Exists(unpublishedPath(r)) || err != nil || !info.Mode().IsRegular() {

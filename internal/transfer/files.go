@@ -22,13 +22,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// goalFolder is one of the Goal's folders.
+// goalFolder is one of the Goal's folders, with its paths in the stage and on this host.
 type goalFolder struct {
 	parts.File
 	id             string
 	staged, target string
-	// linkBoundary is the last folder on the way to target that may be a link. A project's files come from
-	// git, so a link among them could lead anywhere.
+	// linkBoundary is the deepest folder in the path of target that may be a symbolic link. A project's files come
+	// from git, so a link among them could lead anywhere.
 	linkBoundary string
 }
 
@@ -50,15 +50,15 @@ func hostPath(f *cutover.Flow, part parts.File) string {
 	return part.In(f.Place.Root(), f.Registration.Project, f.Place.GoalID())
 }
 
-// stagedFile is a file of a folder.
+// stagedFile is a file of a goalFolder, with its paths in the stage and on this host.
 type stagedFile struct {
 	part           parts.File
 	staged, target string
-	// name is its path in the quarantine.
+	// name is the file's path in the quarantine.
 	name string
-	// exists says that target is a regular file, and blocked that a link or something else is in its way.
+	// exists says that target is a regular file. blocked says that a link or another obstacle prevents writing it.
 	exists, blocked bool
-	// emptyFolder says that only folders without a file are in its place.
+	// emptyFolder says that target is a folder that contains no files at any depth.
 	emptyFolder bool
 }
 
@@ -97,7 +97,8 @@ func (f goalFolder) eachFile(ctx context.Context, stateFile string, visit func(s
 	})
 }
 
-// linkableParts lie in goals/ID. Each may be a link, such as to another disk, which LoopX and export follow too.
+// linkableParts are the folders in goals/ID that may be symbolic links, for example to another disk. LoopX and
+// export follow these links too.
 var linkableParts = []parts.File{parts.Runs, parts.Declarations, parts.Leases}
 
 // eachHostFile visits the regular files that this host has in a folder, without LoopX's locks.
@@ -113,7 +114,8 @@ func (f goalFolder) eachHostFile(ctx context.Context, visit func(name, file stri
 		if !isFolder(dir) || hasLinkBelow(f.linkBoundary, f.target) {
 			continue
 		}
-		err := filepath.WalkDir(dir+string(filepath.Separator), func(file string, entry fs.DirEntry, err error) error { // the separator follows a link
+		// The trailing separator makes WalkDir follow a link.
+		err := filepath.WalkDir(dir+string(filepath.Separator), func(file string, entry fs.DirEntry, err error) error {
 			if err != nil || !entry.Type().IsRegular() || backup.Transient(file) {
 				return errors.Join(err, ctx.Err())
 			}
@@ -126,7 +128,7 @@ func (f goalFolder) eachHostFile(ctx context.Context, visit func(name, file stri
 	return nil
 }
 
-// hasLinkBelow reports whether a path, or a folder between it and base, is a link.
+// hasLinkBelow reports whether a path, or a folder between it and base, is a symbolic link.
 func hasLinkBelow(base, path string) bool {
 	for ; len(path) > len(base); path = filepath.Dir(path) {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&(fs.ModeSymlink|fs.ModeIrregular) != 0 {
@@ -136,7 +138,7 @@ func hasLinkBelow(base, path string) bool {
 	return false
 }
 
-// chooseFiles judges each file of the Goal's folders.
+// chooseFiles chooses a version of each file in the Goal's folders.
 func (x *restore) chooseFiles(ctx context.Context) error {
 	folders := goalFolders(x.stage, x.f.Place.Root(), x.f.Registration.Project)
 	if x.isHandOver() {
@@ -172,9 +174,11 @@ func (x *restore) chooseFile(ctx context.Context, f goalFolder, file stagedFile)
 	return nil
 }
 
-// findFilesOnlyHere lists what a hand-over moves to the quarantine. The links stay, since no backup carries one.
+// findFilesOnlyHere records the files that only this host has, which restoring a hand-over moves to the
+// quarantine. Links stay, since no backup contains any.
 func (x *restore) findFilesOnlyHere(ctx context.Context, folders []goalFolder) error {
-	// Paths are compared with links resolved, since the notes of a project in the home folder are goals/ID.
+	// Paths are compared with links resolved. If the project is the home folder, its notes folder is also goals/ID
+	// in the runtime root.
 	stays := map[string]bool{x.stateFile: true, pathname.Resolve(x.file.Path, ""): true}
 	for _, entry := range x.here.registry.Entries {
 		stays[pathname.Resolve(entry.Text("state_file"), x.f.Registration.Project)] = true
@@ -210,8 +214,8 @@ func (x *restore) findFilesOnlyHere(ctx context.Context, folders []goalFolder) e
 	return nil
 }
 
-// isObstacleRemoved reports whether the hand-over removes all that is in a file's way: a file in the place of one of
-// its folders, or a folder in its own place.
+// isObstacleRemoved reports whether restoring a hand-over removes everything that blocks a file: a file at the
+// path of one of its parent folders, or a folder at its own path.
 func (x *restore) isObstacleRemoved(f goalFolder, file stagedFile) bool {
 	if !x.isHandOver() {
 		return false
@@ -224,7 +228,7 @@ func (x *restore) isObstacleRemoved(f goalFolder, file stagedFile) bool {
 	return !hasLinkBelow(f.linkBoundary, file.target) && containsOnlyFiles(file.target, func(rest string) bool { return x.removes[toValidUTF8(file.name+rest)] })
 }
 
-// containsOnlyFiles reports whether a folder has nothing but folders and files that are accepted, by their paths in it.
+// containsOnlyFiles reports whether accepts returns true for every file below dir, given its path relative to dir.
 func containsOnlyFiles(dir string, accepts func(rest string) bool) bool {
 	return filepath.WalkDir(dir, func(inner string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && !accepts(filepath.ToSlash(inner[len(dir):])) {
@@ -234,13 +238,13 @@ func containsOnlyFiles(dir string, accepts func(rest string) bool) bool {
 	}) == nil
 }
 
-// compareFile reads the two versions of a file that both sides have.
+// compareFile compares this host's version of a file with the staged one.
 func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersions, err error) {
 	name := toValidUTF8(file.name)
 	grown, related, errGrowth := comparePrefix(file.target, file.staged)
 	modeHere, modeTheirs, errModes := x.compareModes(file)
 	isLog := file.part.Base == parts.Root && path.Ext(name) == ".jsonl"
-	continued := isLog && grown < 0 && !x.isHandOver() && x.choices.sources[name] == "" // as agents do all day
+	continued := isLog && grown < 0 && !x.isHandOver() && x.choices.sources[name] == "" // a log that agents have appended to since
 	if err := errors.Join(errGrowth, errModes); err != nil || related && (grown == 0 || continued) && modeHere == modeTheirs {
 		return partVersions{name: name, equal: true}, err
 	}
@@ -249,11 +253,11 @@ func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersi
 	if err := cmp.Or(errHere, errTheirs); err != nil && !errors.Is(err, system.ErrTooLong) {
 		return v, err
 	}
-	if isLog { // its rows are for programs, and too long for a diff
+	if isLog { // a log's rows are for programs, and too long for a diff
 		v = partVersions{part: file.part.Name, name: name, hostContains: related && grown < 0, backupContains: related && grown > 0}
 	} else if errHere == nil && errTheirs == nil && !slices.Contains(here, 0) && !slices.Contains(theirs, 0) {
 		v = compareTexts(file.part.Name, name, here, theirs)
-		v.equal = v.equal && !x.isHandOver() // the sender's script must keep its line ends
+		v.equal = v.equal && !x.isHandOver() // a hand-over must restore a script's exact line endings
 	} else {
 		v = partVersions{part: file.part.Name, name: name, remark: "the files are binary or too large for a diff"}
 	}
@@ -277,7 +281,8 @@ func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersi
 	return v, nil
 }
 
-// compareModes returns both files' modes. If the backup has no execute bits, the staged file gets this host's.
+// compareModes returns both files' modes. If the backup does not record execute bits, the staged file gets the
+// mode of this host's file.
 func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err error) {
 	target, errTarget := os.Stat(file.target)
 	staged, errStaged := os.Stat(file.staged)
@@ -295,7 +300,8 @@ func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err e
 	return here, here, errors.Join(opened.Chmod(here), opened.Close())
 }
 
-// comparePrefix reports whether one of two files begins with the other, and by how many bytes the second is longer.
+// comparePrefix reports whether one of two files is a prefix of the other, and by how many bytes the second is
+// longer.
 func comparePrefix(first, second string) (grown int64, related bool, err error) {
 	var files [2]*os.File
 	var sizes [2]int64
@@ -323,7 +329,8 @@ func comparePrefix(first, second string) (grown int64, related bool, err error) 
 	return sizes[1] - sizes[0], true, nil
 }
 
-// cadenceAge compares the revisions by which LoopX counts the owner's changes.
+// cadenceAge finds out which automation cadence is older, from the revision that LoopX increments with each change
+// by the owner.
 func cadenceAge(here, theirs []byte) ageEvidence {
 	var a, b struct{ Revision int64 }
 	switch {
@@ -335,9 +342,9 @@ func cadenceAge(here, theirs []byte) ageEvidence {
 	return ageEvidence{reason: "it has a higher revision"}
 }
 
-// prepareFiles makes the staged files what they will be on this host, so that they can be compared.
+// prepareFiles gives the staged files the content that they will have on this host, so that they can be compared.
 func (x *restore) prepareFiles(context.Context) error {
-	if x.keepsStore { // the leases of that time have ended, or are in the store
+	if x.keepsStore { // the backup's leases have ended, or are in the store
 		if err := faultio.RemoveAll(x.stage.Path(parts.Leases)); err != nil {
 			return err
 		}
@@ -348,8 +355,8 @@ func (x *restore) prepareFiles(context.Context) error {
 	return x.repointRunIndex()
 }
 
-// partsDigest binds a plan to what it writes besides the store.
+// partsDigest returns a digest of what the restore writes besides the store, so that the plan digest covers it.
 func (x *restore) partsDigest() string {
-	text, _ := json.Marshal([]any{string(x.entry.JSON()), x.state != nil, x.overwrites, x.removes, x.instructions, x.projectRecord, x.offers, x.r.Take}) // they are strings
+	text, _ := json.Marshal([]any{string(x.entry.JSON()), x.state != nil, x.overwrites, x.removes, x.instructions, x.projectRecord, x.offers, x.r.Take}) // strings always encode
 	return authority.DigestOf(text).String()
 }

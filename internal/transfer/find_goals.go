@@ -31,7 +31,7 @@ type Found struct {
 type goalSearch struct {
 	surroundings goals.Looking
 	found        []Found
-	opened       map[string]bool    // registries
+	opened       map[string]bool    // paths of the registries already read
 	listed       map[[3]string]bool // by runtime root, id and project, and with "" for any project
 }
 
@@ -52,16 +52,16 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 	} else if named != "" {
 		root = filepath.Dir(pathname.Resolve(named, around.Folder))
 	} else if root == "" {
-		root, _ = fence.DefaultRoot(around) // err says what is wrong
+		root, _ = fence.DefaultRoot(around) // on failure, the error of OpenAll is returned below
 	}
 	if err != nil && !isFolder(root) {
 		return nil, err
 	}
 	machine := filepath.Join(root, registry.Global)
 	s.addRegistry(machine, root, c.RuntimeRoot)
-	entries, _ := registry.Read(machine) // addRegistry has reported it
+	entries, _ := registry.Read(machine) // addRegistry has reported any error
 	for _, entry := range entries.Entries {
-		if own := entry.Text("source_registry"); own != "" { // it may have Goals that were never copied
+		if own := entry.Text("source_registry"); own != "" { // the project's registry may have Goals that the machine's lacks
 			s.addRegistry(pathname.Resolve(own, entry.Text("repo")), root, "")
 		}
 	}
@@ -74,7 +74,7 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 
 func (s *goalSearch) add(set *goals.Set) {
 	for _, id := range set.IDs {
-		home, _ := set.Home(id) // its export reports the error
+		home, _ := set.Home(id) // the Goal's export reports the error
 		if key := [3]string{set.Root, id, home.Registration.Project}; !s.listed[key] {
 			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
 			s.found = append(s.found, Found{ID: id, Set: set})
@@ -96,11 +96,12 @@ func (s *goalSearch) addRegistry(path, root, given string) {
 	}
 }
 
-// addStores adds the Goals that have a store, a selector or a hand-over, and are in no registry so far.
+// addStores adds the Goals that have a store or a selector, as a Goal that was handed over does, but that were not
+// found in any registry.
 func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 	stores := map[string]bool{}
 	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
-		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
+		names, _ := fs.Glob(os.DirFS(root), pattern) // Glob fails only on a malformed pattern
 		for _, name := range names {
 			stores[filepath.Join(root, filepath.FromSlash(name))] = true
 		}
@@ -118,7 +119,7 @@ func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 		if !hasStore || s.listed[[3]string{root, id}] {
 			continue
 		}
-		if open, _ := record.Open(manifest.Open(place)); open == nil { // export reports a damaged one
+		if open, _ := record.Open(manifest.Open(place)); open == nil { // export reports a damaged record
 			if projects == nil {
 				projects = registriesInHome(around.Home)
 			}
@@ -143,12 +144,14 @@ func (s *goalSearch) idsUnder(root string) (ids []string) {
 	return ids
 }
 
-// goalIDsInRoot lists the ids in a runtime root's selectors, fences and folders. Unlike fence.GoalsUnder, it needs no registry.
+// goalIDsInRoot lists the Goal ids in a runtime root's selectors, fences and folders. Unlike fence.GoalsUnder, it
+// needs no registry.
 func goalIDsInRoot(root string) (ids []string) {
 	for _, pattern := range []string{"authority/provider-*.json", "authority-transition/file-v0/legacy-writer-fence-*.json"} {
-		names, _ := fs.Glob(os.DirFS(root), pattern) // the patterns are well formed
+		names, _ := fs.Glob(os.DirFS(root), pattern) // Glob fails only on a malformed pattern
 		for _, name := range names {
-			text, _ := system.ReadAtMost(filepath.Join(root, filepath.FromSlash(name)), system.MaxMarker) // another file may name the Goal
+			// If this file is unreadable, another may name the Goal.
+			text, _ := system.ReadAtMost(filepath.Join(root, filepath.FromSlash(name)), system.MaxMarker)
 			fields, _ := registry.ParseObject(text)
 			ids = append(ids, fields.Text("goal_id"))
 		}
@@ -165,7 +168,7 @@ func goalIDsInRoot(root string) (ids []string) {
 func registriesInHome(home string) []string {
 	paths := []string{}
 	for pattern := ".loopx/registry.json"; home != "" && strings.Count(pattern, "/") <= 4; pattern = "[^.]*/" + pattern {
-		names, _ := fs.Glob(os.DirFS(home), pattern) // the pattern is well formed
+		names, _ := fs.Glob(os.DirFS(home), pattern) // Glob fails only on a malformed pattern
 		for _, name := range names {
 			paths = append(paths, filepath.Join(home, filepath.FromSlash(name)))
 		}
@@ -173,12 +176,12 @@ func registriesInHome(home string) []string {
 	return paths
 }
 
-// addProjectOf adds a Goal with the registry that has its entry. A clone's copy of that registry names
-// another folder, and does not count.
+// addProjectOf adds a Goal if one of the registries has its entry. A copy of that registry in a clone of the
+// project names another folder, and is skipped.
 func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 	for _, path := range registries {
 		info, err := os.Stat(path)
-		project, _ := registry.Read(path) // it may be any project's
+		project, _ := registry.Read(path) // an unreadable registry may be an unrelated project's
 		entry := project.Entry(place.GoalID())
 		if err != nil || system.Foreign(path, info) || entry == nil || !belongsToProject(entry, pathname.Resolve(projectOf(path), "")) {
 			continue

@@ -11,14 +11,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/git"
 )
 
-// backupTime is when the backup was made, or the zero time if it does not say.
+// backupTime returns when the backup was made, or the zero time if the file does not state it.
 func (x *restore) backupTime() time.Time {
 	at, _ := time.Parse(time.RFC3339, x.file.Created)
 	return at
 }
 
-// committedAge tells a checkout of an older commit from a part that somebody edited. The file's own
-// time cannot, since a clone gives every file the present one. partOf cuts the part out of the file.
+// committedAge reports a part as older if it matches git's HEAD and its file was last committed before the backup.
+// That distinguishes an old checkout from an edit, which the modification time cannot, since a clone sets it to
+// the present. partOf extracts the part from the file.
 func (x *restore) committedAge(ctx context.Context, file string, here []byte, partOf func([]byte) []byte) ageEvidence {
 	name := filepath.Base(file)
 	seconds, err := strconv.ParseInt(string(bytes.TrimSpace(git.Output(ctx, file, "log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
@@ -33,7 +34,7 @@ func (x *restore) committedAge(ctx context.Context, file string, here []byte, pa
 
 func wholeFile(text []byte) []byte { return text }
 
-// hasCommittedMode reports whether git has the same execute bit for a file.
+// hasCommittedMode reports whether a file's execute bit in git's HEAD equals executable.
 func hasCommittedMode(ctx context.Context, file string, executable bool) bool {
 	return runtime.GOOS == "windows" || bytes.HasPrefix(git.Output(ctx, file, "ls-tree", "HEAD", "--", filepath.Base(file)), []byte("100755")) == executable
 }

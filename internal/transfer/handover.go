@@ -63,12 +63,12 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 		},
 	})
 	if r.Execute && err == nil {
-		result.Next = nil // the only way on from here takes the Goal back
+		result.Next = nil // the only possible next command would undo the hand-over
 	}
 	return result, err
 }
 
-// checkHandOverAllowed refuses what a migration out of the store would be refused for.
+// checkHandOverAllowed refuses a hand-over in every case in which a migration out of the store would be refused.
 func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	if open, err := record.Open(f.Folder); err != nil {
 		return err
@@ -100,7 +100,8 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 	return nil
 }
 
-// runHandOver runs a recorded hand-over to its end. Until the file has its name, a failure is undone.
+// runHandOver runs a recorded hand-over to its end. A failure before the file has its final name undoes the
+// hand-over.
 func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch frozen := fence.ReadSelector(f.Place); {
 	case open.State == record.Freezing:
@@ -111,11 +112,11 @@ func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cut
 		if err != nil {
 			return cutover.Result{}, undoHandOver(ctx, f, open, err)
 		}
-	case frozen.Frozen == nil && frozen.Original() == open.Selector: // an undo could not record itself
+	case frozen.Frozen == nil && frozen.Original() == open.Selector: // the hand-over was undone, but the undo could not update the record
 		return cutover.Result{}, undoHandOver(ctx, f, open,
 			hold.Refuse(hold.KindRefused, "hand_over_undone", "the hand-over of operation %s was undone", open.OperationID))
 	}
-	err := checkStillFenced(ctx, f, open) // much can happen between a kill and resume
+	err := checkStillFenced(ctx, f, open) // check again, since the store may have changed before resume
 	if err == nil {
 		err = f.Goal().EndsAsBound(ctx, f.Goal().Live(open.Store, side.AccessUntouched), open.Store)
 	}
@@ -127,14 +128,14 @@ func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cut
 		return cutover.Result{}, undoHandOver(ctx, f, open, err)
 	} else if ctx.Err() != nil {
 		return cutover.Result{}, ctx.Err()
-	} else if err != nil || !pathname.Exists(open.File) { // it may have been copied, so the Goal must stay retired
+	} else if err != nil || !pathname.Exists(open.File) { // the file may have been copied, so the Goal must stay retired
 		result.Notes = []cutover.Note{newNote("Warning", "the file is no longer at "+open.File+", or its drive reported an error; "+
 			"check it with verify FILE; if it is lost, export --to backup:FILE writes it again")}
 	}
 	if work := workFolder(open.File, open.ID); removeWorkFolder(work) != nil {
 		result.Notes = append(result.Notes, newNote("Warning", "the folder "+work+" could not be removed; delete it"))
 	}
-	if entryChanged(open) { // after a kill, when the file was complete
+	if entryChanged(open) { // possible if the command was killed after the file was complete
 		kept := filepath.Join(f.Folder.Quarantine(open.ID), "registry-at-hand-over.json")
 		if err := cmp.Or(atomicfile.MkdirAll(filepath.Dir(kept), 0o700), atomicfile.Copy(open.Registry, kept)); err != nil {
 			return result, unfinishedError(open, err)
@@ -147,14 +148,14 @@ func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cut
 	return result, unfinishedError(open, err)
 }
 
-// existingRegistries lists the project's registry and the machine's, where they exist.
+// existingRegistries returns the paths of the project's registry and the machine's, where they exist.
 func existingRegistries(f *cutover.Flow, open *record.Record) []string {
 	paths := []string{open.Registry, filepath.Join(f.Place.Root(), registry.Global)}
 	return slices.DeleteFunc(paths, func(path string) bool { return !pathname.Exists(path) })
 }
 
-// unregisterGoal removes the Goal from each registry that can be written, since one frozen Goal makes
-// LoopX's machine-wide commands fail. A lock that leaves a file behind does not undo the removal.
+// unregisterGoal removes the Goal from each registry that can be written, since one frozen Goal makes LoopX's
+// machine-wide commands fail. An error after a durable removal, such as a lock file left behind, is ignored.
 func unregisterGoal(ctx context.Context, f *cutover.Flow, open *record.Record) (failed error) {
 	for _, path := range existingRegistries(f, open) {
 		err := registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(open.GoalID) })
@@ -165,7 +166,8 @@ func unregisterGoal(ctx context.Context, f *cutover.Flow, open *record.Record) (
 	return failed
 }
 
-// fenceAndWrite tries the destination and the registries, freezes the Goal, and writes the file in its work folder.
+// fenceAndWrite checks that the destination and the registries can be written, freezes and fences the Goal, and
+// writes the file in its work folder.
 func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) error {
 	if err := testDestination(open); err != nil {
 		return err
@@ -199,20 +201,21 @@ func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) er
 	if err == nil && now.End.Revision != open.Store.Revision { // a journal has no fence of its own
 		err = hold.Refuse(hold.KindUnproved, "source_moved_while_frozen", "something wrote to the store behind the fence")
 	}
-	if err == nil && entryChanged(open) { // the file would lack the change, such as a stop
+	if err == nil && entryChanged(open) { // the file would lack the change, such as stopping the Goal
 		err = hold.Refuse(hold.KindConflict, "plan_changed", "the Goal's settings were changed while it was handed over")
 	}
 	return err
 }
 
-// entryChanged reports whether the project's registry has another entry for the Goal than the hand-over carries.
+// entryChanged reports whether the Goal's entry in the project's registry differs from the one in the hand-over.
 func entryChanged(open *record.Record) bool {
-	now, _ := registry.Read(open.Registry) // unregister reports one that cannot be read
+	now, _ := registry.Read(open.Registry) // unregisterGoal reports an unreadable registry
 	entry := now.Entry(open.GoalID)
 	return entry != nil && string(entry.JSON()) != open.Entry
 }
 
-// checkStillFenced refuses to act on a hand-over from PostgreSQL that this root no longer controls.
+// checkStillFenced refuses to act on a hand-over from PostgreSQL if this runtime root no longer owns the Goal
+// there, or if the hand-over's fence is gone.
 func checkStillFenced(ctx context.Context, f *cutover.Flow, away *record.Record) error {
 	if away.Store.Tenant == "" {
 		return nil

@@ -24,16 +24,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// backupHistory is what the verification of a backup's commits found.
+// backupHistory is the result of verifying a backup's commits.
 type backupHistory struct {
 	authority.Lineage
 	head       authority.Canonical
-	firstEvent canonical.Map // the first event
+	firstEvent canonical.Map // the first event of the first commit
 	// digests are kept only if this host has something to compare them with.
 	digests reconcile.History
 }
 
-// stagedFlow works on the Goal in the stage, where nobody else writes.
+// stagedFlow returns an engine for the staged copy of the Goal, to which no other process writes.
 func (x *restore) stagedFlow() *cutover.Flow {
 	f, place := x.f, x.stage.Place
 	staged := &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: f.Stores, Clock: f.Clock, LockWait: f.LockWait, Principal: manifest.Principal(),
@@ -47,12 +47,12 @@ func (x *restore) stagedFlow() *cutover.Flow {
 	return staged
 }
 
-// withHistory opens the backup's commits.
+// withHistory opens the backup's history and calls read with it.
 func (x *restore) withHistory(ctx context.Context, read func(authority.Auditor) error) (err error) {
 	if x.contents.Archive == "" {
 		g, kind := x.stagedFlow().Goal(), x.contents.Kind
 		if kind == authority.KindLegacy {
-			kind = authority.KindSQLite // they were imported
+			kind = authority.KindSQLite // the Markdown files were imported into SQLite
 		}
 		return g.With(ctx, g.Ref(kind, side.AccessUntouched), func(store side.History) error { return read(store) })
 	}
@@ -64,7 +64,7 @@ func (x *restore) withHistory(ctx context.Context, read func(authority.Auditor) 
 	return read(archive)
 }
 
-// readHistory verifies every commit. It returns false if holds keep Markdown files from being imported.
+// readHistory verifies every commit of the backup. It returns false if holds prevent the import of Markdown files.
 func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	if x.contents.Kind == authority.KindLegacy {
 		if imported, err := x.importMarkdown(ctx); !imported {
@@ -97,26 +97,27 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	case canonical.Text(canonical.Member(h.head, "goal_id")) != x.goal.ID:
 		return false, hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
 	}
-	if x.plan.Source.Cursor = h.End.Cursor; x.contents.Kind != authority.KindLegacy { // an import's commit has the time in it
+	if x.plan.Source.Cursor = h.End.Cursor; x.contents.Kind != authority.KindLegacy { // an import's commit contains the time, so its digest varies
 		x.plan.Source.Logical = h.Logical
 	}
-	// These block a migration, where they can be repaired first. A backup cannot be repaired.
+	// These holds would block a migration, where the Goal can be repaired first. A backup cannot be repaired, so
+	// they are only warnings.
 	for _, found := range hold.ByKind(hold.Head(h.head, x.goal.ID, "")) {
 		x.addNote("Warning", found.Code+" ("+found.Examples()+"): "+found.Means())
 	}
 	return true, nil
 }
 
-// historyReader is the backup's history, which fills in x.history while it is audited.
+// historyReader wraps the backup's history, and fills in x.history while it is read.
 type historyReader struct {
 	authority.Auditor
 	x    *restore
 	rows *authority.LogicalHash
-	// defect is an error of the backup, as opposed to one of whoever visits its rows.
+	// defect is an error in the backup, as opposed to an error that the visitor returned.
 	defect error
 }
 
-// Audit shows each row to visit, which may be nil, after it has taken note of it.
+// Audit verifies the history. It records each row and then passes it to visit, which may be nil.
 func (r *historyReader) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	var visited error
 	lineage, err := r.Auditor.Audit(ctx, from, func(row authority.Row) error {
@@ -155,8 +156,8 @@ func (r *historyReader) recordRow(row authority.Row) error {
 	return nil
 }
 
-// copyHistory builds the staged store. Its identity is random, so that one command that is run
-// on two machines gives two.
+// copyHistory copies the history into the staged store. The store's identity is random, so that running the same
+// command on two machines gives two different identities.
 func (x *restore) copyHistory(ctx context.Context, source authority.Auditor) (lineage authority.Lineage, err error) {
 	x.store = stagedStore(x.stage, side.MintIdentity(authority.KindSQLite, x.goal.ID, uuid.NewString()))
 	candidate, err := x.f.Stores.Candidate(ctx, x.store)
@@ -203,7 +204,8 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 	return err == nil, err
 }
 
-// coordinationFromHead lists the agents that a head names, for a backup without a registry entry.
+// coordinationFromHead builds the coordination settings from the agents that a head names, for a backup without a
+// registry entry.
 func coordinationFromHead(projection authority.Canonical) registry.Object {
 	var names []string
 	for list, keys := range map[string][]string{"todos": {"claimed_by", "bound_agent", "blocks_agent", "last_actor_agent_id"}, "leases": {"owner"}} {

@@ -34,7 +34,8 @@ type installation struct {
 	stage backup.Stage
 }
 
-// runInstallation can be repeated after a kill at any point. What cannot be undone comes after the selector.
+// runInstallation installs a staged restore, and can be repeated after a kill at any point. The steps that cannot
+// be undone come after the selector is published.
 func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	stage, err := stageOf(f, open.ID)
 	if err != nil {
@@ -68,7 +69,7 @@ func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) 
 	return result, unfinishedError(open, err)
 }
 
-// finishRestore registers the Goal with the machine, and removes the stage.
+// finishRestore adds the Goal to the machine's registry, removes the stage, and returns the command's result.
 func (in installation) finishRestore(ctx context.Context) (result cutover.Result, err error) {
 	f, open := in.f, in.open
 	if f.Registration, err = fence.ReadRegistry(open.Registry, open.GoalID); err != nil {
@@ -76,7 +77,7 @@ func (in installation) finishRestore(ctx context.Context) (result cutover.Result
 	}
 	result = cutover.Result{Facts: recordFacts(open), Notes: syncGlobal(ctx, f, open)}
 	if len(open.OtherVersions) > 0 {
-		text, _ := json.Marshal(open.OtherVersions) // they are strings
+		text, _ := json.Marshal(open.OtherVersions) // strings always encode
 		result.Facts[factOtherVersions] = string(text)
 	}
 	if pathname.Exists(in.quarantinePath("")) {
@@ -88,14 +89,16 @@ func (in installation) finishRestore(ctx context.Context) (result cutover.Result
 	return result, faultio.RemoveAll(stagesDir(f))
 }
 
-// canResumeRestore reports whether a restore still has its new store, and nothing was written to what it replaces.
+// canResumeRestore reports whether an interrupted restore still has its new store, and nothing was written to the
+// Goal that it replaces.
 func canResumeRestore(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 	stage, err := stageOf(f, open.ID)
 	in := installation{f, open, stage}
 	return in.isNewStoreSelected() || err == nil && !in.destinationChanged(ctx) && in.hasStage(ctx)
 }
 
-// destinationChanged reports whether something was written to what the restore replaces, before it froze the Goal.
+// destinationChanged reports whether this host's selector, state file or store was written to after the restore
+// recorded their fingerprint, and before it froze the Goal.
 func (in installation) destinationChanged(ctx context.Context) bool {
 	if in.blocksWriters() {
 		return false
@@ -108,7 +111,8 @@ func (in installation) hasStage(ctx context.Context) bool {
 	return pathname.Exists(in.stage.StateFile()) && (in.isNewStoreInPlace(ctx) || pathname.Exists(stagedStore(in.stage, "").Path))
 }
 
-// loadEndedHandOver is the hand-over that a restore was to end, as it was before.
+// loadEndedHandOver returns the record of the hand-over that a restore was going to end, in its earlier state
+// HandedOver.
 func loadEndedHandOver(f *cutover.Flow, restoring *record.Record) (*record.Record, error) {
 	away, err := record.Closed(f.Folder, restoring.Ends)
 	if away != nil {
@@ -132,7 +136,8 @@ func (in installation) isNewStoreInPlace(ctx context.Context) bool {
 	return err == nil && now.Identity == in.open.Store.Identity
 }
 
-// blockWriters stops every writer: the frozen selector those of a store, the writer fence those of Markdown files.
+// blockWriters stops all writers: the frozen selector stops those of a store, and the writer fence stops those of
+// Markdown files.
 func (in installation) blockWriters(ctx context.Context) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(in.f.Place.Selector()), 0o700); err != nil {
 		return err
@@ -153,7 +158,7 @@ func (in installation) installRegistryEntry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
+	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // the entry was parsed before it was recorded
 	if old := project.Entry(in.open.GoalID); old != nil && !bytes.Equal(settingsLines(old), settingsLines(entry)) {
 		if err := side.PutFile(in.freeQuarantinePath(entryFile, authority.DigestOf(old.JSON())), old.JSON()); err != nil {
 			return err
@@ -173,7 +178,7 @@ func registerGoal(ctx context.Context, f *cutover.Flow, r *record.Record) error 
 	})
 }
 
-// installStore quarantines the old stores with their logs, and moves the new one into place.
+// installStore quarantines the old stores with their logs, and moves the new store to its default location.
 func (in installation) installStore(ctx context.Context) error {
 	if in.isNewStoreInPlace(ctx) {
 		return nil
@@ -191,7 +196,8 @@ func storeFiles(place authority.Place) []string {
 	return []string{place.Database(), place.Database() + "-wal", place.Database() + "-shm", place.Database() + "-journal", place.Journal()}
 }
 
-// moveIfExists renames a file if it exists. Stores may be on another disk than the migration folder.
+// moveIfExists renames a file if it exists. It falls back to copying, since stores may be on another disk than the
+// migration folder.
 func moveIfExists(from, to string) error {
 	if there, err := side.Exists(from); err != nil || !there {
 		return err
@@ -208,7 +214,8 @@ func moveIfExists(from, to string) error {
 	return atomicfile.Remove(from)
 }
 
-// installStateFile keeps the owner and the mode of a file that is there.
+// installStateFile quarantines the old state file and writes the staged one, keeping the old file's owner and
+// mode.
 func (in installation) installStateFile(context.Context) error {
 	if same, err := in.quarantineIfDifferent(in.stage.StateFile(), in.open.StateFile, filepath.Base(in.open.StateFile)); same || err != nil {
 		return err
@@ -243,7 +250,7 @@ func (in installation) quarantineServerRows(ctx context.Context) error {
 	})
 }
 
-// removeServiceToken removes the token of a host that had joined the service which has handed the Goal over.
+// removeServiceToken removes this host's token if it had joined the service that handed the Goal over.
 func (in installation) removeServiceToken(context.Context) error {
 	if !pathname.Exists(gateway.LinkPath(in.f.Place)) {
 		return nil
@@ -251,7 +258,8 @@ func (in installation) removeServiceToken(context.Context) error {
 	return gateway.RemoveLink(in.f.Place)
 }
 
-// closeManifest ends what this host knew of the replaced store, and records the new head.
+// closeManifest closes the manifest and clears this host's other records of the replaced store. It then records
+// the new head.
 func (in installation) closeManifest(ctx context.Context) error {
 	folder := in.f.Folder
 	snap, err := folder.Load()

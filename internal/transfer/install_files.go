@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	// declinedFolder holds, in the stage and then in the quarantine, the backup's versions that lost to this host's.
+	// declinedFolder holds the backup's versions that were not chosen, first in the stage and then in the
+	// quarantine.
 	declinedFolder = "from-backup"
-	// replacedFolder holds, in the stage, this host's versions that lose and are no file of their own.
+	// replacedFolder holds, in the stage, this host's replaced versions of parts that are not whole files.
 	replacedFolder = "replaced"
 )
 
@@ -37,7 +38,8 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// installFiles installs the Goal's folders. Of two versions of a file, the one that loses goes to the quarantine.
+// installFiles installs the Goal's folders. If a file has two versions, the one that was not chosen is
+// quarantined.
 func (in installation) installFiles(ctx context.Context) error {
 	overwrites := setOf(in.open.Overwrites)
 	install := func(file stagedFile) error {
@@ -117,7 +119,7 @@ func removeIfEmpty(dir string) (gone bool) {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 && faultio.Remove(dir) == nil
 }
 
-// putBackRemoved undoes removeFilesOnlyHere, since the Goal that comes back may need those files.
+// putBackRemoved undoes removeFilesOnlyHere, since the previous Goal may need those files after an undo.
 func (in installation) putBackRemoved() error {
 	removes := setOf(in.open.Removes)
 	if len(removes) == 0 || !isFolder(in.quarantinePath("")) {
@@ -149,7 +151,7 @@ func (f goalFolder) moveWholeFolder(stateFile string) (moved bool, err error) {
 	return false, nil
 }
 
-// quarantineUnchosen quarantines the versions that lose and are no file of the Goal's folders.
+// quarantineUnchosen quarantines the unchosen versions of the parts that are not files in the Goal's folders.
 func (in installation) quarantineUnchosen(context.Context) error {
 	for folder, to := range map[string]string{declinedFolder: declinedFolder, replacedFolder: ""} {
 		staged := filepath.Join(in.stage.Dir, folder)
@@ -173,7 +175,7 @@ func (in installation) quarantineUnchosen(context.Context) error {
 	return nil
 }
 
-// replaceFile copies a staged file over another, which goes to the quarantine first if it differs.
+// replaceFile copies a staged file over target. If target differs, it is quarantined first.
 func (in installation) replaceFile(staged, target, name string) error {
 	if same, err := in.quarantineIfDifferent(staged, target, name); same && haveSameMode(staged, target) || err != nil {
 		return err
@@ -191,7 +193,7 @@ func haveSameMode(first, second string) bool {
 	return errFirst == nil && errSecond == nil && backup.Mode(a) == backup.Mode(b)
 }
 
-// quarantineIfDifferent quarantines a file unless it has the content of the staged one.
+// quarantineIfDifferent copies target to the quarantine, unless it has the same content as the staged file.
 func (in installation) quarantineIfDifferent(staged, target, name string) (same bool, err error) {
 	old, _, err := side.DigestFile(target)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -205,12 +207,13 @@ func (in installation) quarantineIfDifferent(staged, target, name string) (same 
 	return false, copyFile(target, in.freeQuarantinePath(name, old))
 }
 
-// quarantinePath is where a file goes that the restore replaces.
+// quarantinePath returns the path of a file in this restore's quarantine folder.
 func (in installation) quarantinePath(name string) string {
 	return filepath.Join(in.f.Folder.Quarantine(in.open.ID), filepath.FromSlash(name))
 }
 
-// freeQuarantinePath is kept for a file with that digest. It never names one with other content, which an earlier run may have put there.
+// freeQuarantinePath is like quarantinePath, for a file with the given digest. It adds a suffix if the path holds
+// other content, which an earlier run may have put there.
 func (in installation) freeQuarantinePath(name string, content authority.Digest) string {
 	if there, _, err := side.DigestFile(in.quarantinePath(name)); errors.Is(err, fs.ErrNotExist) || err == nil && there == content {
 		return in.quarantinePath(name)

@@ -26,9 +26,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// LoopX keeps what the user told an agent to remember in a journal of its own, whose folder and
-// every head name the state file's absolute path. So a restore cannot copy it: it commits each
-// record again to the journal of the new path. See LoopX's capabilities/agent_preferences.ts.
+// LoopX keeps what the user told an agent to remember in a separate journal. The journal's folder name and every
+// head depend on the state file's absolute path, so a restore cannot copy the journal. It commits each record
+// again to the journal for the new path. See LoopX's capabilities/agent_preferences.ts.
 const (
 	preferencesID     = "preferences"
 	preferencesSchema = "agent_preferences_v1"
@@ -36,7 +36,7 @@ const (
 	maxPreferences = 64
 )
 
-// preferences is the head of such a journal.
+// preferences is the head of one agent's journal of remembered instructions.
 type preferences struct {
 	revision authority.Revision // empty without a journal
 	agent    string
@@ -85,7 +85,8 @@ func preferencesScope(place authority.Place, entry registry.Object, stateFile, a
 // instructionsFolder begins the name of an instruction in --take and in the quarantine.
 const instructionsFolder = "instructions"
 
-// instructionName is safe as a path whatever the agent and the key are.
+// instructionName returns an instruction's name in --take and in the quarantine. The name is a safe path for any
+// agent and key.
 func instructionName(agent string, r canonical.Map) string {
 	const longest = 100
 	name := agent + "." + r.Text("key")
@@ -96,11 +97,12 @@ func instructionName(agent string, r canonical.Map) string {
 }
 
 func instructionJSON(agent string, r canonical.Map) []byte {
-	text, _ := json.Marshal(record.Instruction{Agent: agent, Record: string(r.Spell())}) // they are strings
+	text, _ := json.Marshal(record.Instruction{Agent: agent, Record: string(r.Spell())}) // strings always encode
 	return text
 }
 
-// otherInstructions reads the backup's instructions by agent, with those that --take wants from a quarantine.
+// otherInstructions reads the backup's instructions by agent, including those that --take requests from a
+// quarantine.
 func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]preferences, complete bool, err error) {
 	staged := x.stage.Path(parts.Preferences)
 	folders, err := os.ReadDir(staged)
@@ -133,12 +135,13 @@ func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]pre
 	return byAgent, complete, ctx.Err()
 }
 
-// warnUnreadableInstructions only warns: they are advice to agents, and must not keep the Goal from coming back.
+// warnUnreadableInstructions reports unreadable instructions as a warning. They are only advice to agents, and
+// must not prevent the restore.
 func (x *restore) warnUnreadableInstructions(err error) {
 	x.unrestorable = "an agent's " + parts.Preferences.Name + " cannot be read, and are left out: " + hold.FirstLine(err)
 }
 
-// chooseInstructions judges the remembered instructions of each agent, key by key.
+// chooseInstructions chooses a version of each remembered instruction, by agent and key.
 func (x *restore) chooseInstructions(ctx context.Context) error {
 	byAgent, complete, err := x.otherInstructions(ctx)
 	if err != nil {
@@ -146,7 +149,7 @@ func (x *restore) chooseInstructions(ctx context.Context) error {
 	}
 	mirrors := x.isHandOver() && complete
 	if mirrors {
-		scopes, _ := backup.PreferenceScopes(x.f.Place.Root()) // what cannot be read stays
+		scopes, _ := backup.PreferenceScopes(x.f.Place.Root()) // instructions that cannot be read are left in place
 		for _, scope := range scopes {
 			if _, listed := byAgent[scope.AgentID]; !listed && scope.GoalID == x.goal.ID {
 				byAgent[scope.AgentID] = preferences{}
@@ -170,7 +173,8 @@ func (x *restore) chooseInstructions(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// planInstructionRemoval removes an instruction that a hand-over does not have, unless the user keeps it.
+// planInstructionRemoval plans to remove an instruction that a hand-over lacks, unless --take keeps it. It reports
+// whether the instruction will be removed.
 func (x *restore) planInstructionRemoval(agent string, r canonical.Map) bool {
 	name := instructionName(agent, r)
 	if x.choices.sourceOf(name) == takeHost {
@@ -190,7 +194,7 @@ func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
 		v := partVersions{part: parts.Preferences.Name, name: name, absent: true}
 		if i >= 0 {
 			v = compareTexts(v.part, name, lines(here.records[i]), lines(r))
-			v.evidence = func() ageEvidence { // LoopX writes these times in UTC, with equal digits
+			v.evidence = func() ageEvidence { // LoopX writes these times in UTC with a fixed width, so they compare as text
 				return map[int]ageEvidence{-1: {older: true, reason: "it was recorded earlier"}, 1: {reason: "it was recorded later"}}[strings.Compare(here.records[i].Text("recorded_at"), r.Text("recorded_at"))]
 			}
 		} else if room--; room < 0 {
@@ -208,9 +212,9 @@ func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
 	}
 }
 
-// installInstructions commits the chosen instructions. One that they replace stays in the journal's history.
+// installInstructions commits the chosen instructions. A replaced instruction stays in the journal's history.
 func (in installation) installInstructions(ctx context.Context) error {
-	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // it was parsed before it was recorded
+	entry, _ := registry.ParseObject([]byte(in.open.Entry)) // the entry was parsed before it was recorded
 	for _, instruction := range in.open.Instructions {
 		scope, dir := preferencesScope(in.f.Place, entry, in.open.StateFile, instruction.Agent)
 		if err := in.commitInstruction(ctx, scope, dir, instruction); err != nil {
@@ -238,7 +242,7 @@ func (in installation) commitInstruction(ctx context.Context, scope []byte, dir 
 		records = append(records, other.Spell())
 	}
 	switch i := now.index(r.Text("key")); {
-	case instruction.Forget && i < 0: // an interrupted run has committed it
+	case instruction.Forget && i < 0: // an interrupted run has already committed the removal
 		return nil
 	case instruction.Forget:
 		records = slices.Delete(records, i, i+1)

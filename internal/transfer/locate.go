@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
-// Locate finds the Goal in a backup and the place to restore it to. Neither the project's registry
-// nor the runtime root has to exist. No path comes from the file.
+// Locate finds the Goal in a backup and the place to restore it to. Neither the project's registry nor the runtime
+// root has to exist. No destination path is taken from the backup.
 func Locate(file *backup.File, c goals.Choice, around fence.Surroundings) (h goals.Home, err error) {
 	if c.StateFile != "" {
 		return h, hold.Refuse(hold.KindUsage, "flag_without_effect", "restore takes no --state-file; it uses the one in the project or in the backup")
@@ -43,7 +43,7 @@ func Locate(file *backup.File, c goals.Choice, around fence.Surroundings) (h goa
 	return h, err
 }
 
-// projectOf is the folder that a registry's relative paths start at.
+// projectOf returns the project folder, against which a registry's relative paths are resolved.
 func projectOf(registryPath string) string {
 	dir := filepath.Dir(registryPath)
 	if filepath.Base(dir) == ".loopx" {
@@ -52,7 +52,8 @@ func projectOf(registryPath string) string {
 	return dir
 }
 
-// chooseGoal takes the Goal that was named, the only one, or the only one of a project at this path.
+// chooseGoal returns the Goal that the user named, or else the backup's only Goal, or else the only one whose
+// project had this path.
 func chooseGoal(file *backup.File, id, project string) (string, error) {
 	const listed = 20
 	candidates := file.IDs
@@ -79,8 +80,8 @@ func chooseGoal(file *backup.File, id, project string) (string, error) {
 	return candidates[0], err
 }
 
-// chooseRoot follows LoopX, except that it ignores the runtime root of another machine or user in a
-// registry that was copied from there.
+// chooseRoot chooses the runtime root by LoopX's rules, except that it ignores a root named by a registry that was
+// copied from another machine or user.
 func chooseRoot(at fence.Registration, given string, around fence.Surroundings) (string, error) {
 	r, err := readRegistry(at.Path)
 	if err != nil {
@@ -109,7 +110,7 @@ func chooseRoot(at fence.Registration, given string, around fence.Surroundings) 
 	return pathname.Resolve(root, ""), err
 }
 
-// homeOfDefaultRoot returns the home folder in which a path is one of LoopX's default runtime roots, or "".
+// homeOfDefaultRoot returns the home folder for which root is one of LoopX's default runtime roots, or "".
 func homeOfDefaultRoot(root string) string {
 	for _, name := range []string{".loopx", filepath.Join(".codex", "loopx")} {
 		if home, is := strings.CutSuffix(root, string(filepath.Separator)+name); is {
@@ -123,21 +124,21 @@ func inAnotherHome(root, home string) bool {
 	return homeOfDefaultRoot(root) != "" && !pathname.Same(homeOfDefaultRoot(root), pathname.Resolve(home, ""))
 }
 
-// isProjectsOwnRegistry tells a registry of this project from one that was copied from another path.
+// isProjectsOwnRegistry reports whether a registry was written for this project, and not copied from another path.
 func isProjectsOwnRegistry(r registry.Registry, project string) bool {
 	return isUsedByOtherGoals(r, "", project)
 }
 
-// isUsedByOtherGoals reports whether a Goal other than id works with this registry. One whose entry was
-// copied from another path does not, until it is restored too.
+// isUsedByOtherGoals reports whether a Goal other than id uses this registry. A Goal whose entry was copied from
+// another path does not count until it is restored too.
 func isUsedByOtherGoals(r registry.Registry, id, project string) bool {
 	project = pathname.Resolve(project, "")
 	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id && belongsToProject(r.Entry(other), project) })
 }
 
-// checkRoot refuses to move the project's other Goals to another runtime root. It reports whether
-// the project's own root is missing: that may be a disk that is not mounted, unless it is the default
-// one of a new machine.
+// checkRoot refuses a restore that would move the project's other Goals to another runtime root. It reports
+// whether the project's own root is missing, which may mean an unmounted disk. A missing default root is normal on
+// a new machine, and is not reported.
 func checkRoot(at fence.Registration, place authority.Place) (lost bool, err error) {
 	r, err := readRegistry(at.Path)
 	named := pathname.Resolve(r.Root(), at.Project)
@@ -148,12 +149,12 @@ func checkRoot(at fence.Registration, place authority.Place) (lost bool, err err
 		return false, hold.Refuse(hold.KindRefused, "two_runtime_roots", "the project's other Goals use the runtime root %s; "+
 			"make it available, or correct common_runtime_root in the registry", named)
 	}
-	home, _ := os.UserHomeDir() // without one no root is the default
+	home, _ := os.UserHomeDir() // without a home folder, no root is the default
 	isDefault := homeOfDefaultRoot(named) != "" && !inAnotherHome(named, home)
 	return !pathname.Exists(named) && isProjectsOwnRegistry(r, at.Project) && !isDefault, nil
 }
 
-// readRegistry leaves it to package fence to say what is wrong with a registry.
+// readRegistry reads a registry. It opens the file with package fence first, whose errors explain what is wrong.
 func readRegistry(path string) (registry.Registry, error) {
 	if pathname.Exists(path) {
 		if _, err := fence.OpenRegistry(path); err != nil {

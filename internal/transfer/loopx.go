@@ -28,7 +28,7 @@ func (x *restore) checkLoopXCompatibility(ctx context.Context) error {
 	case program.Release == "":
 		x.addNote("LoopX", "not checked: "+program.Missing)
 		return nil
-	case x.contents.Kind == authority.KindLegacy: // cutover has asked it
+	case x.contents.Kind == authority.KindLegacy: // the import by cutover has already checked LoopX
 		return nil
 	}
 	c := check.Checker{Program: program, Installation: installed, Goal: x.f.Goal()}
@@ -40,13 +40,14 @@ func (x *restore) checkLoopXCompatibility(ctx context.Context) error {
 	return err
 }
 
-// checkRestoreWithLoopX ends a restore with LoopX's check. Like that of a migration, it is no part of the stored outcome.
+// checkRestoreWithLoopX checks that LoopX can use the restored Goal. As after a migration, the result is not part
+// of the stored outcome.
 func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Record, result cutover.Result, err error) (cutover.Result, error) {
 	keptStore := done.Replaces == "" && done.Store.Kind != authority.KindLegacy
 	if err != nil || !keptStore && !(installation{f: f, open: done}).isNewStoreSelected() {
 		return result, err
 	}
-	result.Idle = true // nobody asked for a migration
+	result.Idle = true // do not suggest a migration after a restore
 	if f.Registration, err = fence.ReadRegistry(done.Registry, done.GoalID); err != nil {
 		return result, err
 	}
@@ -66,7 +67,8 @@ func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Re
 	return result, err
 }
 
-// syncGlobal has LoopX copy the Goal's entry to the machine's registry. The Goal works without that.
+// syncGlobal runs loopx sync-global, which copies the Goal's entry to the machine's registry. A failure is only a
+// warning, since the Goal works without that copy.
 func syncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) []cutover.Note {
 	if !r.Global {
 		return nil
@@ -93,7 +95,8 @@ func runSyncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) (err 
 		return err
 	}
 	defer side.Closing(session, &err)
-	// The plan has refused an id that another project uses, so a route that differs is a stale one.
+	// The plan has already refused an id that another project uses, so a different entry in the machine's registry
+	// is stale and can be replaced.
 	reply, err := session.Run(ctx, loopx.Goal{Registry: r.Registry, Place: f.Place}, "sync-global", "--replace-state")
 	if err == nil && reply.Code() != "" {
 		err = errors.New("LoopX answered " + reply.Refusal())

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/validation"
 )
 
-// chooseOffers finds the validation commands that other hosts had offered, and that nobody had accepted.
-// They come back as offers, so a restore installs no command that the owner has not seen.
+// chooseOffers finds the validation commands that other hosts had offered, and that nobody had accepted. They are
+// restored as offers, so that a restore installs no command that the owner has not reviewed.
 func (x *restore) chooseOffers(context.Context) error {
 	needs := validation.Needs(x.head)
 	staged, _ := validation.Installed(x.stage.Place, x.stage.StateFile()) // listCommands reports what cannot be read

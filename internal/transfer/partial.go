@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// The causes of the refusal of a Goal to which a restore would write nothing.
+// The reasons for refusing a restore that would write nothing.
 var (
 	errLacksNothing = errors.New("lacks nothing that the backup has")
 	errOnlyDiffers  = errors.New("differs from the backup")
@@ -28,8 +28,8 @@ func NothingMissing(err error) bool {
 	return errors.Is(err, errLacksNothing) || errors.Is(err, errOnlyDiffers)
 }
 
-// checkSomethingIsLacking refuses a Goal that keeps its store and all its parts. The first restore of a
-// file that has other versions goes ahead, and keeps them in the quarantine.
+// checkSomethingIsLacking refuses a restore that would change neither the store nor any other part. The first
+// restore of a file with differing versions still proceeds, and saves them in the quarantine.
 func (x *restore) checkSomethingIsLacking(context.Context) error {
 	others, fenced := x.namesWith(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
 	if !x.keepsStore || x.writesParts() || len(others) > 0 && !x.isRepeatedRestore() || x.joinsServer() && !fenced {
@@ -58,7 +58,8 @@ func (x *restore) checkSomethingIsLacking(context.Context) error {
 
 func (x *restore) writesParts() bool { return len(x.restoredKinds)+len(x.namesWith(removed)) > 0 }
 
-// explainNothingMissing adds to that refusal the parts that differ, and the command that takes the backup's.
+// explainNothingMissing extends the refusal of checkSomethingIsLacking with the parts that differ, and with the
+// command that takes the backup's versions.
 func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 	if take := x.reversingChoices(); len(take) > 0 {
 		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
@@ -73,8 +74,8 @@ func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 	return result
 }
 
-// installParts restores the parts beside a store that stays. It freezes nothing and records no
-// intent: each part is complete once it is written, and a new restore finds those that are still lacking.
+// installParts restores the other parts while this host keeps its store. It freezes nothing and records no intent:
+// each part is complete once it is written, and a new restore finds the parts that are still missing.
 func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
 	if x.joinsServer() {
 		if err := x.stageWriterFence(op); err != nil {
@@ -87,13 +88,13 @@ func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutov
 	done := x.intentRecord(op, x.here.currentAuthority())
 	in := installation{x.f, &done, x.stage}
 	steps := []func(context.Context) error{in.quarantineUnchosen, in.installFiles, in.installInstructions, in.installOffers}
-	if x.joinsServer() { // first, or the restored files would be a second Goal
+	if x.joinsServer() { // fence first, or the restored files would form a second Goal
 		steps = slices.Insert(steps, 0, in.installWriterFence)
 	}
 	if x.state != nil {
 		steps = append(steps, x.stageStateFile, in.installStateFile)
 	}
-	if x.entry != nil { // last, so that LoopX finds the Goal whole
+	if x.entry != nil { // register last, so that LoopX finds the Goal complete
 		steps = append(steps, in.installRegistryEntry)
 	}
 	steps = append(steps, in.installProjectRecord)

@@ -16,7 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 )
 
-// describePlan writes the plan's effects, and the notes that a person decides by.
+// describePlan fills in the plan's effects and the notes that the user needs in order to decide.
 func (x *restore) describePlan() {
 	p, details := &x.plan, x.plan.Notes
 	made := "a portable archive, which has no prose, agents or run history"
@@ -77,7 +77,7 @@ func (x *restore) describeHistory() {
 	x.addNote("Unknown", "whether the Goal had later commits or is live elsewhere; two copies cannot be merged")
 }
 
-// noteOmissions names what belongs to the Goal and will not be here.
+// noteOmissions adds a note for each thing that belongs to the Goal but will not be restored.
 func (x *restore) noteOmissions() {
 	for _, sentence := range x.contents.Omitted {
 		x.addNote("Left out", sentence)
@@ -116,15 +116,15 @@ func (x *restore) listEffects() (effects []string) {
 // limitNewProject marks the plan of a restore into a folder that may not be the project.
 const limitNewProject = "new_project"
 
-// NewProject reports whether a restore would make a project of a folder that shows no sign of one.
+// NewProject reports whether a plan restores into a folder that does not look like the Goal's project.
 func NewProject(p cutover.Plan) bool { return p.Limits[limitNewProject] != "" }
 
 func newProjectWarning(folder string) cutover.Note {
 	return newNote("Warning", folder+" shows no sign of the project, and becomes the folder that the Goal's agents work in")
 }
 
-// looksLikeProject reports whether the folder looks like the Goal's project. The home folder is often a
-// repository of settings, and ~/.loopx is the runtime root.
+// looksLikeProject reports whether the folder looks like the Goal's project. In the home folder, a repository is
+// no evidence: it often holds only settings, and ~/.loopx is the runtime root.
 func (x *restore) looksLikeProject() bool {
 	project := x.f.Registration.Project
 	if x.here.anyEntry() != nil || x.here.state != nil || filepath.Base(project) == filepath.Base(filepath.FromSlash(x.goal.Project)) {

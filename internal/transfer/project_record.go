@@ -10,10 +10,11 @@ import (
 
 const (
 	nameProjectRecord = "project-record"
-	projectRecordFile = "project-record.json" // in the quarantine
+	projectRecordFile = "project-record.json" // the record's file name in the quarantine
 )
 
-// chooseProjectRecord judges what loopx project register and bind-session keep beside the Goal's entry.
+// chooseProjectRecord chooses a version of the project record, which loopx project register and bind-session store
+// beside the Goal's entry.
 func (x *restore) chooseProjectRecord(context.Context) error {
 	project := x.finalEntry().Text("project_id")
 	found := x.here.registry.ProjectRecord(x.goal.ID, project)
@@ -23,7 +24,7 @@ func (x *restore) chooseProjectRecord(context.Context) error {
 		return err
 	}
 	var theirs registry.ProjectRecord
-	if json.Unmarshal(text, &theirs) != nil || theirs.IsZero() { // earlier releases carried none
+	if json.Unmarshal(text, &theirs) != nil || theirs.IsZero() { // backups of earlier releases have no project record
 		theirs = here
 	}
 	theirs = x.here.registry.Admissible(x.goal.ID, theirs)
@@ -48,7 +49,7 @@ func recordJSON(p registry.ProjectRecord) []byte {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(p) // its values were parsed
+	_ = encoder.Encode(p) // parsed values always encode
 	return text.Bytes()
 }
 
@@ -56,7 +57,8 @@ func recordLines(p registry.ProjectRecord) []byte {
 	return flattenJSON(recordJSON(p), func([]string) bool { return false })
 }
 
-// relocateProjectRecord makes this project the knowledge root, as LoopX does when it registers one. No path comes from the file.
+// relocateProjectRecord sets knowledge_root to this project's folder, as LoopX does when it registers a project.
+// No path is taken from the backup.
 func (x *restore) relocateProjectRecord(p registry.ProjectRecord) registry.ProjectRecord {
 	if fields, _ := registry.ParseObject(p.Project); fields.Get("knowledge_root") != nil {
 		fields.SetText("knowledge_root", x.f.Registration.Project)
@@ -65,8 +67,8 @@ func (x *restore) relocateProjectRecord(p registry.ProjectRecord) registry.Proje
 	return p
 }
 
-// installProjectRecord writes the chosen record. LoopX refuses to register a project whose record has no Goal,
-// so this comes when the restore can no longer be undone.
+// installProjectRecord writes the chosen project record. LoopX refuses to register a project whose record has no
+// Goal, so this step runs only when the restore can no longer be undone.
 func (in installation) installProjectRecord(ctx context.Context) error {
 	var chosen registry.ProjectRecord
 	if in.open.ProjectRecord == "" {

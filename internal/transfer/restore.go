@@ -26,7 +26,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// restore is one preview or execution. Planning fills it in.
+// restore is the state of one preview or execution of a restore. makePlan fills it in.
 type restore struct {
 	f    *cutover.Flow
 	r    cutover.Request
@@ -46,37 +46,39 @@ type restore struct {
 	// keepsStore says that this host's authority stays. Otherwise an execution fills the staged store.
 	keepsStore bool
 	store      side.Ref
-	// head is that of the authority after the restore. It is nil for Markdown files.
+	// head is the authority's head after the restore. It is nil for Markdown files.
 	head authority.Canonical
 
 	choices takeChoices
-	// earlierRestore is the record of an earlier restore of the same file here, or nil.
+	// earlierRestore is the record of an earlier restore of the same file on this host, or nil.
 	earlierRestore *record.Record
-	isOwnHandOver  bool     // it is a hand-over of this host that has ended
+	isOwnHandOver  bool     // the file is this host's own hand-over, which has since ended
 	restoredKinds  []string // the kinds of part that are written
 	differences    []difference
-	diffCount      int // how many of them have one
-	// unrestorable describes something that the backup has and that this host will go on lacking, or is "".
+	diffCount      int // how many differences include a diff
+	// unrestorable describes something in the backup that cannot be restored to this host, or is "".
 	unrestorable  string
 	warnings      []string // for the preview and the result
-	writesNothing bool     // the restore was refused for that
+	writesNothing bool     // the restore was refused because it would write nothing
 	stateFile     string
-	// What is to be written. entry and state are nil if this host's stay untouched.
+	// The parts to write. entry and state are nil if this host's versions stay untouched.
 	entry                 registry.Object
 	state                 []byte
 	overwrites            []string
 	removes               map[string]bool
 	instructions          []record.Instruction
 	projectRecord, offers string
-	// unchosen are the versions that lose and are no file of the Goal's folders, by their paths in the quarantine.
+	// unchosen holds the versions that were not chosen, by their paths in the quarantine. It excludes the files of
+	// the Goal's folders.
 	unchosen map[string][]byte
-	offered  map[string]validation.Command // after the restore, by digest
-	// suggestedMode completes the next command where Markdown files need a handoff mode.
+	offered  map[string]validation.Command // the offered commands after the restore, by digest
+	// suggestedMode is the handoff mode to put in the suggested next command, if Markdown files need one.
 	suggestedMode string
-	// serverToAdopt is the server that has the Goal, if the restore was refused because this host has not selected it.
+	// serverToAdopt is the server that has the Goal, if the restore was refused because this host has not selected
+	// it.
 	serverToAdopt *manifest.Binding
 
-	// open is the record once it may be on disk. Until then the stage is disposable.
+	// open is the restore's record, from the moment that it may be on disk. Until then the stage is disposable.
 	open *record.Record
 }
 
@@ -90,7 +92,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if x.choices, err = parseChoices(r.Take); err != nil {
 		return cutover.Result{}, err
 	}
-	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before once makes the root
+	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before runOnce creates the root
 		return cutover.Result{}, err
 	}
 	result, err := x.runOnce(ctx, cutover.Deed{
@@ -128,7 +130,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if NewProject(x.plan) { // --yes --output json prints no preview
 		result.Notes = append(result.Notes, newProjectWarning(f.Registration.Project))
 	}
-	if x.open == nil { // the outcome was replayed, or the store stayed
+	if x.open == nil { // the outcome was replayed, or this host kept its store
 		if x.open, err = record.Closed(f.Folder, x.id); x.open == nil {
 			return result, err
 		}
@@ -136,8 +138,9 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	return checkRestoreWithLoopX(ctx, f, x.open, result, nil)
 }
 
-// runOnce runs the deed. A new machine has no runtime root, whose owner would hold the first grant:
-// it is made if this user owns the folder above it, and otherwise left to the user who runs LoopX.
+// runOnce runs the command through Flow.Once. A new machine has no runtime root yet, whose owner would hold the
+// first grant. The root is created if this user owns the nearest existing folder above it, and is otherwise left
+// to the user who runs LoopX.
 func (x *restore) runOnce(ctx context.Context, deed cutover.Deed) (cutover.Result, error) {
 	f, root := x.f, x.f.Place.Root()
 	nearest := side.Nearest(root)
@@ -200,7 +203,7 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 		return err
 	}
 	asked := x.r.Accept
-	if x.importIsHeld() { // the other holds cannot be known yet
+	if x.importIsHeld() { // the other holds are unknown until the import succeeds
 		asked = acceptancesFor(asked, x.plan.Holds)
 	} else if err := x.checkNewStore(ctx); err != nil {
 		return err
@@ -220,7 +223,7 @@ func runInOrder(ctx context.Context, steps ...func(context.Context) error) error
 	return nil
 }
 
-// importIsHeld reports whether holds keep the backup's Markdown files from being imported.
+// importIsHeld reports whether holds prevent the import of the backup's Markdown files.
 func (x *restore) importIsHeld() bool { return !x.keepsStore && x.head == nil }
 
 // chooseHistory decides whether this host's authority stays, or the backup's history replaces it.
@@ -248,13 +251,13 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseParts judges everything but the history.
+// chooseParts chooses a version of every part except the history.
 func (x *restore) chooseParts(ctx context.Context) error {
 	steps := []func(context.Context) error{x.prepareFiles, x.chooseEntry, x.chooseProjectRecord, x.chooseOffers, x.chooseFiles, x.chooseInstructions}
 	if !x.importIsHeld() {
 		steps = slices.Insert(steps, 4, x.chooseStateFile)
 	} else {
-		x.choices.sourceOf(nameProse) // it is judged once the holds are cleared
+		x.choices.sourceOf(nameProse) // accept the name in --take; the prose is chosen once the holds are cleared
 	}
 	if err := runInOrder(ctx, steps...); err != nil {
 		return err
@@ -262,7 +265,8 @@ func (x *restore) chooseParts(ctx context.Context) error {
 	if x.plan.Limits["parts"] = x.partsDigest(); !x.keepsStore {
 		return nil
 	}
-	// Agents go on working, so the plan binds the state file only if it replaces it.
+	// Agents keep working during this restore, so the plan depends on the state file only if it replaces that
+	// file.
 	if delete(x.plan.Limits, "replaces"); x.state != nil {
 		x.plan.Limits["state_file"] = authority.DigestOf(x.here.state).String()
 	}
@@ -277,7 +281,7 @@ func (x *restore) finalEntry() registry.Object {
 	return x.entry
 }
 
-// checkNewStore raises the holds that stand against a new store.
+// checkNewStore raises the holds that apply when the restore creates a new store.
 func (x *restore) checkNewStore(ctx context.Context) error {
 	if x.keepsStore {
 		return nil
@@ -292,7 +296,7 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 	return x.checkLoopXCompatibility(ctx)
 }
 
-// acceptancesFor keeps the acceptances of the kinds of these holds.
+// acceptancesFor returns the acceptances whose code matches one of the holds.
 func acceptancesFor(asked []manifest.Accepted, holds []hold.Hold) []manifest.Accepted {
 	return slices.DeleteFunc(slices.Clone(asked), func(a manifest.Accepted) bool {
 		return !slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == a.Hold })
@@ -311,7 +315,7 @@ func (x *restore) addNote(label, text string) {
 	x.plan.Notes = append(x.plan.Notes, newNote(label, text))
 }
 
-// stagesDir is where restores of a Goal unpack. It is on the file system of the store.
+// stagesDir returns the folder into which restores of a Goal unpack. It is on the same file system as the store.
 func stagesDir(f *cutover.Flow) string { return filepath.Join(f.Folder.Dir(), "restoring") }
 
 func stageOf(f *cutover.Flow, id string) (backup.Stage, error) {
@@ -321,7 +325,7 @@ func stageOf(f *cutover.Flow, id string) (backup.Stage, error) {
 // unpack extracts the Goal. A preview may not write to the runtime root, and uses the temporary folder.
 func (x *restore) unpack(ctx context.Context) (err error) {
 	if x.r.Execute {
-		if err := faultio.RemoveAll(stagesDir(x.f)); err != nil { // of runs that died before their intent
+		if err := faultio.RemoveAll(stagesDir(x.f)); err != nil { // left by runs that died before recording their intent
 			return err
 		}
 		x.stage, err = stageOf(x.f, x.id)
@@ -348,7 +352,7 @@ func temporaryStage(dir, goal string) (backup.Stage, error) {
 	return backup.NewStage(dir, goal)
 }
 
-// intentRecord is the record of this restore.
+// intentRecord returns the record of this restore, with everything that resume needs.
 func (x *restore) intentRecord(op cutover.Operation, store manifest.Binding) record.Record {
 	r := newIntentRecord(x.f, op, x.id, x.plan.Accepted)
 	r.File, r.SHA256, r.Store, r.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
@@ -397,7 +401,7 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		if err != nil {
 			return err
 		}
-		return freezeSelector(x.f, x.open) // before a writer gets the locks back
+		return freezeSelector(x.f, x.open) // freeze before the locks are released to writers
 	})
 	switch {
 	case x.open == nil:
@@ -408,7 +412,7 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 	return runInstallation(ctx, x.f, x.open)
 }
 
-// stagedStore is where the new store is built.
+// stagedStore returns the reference to the new store in the stage.
 func stagedStore(stage backup.Stage, identity authority.Identity) side.Ref {
 	return side.Ref{Kind: authority.KindSQLite, Goal: stage.Place.GoalID(), Path: filepath.Join(stage.Dir, "restored.sqlite"), Identity: identity}
 }

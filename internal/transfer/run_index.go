@@ -25,14 +25,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// The run index has a row for each run and operator gate. LoopX orders the rows by their own times,
-// so those of two indexes can be joined.
+// The run index has a row for each run and operator gate. LoopX orders the rows by their timestamps, so two
+// indexes can be merged.
 
 func runIndexOf(f *cutover.Flow) string {
 	return filepath.Join(hostPath(f, parts.Runs), backup.RunIndex)
 }
 
-// repointRunIndex makes the staged index name the files of this host.
+// repointRunIndex rewrites the paths in the staged run index to those of this host.
 func (x *restore) repointRunIndex() error {
 	index, runs := filepath.Join(x.stage.Path(parts.Runs), backup.RunIndex), hostPath(x.f, parts.Runs)
 	if !pathname.Exists(index) {
@@ -41,7 +41,7 @@ func (x *restore) repointRunIndex() error {
 	err := atomicfile.ReplaceFrom(index, 0o600, func(out io.Writer) error {
 		return eachLine(index, func(row []byte) error { return writeRow(out, repointRow(row, runs)) })
 	})
-	if errors.Is(err, bufio.ErrTooLong) { // LoopX writes a few kilobytes
+	if errors.Is(err, bufio.ErrTooLong) { // LoopX's rows have only a few kilobytes
 		return hold.Refuse(hold.KindRefused, "backup_invalid", "a row of the run history's index.jsonl exceeds %s", system.MiB(system.MaxState))
 	}
 	return err
@@ -52,8 +52,8 @@ func writeRow(out io.Writer, row []byte) error {
 	return err
 }
 
-// repointRow makes a row of the run history's index name its files in runs. It keeps only the
-// base name of each path, so that a row cannot make LoopX read another file.
+// repointRow rewrites the file paths in a row of the run index to point into the folder runs. It keeps only the
+// base name of each path, so that a row cannot make LoopX read a file elsewhere.
 func repointRow(line []byte, runs string) (row []byte) {
 	done := 0
 	for at, value := range scanJSONValues(line, func(key string) bool { return key == "json_path" || key == "markdown_path" }) {
@@ -68,7 +68,7 @@ func repointRow(line []byte, runs string) (row []byte) {
 	return append(row, line[done:]...)
 }
 
-// planRunIndexMerge plans to join the indexes if this host's lacks a row.
+// planRunIndexMerge plans to merge the run indexes if this host's index lacks a row.
 func (x *restore) planRunIndexMerge(index stagedFile) error {
 	here, lacking, gates, err := countRows(index)
 	if lacking > 0 {
@@ -98,13 +98,13 @@ func countRows(index stagedFile) (here map[authority.Digest]int, lacking, gates 
 	return here, lacking, gates, err
 }
 
-// rowDigest is the same for a row that names its files under an earlier path of the runtime root.
+// rowDigest returns a digest of a row that does not depend on the path of the runtime root.
 func (index stagedFile) rowDigest(row []byte) authority.Digest {
 	return authority.DigestOf(repointRow(row, filepath.Dir(index.target)))
 }
 
-// mergeRunIndex gives this host's index the staged rows that it lacks. The backup's rows come first,
-// because a later row of one run, such as a reward, overrides the earlier ones.
+// mergeRunIndex adds the missing staged rows to this host's index. The backup's rows come first, because a later
+// row of one run, such as a reward, overrides the earlier ones.
 func mergeRunIndex(index stagedFile) error {
 	left, lacking, _, err := countRows(index)
 	if err != nil || lacking == 0 {
@@ -126,8 +126,8 @@ func mergeRunIndex(index stagedFile) error {
 	})
 }
 
-// withInstallLocks runs do while LoopX's writers are kept out, also those of the run index. LoopX takes
-// the locks of the index in this order, and before any other.
+// withInstallLocks runs do under LoopX's locks, including those of the run index. LoopX takes the index's locks in
+// this order, and before any other.
 func withInstallLocks(ctx context.Context, f *cutover.Flow, stateFile string, do func() error) (err error) {
 	if index := runIndexOf(f); isFolder(filepath.Dir(index)) {
 		kernel, failed := lockfile.AcquireKernel(ctx, index, f.LockWait, "loopx-migrate "+CommandRestore)

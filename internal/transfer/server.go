@@ -20,13 +20,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A Goal in PostgreSQL stays there. Beside a server that has it open, a restore brings back the other parts.
+// If the Goal is open in PostgreSQL, its history stays there, and a restore writes only the other parts.
 
-// serverGoal is the Goal in a PostgreSQL server that answers.
+// serverGoal is the Goal in a reachable PostgreSQL server.
 type serverGoal struct {
 	reconcile.Copy
 	binding manifest.Binding
-	// unselected marks a new machine. The restore fences its Markdown files, and adopt then selects the server.
+	// unselected says that this is a new machine, which has not selected the server yet. The restore fences its
+	// Markdown files, and adopt then selects the server.
 	unselected bool
 }
 
@@ -47,7 +48,7 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	ref := g.Live(s.binding, side.AccessUntouched)
 	now, err := x.f.Stores.Glance(ctx, ref)
 	if s.binding.Tenant == "" || err != nil || !now.Open || now.End.Cursor == 0 {
-		return ctx.Err() // notServed says what that means
+		return ctx.Err() // checkNotInServer handles this case
 	}
 	if s.Copy, err = reconcile.Read(ctx, g, ref); err != nil {
 		return err
@@ -57,7 +58,7 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkServerOfHandOver requires that the server which a hand-over has fenced is still fenced, or lost.
+// checkServerOfHandOver requires that the server which a hand-over fenced is still fenced, or is lost.
 func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record) error {
 	unconfirmed := checkStillFenced(ctx, x.f, away)
 	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
@@ -70,7 +71,8 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 	return cmp.Or(err, unconfirmed)
 }
 
-// compareWithServer lets the server's history stay, unless the backup is of another Goal or has left that server.
+// compareWithServer keeps the server's history. It refuses a backup of another Goal, and a hand-over with commits
+// that the server lacks.
 func (x *restore) compareWithServer() error {
 	shared, end := x.here.server.Shared(x.history.digests), x.history.End.Cursor
 	if shared == 0 || shared < end && x.file.HandOver {
@@ -86,13 +88,14 @@ func (x *restore) compareWithServer() error {
 // joinsServer reports whether this host will have the Goal's parts, and has yet to select its server.
 func (x *restore) joinsServer() bool { return x.here.server != nil && x.here.server.unselected }
 
-// adoptServerStep is the command that follows such a restore.
+// adoptServerStep returns the adopt command that selects the server, as the next step to suggest.
 func adoptServerStep(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
 	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
 }
 
-// holdBackupOfServer keeps a host that knows nothing of the backup's server from making a second Goal unasked.
+// holdBackupOfServer raises a hold if the backup was taken from a server that this host has no record of, so that
+// the restore does not create a second live Goal by accident.
 func (x *restore) holdBackupOfServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection

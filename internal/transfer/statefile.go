@@ -37,13 +37,14 @@ owner_mode: goal
 
 `
 
-// locateStateFile takes the state file that this host's registries name. A backup may name only
-// one in a folder that LoopX keeps for this Goal: anything else could be a script or an agent's instructions.
+// locateStateFile sets x.stateFile to the path in this host's registries, or else to the backup's. A backup may
+// name only a file in a folder that LoopX keeps for this Goal: any other could be a script or an agent's
+// instructions.
 func (x *restore) locateStateFile() error {
 	at, id := x.f.Registration, x.goal.ID
 	known := x.here.anyEntry()
 	if away := x.here.handedOver; known == nil && away != nil && pathname.Same(away.Registry, at.Path) {
-		known, _ = registry.ParseObject([]byte(away.Entry)) // it was parsed before it was recorded
+		known, _ = registry.ParseObject([]byte(away.Entry)) // the entry was parsed before it was recorded
 	}
 	if named := known.Text("state_file"); named != "" {
 		if rest, inside := backup.Below(known.Text("repo"), named); inside {
@@ -72,8 +73,8 @@ func (x *restore) locateStateFile() error {
 const loopxStub = "# Recovered Todo projection\n\n> Regenerated from canonical Todo authority. Non-Todo sections are not in this provider " +
 	"snapshot and were not recovered. This is a Todo projection, not a complete Goal-state restore."
 
-// chooseStateFile judges the prose or, where the Markdown files stay the authority, the whole state file.
-// x.state stays nil if that is not to be written.
+// chooseStateFile chooses a version of the state file's prose or, if the Markdown files stay the authority, of the
+// whole file. x.state stays nil if the state file is not to be written.
 func (x *restore) chooseStateFile(ctx context.Context) error {
 	here := x.here.state
 	theirs, err := x.otherVersion(nameProse, x.backupState)
@@ -86,7 +87,7 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	}
 	v := compareTexts(nameProse, nameProse, partOf(here), partOf(theirs))
 	v.absent = here == nil || isEmpty(here)
-	// A stub is never taken for a version, so that it replaces no prose.
+	// A stub does not count as a version, so that it never replaces real prose.
 	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
 	v.evidence = func() ageEvidence { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
 	if v.absent && isStub(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
@@ -133,7 +134,7 @@ func proseOf(state []byte) (prose []byte) {
 		return state
 	}
 	for _, block := range blocks {
-		if block.Todos != legacy.RoleUnknown || strings.TrimSpace(block.Text) == "" { // blank lines are a block only next to a Todo section
+		if block.Todos != legacy.RoleUnknown || strings.TrimSpace(block.Text) == "" { // blank lines form a block only next to a Todo section
 			continue
 		}
 		for line := range strings.Lines(block.Text) {
@@ -145,8 +146,8 @@ func proseOf(state []byte) (prose []byte) {
 	return prose
 }
 
-// isStub reports whether a state file has no prose of a person: it was emptied, or written in the place
-// of a lost one, and since then only LoopX has written to it.
+// isStub reports whether a state file has no prose written by a person: it was emptied or regenerated after a
+// loss, and only LoopX has written to it since.
 func isStub(state []byte) bool {
 	blocks, err := legacy.Parse(unixLineEnds(state)).Blocks()
 	if err != nil || bytes.Equal(proseOf(state), proseOf([]byte(blankState))) {
@@ -163,8 +164,8 @@ func isStub(state []byte) bool {
 	return strings.TrimSpace(text) == loopxStub || frontMatter == "" && isBlank([]byte(text))
 }
 
-// isOldCheckout reports whether the project's state file, Todos included, is as git had it before the
-// backup was written, and differs from the backup's.
+// isOldCheckout reports whether the project's state file, including its Todos, differs from the backup's and is
+// unchanged since a git commit that is older than the backup.
 func (x *restore) isOldCheckout(ctx context.Context) bool {
 	return !compareTexts("", "", x.here.state, x.backupState).equal && x.committedAge(ctx, x.stateFile, x.here.state, wholeFile).older
 }
@@ -187,7 +188,7 @@ func (x *restore) holdLostTodos(ctx context.Context) {
 // knownValidations returns the validation commands that the backup and this host have.
 func (x *restore) knownValidations() (known []legacy.Validation, err error) {
 	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
-	local, _ := legacy.Load(x.f.Place, x.stateFile, nil) // what cannot be read is not known
+	local, _ := legacy.Load(x.f.Place, x.stateFile, nil) // a command that cannot be read counts as unknown
 	staged.State = x.backupState
 	for _, files := range []legacy.Files{staged, local} {
 		known = append(known, files.Declarations()...)
@@ -216,7 +217,8 @@ func (x *restore) holdMissingValidations(known []legacy.Validation) {
 	}
 }
 
-// renderStateFile is the chosen state file with the Todos of a head, where it can show them.
+// renderStateFile returns the chosen state file with the Todos of a head rendered into it, or unchanged if
+// rendering fails.
 func (x *restore) renderStateFile(now authority.Head) ([]byte, error) {
 	known, err := x.knownValidations()
 	if shown, failed := legacy.Display(x.state, now.Projection, now.Revision, known); failed == nil {

@@ -19,7 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// The sources of --take SOURCE[:PART], besides the id of an earlier restore, which stands for its quarantine.
+// The sources in --take SOURCE[:PART]. A source can also be the id of an earlier restore, which means its
+// quarantine.
 const (
 	takeBackup = "backup"
 	takeHost   = "host"
@@ -27,14 +28,14 @@ const (
 
 var restoreID = regexp.MustCompile(`^restore-[0-9a-f]{16}$`)
 
-// takeChoices are the values of --take.
+// takeChoices holds the parsed values of --take.
 type takeChoices struct {
 	sources map[string]string // by part; "" stands for every part that is not named
-	// quarantines are the restores of which every part is wanted.
+	// quarantines are the ids of the earlier restores whose quarantined parts are all requested.
 	quarantines []string
 	// quarantined has the paths of the versions that come from a quarantine, by part.
 	quarantined map[string]string
-	known       map[string]bool // the parts of sources that the restore has met
+	known       map[string]bool // the keys of sources that match an existing part
 }
 
 func parseChoices(values []string) (takeChoices, error) {
@@ -55,7 +56,8 @@ func parseChoices(values []string) (takeChoices, error) {
 	return c, nil
 }
 
-// toValidUTF8 is a name as JSON has it, which holds only UTF-8.
+// toValidUTF8 replaces the invalid bytes in a name as JSON encoding does, so that it matches the name in a stored
+// record.
 func toValidUTF8(name string) string { return string([]rune(name)) }
 
 // sourceOf returns the version that the user has chosen for a part, or "".
@@ -67,7 +69,8 @@ func (c *takeChoices) sourceOf(name string) string {
 	return c.sources[""]
 }
 
-// checkAllKnown refuses a part that the Goal does not have, so that a typing error does not pass for a choice.
+// checkAllKnown refuses a --take value for a part that the Goal does not have, so that a typing error is not
+// silently ignored.
 func (c *takeChoices) checkAllKnown() error {
 	for _, name := range slices.Sorted(maps.Keys(c.sources)) {
 		if !c.known[name] {
@@ -77,7 +80,8 @@ func (c *takeChoices) checkAllKnown() error {
 	return nil
 }
 
-// eachQuarantined visits the versions of this host that a restore has moved to a folder. rel is the path in it.
+// eachQuarantined visits this host's versions in a restore's quarantine folder dir. name is the part's name in
+// --take, and rel is its path relative to dir.
 func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) error) error {
 	names := map[string]string{filepath.Base(stateFile): nameProse, entryFile: nameEntry, projectRecordFile: nameProjectRecord}
 	return filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
@@ -95,7 +99,8 @@ func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) e
 	})
 }
 
-// findQuarantined looks up the versions that --take wants from earlier restores, and stages those that are files.
+// findQuarantined looks up the versions that --take requests from earlier restores, and stages those that are
+// files.
 func (x *restore) findQuarantined() error {
 	c := &x.choices
 	for _, source := range slices.Compact(slices.Concat(c.quarantines, slices.Sorted(maps.Values(c.sources)))) {
@@ -126,7 +131,8 @@ func (x *restore) findQuarantined() error {
 	return nil
 }
 
-// stageQuarantinedFile puts a quarantined file in the place of the backup's, and of any staged file that is in the way.
+// stageQuarantinedFile copies a quarantined file into the stage, replacing the backup's version and any staged
+// file that blocks its path.
 func (x *restore) stageQuarantinedFile(from, staged string) error {
 	for dir := filepath.Dir(staged); pathname.Within(dir, x.stage.Dir); dir = filepath.Dir(dir) {
 		if pathname.Exists(dir) && !isFolder(dir) {
@@ -144,10 +150,10 @@ func (x *restore) otherVersion(name string, ofBackup []byte) ([]byte, error) {
 	return ofBackup, nil
 }
 
-// factOtherVersions is among the facts of a restore that chose between versions. OtherVersions reads it.
+// factOtherVersions is the result fact of a restore that chose between versions. OtherVersions reads it.
 const factOtherVersions = "other_versions"
 
-// reversingChoices are the values of --take that reverse each choice of this restore.
+// reversingChoices returns the values of --take that would reverse each choice of this restore.
 func (x *restore) reversingChoices() (values []string) {
 	const mostNamed = 8
 	add := func(source string, names []string) {
@@ -163,7 +169,7 @@ func (x *restore) reversingChoices() (values []string) {
 	return values
 }
 
-// reportChoices adds to a result what differed.
+// reportChoices adds the notes on differing parts and the warnings to a result.
 func (x *restore) reportChoices(result cutover.Result) cutover.Result {
 	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), result.Notes)
 	return result
@@ -171,12 +177,12 @@ func (x *restore) reportChoices(result cutover.Result) cutover.Result {
 
 // OtherVersions removes from the facts of a restore the values of Request.Take that reverse its choices, and returns them.
 func OtherVersions(facts map[string]string) (take []string) {
-	_ = json.Unmarshal([]byte(facts[factOtherVersions]), &take) // most restores have none
+	_ = json.Unmarshal([]byte(facts[factOtherVersions]), &take) // most restores lack this fact
 	delete(facts, factOtherVersions)
 	return take
 }
 
-// baseNames begin the name of a file in --take, in a record and in the quarantine.
+// baseNames are the prefixes of a file's name in --take, in a record and in the quarantine.
 var baseNames = map[parts.Base]string{parts.Root: "runtime-root", parts.Project: "project"}
 
 func joinName(base parts.Base, elements ...string) string {

@@ -22,7 +22,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Abort previews or executes that a hand-over is undone, finished or not. A restore can be aborted until it has selected its store.
+// Abort previews or executes the undo of a hand-over, whether finished or not. It also undoes a restore that has
+// not yet selected its store.
 func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var open *record.Record
 	var accepted []manifest.Accepted
@@ -91,8 +92,8 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	if err := open.Save(f.Folder, record.TakingBack); err != nil {
 		return cutover.Result{}, unfinishedError(open, err)
 	}
-	// The files go first, so that none exists beside a live Goal. Whoever accepted the hold has also
-	// accepted that one may, so neither a drive nor a registry that cannot be written keeps the Goal frozen.
+	// Remove the files first, so that no hand-over file exists while the Goal is live. The user accepted that risk
+	// with the hold, so a drive or a registry that cannot be written does not keep the Goal frozen.
 	left := removeBackups(ctx, open)
 	if err := ctx.Err(); err != nil {
 		return cutover.Result{}, err
@@ -107,7 +108,7 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	return result, withWarnings(unfinishedError(open, open.Close(f.Folder, record.TakenBack)), left)
 }
 
-// withWarnings adds to a failure what could not be removed, since a failed command shows no notes.
+// withWarnings appends the warnings about leftover files to an error, since a failed command shows no notes.
 func withWarnings(err error, left []cutover.Note) error {
 	if err == nil || len(left) == 0 {
 		return err
@@ -119,19 +120,20 @@ func withWarnings(err error, left []cutover.Note) error {
 	return &refusal
 }
 
-// undoHandOver returns the Goal after a failure that left its file without a name, and returns that failure.
+// undoHandOver unfreezes the Goal after a failure that occurred before the file got its final name. It returns
+// that failure.
 func undoHandOver(ctx context.Context, f *cutover.Flow, open *record.Record, failure error) error {
 	ctx, failure = context.WithoutCancel(ctx), wrapDestinationError(open.File, failure)
 	if open.State != record.Freezing {
-		// If this fails too, handOver sees by the selector that the record is out of date.
+		// If this save fails too, runHandOver detects from the selector that the record is out of date.
 		_ = open.Save(f.Folder, record.Freezing)
 	}
 	left, err := discardHandOver(ctx, f, open)
 	return withWarnings(errors.Join(err, failure), left)
 }
 
-// discardHandOver undoes a hand-over whose file never had its name. The unfreeze comes first, and
-// needs neither the destination nor the record.
+// discardHandOver undoes a hand-over whose file never got its final name. It unfreezes the Goal first, which needs
+// to write neither the destination nor the record.
 func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (left []cutover.Note, err error) {
 	if err := unfreezeGoal(ctx, f, open); err != nil && !isGoalWritable(ctx, f, open) {
 		return nil, unfinishedError(open, err)
@@ -143,8 +145,8 @@ func discardHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) 
 	return left, unfinishedError(open, open.Close(f.Folder, record.TakenBack))
 }
 
-// isGoalWritable reports whether a local Goal is neither frozen nor fenced. Then a failure of LoopX's
-// locks, which may be what stopped the hand-over, does not concern its undo.
+// isGoalWritable reports whether a local Goal is neither frozen nor fenced. The undo can then ignore a failure to
+// take LoopX's locks, which may be what stopped the hand-over.
 func isGoalWritable(ctx context.Context, f *cutover.Flow, open *record.Record) bool {
 	if selector := fence.ReadSelector(f.Place); selector.Frozen != nil || selector.Original() != open.Selector || open.Store.Tenant != "" {
 		return false
@@ -158,7 +160,7 @@ func removeBackups(ctx context.Context, r *record.Record) (left []cutover.Note) 
 	for _, written := range append([]record.Export{{ID: r.ID, OperationID: r.OperationID, File: r.File}}, r.Again...) {
 		work := workFolder(written.File, written.ID)
 		for path, err := range map[string]error{work: removeWorkFolder(work), written.File: removeBackup(ctx, written)} {
-			if err != nil && !errors.Is(err, fs.ErrNotExist) { // a drive may have been taken away
+			if err != nil && !errors.Is(err, fs.ErrNotExist) { // the drive may have been disconnected
 				left = append(left, newNote("Warning", path+" could not be removed; delete it if it is there, and never restore it"))
 			}
 		}
@@ -171,7 +173,7 @@ func removeBackup(ctx context.Context, written record.Export) error {
 	if info, err := os.Stat(written.File); err == nil && !info.Mode().IsRegular() {
 		return nil
 	}
-	file, err := backup.Open(ctx, written.File) // it may be gone, or be another file by now
+	file, err := backup.Open(ctx, written.File) // the file may be gone or replaced by now
 	switch {
 	case err == nil && file.HandOver && file.OperationID == written.OperationID:
 		return atomicfile.Remove(written.File)

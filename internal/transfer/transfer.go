@@ -1,11 +1,12 @@
-// Package transfer takes a Goal into a machine from a backup, and out of it into one.
+// Package transfer implements the commands that back up, restore and hand over a Goal.
 //
-// A restore unpacks the Goal into a private stage, and judges each part against this host's version
-// (restore.go; the rules are in compare.go). If the store is among those to restore, it builds and verifies a new one,
-// records its intent, and installs everything behind a frozen selector (build.go, install.go).
-// Otherwise it only writes the other parts (partial.go). A hand-over freezes and fences the Goal,
-// writes the file, records it, and only then gives the file its name (handover.go). Both go through
-// [cutover.Flow.Once]. Every effect after the intent can be repeated, so resume runs the same code again.
+// A Goal consists of its history and of other parts: files, settings and instructions (see package parts). A
+// restore unpacks the backup into a private folder, the stage, and compares each part with this host's version
+// (restore.go; the rules are in compare.go). If the store is to be restored, it builds and verifies a new one,
+// records its intent, and installs everything while the selector is frozen (build.go, install.go). Otherwise it
+// writes only the other parts (partial.go). A hand-over freezes and fences the Goal, writes the file, records it,
+// and only then gives the file its final name (handover.go). Both run through [cutover.Flow.Once]. Every change
+// after the intent can be repeated, so resume runs the same code again.
 package transfer
 
 import (
@@ -21,19 +22,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// The commands.
+// The names of this package's commands.
 const (
 	CommandRestore = "restore"
 	CommandExport  = "export"
 )
 
-// FactStore and FactParts are among the facts of a restore that left the store, or all other parts, as they were.
+// FactStore and FactParts are the result facts by which a restore reports that the store, or all other parts, are
+// unchanged.
 const (
 	FactStore = "store"
 	FactParts = "parts"
 )
 
-// kindBackup stands for the file in a plan.
+// kindBackup represents the backup file as the source or target of a plan.
 const kindBackup authority.Kind = "backup"
 
 // Pending reports whether resume and abort concern a restore or a hand-over, and not a migration.
@@ -76,7 +78,7 @@ func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutov
 	return p
 }
 
-// finishRecorded runs an open record to its end.
+// finishRecorded runs the restore, hand-over or abort of an open record to its end.
 func finishRecorded(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch open.State {
 	case record.Restoring:
@@ -87,12 +89,13 @@ func finishRecorded(ctx context.Context, f *cutover.Flow, open *record.Record) (
 	return runHandOver(ctx, f, open)
 }
 
-// recordID names the record of an operation.
+// recordID derives the id of an operation's record from the user and the operation id.
 func recordID(prefix, principal, operationID string) string {
 	return prefix + "-" + authority.DigestOf([]byte(principal + "\n" + operationID)).String()[:16]
 }
 
-// finishIfRecorded finishes an operation that has a record and no outcome. It returns nil for a new operation.
+// finishIfRecorded finishes an operation that has a record but no stored outcome. It returns nil for a new
+// operation.
 func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation, id string) (*record.Record, *cutover.Result, error) {
 	known, err := record.Open(f.Folder)
 	open := known != nil && known.ID == id
@@ -115,7 +118,7 @@ func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation
 	return known, &result, err
 }
 
-// newIntentRecord begins the record of an operation.
+// newIntentRecord returns the record of an operation, with the fields that restores and hand-overs share.
 func newIntentRecord(f *cutover.Flow, op cutover.Operation, id string, accepted []manifest.Accepted) record.Record {
 	return record.Record{ID: id, GoalID: op.GoalID, Command: op.Kind, OperationID: op.OperationID, Principal: op.Principal, Actor: f.Actor,
 		Fingerprint: op.Fingerprint, Accepted: accepted, At: f.Now(), Selector: fence.ReadSelector(f.Place).Original(), Global: true}
@@ -133,7 +136,8 @@ func recordFacts(r *record.Record) map[string]string {
 	return facts
 }
 
-// unfinishedError is an error after the intent. It must not be stored as the outcome, since resume goes on from it.
+// unfinishedError wraps an error that occurred after the intent was recorded, so that it is not stored as the
+// outcome and resume can continue.
 func unfinishedError(open *record.Record, err error) error {
 	if err == nil {
 		return nil
@@ -146,7 +150,7 @@ func unfinishedError(open *record.Record, err error) error {
 		Sentence: open.Called() + " did not finish: " + refusal.Sentence}
 }
 
-// withLoopXLocks runs do while LoopX's writers are kept out.
+// withLoopXLocks runs do while holding LoopX's locks, which keep its writers out.
 func withLoopXLocks(ctx context.Context, f *cutover.Flow, stateFile, command string, do func() error) error {
 	held, err := fence.Lock(ctx, f.Place, fence.LockRequest{StateFile: stateFile, Wait: f.LockWait, Operation: "loopx-migrate " + command})
 	if err != nil {
@@ -159,8 +163,8 @@ func freezeSelector(f *cutover.Flow, open *record.Record) error {
 	return fence.Freeze(f.Place, fence.Frozen{MigrationID: open.ID, FenceID: open.FenceID(), Original: open.Selector, From: open.Store.Kind})
 }
 
-// changeFenceAsOwner changes the fence of a record's store. In a server that is a step which no manifest
-// knows, so this root claims the Goal again afterwards, as adopt does.
+// changeFenceAsOwner runs change, which sets or lifts the fence of a record's store. In a server no manifest
+// records that step, so this runtime root claims ownership of the Goal again afterwards, as adopt does.
 func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, change func(side.Store) error) error {
 	g := f.Goal()
 	m := &manifest.Manifest{MigrationID: r.ID, Source: r.Store}

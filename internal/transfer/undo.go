@@ -24,13 +24,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A restore can be undone until it selects the new store. The undo puts back what decides whether and
-// where agents work. Run history, notes and instructions that were restored by then stay.
+// A restore can be undone until it selects the new store. The undo puts back everything that determines whether
+// and where agents work. Any run history, notes and instructions that were already restored stay.
 
 // editedFolder holds, in the quarantine, what a person changed between an interrupted restore and its undo.
 const editedFolder = "edited"
 
-// stateBeforeRestore is what an undo needs to know of this host.
+// stateBeforeRestore returns the state of this host that an undo has to put back.
 func (x *restore) stateBeforeRestore() *record.Before {
 	b := &record.Before{Root: x.here.registry.Root(), StateFile: x.here.state != nil, WriterFence: pathname.Exists(x.f.Place.WriterFence())}
 	selector := fence.ReadSelector(x.f.Place)
@@ -41,7 +41,8 @@ func (x *restore) stateBeforeRestore() *record.Before {
 	return b
 }
 
-// canUndo reports whether a restore has not selected its store. Release 0.4.0 recorded too little to undo one that has frozen the Goal.
+// canUndo reports whether a restore can be undone, which it can until it selects its store. A restore begun by
+// release 0.4.0 recorded too little to be undone once it has frozen the Goal.
 func (in installation) canUndo() bool {
 	return !in.isNewStoreSelected() && (in.open.Before != nil || !in.isSelectorFrozen())
 }
@@ -51,12 +52,12 @@ func (in installation) blocksWriters() bool {
 	if frozen := in.isSelectorFrozen(); frozen || in.open.Before == nil || in.open.Before.WriterFence {
 		return frozen
 	}
-	// LoopX may have created a Goal of that id since, with a fence of its own.
+	// Compare the fences: LoopX may have created a Goal with that id since, which has its own writer fence.
 	grown, related, err := comparePrefix(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
 	return err == nil && related && grown == 0
 }
 
-// undoAfterError undoes a restore after an error, so that a fault which lasts leaves no Goal frozen.
+// undoAfterError undoes a restore after an error, so that a persistent fault does not leave the Goal frozen.
 func (in installation) undoAfterError(ctx context.Context, cause error) (cutover.Result, error) {
 	if !in.canUndo() {
 		return cutover.Result{}, unfinishedError(in.open, cause)
@@ -88,7 +89,8 @@ func planAbandon(f *cutover.Flow, r cutover.Request, open *record.Record) (cutov
 func abandonRestore(ctx context.Context, f *cutover.Flow, open *record.Record) (result cutover.Result, err error) {
 	stage, err := stageOf(f, open.ID)
 	if in := (installation{f, open, stage}); err == nil && in.blocksWriters() {
-		// The state file's lock is in the project, which may be what failed. The selector or the fence keeps its writers out.
+		// Skip the state file's lock: it is in the project folder, which may be what failed. The selector or the
+		// writer fence keeps the file's writers out.
 		err = withLoopXLocks(ctx, f, "", cutover.CommandAbort, func() (err error) {
 			result.Notes, err = in.undo(ctx)
 			return err
@@ -106,12 +108,13 @@ func abandonRestore(ctx context.Context, f *cutover.Flow, open *record.Record) (
 		err = open.Close(f.Folder, record.Abandoned)
 	}
 	if err == nil {
-		_ = faultio.RemoveAll(stagesDir(f)) // else the next restore removes it
+		_ = faultio.RemoveAll(stagesDir(f)) // on failure, the next restore removes the stage
 	}
 	return result, err
 }
 
-// undo unfreezes the Goal even if a file in the project cannot be put back.
+// undo puts back the store, state file, registry entry, writer fence and selector. It restores the selector even
+// if a file in the project cannot be put back.
 func (in installation) undo(ctx context.Context) (left []cutover.Note, err error) {
 	before := in.open.Before
 	if err := in.undoStore(ctx); err != nil {
@@ -134,7 +137,7 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 
 func (in installation) undoStore(ctx context.Context) error {
 	place := in.f.Place
-	if in.isNewStoreInPlace(ctx) && moveIfExists(place.Database(), stagedStore(in.stage, "").Path) != nil { // in the stage, resume can still use it
+	if in.isNewStoreInPlace(ctx) && moveIfExists(place.Database(), stagedStore(in.stage, "").Path) != nil { // move it back to the stage, where resume can use it
 		if err := removeIfExists(place.Database()); err != nil {
 			return err
 		}
@@ -149,12 +152,12 @@ func (in installation) undoStore(ctx context.Context) error {
 	return nil
 }
 
-// putBackFile returns a file from the quarantine, or removes one that the restore has added. If somebody
-// has edited it since, it keeps a copy first.
+// putBackFile restores a file from the quarantine, or removes one that the restore has added. If somebody has
+// edited the file since, a copy is quarantined first.
 func (in installation) putBackFile(path, staged string, existed bool) error {
 	name := filepath.Base(path)
 	earlier, err := system.ReadAtMost(in.quarantinePath(name), system.MaxState)
-	if existed && errors.Is(err, fs.ErrNotExist) { // it was not replaced
+	if existed && errors.Is(err, fs.ErrNotExist) { // the restore did not replace the file
 		return nil
 	} else if existed && err != nil {
 		return err
@@ -200,7 +203,7 @@ func (in installation) undoEntry(ctx context.Context) error {
 	})
 }
 
-// sameJSON ignores white space, which the registry does not keep.
+// sameJSON compares two JSON texts and ignores white space, which the registry does not preserve.
 func sameJSON(a []byte, b string) bool {
 	var first, second bytes.Buffer
 	return json.Compact(&first, a) == nil && json.Compact(&second, []byte(b)) == nil && bytes.Equal(first.Bytes(), second.Bytes())

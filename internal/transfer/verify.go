@@ -23,7 +23,7 @@ import (
 type VerifiedGoal struct {
 	GoalID  string `json:"goal_id"`
 	Project string `json:"project,omitempty"`
-	// Tenant is that of a Goal which was in PostgreSQL.
+	// Tenant is set if the Goal was in PostgreSQL.
 	Tenant string `json:"tenant_id,omitempty"`
 	// Markdown marks a Goal in Markdown files. Its commits are those from before a rollback, if any.
 	Markdown bool `json:"markdown"`
@@ -34,8 +34,8 @@ type VerifiedGoal struct {
 	Omitted     []string         `json:"omitted,omitempty"`
 }
 
-// Verify unpacks one Goal of a backup in the temporary folder, and audits every commit. It
-// looks at no runtime root, so it cannot tell which holds a restore would meet.
+// Verify unpacks one Goal of a backup in the temporary folder, and verifies every commit. It reads no runtime
+// root, so it cannot tell which holds a restore would raise.
 func Verify(ctx context.Context, stores side.Stores, file *backup.File, id string) (found VerifiedGoal, err error) {
 	goal, err := file.Goal(id)
 	if found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant}); err != nil {

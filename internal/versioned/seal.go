@@ -21,7 +21,7 @@ func seal(record any) ([]byte, error) {
 	return CanonicalJSON(envelope{Body: body, SHA256: authority.DigestOf(body)})
 }
 
-// unseal returns the body of an envelope whose digest is right.
+// unseal verifies the digest in an envelope, and returns its body.
 func unseal(file string, text []byte) ([]byte, error) {
 	var e envelope
 	if err := canonical.DecodeStrict(text, &e); err != nil {

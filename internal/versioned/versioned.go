@@ -1,4 +1,4 @@
-// Package versioned reads and writes the JSON records that the programs store.
+// Package versioned reads and writes the versioned JSON files that loopx-migrate and loopx-fleet store.
 //
 // A record names its format and version in schema_version, as NAME_vNUMBER. A record of a
 // later version is refused as newer, not as damaged, and is never replaced.
@@ -97,9 +97,9 @@ func (f Format) Decode(file string, text []byte, record any) error {
 	return nil
 }
 
-// Write durably replaces the file at path, for its owner alone, and reads it back. It creates
-// the directory. The record carries its own version, so that a caller can store the oldest one
-// that has all its keys. Where several releases may write at once, the caller holds a lock.
+// Write durably replaces the file at path, with mode 0600, and reads it back. It creates the directory. The
+// version comes from the record itself, so that a caller can store the oldest version that has all its keys. Where
+// several releases may write at once, the caller holds a lock.
 func (f Format) Write(path string, record any) error {
 	text, err := f.Encode(record)
 	if err != nil {

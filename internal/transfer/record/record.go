@@ -19,8 +19,8 @@ import (
 
 const openName = "transfer.json"
 
-// A record has the oldest version that says all of it. An open restore has the newest, since an
-// earlier release would finish it without some of the Goal's parts.
+// A record is written in the oldest version that can hold all its fields. An open restore uses the newest, since
+// an earlier release would finish it without some of the Goal's parts.
 const (
 	schemaV1 = "loopx_migrate_transfer_v1"
 	schemaV2 = "loopx_migrate_transfer_v2"
@@ -28,12 +28,12 @@ const (
 
 var format = versioned.Format{Schema: "loopx_migrate_transfer_v3", Older: []string{schemaV1, schemaV2}, Encoding: versioned.Sealed}
 
-// The states of an open record. Each is saved before the effects that lead out of it.
+// The states of an open record. Each is saved before the changes that lead to the next state.
 const (
 	Restoring  = "restoring"    // the new store is staged and verified
-	Freezing   = "handing_over" // no file has its name yet
-	Publishing = "publishing"   // the file is complete, and may have its name
-	HandedOver = "handed_over"  // it stays open until the Goal comes back
+	Freezing   = "handing_over" // the file does not have its final name yet
+	Publishing = "publishing"   // the file is complete, and may have its final name
+	HandedOver = "handed_over"  // the record stays open until the Goal returns to this host
 	TakingBack = "taking_back"
 )
 
@@ -66,16 +66,16 @@ type Record struct {
 	FileID string `json:"file_id,omitempty"`
 	// Store is the new store of a restore, or the one that a hand-over fences.
 	Store manifest.Binding `json:"store"`
-	// Selector is the one that was there before.
+	// Selector is the selector from before the command.
 	Selector manifest.Selector `json:"original_selector"`
 
-	Registry  string `json:"registry"` // of the project
+	Registry  string `json:"registry"` // path of the project's registry
 	Entry     string `json:"registry_entry"`
 	Project   string `json:"project"`
 	StateFile string `json:"state_file"`
 	// Global says that the Goal belongs in the machine's registry too.
 	Global bool `json:"global"`
-	// Again are the later exports of a Goal that was handed over. Each is recorded before it is written.
+	// Again lists the later exports of a Goal that was handed over. Each is recorded before it is written.
 	Again []Export `json:"exported_again,omitempty"`
 	// Replaces is a digest of the store and state file that a restore found here. It is empty if the store stayed.
 	Replaces string `json:"replaces,omitempty"`
@@ -83,7 +83,7 @@ type Record struct {
 	Ends string `json:"ends,omitempty"`
 	// Overwrites names the files of this host that a restore replaces with the backup's.
 	Overwrites []string `json:"overwrites,omitempty"`
-	// Removes names those that a hand-over does not have.
+	// Removes names the files of this host that a restored hand-over lacks, and that are therefore quarantined.
 	Removes []string `json:"removes,omitempty"`
 	// OtherVersions are the values of --take that reverse the restore's choices.
 	OtherVersions []string `json:"other_versions,omitempty"`
@@ -92,7 +92,7 @@ type Record struct {
 	Offers        string `json:"offers,omitempty"`
 	// Instructions are the remembered instructions that a restore commits.
 	Instructions []Instruction `json:"instructions,omitempty"`
-	// Before lets a restore be undone.
+	// Before is the host's earlier state, from which a restore can be undone.
 	Before *Before `json:"before,omitempty"`
 }
 
@@ -103,7 +103,7 @@ type Before struct {
 	Root        string `json:"common_runtime_root"`
 	StateFile   bool   `json:"had_state_file"`
 	WriterFence bool   `json:"had_writer_fence"`
-	// Selector is as it was found, also if a hand-over or a migration had frozen it.
+	// Selector is the exact selector that was found, even if a hand-over or a migration had frozen it.
 	Selector manifest.Selector `json:"selector"`
 }
 
@@ -115,10 +115,11 @@ type Instruction struct {
 	Forget bool `json:"forget,omitempty"`
 }
 
-// OverwritesAll reports whether release 0.4.0 began a restore that ends a hand-over. It listed no files, and replaced them all.
+// OverwritesAll reports whether this is a restore that ends a hand-over and was begun by release 0.4.0. That
+// release listed no files in Overwrites, and replaced them all.
 func (r *Record) OverwritesAll() bool { return r.SchemaVersion == schemaV1 && r.Ends != "" }
 
-// Export is a further file of a hand-over.
+// Export is an additional file that was written for a hand-over.
 type Export struct {
 	ID          string `json:"id"`
 	OperationID string `json:"operation_id"`
@@ -128,7 +129,7 @@ type Export struct {
 // FenceID names the frozen selector and the fence in the store.
 func (r *Record) FenceID() string { return "loopx-migrate:" + r.ID }
 
-// Called names the command of an open record in a sentence.
+// Called returns the name of the record's command for use in a sentence, such as "the restore".
 func (r *Record) Called() string {
 	switch r.State {
 	case Restoring, Restored:
@@ -139,7 +140,7 @@ func (r *Record) Called() string {
 	return "the hand-over"
 }
 
-// Refusal is what a new command gets while the record is open.
+// Refusal returns the error for a new command that is started while the record is open.
 func (r *Record) Refusal() error {
 	if r.State == HandedOver {
 		return hold.Refuse(hold.KindRefused, "handed_over", "Goal %s was handed over on %s", r.GoalID, r.At.Format(time.DateOnly))
@@ -209,12 +210,12 @@ func (r *Record) Save(folder *manifest.Folder, state string) error {
 	return r.write(filepath.Join(folder.Dir(), openName), state)
 }
 
-// Keep stores a closed copy of the record, and leaves the open one.
+// Keep saves a closed copy of the record, and leaves the open record unchanged.
 func (r *Record) Keep(folder *manifest.Folder, state string) error {
 	return r.write(closedPath(folder, r.ID), state)
 }
 
-// Close ends the open record.
+// Close saves the record as closed, and removes the open record.
 func (r *Record) Close(folder *manifest.Folder, state string) error {
 	if err := r.Keep(folder, state); err != nil {
 		return err
