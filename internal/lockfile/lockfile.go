@@ -66,7 +66,7 @@ var (
 	ErrLost = errors.New("the lock was taken over by another process")
 	// ErrUnsafe means that the lock's path is not a regular file with exactly one hard link. Whatever is there is
 	// left untouched.
-	ErrUnsafe = errors.New("the lock's place is taken by something that is not a lock file")
+	ErrUnsafe = errors.New("the lock's path holds something that is not a lock file")
 )
 
 // Lock is an acquired lock. It is held until Release or the end of the process.

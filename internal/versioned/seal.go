@@ -39,7 +39,7 @@ func decodeSealed(file string, text, body []byte, record any) error {
 		return &TamperedError{File: file, Detail: "its body has another shape; if a newer release of this program wrote it, use that one"}
 	}
 	if again, err := seal(record); err != nil || !bytes.Equal(append(again, '\n'), text) {
-		return &TamperedError{File: file, Detail: "it is spelled otherwise"}
+		return &TamperedError{File: file, Detail: "its JSON is not in the form that this program writes"}
 	}
 	return nil
 }
