@@ -21,9 +21,9 @@ func backupCosts(b *testing.B, commits, files int) map[string]perf.Cost {
 		must(b, os.WriteFile(filepath.Join(runs, fmt.Sprintf("run-%07d.md", i)), []byte(strings.Repeat(fmt.Sprintln("step", i), 100)), 0o600))
 	}
 	costs := map[string]perf.Cost{}
-	costs["export"] = g.whole(b, path, "--registry", filepath.Join(g.runtime, "..", "project", ".loopx", "registry.json"), "export", "--to", "backup:"+file)
-	_, costs["verify"] = run(b, g.line(path, "verify", file), "PATH=")
-	costs["restore"] = goalAt(dir).whole(b, path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "restore", file)
+	costs["export"] = g.previewAndExecuteCost(b, path, "--registry", filepath.Join(g.runtime, "..", "project", ".loopx", "registry.json"), "export", "--to", "backup:"+file)
+	_, costs["verify"] = run(b, g.commandArgs(path, "verify", file), "PATH=")
+	costs["restore"] = goalAt(dir).previewAndExecuteCost(b, path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "restore", file)
 	return costs
 }
 

@@ -21,9 +21,9 @@ import (
 // read more text than the longest has.
 var measured = []load{kib64("v0", 1000), kib64("v0", 7500)}
 
-// against measures commands, each a process from its start to its end, against
+// compareWithHashing measures commands, each a process from its start to its end, against
 // hashing the journal that they work on.
-func against(b *testing.B, g goal, work func() perf.Cost) {
+func compareWithHashing(b *testing.B, g goal, work func() perf.Cost) {
 	b.Helper()
 	var ratio perf.Ratio
 	for b.Loop() {
@@ -38,8 +38,8 @@ func BenchmarkInspect(b *testing.B) {
 	for _, l := range append(measured, kib64("respelled", 1000)) {
 		b.Run(l.name, func(b *testing.B) {
 			g := newGoal(b, l)
-			line := g.line(program(b, released), "inspect")
-			against(b, g, func() perf.Cost {
+			line := g.commandArgs(program(b, released), "inspect")
+			compareWithHashing(b, g, func() perf.Cost {
 				_, cost := run(b, line)
 				return cost
 			})
@@ -52,14 +52,14 @@ func BenchmarkInspect(b *testing.B) {
 func BenchmarkStatus(b *testing.B) {
 	l := load{name: "v1-80000x8KiB", format: "v1", rows: 80_000, todos: 2, text: 4000}
 	g := newGoal(b, l)
-	g.do(b, l.cutover()...)
+	g.executeCost(b, l.cutover()...)
 	ctx, stop := context.WithCancel(b.Context())
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
 		g.write(ctx, b)
 	}()
-	line := g.line(program(b, released), "status")
+	line := g.commandArgs(program(b, released), "status")
 	var took []time.Duration
 	for b.Loop() {
 		begun := time.Now()
@@ -82,12 +82,12 @@ func BenchmarkImport(b *testing.B) {
 	for _, l := range measured {
 		b.Run(l.name, func(b *testing.B) {
 			frozen := newGoal(b, l)
-			frozen.do(b, "freeze", "--to", "sqlite:")
+			frozen.executeCost(b, "freeze", "--to", "sqlite:")
 			var ratio perf.Ratio
 			for b.Loop() {
-				g := frozen.copied(b)
+				g := frozen.copyGoal(b)
 				ratio.Yardstick(b, func() error { return perf.Hash(g.journal) })
-				ratio.Add(g.do(b, "import"))
+				ratio.Add(g.executeCost(b, "import"))
 			}
 			ratio.Report(b, "hash")
 		})
@@ -129,10 +129,10 @@ func BenchmarkCompare(b *testing.B) {
 	for _, l := range measured {
 		b.Run(l.name, func(b *testing.B) {
 			g := newGoal(b, l)
-			g.do(b, "freeze", "--to", "sqlite:")
-			g.do(b, "import")
-			line := g.line(program(b, released), "compare")
-			against(b, g, func() perf.Cost {
+			g.executeCost(b, "freeze", "--to", "sqlite:")
+			g.executeCost(b, "import")
+			line := g.commandArgs(program(b, released), "compare")
+			compareWithHashing(b, g, func() perf.Cost {
 				_, cost := run(b, line)
 				return cost
 			})

@@ -25,7 +25,7 @@ func markdownGoal(b *testing.B) (goal, []string) {
 	return g, []string{"--state-file", state, "--loopx", "none"}
 }
 
-func traced(b *testing.B, argv []string, options ...string) []string {
+func traceCommand(b *testing.B, argv []string, options ...string) []string {
 	b.Helper()
 	if _, err := exec.LookPath("strace"); err != nil {
 		b.Skip("needs strace")
@@ -72,7 +72,7 @@ func BenchmarkFlushesWhileFrozen(b *testing.B) {
 				trace := filepath.Join(b.TempDir(), "trace")
 				for _, move := range moves { // the last trace stays
 					line := g.preview(b, program(b, released), slices.Concat(flags, move)...)
-					run(b, traced(b, line, "-o", trace, "-e", "trace=fsync,fdatasync,renameat,renameat2,unlinkat"))
+					run(b, traceCommand(b, line, "-o", trace, "-e", "trace=fsync,fdatasync,renameat,renameat2,unlinkat"))
 				}
 				text, err := os.ReadFile(trace)
 				must(b, err)
@@ -90,7 +90,7 @@ func BenchmarkSlowFlushes(b *testing.B) {
 		g, flags := markdownGoal(b)
 		line := slices.Concat([]string{program(b, released), "--runtime-root", g.runtime, "--goal-id", fixture.HistoryGoal}, flags,
 			[]string{"cutover", "--to", "sqlite", "--writers-stopped", "--yes"})
-		line = traced(b, line, "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=40000")
+		line = traceCommand(b, line, "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=40000")
 		screen, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 		found := estimated.FindSubmatch(screen)
 		if err != nil || found == nil {

@@ -33,18 +33,18 @@ func (g goal) step(b *testing.B, l load, command string) perf.Cost {
 	b.Helper()
 	switch command {
 	case "inspect":
-		line := g.line(program(b, released), command)
+		line := g.commandArgs(program(b, released), command)
 		cost, err := perf.Run(exec.Command(line[0], line[1:]...))
 		if l.rows < hold.LongHistory { // others have a hold
 			must(b, err)
 		}
 		return cost
 	case "freeze":
-		return g.do(b, command, "--to", "sqlite:")
+		return g.executeCost(b, command, "--to", "sqlite:")
 	case "promote":
-		return g.do(b, append([]string{command}, l.accepted()...)...)
+		return g.executeCost(b, append([]string{command}, l.accepted()...)...)
 	}
-	return g.do(b, command)
+	return g.executeCost(b, command)
 }
 
 func reportPeak(b *testing.B, cost perf.Cost, operations int) {

@@ -34,10 +34,10 @@ func BenchmarkCutoverStall(b *testing.B) {
 	} {
 		b.Run(l.name, func(b *testing.B) {
 			pristine := newGoal(b, l)
-			stalled(b, func(path string) func() time.Duration {
+			reportStall(b, func(path string) func() time.Duration {
 				before := pristine.effectsBeforeLocks(b, path, l.cutover()...)
 				return func() time.Duration {
-					g := pristine.copied(b)
+					g := pristine.copyGoal(b)
 					g.pausedAt(b, path, before, func() { g.append(b, l.tail(tail)) }, l.cutover()...)
 					return g.stalls(b).Promotion.duration()
 				}
@@ -63,13 +63,13 @@ func BenchmarkRollbackStall(b *testing.B) {
 		l := c.load
 		b.Run(l.name, func(b *testing.B) {
 			unmoved := newGoal(b, l)
-			stalled(b, func(path string) func() time.Duration {
-				pristine := unmoved.copied(b)
+			reportStall(b, func(path string) func() time.Duration {
+				pristine := unmoved.copyGoal(b)
 				run(b, pristine.preview(b, path, l.cutover()...))
 				pristine.commit(b, l.tail(c.since))
 				before := pristine.effectsBeforeLocks(b, path, "rollback")
 				return func() time.Duration {
-					g := pristine.copied(b)
+					g := pristine.copyGoal(b)
 					g.pausedAt(b, path, before, func() { g.commit(b, l.tail(c.since+tail)) }, "rollback")
 					return g.stalls(b).Rollback.duration()
 				}
@@ -78,8 +78,8 @@ func BenchmarkRollbackStall(b *testing.B) {
 	}
 }
 
-// stalled reports the mean stall of a move, and its ratio to that of release 1e0fbee, which runs in turns with it.
-func stalled(b *testing.B, walk func(program string) func() time.Duration) {
+// reportStall reports the mean stall of a move, and its ratio to that of release 1e0fbee, which runs in turns with it.
+func reportStall(b *testing.B, walk func(program string) func() time.Duration) {
 	b.Helper()
 	walks := []func() time.Duration{walk(program(b, broken)), walk(earlier.Program(b, "1e0fbee", "loopx-migrate", "faultinject"))}
 	took, runs := make([]time.Duration, len(walks)), 0
@@ -111,7 +111,7 @@ const firstLock = "authority-transition/file-v0/shadow-management-"
 // effectsBeforeLocks is the number of that effect, by a step on a copy.
 func (g goal) effectsBeforeLocks(b *testing.B, path string, words ...string) int {
 	b.Helper()
-	rehearsed := g.copied(b)
+	rehearsed := g.copyGoal(b)
 	trace := filepath.Join(b.TempDir(), "trace")
 	run(b, rehearsed.preview(b, path, words...), "LM_FAULT_TRACE="+trace, "LM_FAULT_ROOT="+rehearsed.runtime)
 	text, err := os.ReadFile(trace)
@@ -233,13 +233,13 @@ func BenchmarkQuietStall(b *testing.B) {
 	pristine := newGoal(b, l)
 	for _, command := range []string{"cutover", "rollback"} {
 		b.Run(command, func(b *testing.B) {
-			stalled(b, func(path string) func() time.Duration {
+			reportStall(b, func(path string) func() time.Duration {
 				return func() time.Duration {
-					g := pristine.copied(b)
-					if g.whole(b, path, l.cutover()...); command == "cutover" {
+					g := pristine.copyGoal(b)
+					if g.previewAndExecuteCost(b, path, l.cutover()...); command == "cutover" {
 						return g.stalls(b).Promotion.duration()
 					}
-					g.whole(b, path, command)
+					g.previewAndExecuteCost(b, path, command)
 					return g.stalls(b).Rollback.duration()
 				}
 			})

@@ -11,10 +11,10 @@ import (
 	earlier "github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
-// whole runs a command's preview and its execution, and returns their cost together.
-func (g goal) whole(b *testing.B, path string, words ...string) perf.Cost {
+// previewAndExecuteCost runs a command's preview and its execution, and returns their cost together.
+func (g goal) previewAndExecuteCost(b *testing.B, path string, words ...string) perf.Cost {
 	b.Helper()
-	preview, first := run(b, g.line(path, words...), "PATH=") // no LoopX: its check is timed apart
+	preview, first := run(b, g.commandArgs(path, words...), "PATH=") // no LoopX: its check is timed apart
 	_, second := run(b, preview.Next.Argv, "PATH=")
 	return perf.Cost{Wall: first.Wall + second.Wall, CPU: first.CPU + second.CPU, Peak: max(first.Peak, second.Peak)}
 }
@@ -27,20 +27,20 @@ func BenchmarkWholeCutover(b *testing.B) {
 	must(b, err)
 	fmt.Printf("journal-MiB: %d\n", journal.Size()>>20)
 	b.Run("yes", func(b *testing.B) {
-		against(b, g, func() perf.Cost {
-			_, cost := run(b, g.copied(b).line(current, append(l.cutover(), "--yes")...), "PATH=")
+		compareWithHashing(b, g, func() perf.Cost {
+			_, cost := run(b, g.copyGoal(b).commandArgs(current, append(l.cutover(), "--yes")...), "PATH=")
 			return cost
 		})
 	})
 	b.Run("preview-execute", func(b *testing.B) {
-		against(b, g, func() perf.Cost { return g.copied(b).whole(b, current, l.cutover()...) })
+		compareWithHashing(b, g, func() perf.Cost { return g.copyGoal(b).previewAndExecuteCost(b, current, l.cutover()...) })
 	})
 	b.Run("against-0.4.0", func(b *testing.B) {
 		programs := []string{current, earlier.Program(b, "cdcd3163", "loopx-migrate")}
 		var took [2]time.Duration
 		for round := 0; b.Loop(); round++ {
 			for _, i := range []int{round % 2, 1 - round%2} { // neither always follows the other's writes
-				took[i] += g.copied(b).whole(b, programs[i], l.cutover()...).Wall
+				took[i] += g.copyGoal(b).previewAndExecuteCost(b, programs[i], l.cutover()...).Wall
 			}
 		}
 		b.ReportMetric(float64(took[0])/float64(took[1]), "x-0.4.0")
@@ -55,10 +55,10 @@ func BenchmarkWholeSmallCommits(b *testing.B) {
 	var cutover, rollback [2]time.Duration
 	for b.Loop() {
 		for i, path := range programs {
-			g := pristine.copied(b)
-			cutover[i] += g.whole(b, path, l.cutover()...).Wall
+			g := pristine.copyGoal(b)
+			cutover[i] += g.previewAndExecuteCost(b, path, l.cutover()...).Wall
 			g.commit(b, slices.Values(since))
-			rollback[i] += g.whole(b, path, "rollback").Wall
+			rollback[i] += g.previewAndExecuteCost(b, path, "rollback").Wall
 		}
 	}
 	b.ReportMetric(float64(cutover[0])/float64(cutover[1]), "cutover-x-1e0fbee")

@@ -148,8 +148,8 @@ func (g goal) append(b *testing.B, steps iter.Seq[fixture.Step]) {
 	must(b, err)
 }
 
-// copied is the same Goal in another folder.
-func (g goal) copied(b *testing.B) goal {
+// copyGoal is the same Goal in another folder.
+func (g goal) copyGoal(b *testing.B) goal {
 	b.Helper()
 	dir := b.TempDir()
 	must(b, os.CopyFS(filepath.Join(dir, "runtime"), os.DirFS(g.runtime)))
@@ -157,7 +157,7 @@ func (g goal) copied(b *testing.B) goal {
 	return goalAt(dir)
 }
 
-func (g goal) line(path string, words ...string) []string {
+func (g goal) commandArgs(path string, words ...string) []string {
 	return append([]string{path, "--runtime-root", g.runtime, "--goal-id", fixture.HistoryGoal, "--output", "json", "--progress", "none"}, words...)
 }
 
@@ -190,15 +190,15 @@ func run(b *testing.B, argv []string, environment ...string) (answer, perf.Cost)
 // preview runs a command of a program without --execute and returns the line that would do it.
 func (g goal) preview(b *testing.B, path string, words ...string) []string {
 	b.Helper()
-	said, _ := run(b, g.line(path, words...))
+	said, _ := run(b, g.commandArgs(path, words...))
 	if len(said.Next.Argv) == 0 {
 		b.Fatalf("%q printed no line to run next", words)
 	}
 	return said.Next.Argv
 }
 
-// do previews a command and runs the line it prints, which alone is measured.
-func (g goal) do(b *testing.B, words ...string) perf.Cost {
+// executeCost previews a command and runs the line it prints, which alone is measured.
+func (g goal) executeCost(b *testing.B, words ...string) perf.Cost {
 	b.Helper()
 	_, cost := run(b, g.preview(b, program(b, released), words...))
 	return cost

@@ -24,18 +24,18 @@ import (
 
 var adopt = migrate.Request{Command: cutover.CommandAdopt}
 
-// refuses fails unless a preview is refused with this code and text, as its error or as one of its holds.
-func (g goal) refuses(r migrate.Request, code, text string) {
+// requirePreviewRefused fails unless a preview is refused with this code and text, as its error or as one of its holds.
+func (g goal) requirePreviewRefused(r migrate.Request, code, text string) {
 	g.Helper()
 	_, err := g.Preview(g.Context(), r)
 	holds := hold.AsRefusal(err).Holds
 	if !slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == code && strings.Contains(h.Detail, text) }) {
-		refused(g.T, err, code, text)
+		requireRefusal(g.T, err, code, text)
 	}
 }
 
-// accepted previews a request with all its holds accepted.
-func (g goal) accepted(r migrate.Request) migrate.Plan {
+// previewAccepted previews a request with all its holds accepted.
+func (g goal) previewAccepted(r migrate.Request) migrate.Plan {
 	g.Helper()
 	plan, _ := g.Preview(g.Context(), r)
 	for _, h := range plan.Holds {
@@ -67,8 +67,8 @@ func (s watchedStores) Open(ctx context.Context, ref side.Ref) (side.History, er
 	return store, err
 }
 
-// once calls do before the first access to a store that matches.
-func (g goal) once(matches func(side.Ref) bool, do func()) {
+// beforeFirstAccess calls do before the first access to a store that matches.
+func (g goal) beforeFirstAccess(matches func(side.Ref) bool, do func()) {
 	done := false
 	g.Flow.Stores = watchedStores{g.Flow.Stores, func(ref side.Ref) {
 		if !done && matches(ref) {
@@ -179,7 +179,7 @@ func TestAdoptRefuses(t *testing.T) {
 			t.Parallel()
 			g := c.open(t)
 			c.spoil(g)
-			g.refuses(adopt, c.code, c.text)
+			g.requirePreviewRefused(adopt, c.code, c.text)
 		})
 	}
 }
@@ -199,11 +199,11 @@ func restoredJournal(t *testing.T) goal {
 func TestAdoptKeepsAStoreThatTookACommitSinceItWasCompared(t *testing.T) {
 	t.Parallel()
 	g := restoredJournal(t)
-	plan, longer := g.accepted(adopt), g.journalWith("meanwhile")
-	g.once(func(side.Ref) bool { return pathname.Exists(filepath.Join(g.Flow.Folder.Dir(), "adopting")) },
+	plan, longer := g.previewAccepted(adopt), g.journalWith("meanwhile")
+	g.beforeFirstAccess(func(side.Ref) bool { return pathname.Exists(filepath.Join(g.Flow.Folder.Dir(), "adopting")) },
 		func() { g.write(g.Flow.Place.Journal(), longer) })
 	_, err := g.Execute(t.Context(), plan)
-	refused(t, err, "plan_changed", "took a commit after it was compared")
+	requireRefusal(t, err, "plan_changed", "took a commit after it was compared")
 	if !bytes.Contains(g.read(g.Flow.Place.Journal()), []byte("meanwhile")) {
 		t.Error("the journal was replaced")
 	}
@@ -216,9 +216,9 @@ func TestAdoptAllExecutesOnlyWhatWasPreviewed(t *testing.T) {
 		return beside.AdoptAll(t.Context(), ids, func(id string) (*cutover.Flow, error) { return goals[id].Flow, nil }, r)
 	}
 	_, err := all(adopt, "healthy")
-	refused(t, err, "nothing_to_adopt", "")
+	requireRefusal(t, err, "nothing_to_adopt", "")
 	held, err := all(adopt, "healthy", "restored")
-	refused(t, err, "record_outdated", "must be accepted")
+	requireRefusal(t, err, "record_outdated", "must be accepted")
 
 	r := *held.Next
 	r.OperationID, r.Accept[0].Owner, r.Accept[0].Reason = "all", "ops", "test"
@@ -226,7 +226,7 @@ func TestAdoptAllExecutesOnlyWhatWasPreviewed(t *testing.T) {
 	must(t, err)
 	goals["since"] = restoredJournal(t)
 	_, err = all(*preview.Next, "healthy", "restored", "since")
-	refused(t, err, "plan_changed", "")
+	requireRefusal(t, err, "plan_changed", "")
 	if done, err := all(*preview.Next, "healthy", "restored"); err != nil || done.Adopted != 1 {
 		t.Errorf("%+v, %v", done, err)
 	}
@@ -260,7 +260,7 @@ func TestRebuildReplacesNothingThatChangedSinceThePlan(t *testing.T) {
 			return func() { g.commitTo(g.retired(), "meanwhile", "", "") }
 		}},
 		"a commit behind the lock": {"plan_changed", "after it was read", func(g goal) func() {
-			g.once(func(ref side.Ref) bool { return strings.Contains(ref.Path, "rebuilt") },
+			g.beforeFirstAccess(func(ref side.Ref) bool { return strings.Contains(ref.Path, "rebuilt") },
 				func() { g.commitTo(g.local(migrate.SQLite), "meanwhile", "", "") })
 			return func() {}
 		}},
@@ -281,7 +281,7 @@ func TestRebuildReplacesNothingThatChangedSinceThePlan(t *testing.T) {
 			change := c.change(g)
 			repair := g.planRepair(g.local(migrate.SQLite))
 			change()
-			refused(t, repair.Rebuild(t.Context(), repair.Home(g.manifest()), g.Flow.Folder.Quarantine("adopt-1")), c.code, c.text)
+			requireRefusal(t, repair.Rebuild(t.Context(), repair.Home(g.manifest()), g.Flow.Folder.Quarantine("adopt-1")), c.code, c.text)
 			if live, err := reconcile.Examine(t.Context(), g.Flow.Goal(), g.local(migrate.SQLite)); err != nil || !live.Damaged {
 				t.Errorf("the database was replaced: %v", err)
 			}
@@ -297,7 +297,7 @@ func TestRebuildNeedsAJournalThatCanAppend(t *testing.T) {
 	g.hideAbilities(func(ref side.Ref) bool { return ref.Access == side.AccessCreate })
 	home := g.Flow.Goal().Ref(migrate.File, side.AccessWrite)
 	home.Identity, home.Format = g.manifest().Source.Identity, authority.FormatFileV0
-	refused(t, g.planRepair(g.local(migrate.SQLite)).Rebuild(t.Context(), home, t.TempDir()), "source_cannot_append", "")
+	requireRefusal(t, g.planRepair(g.local(migrate.SQLite)).Rebuild(t.Context(), home, t.TempDir()), "source_cannot_append", "")
 }
 
 // The later commit of a rewritten copy was made on a state that the true history never had.

@@ -65,8 +65,8 @@ func (s server) bootstrapped(state string) goal {
 	return g
 }
 
-// copied is a Goal in a copy of the runtime root.
-func (s server) copied(g goal) goal {
+// copyRuntimeRoot is a Goal in a copy of the runtime root.
+func (s server) copyRuntimeRoot(g goal) goal {
 	s.t.Helper()
 	root := filepath.Join(s.t.TempDir(), "runtime")
 	must(s.t, os.CopyFS(root, os.DirFS(g.Flow.Place.Root())))
@@ -76,53 +76,53 @@ func (s server) copied(g goal) goal {
 func TestJoinRefusesAHostWithWorkOfItsOwn(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)
-	s.host(withoutTodos).refuses(join, "nothing_to_adopt", "has no writable Goal bakery")
-	s.owner().refuses(join, "goal_is_here", "migrated the Goal itself")
-	s.host(fixture.BakeryState).refuses(join, "led_elsewhere", "can use it, but never move it")
-	s.joined().refuses(join, "goal_is_here", "already uses the Goal")
-	s.bootstrapped(fixture.BakeryState).refuses(join, "goal_is_here", "its own work")
+	s.host(withoutTodos).requirePreviewRefused(join, "nothing_to_adopt", "has no writable Goal bakery")
+	s.owner().requirePreviewRefused(join, "goal_is_here", "migrated the Goal itself")
+	s.host(fixture.BakeryState).requirePreviewRefused(join, "led_elsewhere", "can use it, but never move it")
+	s.joined().requirePreviewRefused(join, "goal_is_here", "already uses the Goal")
+	s.bootstrapped(fixture.BakeryState).requirePreviewRefused(join, "goal_is_here", "its own work")
 
 	g := s.bootstrapped(withoutTodos)
 	must(t, os.Remove(g.Flow.Place.Database()))
-	g.refuses(join, "goal_is_here", "a local store that is missing")
+	g.requirePreviewRefused(join, "goal_is_here", "a local store that is missing")
 	g.write(g.Flow.Place.Selector(), []byte("{"))
-	g.refuses(join, "goal_is_here", "is unreadable")
+	g.requirePreviewRefused(join, "goal_is_here", "is unreadable")
 
 	g = s.bootstrapped(withoutTodos)
-	plan := g.accepted(join)
-	g.once(func(ref side.Ref) bool { return ref.Tenant != "" && ref.Access == side.AccessWrite },
+	plan := g.previewAccepted(join)
+	g.beforeFirstAccess(func(ref side.Ref) bool { return ref.Tenant != "" && ref.Access == side.AccessWrite },
 		func() {
 			g.commitTo(g.local(migrate.SQLite), "meanwhile", `"leases":[]`, `"leases":[{"todo_id":"todo_1"}]`)
 		})
 	_, err := g.Execute(t.Context(), plan)
-	refused(t, err, "goal_is_here", "its own work")
+	requireRefusal(t, err, "goal_is_here", "its own work")
 	g.read(g.Flow.Place.Database())
 
 	g = s.host(withoutTodos)
 	g.hideAbilities(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
-	_, err = g.Execute(t.Context(), g.accepted(join))
-	refused(t, err, "store_cannot_be_led", "")
+	_, err = g.Execute(t.Context(), g.previewAccepted(join))
+	requireRefusal(t, err, "store_cannot_be_led", "")
 }
 
 func TestAdoptOnAHostThatDoesNotOwnTheGoal(t *testing.T) {
 	t.Parallel()
 	s := newServer(t)
 	owner, g := s.owner(), s.joined()
-	g.refuses(adopt, "led_elsewhere", "the Goal is owned by")
+	g.requirePreviewRefused(adopt, "led_elsewhere", "the Goal is owned by")
 
 	selected := *fence.ReadSelector(g.Flow.Place).Selection
 	other := selected
 	other.StoreIdentity = pgstore.NewIdentity()
 	must(t, fence.Select(g.Flow.Place, other))
-	g.refuses(adopt, "selected_store_mismatch", "which the database never had")
+	g.requirePreviewRefused(adopt, "selected_store_mismatch", "which the database never had")
 	must(t, fence.Select(g.Flow.Place, selected))
 
-	stale := s.copied(owner)
+	stale := s.copyRuntimeRoot(owner)
 	owner.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
-	stale.refuses(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}, "owner_step_unfinished", "does not know")
-	g.refuses(adopt, "led_elsewhere", "fenced it in the server")
+	stale.requirePreviewRefused(migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}, "owner_step_unfinished", "does not know")
+	g.requirePreviewRefused(adopt, "led_elsewhere", "fenced it in the server")
 	g.write(g.Flow.Place.Journal(), []byte("{}"))
-	g.refuses(adopt, "place_taken", "")
+	g.requirePreviewRefused(adopt, "place_taken", "")
 }
 
 func TestAdoptInACopyOfWhichTheServerHasNothing(t *testing.T) {
@@ -131,7 +131,7 @@ func TestAdoptInACopyOfWhichTheServerHasNothing(t *testing.T) {
 	g := s.host(fixture.BakeryState)
 	freeze := accepting(migrate.Request{Command: cutover.CommandFreeze, To: toServer.To, WritersStopped: true}, "needs_service_runtime")
 	g.run(freeze)
-	s.copied(g).refuses(adopt, "not_led", "this runtime root is a copy")
+	s.copyRuntimeRoot(g).requirePreviewRefused(adopt, "not_led", "this runtime root is a copy")
 }
 
 // The runtime root is from before the migration, so its Markdown files take writes again.
@@ -141,7 +141,7 @@ func TestAdoptFencesMarkdownFilesOnlyThroughAHold(t *testing.T) {
 	g := s.owner()
 	place := g.Flow.Place
 	must(t, errors.Join(os.Remove(place.Selector()), os.Remove(place.WriterFence()), os.Remove(filepath.Join(g.Flow.Folder.Dir(), "manifest.json"))))
-	g.refuses(adopt, "other_commits", "the Markdown files accept writes")
+	g.requirePreviewRefused(adopt, "other_commits", "the Markdown files accept writes")
 }
 
 func TestAdoptNeedsAServerThatHasAFence(t *testing.T) {
@@ -150,6 +150,6 @@ func TestAdoptNeedsAServerThatHasAFence(t *testing.T) {
 	g.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
 	g.interruptAdoption()
 	g.hideAbilities(func(ref side.Ref) bool { return ref.Lead.Epoch != 0 && ref.Access == side.AccessWrite })
-	_, err := g.Execute(t.Context(), g.accepted(adopt))
-	refused(t, err, "store_cannot_stand", "")
+	_, err := g.Execute(t.Context(), g.previewAccepted(adopt))
+	requireRefusal(t, err, "store_cannot_stand", "")
 }

@@ -134,8 +134,8 @@ func (g goal) journalWith(operations ...string) []byte {
 	return g.read(other.Flow.Place.Journal())
 }
 
-// replaced puts a journal where an adoption leaves one, and returns its path.
-func (g goal) replaced(journal []byte) string {
+// placeReplacedJournal puts a journal where an adoption leaves one, and returns its path.
+func (g goal) placeReplacedJournal(journal []byte) string {
 	g.Helper()
 	path := filepath.Join(g.Flow.Folder.Quarantine("adopt-1"), filepath.Base(g.Flow.Place.Journal()))
 	g.write(path, journal)
@@ -144,8 +144,8 @@ func (g goal) replaced(journal []byte) string {
 
 const withoutTodos = "---\nhandoff_mode: hard_lease\n---\n\n## User Todo\n\n## Agent Todo\n"
 
-// replacedByJoin migrates a markdownGoal, and puts the import of another state file where a join leaves a store.
-func (g goal) replacedByJoin(state string, operations ...string) string {
+// placeStoreReplacedByJoin migrates a markdownGoal, and puts the import of another state file where a join leaves a store.
+func (g goal) placeStoreReplacedByJoin(state string, operations ...string) string {
 	g.Helper()
 	other := openGoal(g.T, migrate.Options{Registry: fixture.NewBakery(g.T, state).Registry})
 	other.run(fromMarkdown)
@@ -156,22 +156,22 @@ func (g goal) replacedByJoin(state string, operations ...string) string {
 	return path
 }
 
-func refused(t *testing.T, err error, reason, sentence string) {
+func requireRefusal(t *testing.T, err error, reason, sentence string) {
 	t.Helper()
 	if e, is := errors.AsType[*migrate.Error](err); !is || e.Reason != reason || !strings.Contains(err.Error(), sentence) {
 		t.Fatalf("got %v, want %s with %q", err, reason, sentence)
 	}
 }
 
-// keeps fails unless prune refuses the leftover that has a file, for this reason, and leaves the file alone.
-func (g goal) keeps(path, why string) {
+// requireKept fails unless prune refuses the leftover that has a file, for this reason, and leaves the file alone.
+func (g goal) requireKept(path, why string) {
 	g.Helper()
 	relative, err := filepath.Rel(g.Flow.Folder.Dir(), path)
 	must(g.T, err)
 	before, named := g.read(path), pruneAll
 	named.Free = []string{strings.Join(strings.Split(filepath.ToSlash(relative), "/")[:2], "/")}
 	_, err = g.Preview(g.Context(), named)
-	refused(g.T, err, "leftover_needed", why)
+	requireRefusal(g.T, err, "leftover_needed", why)
 	if plan, err := g.Preview(g.Context(), pruneAll); err == nil {
 		_, err = g.Execute(g.Context(), plan)
 		must(g.T, err)
@@ -189,11 +189,11 @@ func TestPruneKeeps(t *testing.T) {
 		leave func(goal) string
 	}{
 		"a store that is longer than the authority": {journalGoal, "commits that the authority lacks", func(g goal) string {
-			return g.replaced(g.journalWith("only-here"))
+			return g.placeReplacedJournal(g.journalWith("only-here"))
 		}},
 		"a store that diverged": {journalGoal, "commits that the authority lacks", func(g goal) string {
 			g.commit("live-1", "live-2")
-			return g.replaced(g.journalWith("only-here"))
+			return g.placeReplacedJournal(g.journalWith("only-here"))
 		}},
 		"a commit that is only in a write-ahead log": {journalGoal, "commits that the authority lacks", func(g goal) string {
 			other := journalGoal(g.T)
@@ -215,10 +215,10 @@ func TestPruneKeeps(t *testing.T) {
 			return path
 		}},
 		"a damaged store": {journalGoal, "cannot be read", func(g goal) string {
-			return g.replaced(g.journalWith()[:900])
+			return g.placeReplacedJournal(g.journalWith()[:900])
 		}},
 		"a file that only looks temporary": {journalGoal, "is not a store", func(g goal) string {
-			path := g.replaced(g.journalWith()) + ".tmp-notes"
+			path := g.placeReplacedJournal(g.journalWith()) + ".tmp-notes"
 			g.write(path, []byte("mine"))
 			return path
 		}},
@@ -228,18 +228,18 @@ func TestPruneKeeps(t *testing.T) {
 			return path
 		}},
 		"a Todo in the store that a join replaced": {markdownGoal, "commits that the authority lacks", func(g goal) string {
-			return g.replacedByJoin(strings.Replace(fixture.BakeryState, "flour supplier", "mill", 1))
+			return g.placeStoreReplacedByJoin(strings.Replace(fixture.BakeryState, "flour supplier", "mill", 1))
 		}},
 		"a receipt in the store that a join replaced": {markdownGoal, "commits that the authority lacks", func(g goal) string {
-			return g.replacedByJoin(withoutTodos, "only-here")
+			return g.placeStoreReplacedByJoin(withoutTodos, "only-here")
 		}},
 		"a link": {journalGoal, "is a link", func(g goal) string {
-			path, elsewhere := g.replaced(g.journalWith()), filepath.Join(g.TempDir(), "journal")
+			path, elsewhere := g.placeReplacedJournal(g.journalWith()), filepath.Join(g.TempDir(), "journal")
 			must(g.T, errors.Join(os.Rename(path, elsewhere), os.Symlink(elsewhere, path)))
 			return path
 		}},
 		"the authority under another name": {journalGoal, "the authority is a link to it", func(g goal) string {
-			path := g.replaced(nil)
+			path := g.placeReplacedJournal(nil)
 			must(g.T, errors.Join(os.Remove(path), os.Link(g.Flow.Place.Journal(), path)))
 			return path
 		}},
@@ -249,7 +249,7 @@ func TestPruneKeeps(t *testing.T) {
 		}},
 		"a store beside a frozen Goal": {journalGoal, "not live", func(g goal) string {
 			g.run(migrate.Request{Command: cutover.CommandFreeze, To: migrate.Target{Kind: migrate.SQLite}})
-			return g.replaced(g.journalWith())
+			return g.placeReplacedJournal(g.journalWith())
 		}},
 		"a store after a killed command": {journalGoal, "a command is unfinished", func(g goal) string {
 			g.run(moveTo(migrate.SQLite))
@@ -259,7 +259,7 @@ func TestPruneKeeps(t *testing.T) {
 			killed.Intent = &manifest.Intent{Command: migrate.Rollback, OperationID: "killed"}
 			_, err = g.Flow.Folder.Save(snap, killed)
 			must(g.T, err)
-			return g.replaced(g.journalWith())
+			return g.placeReplacedJournal(g.journalWith())
 		}},
 		"the original while the next migration is open": {journalGoal, "may be needed for a rollback", func(g goal) string {
 			g.run(moveTo(migrate.SQLite), migrate.Request{Command: cutover.CommandImport, To: migrate.Target{Kind: migrate.File}})
@@ -312,7 +312,7 @@ func TestPruneKeeps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			g := c.open(t)
-			g.keeps(c.leave(g), c.why)
+			g.requireKept(c.leave(g), c.why)
 		})
 	}
 }
@@ -331,7 +331,7 @@ func TestPruneGivesUpARollbackOnlyWhenAccepted(t *testing.T) {
 	t.Parallel()
 	g := journalGoal(t)
 	g.run(moveTo(migrate.SQLite))
-	g.write(g.replaced(g.journalWith())+".tmp-12-0b9f6c1e-6a55-4f0b-9c53-2f1d7f0e8a11", []byte("{"))
+	g.write(g.placeReplacedJournal(g.journalWith())+".tmp-12-0b9f6c1e-6a55-4f0b-9c53-2f1d7f0e8a11", []byte("{"))
 	original := "retired/" + g.manifest().MigrationID
 
 	g.run(migrate.Request{Command: migrate.Prune})
@@ -339,9 +339,9 @@ func TestPruneGivesUpARollbackOnlyWhenAccepted(t *testing.T) {
 		t.Fatalf("left: %v", left)
 	}
 	_, err := g.Preview(t.Context(), migrate.Request{Command: migrate.Prune, Free: []string{original}})
-	refused(t, err, "rollback_given_up", "")
+	requireRefusal(t, err, "rollback_given_up", "")
 	_, err = g.Preview(t.Context(), migrate.Request{Command: migrate.Prune, Free: []string{"retired/../outcomes"}})
-	refused(t, err, "leftover_unknown", "")
+	requireRefusal(t, err, "leftover_unknown", "")
 
 	g.run(pruneAll)
 	if left := g.leftovers(); left != nil || !g.manifest().Final() {
@@ -363,7 +363,7 @@ func TestPruneFreesAnAbortedImportWhoseHistoryIsRetained(t *testing.T) {
 func TestPruneFreesTheUnusedStoreThatAJoinReplaced(t *testing.T) {
 	t.Parallel()
 	g := markdownGoal(t)
-	path := g.replacedByJoin(withoutTodos)
+	path := g.placeStoreReplacedByJoin(withoutTodos)
 	g.run(migrate.Request{Command: migrate.Prune})
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("it was kept: %v", err)
@@ -378,18 +378,18 @@ func TestPruneKeepsTheStoresOfAGoalThatWasHandedOver(t *testing.T) {
 		t.Errorf("%+v, %v", all, err)
 	}
 	_, err := g.Preview(t.Context(), pruneAll)
-	refused(t, err, "handed_over", "")
+	requireRefusal(t, err, "handed_over", "")
 }
 
 func TestPruneVerifiesAgainBeforeItRemoves(t *testing.T) {
 	t.Parallel()
 	g := journalGoal(t)
-	path := g.replaced(g.journalWith())
+	path := g.placeReplacedJournal(g.journalWith())
 	plan, err := g.Preview(t.Context(), pruneAll)
 	must(t, err)
-	g.replaced(g.journalWith("since-the-preview"))
+	g.placeReplacedJournal(g.journalWith("since-the-preview"))
 	_, err = g.Execute(t.Context(), plan)
-	refused(t, err, "leftover_needed", "commits that the authority lacks")
+	requireRefusal(t, err, "leftover_needed", "commits that the authority lacks")
 	g.read(path)
 }
 
@@ -412,10 +412,10 @@ func TestResumedPruneIsVerifiedAgain(t *testing.T) {
 
 	killed()
 	_, err = g.Goal.Run(t.Context(), execute)
-	refused(t, err, "leftover_needed", "commits that the authority lacks")
+	requireRefusal(t, err, "leftover_needed", "commits that the authority lacks")
 	killed()
 	execute.Accept = nil
 	_, err = g.Goal.Run(t.Context(), execute)
-	refused(t, err, "operation_identity_mismatch", "")
+	requireRefusal(t, err, "operation_identity_mismatch", "")
 	g.read(path)
 }

@@ -50,15 +50,15 @@ func (s *Story) ToServer(cluster *pgserver.Cluster) {
 // Tell tells all of it, in the order of events.
 func (s *Story) Tell(ctx context.Context) error {
 	s.began = s.Flow.Clock()
-	return through(ctx, s.inspect, s.freeze, s.copyHistory, s.compare, s.promote, s.work, s.verify, s.status, s.rollback, s.end)
+	return runChapters(ctx, s.inspect, s.freeze, s.copyHistory, s.compare, s.promote, s.commitOnTarget, s.verifyManifest, s.showStatus, s.rollback, s.inspectAfterRollback)
 }
 
 // Promote tells it up to where the target is the authority.
 func (s *Story) Promote(ctx context.Context) error {
-	return through(ctx, s.freeze, s.copyHistory, s.compare, s.promote)
+	return runChapters(ctx, s.freeze, s.copyHistory, s.compare, s.promote)
 }
 
-func through(ctx context.Context, chapters ...func(context.Context) error) error {
+func runChapters(ctx context.Context, chapters ...func(context.Context) error) error {
 	for _, chapter := range chapters {
 		if err := chapter(ctx); err != nil {
 			return err
@@ -74,13 +74,13 @@ func (s *Story) Store() side.Ref {
 	return ref
 }
 
-// tell says one step in plain words, with its facts.
-func (s *Story) tell(step, command, words string, took time.Duration, facts map[string]any) error {
+// reportChapter says one step in plain words, with its facts.
+func (s *Story) reportChapter(step, command, words string, took time.Duration, facts map[string]any) error {
 	return s.Hear(Chapter{Step: step, Command: command, Words: words, Took: took, Facts: facts})
 }
 
-// run previews and executes one step of the flow, as an operator would.
-func (s *Story) run(ctx context.Context, r cutover.Request) (preview, done cutover.Result, took time.Duration, err error) {
+// previewAndExecute previews and executes one step of the flow, as an operator would.
+func (s *Story) previewAndExecute(ctx context.Context, r cutover.Request) (preview, done cutover.Result, took time.Duration, err error) {
 	if r.OperationID, err = s.Operation(); err != nil {
 		return preview, done, 0, err
 	}
@@ -93,8 +93,8 @@ func (s *Story) run(ctx context.Context, r cutover.Request) (preview, done cutov
 	return preview, done, s.Flow.Clock().Sub(began), err
 }
 
-// accepts is what the story accepts by name on a server: its goal is disposable.
-func (s *Story) accepts(code, record string) []manifest.Accepted {
+// acceptOnServer is what the story accepts by name on a server: its goal is disposable.
+func (s *Story) acceptOnServer(code, record string) []manifest.Accepted {
 	if s.Target.Kind != authority.KindPostgreSQL {
 		return nil
 	}

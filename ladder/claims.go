@@ -14,9 +14,9 @@ import (
 //go:embed scripts
 var scripts embed.FS
 
-// days are what ids begin with, in the order of an operator's day. Privacy is last: it looks
+// claimGroups are what ids begin with, in the order of an operator's day. Privacy is last: it looks
 // at what all others printed.
-var days = strings.Fields(`authority preview usage phases holds freeze abort import compare promote cutover rollback ways
+var claimGroups = strings.Fields(`authority preview usage phases holds freeze abort import compare promote cutover rollback ways
 	retry closed record export evidence unreachable postgresql loopx crash grants heads legacy rehearse read canary qualify soak privacy`)
 
 // Claim is a sentence of the README or of docs/, and the script that holds this program to it.
@@ -45,16 +45,16 @@ func Claims() ([]Claim, error) {
 			return nil, fmt.Errorf("%s does not begin with two comments, the claim and where it is made", entry.Name())
 		}
 		c := Claim{ID: strings.TrimSuffix(entry.Name(), ".txtar"), Text: lines[0][2:], Source: lines[1][2:], Digest: authority.DigestOf(text), script: text}
-		if c.day() < 0 {
+		if c.groupIndex() < 0 {
 			return nil, fmt.Errorf("%s belongs to no part of an operator's day", entry.Name())
 		}
 		all = append(all, c)
 	}
-	slices.SortStableFunc(all, func(a, b Claim) int { return cmp.Compare(a.day(), b.day()) })
+	slices.SortStableFunc(all, func(a, b Claim) int { return cmp.Compare(a.groupIndex(), b.groupIndex()) })
 	return all, nil
 }
 
-func (c Claim) day() int {
+func (c Claim) groupIndex() int {
 	group, _, _ := strings.Cut(c.ID, ".")
-	return slices.Index(days, group)
+	return slices.Index(claimGroups, group)
 }

@@ -42,21 +42,21 @@ var stages = map[string]struct {
 	"files-promoted": {from: "files", files: true, steps: []string{"freeze --to sqlite: --writers-stopped", "import", "compare", "promote"}},
 }
 
-type stage struct {
+type preparedStage struct {
 	once sync.Once
 	dir  string
 	err  error
 }
 
-// goal makes a disposable Goal: goal [STAGE].
-func (s *script) goal(ts *testscript.TestScript, args []string) {
+// createGoal makes a disposable Goal: goal [STAGE].
+func (s *script) createGoal(ts *testscript.TestScript, args []string) {
 	name := "live"
 	if len(args) > 0 {
 		name = args[0]
 	}
-	from, err := s.l.stage(s.ctx, name)
+	from, err := s.l.stageDir(s.ctx, name)
 	ts.Check(err)
-	dir, err := s.l.folder("goal")
+	dir, err := s.l.newFolder("goal")
 	ts.Check(err)
 	ts.Check(copyGoal(from, dir))
 	ts.Defer(func() { _ = faultio.RemoveAll(dir) }) // Close removes what is left
@@ -67,60 +67,60 @@ func (s *script) goal(ts *testscript.TestScript, args []string) {
 	for name, value := range map[string]string{
 		"LOOPX_MIGRATE_RUNTIME_ROOT": s.place.Root(), "LOOPX_MIGRATE_GOAL_ID": demo.Goal, "GOAL": dir,
 		"JOURNAL": s.place.Journal(), "DATABASE": s.place.Database(), "SELECTOR": s.place.Selector(), "FENCE": s.place.WriterFence(),
-		"RECORD": filepath.Join(s.place.Migration(), "manifest.json"), "REGISTRY": registry(dir),
+		"RECORD": filepath.Join(s.place.Migration(), "manifest.json"), "REGISTRY": registryPath(dir),
 		"STATE": filepath.Join(project, ".codex", "goals", demo.Goal, "ACTIVE_GOAL_STATE.md"),
 	} {
 		ts.Setenv(name, value)
 	}
 	if stages[name].files {
-		ts.Setenv("LOOPX_MIGRATE_REGISTRY", registry(dir))
+		ts.Setenv("LOOPX_MIGRATE_REGISTRY", registryPath(dir))
 	}
 }
 
-func registry(dir string) string { return filepath.Join(dir, "project", ".loopx", "registry.json") }
+func registryPath(dir string) string { return filepath.Join(dir, "project", ".loopx", "registry.json") }
 
 // copyGoal copies a Goal; LoopX's registry alone names its folder.
 func copyGoal(from, to string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return err
 	}
-	text, err := system.ReadFile(registry(to))
+	text, err := system.ReadFile(registryPath(to))
 	if err != nil {
 		return err
 	}
-	return atomicfile.Replace(registry(to), 0o600, bytes.ReplaceAll(text, []byte(from), []byte(to)))
+	return atomicfile.Replace(registryPath(to), 0o600, bytes.ReplaceAll(text, []byte(from), []byte(to)))
 }
 
-// stage is the folder of a Goal that stands there. Nobody changes it.
-func (l *Ladder) stage(ctx context.Context, name string) (string, error) {
+// stageDir is the folder of a Goal that stands there. Nobody changes it.
+func (l *Ladder) stageDir(ctx context.Context, name string) (string, error) {
 	if _, known := stages[name]; !known {
 		return "", fmt.Errorf("there is no stage %s", name)
 	}
 	l.shared.Lock()
 	s := l.shared.stages[name]
 	if s == nil {
-		s = &stage{}
+		s = &preparedStage{}
 		l.shared.stages[name] = s
 	}
 	l.shared.Unlock()
 	s.once.Do(func() {
-		if s.dir, s.err = l.prepare(ctx, name); s.err != nil {
+		if s.dir, s.err = l.buildStage(ctx, name); s.err != nil {
 			s.err = fmt.Errorf("the stage %s: %w", name, s.err)
 		}
 	})
 	return s.dir, s.err
 }
 
-func (l *Ladder) prepare(ctx context.Context, name string) (string, error) {
+func (l *Ladder) buildStage(ctx context.Context, name string) (string, error) {
 	at := stages[name]
-	dir, err := l.folder("stage-" + name)
+	dir, err := l.newFolder("stage-" + name)
 	if err != nil {
 		return "", err
 	}
 	if at.from == "" {
 		return dir, demo.UnpackTo(dir)
 	}
-	from, err := l.stage(ctx, at.from)
+	from, err := l.stageDir(ctx, at.from)
 	if err != nil {
 		return "", err
 	}
@@ -130,38 +130,38 @@ func (l *Ladder) prepare(ctx context.Context, name string) (string, error) {
 	environment := []string{"LOOPX_MIGRATE_OUTPUT=json", "LOOPX_MIGRATE_PROGRESS=none", "LOOPX_MIGRATE_RUNTIME_ROOT=" + filepath.Join(dir, "runtime"),
 		"LOOPX_MIGRATE_GOAL_ID=" + demo.Goal}
 	if at.files {
-		environment = append(environment, "LOOPX_MIGRATE_REGISTRY="+registry(dir))
+		environment = append(environment, "LOOPX_MIGRATE_REGISTRY="+registryPath(dir))
 	}
 	if at.files && at.from == "live" {
-		if err := neverStored(dir); err != nil {
+		if err := convertToMarkdownGoal(dir); err != nil {
 			return "", err
 		}
 	}
 	for _, step := range at.steps {
-		if err := l.step(ctx, environment, strings.Fields(step)); err != nil {
+		if err := l.previewAndExecute(ctx, environment, strings.Fields(step)); err != nil {
 			return "", fmt.Errorf("%s: %w", step, err)
 		}
 	}
 	return dir, nil
 }
 
-// step previews a command and executes the line that the preview printed.
-func (l *Ladder) step(ctx context.Context, environment, words []string) error {
+// previewAndExecute previews a command and executes the line that the preview printed.
+func (l *Ladder) previewAndExecute(ctx context.Context, environment, words []string) error {
 	for range 2 {
 		var out bytes.Buffer
 		exit := l.shared.program(ctx, environment, words, &out, io.Discard)
 		a := answer{}
-		if err := a.read(out.Bytes()); err != nil || exit != 0 {
-			return errors.Join(fmt.Errorf("exit %d, %s", exit, a.text("reason_code")), err)
+		if err := a.decode(out.Bytes()); err != nil || exit != 0 {
+			return errors.Join(fmt.Errorf("exit %d, %s", exit, a.field("reason_code")), err)
 		}
-		l.heard(a)
-		words = a.next()
+		l.recordAnswer(a)
+		words = a.nextArgs()
 	}
 	return nil
 }
 
-// todos are the sections of a state file with two Todos, in LoopX's grammar.
-const todos = `## Agent Todo
+// sampleTodos are the sections of a state file with two Todos, in LoopX's grammar.
+const sampleTodos = `## Agent Todo
 
 - [ ] [P0] Grease the slew bearing of the tower
   <!-- loopx:todo todo_id=todo_fce99541009e status=open task_class=advancement_task updated_at=2026-09-01T06:00:00%2B00:00 -->
@@ -169,30 +169,30 @@ const todos = `## Agent Todo
   <!-- loopx:todo todo_id=todo_846ffcda7abf status=done task_class=advancement_task completion_continuation=no_followup no_followup=true completed_at=2026-09-01T06:00:00%2B00:00 updated_at=2026-09-01T06:00:00%2B00:00 -->
 `
 
-// neverStored makes it a Goal that was never in a store: two Todos in its state file.
-func neverStored(dir string) error {
+// convertToMarkdownGoal makes it a Goal that was never in a store: two Todos in its state file.
+func convertToMarkdownGoal(dir string) error {
 	state := filepath.Join(dir, "project", ".codex", "goals", demo.Goal, "ACTIVE_GOAL_STATE.md")
 	text, err := system.ReadFile(state)
 	return errors.Join(err, faultio.RemoveAll(filepath.Join(dir, "runtime", "authority")), faultio.RemoveAll(filepath.Join(dir, "runtime", "authority-transition")),
-		atomicfile.Replace(state, 0o600, bytes.Replace(text, []byte("## Agent Todo\n"), []byte(todos), 1)))
+		atomicfile.Replace(state, 0o600, bytes.Replace(text, []byte("## Agent Todo\n"), []byte(sampleTodos), 1)))
 }
 
-// tree remembers every byte below the runtime root, or demands that none changed: tree save,
+// saveOrCompareFiles remembers every byte below the runtime root, or demands that none changed: tree save,
 // tree same, and tree same loopx for LoopX's files alone. Refusals are on record in our own.
-func (s *script) tree(ts *testscript.TestScript, args []string) {
-	all, err := treeOf(s.place.Root(), "")
+func (s *script) saveOrCompareFiles(ts *testscript.TestScript, args []string) {
+	all, err := digestTree(s.place.Root(), "")
 	ts.Check(err)
-	theirs, err := treeOf(s.place.Root(), filepath.Dir(s.place.Migration()))
+	theirs, err := digestTree(s.place.Root(), filepath.Dir(s.place.Migration()))
 	ts.Check(err)
 	switch strings.Join(args, " ") {
 	case "save":
-		s.trees = [2]string{all, theirs}
+		s.savedTrees = [2]string{all, theirs}
 	case "same":
-		if s.trees[0] != all {
+		if s.savedTrees[0] != all {
 			ts.Fatalf("the goal was changed")
 		}
 	case "same loopx":
-		if s.trees[1] != theirs {
+		if s.savedTrees[1] != theirs {
 			ts.Fatalf("LoopX's files were changed")
 		}
 	default:
@@ -200,8 +200,8 @@ func (s *script) tree(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// treeOf is a digest over names and bytes of everything below a folder but one.
-func treeOf(root, without string) (string, error) {
+// digestTree is a digest over names and bytes of everything below a folder but one.
+func digestTree(root, without string) (string, error) {
 	sum := sha256.New()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -224,16 +224,16 @@ func treeOf(root, without string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// takesWrites demands which store a writer of LoopX would write to now: file, sqlite or nobody.
-func (s *script) takesWrites(ts *testscript.TestScript, args []string) {
-	if found := s.accepting(); found != args[0] {
+// requireWritableStore demands which store a writer of LoopX would write to now: file, sqlite or nobody.
+func (s *script) requireWritableStore(ts *testscript.TestScript, args []string) {
+	if found := s.writableStore(); found != args[0] {
 		ts.Fatalf("%s takes writes", found)
 	}
 }
 
-// accepting is LoopX's rule of who takes a write, written down a second time from
+// writableStore is LoopX's rule of who takes a write, written down a second time from
 // docs/formats.md, for stores that are what they say.
-func (s *script) accepting() string {
+func (s *script) writableStore() string {
 	there := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	const nobody = "nobody"
 	text, err := system.ReadFile(s.place.Selector())
@@ -257,11 +257,11 @@ func (s *script) accepting() string {
 	return selected.Provider
 }
 
-// history remembers the digest of the longest history that the Goal has, or demands that it is
+// saveOrCompareHistory remembers the digest of the longest history that the Goal has, or demands that it is
 // the same: history save, history same. $HISTORY is the digest.
-func (s *script) history(ts *testscript.TestScript, args []string) {
+func (s *script) saveOrCompareHistory(ts *testscript.TestScript, args []string) {
 	var out bytes.Buffer
-	s.l.Program(s.ctx, environment(ts), []string{"inspect"}, &out, io.Discard)
+	s.l.Program(s.ctx, programEnvironment(ts), []string{"inspect"}, &out, io.Discard)
 	var seen struct {
 		Facts struct {
 			Stores []struct {
@@ -281,27 +281,27 @@ func (s *script) history(ts *testscript.TestScript, args []string) {
 	case digest == "":
 		ts.Fatalf("inspect shows no history")
 	case args[0] == "save":
-		s.held = digest
+		s.savedHistory = digest
 		ts.Setenv("HISTORY", digest)
-	case s.held != digest:
+	case s.savedHistory != digest:
 		ts.Fatalf("the history is another")
 	}
 }
 
-// head writes the state that the Goal's store holds to a file: head FILE.
-func (s *script) head(ts *testscript.TestScript, args []string) {
-	state, err := side.Ask(s.ctx, s.l.Stores, s.store(), side.History.Load)
+// writeHeadToFile writes the state that the Goal's store holds to a file: head FILE.
+func (s *script) writeHeadToFile(ts *testscript.TestScript, args []string) {
+	state, err := side.Ask(s.ctx, s.l.Stores, s.writableStoreRef(), side.History.Load)
 	ts.Check(err)
 	ts.Check(atomicfile.Replace(ts.MkAbs(args[0]), 0o600, state.Projection))
 }
 
-// commit commits one transaction with the state in a file, as LoopX would: commit FILE.
-func (s *script) commit(ts *testscript.TestScript, args []string) {
+// commitFromFile commits one transaction with the state in a file, as LoopX would: commit FILE.
+func (s *script) commitFromFile(ts *testscript.TestScript, args []string) {
 	projection, err := canonical.Append(nil, []byte(ts.ReadFile(args[0])))
 	ts.Check(err)
 	operation, err := s.l.Operation()
 	ts.Check(err)
-	store, err := s.l.Stores.Open(s.ctx, s.store())
+	store, err := s.l.Stores.Open(s.ctx, s.writableStoreRef())
 	ts.Check(err)
 	head, err := store.Load(s.ctx)
 	if err == nil {
@@ -311,7 +311,7 @@ func (s *script) commit(ts *testscript.TestScript, args []string) {
 	ts.Check(errors.Join(err, store.Close()))
 }
 
-// store is the one that takes writes, opened for one.
-func (s *script) store() side.Ref {
-	return (&side.Goal{Place: s.place}).Ref(authority.Kind(s.accepting()), side.AccessWrite)
+// writableStoreRef is the one that takes writes, opened for one.
+func (s *script) writableStoreRef() side.Ref {
+	return (&side.Goal{Place: s.place}).Ref(authority.Kind(s.writableStore()), side.AccessWrite)
 }

@@ -54,16 +54,16 @@ type Ladder struct {
 	// Fill fills in what a printed line leaves to a person.
 	Fill *strings.Replacer
 
-	shared *shared
+	shared *sharedState
 }
 
-// shared is what all claims leave for those that come after them.
-type shared struct {
+// sharedState is what all claims leave for those that come after them.
+type sharedState struct {
 	sync.Mutex
 	dir     string  // everything is below it
 	program Program // brings Goals to their stages
 	printed strings.Builder
-	stages  map[string]*stage
+	stages  map[string]*preparedStage
 	folders int
 }
 
@@ -80,7 +80,7 @@ func New(l Ladder) (*Ladder, error) {
 	if err != nil {
 		return nil, errors.Join(err, faultio.RemoveAll(dir))
 	}
-	l.shared = &shared{dir: real, program: l.Program, stages: map[string]*stage{}}
+	l.shared = &sharedState{dir: real, program: l.Program, stages: map[string]*preparedStage{}}
 	return &l, nil
 }
 
@@ -100,20 +100,20 @@ func (l *Ladder) Try(ctx context.Context, c Claim) (standing Standing) {
 	began := time.Now()
 	defer func() { standing.Took = time.Since(began) }()
 	if !strings.Contains(string(c.script), "$N") {
-		return l.run(c, &script{l: l, ctx: ctx})
+		return l.runScript(c, &script{l: l, ctx: ctx})
 	}
 	hits, rounds := 0, 1
 	for n := 1; ; n++ {
 		s := &script{l: l, ctx: ctx, n: n}
-		standing = l.run(c, s)
-		if s.hit {
+		standing = l.runScript(c, s)
+		if s.wasStopped {
 			hits++
 		}
 		switch {
 		case standing.State != Pass:
 			standing.Why = fmt.Sprintf("N=%d: %s", n, standing.Why)
 			return standing
-		case !s.beyond:
+		case !s.noMoreStores:
 			continue
 		case hits == 0 && rounds < 3: // on a busy machine each signal can come too late
 			n, rounds = 0, rounds+1
@@ -126,8 +126,8 @@ func (l *Ladder) Try(ctx context.Context, c Claim) (standing Standing) {
 	}
 }
 
-func (l *Ladder) run(c Claim, s *script) (standing Standing) {
-	dir, err := l.folder("script")
+func (l *Ladder) runScript(c Claim, s *script) (standing Standing) {
+	dir, err := l.newFolder("script")
 	if err != nil {
 		return Standing{State: Fail, Why: "a folder cannot be made"}
 	}
@@ -135,27 +135,27 @@ func (l *Ladder) run(c Claim, s *script) (standing Standing) {
 	if err := atomicfile.Create(file, 0o600, c.script); err != nil {
 		return Standing{State: Fail, Why: "the script cannot be written"}
 	}
-	t := &trial{}
+	t := &scriptReporter{}
 	defer func() {
 		if err := faultio.RemoveAll(dir); err != nil && standing.State == Pass {
 			standing = Standing{State: Fail, Why: "what the script left cannot be removed"}
 		}
 	}()
 	t.Run(c.ID, func(testscript.T) {
-		testscript.RunT(t, testscript.Params{Files: []string{file}, WorkdirRoot: dir, Cmds: commands, Condition: s.condition, Setup: s.setup})
+		testscript.RunT(t, testscript.Params{Files: []string{file}, WorkdirRoot: dir, Cmds: commands, Condition: s.evalCondition, Setup: s.setup})
 	})
 	standing = Standing{State: Pass, Log: t.log.String()}
 	switch {
 	case s.state != "":
 		standing.State, standing.Why = s.state, s.why
 	case t.failed:
-		standing.State, standing.Why = Fail, strings.ReplaceAll(t.why(), l.shared.dir, "(ladder)")
+		standing.State, standing.Why = Fail, strings.ReplaceAll(t.failureReason(), l.shared.dir, "(ladder)")
 	}
 	return standing
 }
 
-// folder is a new one below the ladder's own.
-func (l *Ladder) folder(name string) (string, error) {
+// newFolder is a new one below the ladder's own.
+func (l *Ladder) newFolder(name string) (string, error) {
 	l.shared.Lock()
 	l.shared.folders++
 	dir := filepath.Join(l.shared.dir, fmt.Sprintf("%s-%d", name, l.shared.folders))
@@ -163,19 +163,19 @@ func (l *Ladder) folder(name string) (string, error) {
 	return dir, faultio.MkdirAll(dir, 0o700)
 }
 
-// trial is what testscript takes for a test.
-type trial struct {
+// scriptReporter is what testscript takes for a test.
+type scriptReporter struct {
 	log    strings.Builder
 	failed bool
 }
 
-// errEnded leaves a script. Testscript demands that FailNow and Skip do not return.
-var errEnded = errors.New("the script has ended")
+// errScriptEnded leaves a script. Testscript demands that FailNow and Skip do not return.
+var errScriptEnded = errors.New("the script has ended")
 
 // Run runs a script until it ends or is left.
-func (t *trial) Run(_ string, f func(testscript.T)) {
+func (t *scriptReporter) Run(_ string, f func(testscript.T)) {
 	defer func() {
-		if r := recover(); r != nil && r != errEnded { //nolint:errorlint // it is this very value, or a panic of somebody else
+		if r := recover(); r != nil && r != errScriptEnded { //nolint:errorlint // it is this very value, or a panic of somebody else
 			panic(r)
 		}
 	}()
@@ -183,28 +183,28 @@ func (t *trial) Run(_ string, f func(testscript.T)) {
 }
 
 // Log keeps what the script did.
-func (t *trial) Log(args ...any) { fmt.Fprintln(&t.log, args...) }
+func (t *scriptReporter) Log(args ...any) { fmt.Fprintln(&t.log, args...) }
 
 // Skip leaves the script without a failure.
-func (t *trial) Skip(args ...any) { t.Log(args...); panic(errEnded) }
+func (t *scriptReporter) Skip(args ...any) { t.Log(args...); panic(errScriptEnded) }
 
 // Fatal says why the script fails, and leaves it.
-func (t *trial) Fatal(args ...any) { t.Log(args...); t.FailNow() }
+func (t *scriptReporter) Fatal(args ...any) { t.Log(args...); t.FailNow() }
 
 // FailNow leaves the script as one that failed.
-func (t *trial) FailNow() { t.failed = true; panic(errEnded) }
+func (t *scriptReporter) FailNow() { t.failed = true; panic(errScriptEnded) }
 
 // Parallel has nothing to do: a ladder runs its claims side by side itself.
-func (t *trial) Parallel() {}
+func (t *scriptReporter) Parallel() {}
 
 // Verbose is off: the log is shown for a failure only.
-func (t *trial) Verbose() bool { return false }
+func (t *scriptReporter) Verbose() bool { return false }
 
-var failure = regexp.MustCompile(`(?m)^FAIL: .*?([^/\\]+\.txtar:\d+: .*)`)
+var failureLine = regexp.MustCompile(`(?m)^FAIL: .*?([^/\\]+\.txtar:\d+: .*)`)
 
-// why is the line of the script that failed, and its reason.
-func (t *trial) why() string {
-	if found := failure.FindStringSubmatch(t.log.String()); found != nil {
+// failureReason is the line of the script that failed, and its reason.
+func (t *scriptReporter) failureReason() string {
+	if found := failureLine.FindStringSubmatch(t.log.String()); found != nil {
 		return found[1]
 	}
 	return "the script did not finish"

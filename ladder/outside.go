@@ -19,11 +19,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
 
-// server starts a private PostgreSQL server, empty, for the lines that follow. $SERVER is its URL.
-func (s *script) server(ts *testscript.TestScript, _ []string) {
+// startServer starts a private PostgreSQL server, empty, for the lines that follow. $SERVER is its URL.
+func (s *script) startServer(ts *testscript.TestScript, _ []string) {
 	programs := pgserver.Programs()
 	if programs == "" {
-		s.ends(ts, Unverified, "no PostgreSQL server programs are installed here")
+		s.endScript(ts, Unverified, "no PostgreSQL server programs are installed here")
 	}
 	cluster, err := pgserver.New(programs)
 	ts.Check(err)
@@ -38,18 +38,18 @@ func (s *script) server(ts *testscript.TestScript, _ []string) {
 	ts.Setenv("LOOPX_MIGRATE_TENANT", demo.Tenant)
 }
 
-// loopx runs a command of LoopX's own program on the Goal. loopx alone names it to the lines that
+// runLoopX runs a command of LoopX's own program on the Goal. loopx alone names it to the lines that
 // follow, as the writer whose try must fail.
-func (s *script) loopx(ts *testscript.TestScript, args []string) {
+func (s *script) runLoopX(ts *testscript.TestScript, args []string) {
 	if s.l.LoopX == "" {
-		s.ends(ts, Unverified, "--with-loopx names LoopX's own program")
+		s.endScript(ts, Unverified, "--with-loopx names LoopX's own program")
 	}
 	if len(args) == 0 {
 		ts.Setenv("LOOPX_MIGRATE_LOOPX", s.l.LoopX)
-		ts.Setenv("LOOPX_MIGRATE_REGISTRY", registry(s.dir))
+		ts.Setenv("LOOPX_MIGRATE_REGISTRY", registryPath(s.dir))
 		return
 	}
-	reply, err := (&loopx.Installation{Program: s.l.LoopX}).Run(s.ctx, loopx.Goal{Registry: registry(s.dir), Place: s.place}.Command(args...))
+	reply, err := (&loopx.Installation{Program: s.l.LoopX}).Run(s.ctx, loopx.Goal{Registry: registryPath(s.dir), Place: s.place}.Command(args...))
 	ts.Check(err)
 	_, err = ts.Stdout().Write(reply.Text)
 	ts.Check(err)
@@ -58,26 +58,26 @@ func (s *script) loopx(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// built ends the script as pending where the program has no such command, or no such flag of it.
-func (s *script) built(ts *testscript.TestScript, args []string) {
+// requireCommandExists ends the script as pending where the program has no such command, or no such flag of it.
+func (s *script) requireCommandExists(ts *testscript.TestScript, args []string) {
 	var out bytes.Buffer
 	exit := s.l.Program(s.ctx, nil, []string{args[0], "--help"}, &out, io.Discard)
 	switch {
 	case exit != 0:
-		s.ends(ts, Pending, "there is no command "+args[0])
+		s.endScript(ts, Pending, "there is no command "+args[0])
 	case len(args) > 1 && !strings.Contains(out.String(), args[1]):
-		s.ends(ts, Pending, args[0]+" has no flag "+args[1])
+		s.endScript(ts, Pending, args[0]+" has no flag "+args[1])
 	}
 }
 
-// untried ends the script as unverified, for a reason.
-func (s *script) untried(ts *testscript.TestScript, args []string) {
-	s.ends(ts, Unverified, strings.Join(args, " "))
+// markUnverified ends the script as unverified, for a reason.
+func (s *script) markUnverified(ts *testscript.TestScript, args []string) {
+	s.endScript(ts, Unverified, strings.Join(args, " "))
 }
 
-// nothingPrivate looks for paths, credentials and texts in a file, or in all answers that were
+// checkNothingPrivate looks for paths, credentials and texts in a file, or in all answers that were
 // given to scripts so far.
-func (s *script) nothingPrivate(ts *testscript.TestScript, args []string) {
+func (s *script) checkNothingPrivate(ts *testscript.TestScript, args []string) {
 	private, err := s.l.Private()
 	ts.Check(err)
 	if len(args) > 0 {
@@ -119,8 +119,8 @@ func (l *Ladder) Private() (evidence.Private, error) {
 	return p, err
 }
 
-// condition is what a script may ask in brackets beside testscript's own.
-func (s *script) condition(name string) (bool, error) {
+// evalCondition is what a script may ask in brackets beside testscript's own.
+func (s *script) evalCondition(name string) (bool, error) {
 	switch name {
 	case "server":
 		return pgserver.Programs() != "", nil

@@ -20,18 +20,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// watched is a real process of the program. Its log says each time that it opens a store.
-type watched struct {
-	command *exec.Cmd
-	log     *bufio.Scanner
-	opened  int
+// watchedProcess is a real process of the program. Its log says each time that it opens a store.
+type watchedProcess struct {
+	command      *exec.Cmd
+	log          *bufio.Scanner
+	storesOpened int
 }
 
-// watch starts a line as a process and waits until it opens a store for the nth time. reached
+// startAndAwaitStore starts a line as a process and waits until it opens a store for the nth time. reached
 // is whether it does.
-func (s *script) watch(ts *testscript.TestScript, n int, line []string) (w *watched, reached bool) {
-	w = &watched{command: exec.CommandContext(s.ctx, s.l.Path, append([]string{"--log-level=debug"}, line...)...)}
-	w.command.Env = slices.Concat(s.l.Environment, environment(ts))
+func (s *script) startAndAwaitStore(ts *testscript.TestScript, n int, line []string) (w *watchedProcess, reached bool) {
+	w = &watchedProcess{command: exec.CommandContext(s.ctx, s.l.Path, append([]string{"--log-level=debug"}, line...)...)}
+	w.command.Env = slices.Concat(s.l.Environment, programEnvironment(ts))
 	log, err := w.command.StderrPipe()
 	ts.Check(err)
 	ts.Check(w.command.Start())
@@ -41,17 +41,17 @@ func (s *script) watch(ts *testscript.TestScript, n int, line []string) (w *watc
 		}
 	})
 	w.log = bufio.NewScanner(log)
-	for w.opened < n && w.log.Scan() {
+	for w.storesOpened < n && w.log.Scan() {
 		if strings.Contains(w.log.Text(), " store=") {
-			w.opened++
+			w.storesOpened++
 		}
 	}
-	return w, w.opened == n
+	return w, w.storesOpened == n
 }
 
-// ends reads the log to its end, so that the process is not held up by it, and returns the exit
+// waitForExit reads the log to its end, so that the process is not held up by it, and returns the exit
 // status, -1 after a kill.
-func (w *watched) ends(ts *testscript.TestScript) int {
+func (w *watchedProcess) waitForExit(ts *testscript.TestScript) int {
 	for w.log.Scan() {
 		continue
 	}
@@ -63,31 +63,31 @@ func (w *watched) ends(ts *testscript.TestScript) int {
 	return w.command.ProcessState.ExitCode()
 }
 
-// stopAt runs the printed line and sends it a signal where it opens its nth store. Without an
+// signalAtStore runs the printed line and sends it a signal where it opens its nth store. Without an
 // nth store the script is over: every place was tried.
-func (s *script) stopAt(ts *testscript.TestScript, n int, signal os.Signal) (exit int) {
-	s.stopped = s.printed(ts, read(ts, nil))
-	w, reached := s.watch(ts, n, s.stopped)
+func (s *script) signalAtStore(ts *testscript.TestScript, n int, signal os.Signal) (exit int) {
+	s.stoppedArgs = s.nextCommandArgs(ts, loadAnswer(ts, nil))
+	w, reached := s.startAndAwaitStore(ts, n, s.stoppedArgs)
 	if reached {
 		if err := w.command.Process.Signal(signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			ts.Fatalf("the program could not be sent a signal")
 		}
 	}
-	exit = w.ends(ts)
+	exit = w.waitForExit(ts)
 	if !reached {
-		s.beyond = true
-		s.ends(ts, Pass, "")
+		s.noMoreStores = true
+		s.endScript(ts, Pass, "")
 	}
 	return exit
 }
 
-// killAt kills the line that the last answer printed, without a warning: kill-at N [EVERY] at
+// killAtStore kills the line that the last answer printed, without a warning: kill-at N [EVERY] at
 // its Nth store, or at its N times EVERYth.
-func (s *script) killAt(ts *testscript.TestScript, args []string) {
-	s.hit = s.stopAt(ts, product(ts, args), os.Kill) == -1
+func (s *script) killAtStore(ts *testscript.TestScript, args []string) {
+	s.wasStopped = s.signalAtStore(ts, multiplyArgs(ts, args), os.Kill) == -1
 }
 
-func product(ts *testscript.TestScript, args []string) int {
+func multiplyArgs(ts *testscript.TestScript, args []string) int {
 	n := 1
 	for _, arg := range args {
 		factor, err := strconv.Atoi(arg)
@@ -97,103 +97,103 @@ func product(ts *testscript.TestScript, args []string) int {
 	return n
 }
 
-// interruptAt sends that line a Ctrl-C at its Nth store, and demands that it ends at a safe
+// interruptAtStore sends that line a Ctrl-C at its Nth store, and demands that it ends at a safe
 // point. One that is past its last safe point ends well.
-func (s *script) interruptAt(ts *testscript.TestScript, args []string) {
-	switch exit := s.stopAt(ts, product(ts, args), os.Interrupt); exit {
+func (s *script) interruptAtStore(ts *testscript.TestScript, args []string) {
+	switch exit := s.signalAtStore(ts, multiplyArgs(ts, args), os.Interrupt); exit {
 	case int(hold.KindInterrupted):
-		s.hit, s.beyond = true, true // one place is enough
+		s.wasStopped, s.noMoreStores = true, true // one place is enough
 	case 0:
-		s.ends(ts, Pass, "")
+		s.endScript(ts, Pass, "")
 	default:
 		ts.Fatalf("it ended with %d", exit)
 	}
 }
 
-// pauseAt stops that line where it opens its Nth store. $PID is its process.
-func (s *script) pauseAt(ts *testscript.TestScript, args []string) {
-	w, reached := s.watch(ts, product(ts, args), s.printed(ts, read(ts, nil)))
+// pauseAtStore stops that line where it opens its Nth store. $PID is its process.
+func (s *script) pauseAtStore(ts *testscript.TestScript, args []string) {
+	w, reached := s.startAndAwaitStore(ts, multiplyArgs(ts, args), s.nextCommandArgs(ts, loadAnswer(ts, nil)))
 	if !reached {
-		ts.Fatalf("it opened %d stores", w.opened)
+		ts.Fatalf("it opened %d stores", w.storesOpened)
 	}
 	ts.Check(system.Pause(w.command.Process))
 	ts.Setenv("PID", strconv.Itoa(w.command.Process.Pid))
 	s.paused = w
 }
 
-// goesOn lets the line that was stopped go on, and demands that it ends well.
-func (s *script) goesOn(ts *testscript.TestScript, _ []string) {
+// continuePaused lets the line that was stopped go on, and demands that it ends well.
+func (s *script) continuePaused(ts *testscript.TestScript, _ []string) {
 	ts.Check(system.Continue(s.paused.command.Process))
-	if exit := s.paused.ends(ts); exit != 0 {
+	if exit := s.paused.waitForExit(ts); exit != 0 {
 		ts.Fatalf("it ended with %d", exit)
 	}
 }
 
-// survives demands after a kill that at most one store takes writes, that status says which,
+// checkRecoveryAfterKill demands after a kill that at most one store takes writes, that status says which,
 // that resume finishes a step on record, and that the same line then ends well.
-func (s *script) survives(ts *testscript.TestScript, _ []string) {
-	status := s.ask(ts, "status")
-	if exit := status.text("exit"); exit != "0" && exit != "6" {
-		ts.Fatalf("status answered %s %s", exit, status.text("reason_code"))
+func (s *script) checkRecoveryAfterKill(ts *testscript.TestScript, _ []string) {
+	status := s.runIgnoringExit(ts, "status")
+	if exit := status.field("exit"); exit != "0" && exit != "6" {
+		ts.Fatalf("status answered %s %s", exit, status.field("reason_code"))
 	}
-	said := status.text("authority.kind")
-	if status.text("authority.blocked") == "true" {
+	said := status.field("authority.kind")
+	if status.field("authority.blocked") == "true" {
 		said = "nobody"
-		s.line(ts, true, []string{"probe-writer"}, io.Discard)
+		s.runAndCheck(ts, true, []string{"probe-writer"}, io.Discard)
 	}
-	if found := s.accepting(); found != said {
+	if found := s.writableStore(); found != said {
 		ts.Fatalf("%s takes writes and status says %s", found, said)
 	}
-	if status.text("state") == "unfinished" {
-		preview := s.line(ts, false, []string{"resume"}, io.Discard)
-		s.line(ts, false, s.printed(ts, preview), io.Discard)
+	if status.field("state") == "unfinished" {
+		preview := s.runAndCheck(ts, false, []string{"resume"}, io.Discard)
+		s.runAndCheck(ts, false, s.nextCommandArgs(ts, preview), io.Discard)
 	}
-	s.line(ts, false, s.stopped, io.Discard)
+	s.runAndCheck(ts, false, s.stoppedArgs, io.Discard)
 }
 
-// ask runs a command whose exit status is not judged.
-func (s *script) ask(ts *testscript.TestScript, words ...string) answer {
+// runIgnoringExit runs a command whose exit status is not judged.
+func (s *script) runIgnoringExit(ts *testscript.TestScript, words ...string) answer {
 	var out bytes.Buffer
-	s.l.Program(s.ctx, environment(ts), words, &out, io.Discard)
+	s.l.Program(s.ctx, programEnvironment(ts), words, &out, io.Discard)
 	a := answer{}
-	ts.Check(a.read(out.Bytes()))
+	ts.Check(a.decode(out.Bytes()))
 	return a
 }
 
-// stranger is a user id that no system gives to anybody by itself.
-const stranger = 54321
+// otherUserID is a user id that no system gives to anybody by itself.
+const otherUserID = 54321
 
-// giveAway makes another user the owner of the Goal, which only root can.
-func (s *script) giveAway(ts *testscript.TestScript, _ []string) {
+// chownToOtherUser makes another user the owner of the Goal, which only root can.
+func (s *script) chownToOtherUser(ts *testscript.TestScript, _ []string) {
 	if os.Geteuid() != 0 {
-		s.ends(ts, Unverified, "only root can run the program as a second user")
+		s.endScript(ts, Unverified, "only root can run the program as a second user")
 	}
 	program, err := system.ReadFile(s.l.Path)
 	ts.Check(err)
 	ts.Check(atomicfile.Create(filepath.Join(s.dir, "loopx-migrate"), 0o755, program))
 	ts.Check(os.Chmod(s.l.shared.dir, 0o711)) // the other user has to get through it
 	ts.Check(filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, stranger, stranger))
+		return errors.Join(err, os.Lchown(path, otherUserID, otherUserID))
 	}))
 }
 
-// owner runs a line as that user, in a process of its own: owner loopx-migrate ARGS, owner next.
-func (s *script) owner(ts *testscript.TestScript, negated bool, args []string) {
+// runAsOtherUser runs a line as that user, in a process of its own: owner loopx-migrate ARGS, owner next.
+func (s *script) runAsOtherUser(ts *testscript.TestScript, negated bool, args []string) {
 	if len(args) == 0 {
 		ts.Fatalf("usage: owner loopx-migrate ARGS..., or owner next")
 	}
 	line := args[1:]
 	if args[0] == "next" {
-		line = s.printed(ts, read(ts, line))
+		line = s.nextCommandArgs(ts, loadAnswer(ts, line))
 	}
 	command := exec.CommandContext(s.ctx, filepath.Join(s.dir, "loopx-migrate"), line...)
-	command.Env = slices.Concat(s.l.Environment, environment(ts))
-	system.As(command, system.Account{UID: stranger, GID: stranger})
+	command.Env = slices.Concat(s.l.Environment, programEnvironment(ts))
+	system.As(command, system.Account{UID: otherUserID, GID: otherUserID})
 	var out bytes.Buffer
 	command.Stdout = io.MultiWriter(&out, ts.Stdout())
 	var exit *exec.ExitError
 	if err := command.Run(); err != nil && !errors.As(err, &exit) {
 		ts.Fatalf("the program could not be run")
 	}
-	s.judge(ts, negated, command.ProcessState.ExitCode(), out.Bytes())
+	s.checkAnswer(ts, negated, command.ProcessState.ExitCode(), out.Bytes())
 }

@@ -31,45 +31,45 @@ var budgets = []struct {
 	unit        string
 	measured    func(*Ledger) (float64, bool)
 }{
-	{"head", "read the head, p95", 50, "ms", p95(partBase, opHead)},
-	{"receipt", "read a receipt, p95", 50, "ms", p95(partBase, opReceipt)},
-	{"commit", "durable commit, p95", 100, "ms", p95(partBase, opCommit)},
-	{"scan", "read 100 transactions, p95", 250, "ms", p95(partBase, opScan)},
-	{"command", "what the store adds to one LoopX command, p95", 200, "ms", p95(partBase, opCommand)},
-	{"open", "open the store and read the head, longest", 2000, "ms", longest(partBase, opOpen)},
-	{"recovery", "from a killed writer to the next commit, longest", 30_000, "ms", longest(partKill, opRecovery)},
-	{"growth_head", "head, 100,000 transactions against 10,000", 2, "x", growth(opHead)},
-	{"growth_receipt", "receipt, 100,000 against 10,000", 2, "x", growth(opReceipt)},
-	{"growth_commit", "commit, 100,000 against 10,000", 2, "x", growth(opCommit)},
-	{"growth_scan", "scan, 100,000 against 10,000", 2, "x", growth(opScan)},
-	{"written", "bytes written for each byte committed", 15, "x", value(partBase, valueWritten)},
-	{"memory", "memory at the end of the work against its first fifth", 1.25, "x", value(partCrew, valueMemory)},
+	{"head", "read the head, p95", 50, "ms", p95Metric(partBase, opHead)},
+	{"receipt", "read a receipt, p95", 50, "ms", p95Metric(partBase, opReceipt)},
+	{"commit", "durable commit, p95", 100, "ms", p95Metric(partBase, opCommit)},
+	{"scan", "read 100 transactions, p95", 250, "ms", p95Metric(partBase, opScan)},
+	{"command", "what the store adds to one LoopX command, p95", 200, "ms", p95Metric(partBase, opCommand)},
+	{"open", "open the store and read the head, longest", 2000, "ms", maxLatencyMetric(partBase, opOpen)},
+	{"recovery", "from a killed writer to the next commit, longest", 30_000, "ms", maxLatencyMetric(partKill, opRecovery)},
+	{"growth_head", "head, 100,000 transactions against 10,000", 2, "x", growthMetric(opHead)},
+	{"growth_receipt", "receipt, 100,000 against 10,000", 2, "x", growthMetric(opReceipt)},
+	{"growth_commit", "commit, 100,000 against 10,000", 2, "x", growthMetric(opCommit)},
+	{"growth_scan", "scan, 100,000 against 10,000", 2, "x", growthMetric(opScan)},
+	{"written", "bytes written for each byte committed", 15, "x", valueMetric(partBase, valueWritten)},
+	{"memory", "memory at the end of the work against its first fifth", 1.25, "x", valueMetric(partAgents, valueMemory)},
 }
 
-func p95(part, operation string) func(*Ledger) (float64, bool) {
-	return latencyOf(part, operation, func(l evidence.Latency) int64 { return l.P95Micros })
+func p95Metric(part, operation string) func(*Ledger) (float64, bool) {
+	return latencyMetric(part, operation, func(l evidence.Latency) int64 { return l.P95Micros })
 }
 
-func longest(part, operation string) func(*Ledger) (float64, bool) {
-	return latencyOf(part, operation, func(l evidence.Latency) int64 { return l.MaxMicros })
+func maxLatencyMetric(part, operation string) func(*Ledger) (float64, bool) {
+	return latencyMetric(part, operation, func(l evidence.Latency) int64 { return l.MaxMicros })
 }
 
-// latencyOf is a latency in milliseconds, of a part with the whole history that belongs to it.
-func latencyOf(part, operation string, of func(evidence.Latency) int64) func(*Ledger) (float64, bool) {
+// latencyMetric is a latency in milliseconds, of a part with the whole history that belongs to it.
+func latencyMetric(part, operation string, of func(evidence.Latency) int64) func(*Ledger) (float64, bool) {
 	return func(l *Ledger) (float64, bool) {
-		p, there := l.whole(part)
+		p, there := l.fullLengthPart(part)
 		if !there {
 			return 0, false
 		}
-		found, there := p.latency(operation)
+		found, there := p.findLatency(operation)
 		return float64(of(found)) / 1000, there
 	}
 }
 
-func growth(operation string) func(*Ledger) (float64, bool) {
+func growthMetric(operation string) func(*Ledger) (float64, bool) {
 	return func(l *Ledger) (float64, bool) {
-		short, measured := p95(partBase, operation)(l)
-		long, also := p95(partLong, operation)(l)
+		short, measured := p95Metric(partBase, operation)(l)
+		long, also := p95Metric(partLong, operation)(l)
 		if !measured || !also || short == 0 {
 			return 0, false
 		}
@@ -77,18 +77,18 @@ func growth(operation string) func(*Ledger) (float64, bool) {
 	}
 }
 
-func value(part, name string) func(*Ledger) (float64, bool) {
+func valueMetric(part, name string) func(*Ledger) (float64, bool) {
 	return func(l *Ledger) (float64, bool) {
-		p, there := l.whole(part)
+		p, there := l.fullLengthPart(part)
 		v, measured := p.Values[name]
 		return v, there && measured
 	}
 }
 
-// whole is a part that was measured on a history of the length that belongs to it.
-func (l *Ledger) whole(name string) (Part, bool) {
-	p, there := l.part(name)
-	return p, there && p.Transactions >= planned(name).transactions
+// fullLengthPart is a part that was measured on a history of the length that belongs to it.
+func (l *Ledger) fullLengthPart(name string) (Part, bool) {
+	p, there := l.findPart(name)
+	return p, there && p.Transactions >= findPartSpec(name).transactions
 }
 
 // Judge compares what was measured with the budgets.

@@ -58,8 +58,8 @@ type Part struct {
 	Values       map[string]float64 `json:"values,omitempty"` // by name, which ends with the unit
 }
 
-// latency is that of one operation; ok is false when it was not measured.
-func (p Part) latency(operation string) (l evidence.Latency, ok bool) {
+// findLatency is that of one operation; ok is false when it was not measured.
+func (p Part) findLatency(operation string) (l evidence.Latency, ok bool) {
 	for _, l := range p.Latencies {
 		if l.Operation == operation {
 			return l, true
@@ -68,8 +68,8 @@ func (p Part) latency(operation string) (l evidence.Latency, ok bool) {
 	return l, false
 }
 
-// part finds what is on record under a name.
-func (l *Ledger) part(name string) (Part, bool) {
+// findPart finds what is on record under a name.
+func (l *Ledger) findPart(name string) (Part, bool) {
 	for _, p := range l.Parts {
 		if p.Name == name {
 			return p, true
@@ -78,8 +78,8 @@ func (l *Ledger) part(name string) (Part, bool) {
 	return Part{}, false
 }
 
-// record puts a part in the place of an earlier one of its name.
-func (l *Ledger) record(p Part) {
+// putPart puts a part in the place of an earlier one of its name.
+func (l *Ledger) putPart(p Part) {
 	for i := range l.Parts {
 		if l.Parts[i].Name == p.Name {
 			l.Parts[i] = p
@@ -89,8 +89,8 @@ func (l *Ledger) record(p Part) {
 	l.Parts = append(l.Parts, p)
 }
 
-// open reads the ledger of a folder, or begins one. That of another profile is refused.
-func open(dir string, profile Profile) (*Ledger, error) {
+// openLedger reads the ledger of a folder, or begins one. That of another profile is refused.
+func openLedger(dir string, profile Profile) (*Ledger, error) {
 	l := &Ledger{SchemaVersion: Schema, Profile: profile}
 	text, err := system.ReadFile(filepath.Join(dir, ledgerName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -103,7 +103,7 @@ func open(dir string, profile Profile) (*Ledger, error) {
 	if err := manifest.CheckFormat(ledgerName, text, Schema); err != nil {
 		return nil, err
 	}
-	found, readable := decode(text)
+	found, readable := decodeLedger(text)
 	if !readable {
 		return nil, hold.Refuse(hold.KindRefused, "qualification_unreadable", "the folder has a %s that this program cannot read; use another --dir", ledgerName)
 	}
@@ -114,7 +114,7 @@ func open(dir string, profile Profile) (*Ledger, error) {
 	return found, nil
 }
 
-func decode(text []byte) (*Ledger, bool) {
+func decodeLedger(text []byte) (*Ledger, bool) {
 	var l Ledger
 	err := canonical.DecodeStrict(text, &l)
 	return &l, err == nil && l.SchemaVersion == Schema
@@ -133,13 +133,13 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 	if err := manifest.CheckFormat(filepath.Base(path), text, Schema); err != nil {
 		return nil, err
 	}
-	l, readable := decode(text)
+	l, readable := decodeLedger(text)
 	if !readable {
 		return nil, hold.Refuse(hold.KindRefused, "qualification_invalid", "%s is no result of qualify", filepath.Base(path))
 	}
 	l.Judge()
 	kind, _, _ := strings.Cut(strings.ToLower(l.Profile.Store), " ") // the rest is its version
-	if l.Profile.FileSystem == inServer {
+	if l.Profile.FileSystem == serverFileSystem {
 		root = ""
 	}
 	machine := Machine(l.Profile.Store, here, root)
@@ -150,7 +150,7 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 
 // save writes the ledger and its page.
 func (l *Ledger) save(dir string) error {
-	page, err := l.page()
+	page, err := l.renderPage()
 	if err != nil {
 		return err
 	}

@@ -11,28 +11,28 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// inServer stands for the file system of a store in a server.
-const inServer = "the server's"
+// serverFileSystem stands for the file system of a store in a server.
+const serverFileSystem = "the server's"
 
 // Machine is the profile of a store in a folder of this machine, or of one in a server, which has no folder. What the
 // system does not tell is "unknown".
 func Machine(store string, by evidence.Environment, dir string) Profile {
 	p := Profile{Store: store, Program: strings.TrimSpace(by.Program + " " + by.Revision), Platform: by.Platform, CPUs: by.CPUs, Machine: "unknown", FileSystem: "unknown"}
-	if model := member("/proc/cpuinfo", "model name", ":"); model != "" {
+	if model := readProcField("/proc/cpuinfo", "model name", ":"); model != "" {
 		p.Machine = model
 	}
 	if dir == "" {
-		p.FileSystem = inServer
+		p.FileSystem = serverFileSystem
 	} else if dir, err := filepath.Abs(dir); err == nil {
 		if dir, err = filepath.EvalSymlinks(side.Nearest(dir)); err == nil {
-			p.FileSystem = fileSystem(dir)
+			p.FileSystem = fileSystemType(dir)
 		}
 	}
 	return p
 }
 
-// fileSystem is the type of the file system that is mounted closest above a path.
-func fileSystem(path string) string {
+// fileSystemType is the type of the file system that is mounted closest above a path.
+func fileSystemType(path string) string {
 	mounts, err := system.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return "unknown"
@@ -50,8 +50,8 @@ func fileSystem(path string) string {
 	return name
 }
 
-// member is a value of one of the kernel's files of names and values, empty where there is none.
-func member(file, name, separator string) string {
+// readProcField is a value of one of the kernel's files of names and values, empty where there is none.
+func readProcField(file, name, separator string) string {
 	text, err := system.ReadFile(file)
 	if err != nil {
 		return "" // this system has no such file
@@ -64,15 +64,15 @@ func member(file, name, separator string) string {
 	return ""
 }
 
-// resident is the memory of this process after a garbage collection, in bytes; false where the system does not tell.
-func resident() (float64, bool) {
+// residentBytes is the memory of this process after a garbage collection, in bytes; false where the system does not tell.
+func residentBytes() (float64, bool) {
 	debug.FreeOSMemory()
-	kilobytes, err := strconv.ParseFloat(strings.TrimSuffix(member("/proc/self/status", "VmRSS", ":"), " kB"), 64)
+	kilobytes, err := strconv.ParseFloat(strings.TrimSuffix(readProcField("/proc/self/status", "VmRSS", ":"), " kB"), 64)
 	return kilobytes * 1024, err == nil
 }
 
-// written is how many bytes this process has handed to the system to be written.
-func written() (int64, bool) {
-	bytes, err := strconv.ParseInt(member("/proc/self/io", "wchar", ":"), 10, 64)
+// bytesWrittenByProcess is how many bytes this process has handed to the system to be written.
+func bytesWrittenByProcess() (int64, bool) {
+	bytes, err := strconv.ParseInt(readProcField("/proc/self/io", "wchar", ":"), 10, 64)
 	return bytes, err == nil
 }

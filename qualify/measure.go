@@ -15,17 +15,17 @@ import (
 
 // Operations that are timed.
 const (
-	opHead     = "head"
-	opReceipt  = "receipt"
-	opScan     = "scan_of_100"
-	opCommit   = "commit"
-	opOpen     = "open_and_first_read"
-	opCommand  = "store_part_of_a_command"
-	opRecovery = "recovery_after_a_kill"
-	opWork     = "operation_of_an_agent"
-	opApart    = "four_writers_four_todos"
-	opTogether = "four_writers_one_todo"
-	opBurst    = "commit_in_a_burst" // from the moment at which it was due
+	opHead          = "head"
+	opReceipt       = "receipt"
+	opScan          = "scan_of_100"
+	opCommit        = "commit"
+	opOpen          = "open_and_first_read"
+	opCommand       = "store_part_of_a_command"
+	opRecovery      = "recovery_after_a_kill"
+	opWork          = "operation_of_an_agent"
+	opSeparateTodos = "four_writers_four_todos"
+	opSameTodo      = "four_writers_one_todo"
+	opBurst         = "commit_in_a_burst" // from the moment at which it was due
 )
 
 // Names of values.
@@ -41,17 +41,17 @@ const (
 	valueBehind    = "consumer_behind"  // transactions that it had to read
 	valueLoaded    = "load_ms"          // the bulk load of the history, where this part made it
 	valueCommitted = "committed_bytes"  // of a commit, on average
-	valueDue       = "commits_a_second" // that a burst asks for
+	valueBurstRate = "commits_a_second" // that a burst asks for
 )
 
 // stopwatch collects how long operations took. Several goroutines may use it.
 type stopwatch struct {
-	mu   sync.Mutex
-	took map[string][]time.Duration
+	mu        sync.Mutex
+	durations map[string][]time.Duration
 }
 
-// time does work and notes how long it took, also when it fails.
-func (s *stopwatch) time(operation string, work func() error) error {
+// measure does work and notes how long it took, also when it fails.
+func (s *stopwatch) measure(operation string, work func() error) error {
 	began := time.Now()
 	err := work()
 	s.add(operation, time.Since(began))
@@ -61,10 +61,10 @@ func (s *stopwatch) time(operation string, work func() error) error {
 func (s *stopwatch) add(operation string, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.took == nil {
-		s.took = map[string][]time.Duration{}
+	if s.durations == nil {
+		s.durations = map[string][]time.Duration{}
 	}
-	s.took[operation] = append(s.took[operation], took)
+	s.durations[operation] = append(s.durations[operation], took)
 }
 
 // latencies are those of each operation.
@@ -72,43 +72,43 @@ func (s *stopwatch) latencies(part string) []evidence.Latency {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []evidence.Latency
-	for _, operation := range slices.Sorted(maps.Keys(s.took)) {
-		all = append(all, evidence.LatencyOf(part, operation, s.took[operation]))
+	for _, operation := range slices.Sorted(maps.Keys(s.durations)) {
+		all = append(all, evidence.LatencyOf(part, operation, s.durations[operation]))
 	}
 	return all
 }
 
-// timed is a store whose operations are timed.
-type timed struct {
+// timedStore is a store whose operations are timed.
+type timedStore struct {
 	authority.Store
 	watch *stopwatch
 }
 
 // Load times the store's.
-func (t timed) Load(ctx context.Context) (h authority.Head, err error) {
-	err = t.watch.time(opHead, func() error { h, err = t.Store.Load(ctx); return err })
+func (t timedStore) Load(ctx context.Context) (h authority.Head, err error) {
+	err = t.watch.measure(opHead, func() error { h, err = t.Store.Load(ctx); return err })
 	return h, err
 }
 
 // Receipt times the store's.
-func (t timed) Receipt(ctx context.Context, operation string) (r authority.Receipt, err error) {
-	err = t.watch.time(opReceipt, func() error { r, err = t.Store.Receipt(ctx, operation); return err })
+func (t timedStore) Receipt(ctx context.Context, operation string) (r authority.Receipt, err error) {
+	err = t.watch.measure(opReceipt, func() error { r, err = t.Store.Receipt(ctx, operation); return err })
 	return r, err
 }
 
 // Commit times the store's.
-func (t timed) Commit(ctx context.Context, r authority.CommitRequest) (a authority.Applied, err error) {
-	err = t.watch.time(opCommit, func() error { a, err = t.Store.Commit(ctx, r); return err })
+func (t timedStore) Commit(ctx context.Context, r authority.CommitRequest) (a authority.Applied, err error) {
+	err = t.watch.measure(opCommit, func() error { a, err = t.Store.Commit(ctx, r); return err })
 	return a, err
 }
 
-// found drops the answer that there is no such thing.
-func found(err error) error {
+// ignoreMissing drops the answer that there is no such thing.
+func ignoreMissing(err error) error {
 	if errors.Is(err, authority.ErrMissing) {
 		return nil
 	}
 	return err
 }
 
-// between limits a number to a range.
-func between[T cmp.Ordered](low, n, high T) T { return max(low, min(n, high)) }
+// clamp limits a number to a range.
+func clamp[T cmp.Ordered](low, n, high T) T { return max(low, min(n, high)) }

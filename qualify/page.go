@@ -49,8 +49,8 @@ func (b Budget) Found() string {
 	return b.Figure(b.Measured)
 }
 
-// page is the ledger for people.
-func (l *Ledger) page() ([]byte, error) {
+// renderPage is the ledger for people.
+func (l *Ledger) renderPage() ([]byte, error) {
 	p := l.Profile
 	s := page.Sheet{Title: "Qualification of " + p.Store, Badge: string(l.Result), Good: l.Result == Passed, Bad: l.Result == Failed,
 		Summary: l.Sentence(),
@@ -62,7 +62,7 @@ func (l *Ledger) page() ([]byte, error) {
 		title string
 		parts []string
 	}{{"Length of the history", []string{partBase, partLong, "64KiB-300000"}}, {"Size of the projection", []string{"8KiB", partBase, "1MiB"}}} {
-		if bars := l.bars(b.parts); len(bars) > 0 {
+		if bars := l.chartLatencies(b.parts); len(bars) > 0 {
 			s.Bars = append(s.Bars, page.Bars{Title: b.title, Latencies: bars})
 		}
 	}
@@ -82,7 +82,7 @@ func (l *Ledger) latencyTable() page.SheetTable {
 		Head: []string{"part", "operation", "count", "50 %", "95 %", "99 %", "longest"}}
 	for _, p := range l.Parts {
 		for _, o := range p.Latencies {
-			t.Rows = append(t.Rows, []string{p.Name, spoken(o.Operation), strconv.FormatUint(o.Count, 10), millis(o.P50Micros), millis(o.P95Micros), millis(o.P99Micros), millis(o.MaxMicros)})
+			t.Rows = append(t.Rows, []string{p.Name, displayName(o.Operation), strconv.FormatUint(o.Count, 10), formatMillis(o.P50Micros), formatMillis(o.P95Micros), formatMillis(o.P99Micros), formatMillis(o.MaxMicros)})
 		}
 	}
 	return t
@@ -92,16 +92,16 @@ func (l *Ledger) valueTable() page.SheetTable {
 	t := page.SheetTable{Title: "Sizes and counts", Caption: "What was measured beside the latencies.", Head: []string{"part", "value", "measured", "about the part"}}
 	for _, p := range l.Parts {
 		for _, name := range slices.Sorted(maps.Keys(p.Values)) {
-			t.Rows = append(t.Rows, []string{p.Name, spoken(name), strconv.FormatFloat(math.Round(p.Values[name]*100)/100, 'f', -1, 64), p.About})
+			t.Rows = append(t.Rows, []string{p.Name, displayName(name), strconv.FormatFloat(math.Round(p.Values[name]*100)/100, 'f', -1, 64), p.About})
 		}
 	}
 	return t
 }
 
-// bars are the operations that every one of some parts has.
-func (l *Ledger) bars(parts []string) (all []evidence.Latency) {
+// chartLatencies are the operations that every one of some parts has.
+func (l *Ledger) chartLatencies(parts []string) (all []evidence.Latency) {
 	for _, name := range parts {
-		p, _ := l.part(name)
+		p, _ := l.findPart(name)
 		for _, o := range p.Latencies {
 			if slices.Contains([]string{opHead, opReceipt, opCommit, opScan}, o.Operation) {
 				all = append(all, o)
@@ -111,7 +111,7 @@ func (l *Ledger) bars(parts []string) (all []evidence.Latency) {
 	return all
 }
 
-func millis(micros int64) string { return strconv.FormatFloat(float64(micros)/1000, 'f', 2, 64) }
+func formatMillis(micros int64) string { return strconv.FormatFloat(float64(micros)/1000, 'f', 2, 64) }
 
-// spoken makes a name readable.
-func spoken(name string) string { return strings.ReplaceAll(name, "_", " ") }
+// displayName makes a name readable.
+func displayName(name string) string { return strings.ReplaceAll(name, "_", " ") }

@@ -55,20 +55,20 @@ func Run(ctx context.Context, c Config) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := open(c.Dir, c.Profile)
+	l, err := openLedger(c.Dir, c.Profile)
 	if err == nil {
-		err = c.measure(ctx, l)
+		err = c.measureMissingParts(ctx, l)
 	}
 	return l, errors.Join(err, lock.Release())
 }
 
-func (c Config) measure(ctx context.Context, l *Ledger) error {
-	for _, p := range plans {
+func (c Config) measureMissingParts(ctx context.Context, l *Ledger) error {
+	for _, p := range partSpecs {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if p, wanted := c.wants(p, l); wanted {
-			if err := c.perform(ctx, p, l); err != nil {
+		if p, wanted := c.shouldMeasure(p, l); wanted {
+			if err := c.measurePart(ctx, p, l); err != nil {
 				return err
 			}
 		}
@@ -79,59 +79,59 @@ func (c Config) measure(ctx context.Context, l *Ledger) error {
 	return faultio.RemoveAll(filepath.Join(c.Dir, StoresDir))
 }
 
-// wants says whether a part is to be measured, and with how long a history.
-func (c Config) wants(p plan, l *Ledger) (plan, bool) {
-	if c.Quick && !p.quick || p.whole && p.transactions > c.History {
+// shouldMeasure says whether a part is to be measured, and with how long a history.
+func (c Config) shouldMeasure(p partSpec, l *Ledger) (partSpec, bool) {
+	if c.Quick && !p.quick || p.needsFullHistory && p.transactions > c.History {
 		return p, false
 	}
 	p.transactions = min(p.transactions, c.History)
-	done, there := l.part(p.name)
+	done, there := l.findPart(p.name)
 	return p, !there || done.Transactions < p.transactions
 }
 
-// perform does one part and puts it on record.
-func (c Config) perform(ctx context.Context, p plan, l *Ledger) error {
+// measurePart does one part and puts it on record.
+func (c Config) measurePart(ctx context.Context, p partSpec, l *Ledger) error {
 	began := c.Clock()
 	values := map[string]float64{}
-	if err := c.fill(ctx, p, values); err != nil {
+	if err := c.loadHistory(ctx, p, values); err != nil {
 		return err
 	}
-	store, err := c.Stores.Begin(ctx, p.goal())
+	store, err := c.Stores.Begin(ctx, p.goalID())
 	if err != nil {
 		return err
 	}
 	c.Watch(side.Progress{Act: "measuring"})
-	b := &bench{plan: p, Config: c, timed: timed{store, &stopwatch{}}, samples: between(20, p.transactions/20, 500), values: values,
+	b := &bench{partSpec: p, Config: c, timedStore: timedStore{store, &stopwatch{}}, samples: clamp(20, p.transactions/20, 500), values: values,
 		random: rand.New(rand.NewPCG(1, uint64(p.transactions)))}
 	if err := errors.Join(p.measure(ctx, b), store.Close()); err != nil {
 		return err
 	}
-	size, err := c.Stores.Size(p.goal())
+	size, err := c.Stores.Size(p.goalID())
 	if err != nil {
 		return err
 	}
 	if size > 0 {
 		values[valueStore] = float64(size)
 	}
-	l.record(Part{Name: p.name, About: p.about, Transactions: p.transactions, Bytes: p.size.Bytes, FinishedAt: c.Clock().UTC(),
+	l.putPart(Part{Name: p.name, About: p.about, Transactions: p.transactions, Bytes: p.size.Bytes, FinishedAt: c.Clock().UTC(),
 		TookMillis: c.Clock().Sub(began).Milliseconds(), Latencies: b.watch.latencies(p.name), Values: values})
 	l.UpdatedAt = c.Clock().UTC()
 	l.Judge()
 	return l.save(c.Dir)
 }
 
-// fill loads the history of a part, unless an earlier part did.
-func (c Config) fill(ctx context.Context, p plan, values map[string]float64) error {
-	rows, err := workload.Past(p.goal(), p.size, p.transactions)
+// loadHistory loads the history of a part, unless an earlier part did.
+func (c Config) loadHistory(ctx context.Context, p partSpec, values map[string]float64) error {
+	rows, err := workload.Past(p.goalID(), p.size, p.transactions)
 	if err != nil {
 		return err
 	}
-	there, err := c.filled(ctx, p)
+	there, err := c.hasHistory(ctx, p)
 	if err != nil || there {
 		return err
 	}
 	began := time.Now()
-	err = c.Stores.Fill(ctx, p.goal(), func(yield func(authority.Row) bool) {
+	err = c.Stores.Fill(ctx, p.goalID(), func(yield func(authority.Row) bool) {
 		for row := range rows {
 			if row.Cursor%1000 == 0 {
 				c.Watch(side.Progress{Act: "loading", Done: uint64(row.Cursor), Total: uint64(p.transactions)})
@@ -145,12 +145,12 @@ func (c Config) fill(ctx context.Context, p plan, values map[string]float64) err
 	return err
 }
 
-// filled reports whether the Goal has its history.
-func (c Config) filled(ctx context.Context, p plan) (bool, error) {
-	store, err := c.Stores.Begin(ctx, p.goal())
+// hasHistory reports whether the Goal has its history.
+func (c Config) hasHistory(ctx context.Context, p partSpec) (bool, error) {
+	store, err := c.Stores.Begin(ctx, p.goalID())
 	if err != nil {
-		return false, found(err)
+		return false, ignoreMissing(err)
 	}
 	head, err := store.Load(ctx)
-	return err == nil && int(head.Cursor) >= p.transactions, errors.Join(found(err), store.Close())
+	return err == nil && int(head.Cursor) >= p.transactions, errors.Join(ignoreMissing(err), store.Close())
 }

@@ -8,10 +8,10 @@ import (
 
 // Times that are told apart in the ledger.
 const (
-	// noticeable is the smallest difference between two clocks that is reported.
-	noticeable = 2 * time.Second
-	// samples is how many operations of the first day are kept, to be asked for again.
-	samples = 20
+	// minReportedGap is the smallest difference between two clocks that is reported.
+	minReportedGap = 2 * time.Second
+	// firstDaySamples is how many operations of the first day are kept, to be asked for again.
+	firstDaySamples = 20
 )
 
 // Gap is a time that does not count, or a clock that was set.
@@ -32,13 +32,13 @@ const (
 	ClockSet     GapKind = "clock_set" // the wall clock was set; the time before and after counts
 )
 
-type occasion struct {
+type eventKey struct {
 	event string
 	day   int
 }
 
-// request is a command that the ledger holds as JSON, with the receipt that it got.
-type request struct{ operation, command, receipt string }
+// recordedRequest is a command that the ledger holds as JSON, with the receipt that it got.
+type recordedRequest struct{ operation, command, receipt string }
 
 // Account is what a ledger says, from its first line to its last.
 type Account struct {
@@ -52,18 +52,18 @@ type Account struct {
 	Finished  bool
 	Last      Entry
 
-	accelerate int
-	receipts   map[string]string // of acknowledged operations
-	firstDay   []request
-	dayTwo     bool    // an event of the second day has its outcome
-	pending    request // asked for, and without an answer
-	done       map[occasion]Outcome
-	place      string
-	consumed   uint64 // cursor up to which the consumer has read
+	accelerate     int
+	receipts       map[string]string // of acknowledged operations
+	firstDay       []recordedRequest
+	pastFirstDay   bool            // an event of the second day has its outcome
+	pending        recordedRequest // asked for, and without an answer
+	outcomeByEvent map[eventKey]Outcome
+	storeSuffix    string
+	consumed       uint64 // cursor up to which the consumer has read
 }
 
 func newAccount(p Plan) *Account {
-	return &Account{accelerate: p.Accelerate, Answers: map[Kind]int{}, receipts: map[string]string{}, done: map[occasion]Outcome{}}
+	return &Account{accelerate: p.Accelerate, Answers: map[Kind]int{}, receipts: map[string]string{}, outcomeByEvent: map[eventKey]Outcome{}}
 }
 
 // Elapsed is how far the schedule is: the time that counts, accelerated if the soak is.
@@ -72,10 +72,10 @@ func (a *Account) Elapsed() time.Duration { return a.Ran * time.Duration(a.accel
 // Acknowledged is how many different operations were.
 func (a *Account) Acknowledged() int { return len(a.receipts) }
 
-func (a *Account) add(e Entry) {
-	a.count(e)
+func (a *Account) addEntry(e Entry) {
+	a.addElapsedTime(e)
 	a.Answers[e.Kind]++
-	a.place = cmp.Or(e.Place, a.place)
+	a.storeSuffix = cmp.Or(e.Place, a.storeSuffix)
 	switch e.Kind {
 	case Began:
 		a.Processes++
@@ -83,66 +83,66 @@ func (a *Account) add(e Entry) {
 			a.Programs = append(a.Programs, e.Program)
 		}
 	case Asked:
-		a.pending = request{operation: e.Operation, command: e.Request}
+		a.pending = recordedRequest{operation: e.Operation, command: e.Request}
 	case Acknowledged:
-		a.acknowledge(e)
+		a.addAcknowledgement(e)
 	case Refused:
-		a.pending = request{}
+		a.pending = recordedRequest{}
 	case Happened:
-		a.happen(e)
+		a.addEventOutcome(e)
 	case Finished:
 		a.Finished = true
 	}
 	a.Last = e
 }
 
-func (a *Account) acknowledge(e Entry) {
+func (a *Account) addAcknowledgement(e Entry) {
 	// What is acknowledged a second time with another receipt was lost: the first one counts.
 	a.receipts[e.Operation] = cmp.Or(a.receipts[e.Operation], e.Receipt)
 	if a.pending.operation != e.Operation {
 		return
 	}
 	a.pending.receipt = e.Receipt
-	if !a.dayTwo && len(a.firstDay) < samples {
+	if !a.pastFirstDay && len(a.firstDay) < firstDaySamples {
 		a.firstDay = append(a.firstDay, a.pending)
 	}
-	a.pending = request{}
+	a.pending = recordedRequest{}
 }
 
-func (a *Account) happen(e Entry) {
+func (a *Account) addEventOutcome(e Entry) {
 	a.Outcomes = append(a.Outcomes, e)
-	a.done[occasion{e.Event, e.Day}] = e.Outcome
-	a.dayTwo = a.dayTwo || e.Day > 1
+	a.outcomeByEvent[eventKey{e.Event, e.Day}] = e.Outcome
+	a.pastFirstDay = a.pastFirstDay || e.Day > 1
 	a.consumed = max(a.consumed, e.Consumed)
 }
 
-// count adds the time since the line before, and says what does not count.
-func (a *Account) count(e Entry) {
+// addElapsedTime adds the time since the line before, and says what does not count.
+func (a *Account) addElapsedTime(e Entry) {
 	before := a.Last
 	if e.Process != before.Process {
 		if before.Process > 0 {
-			a.gap(WasStopped, before, e, e.At.Sub(before.At))
+			a.addGap(WasStopped, before, e, e.At.Sub(before.At))
 		}
 		before = Entry{At: e.At.Add(-milliseconds(e.Ran + e.Suspended))}
 	}
 	ran, suspended := milliseconds(e.Ran-before.Ran), milliseconds(e.Suspended-before.Suspended)
 	a.Ran += ran
 	a.Suspended += suspended
-	if suspended >= noticeable {
-		a.gap(WasSuspended, before, e, suspended)
+	if suspended >= minReportedGap {
+		a.addGap(WasSuspended, before, e, suspended)
 	}
-	if set := e.At.Sub(before.At) - ran - suspended; set.Abs() >= noticeable {
-		a.gap(ClockSet, before, e, set)
+	if set := e.At.Sub(before.At) - ran - suspended; set.Abs() >= minReportedGap {
+		a.addGap(ClockSet, before, e, set)
 	}
 }
 
-func (a *Account) gap(kind GapKind, before, after Entry, length time.Duration) {
+func (a *Account) addGap(kind GapKind, before, after Entry, length time.Duration) {
 	a.Gaps = append(a.Gaps, Gap{kind, before.At, after.At, length.Round(time.Millisecond).Seconds()})
 }
 
-// failures counts the events that failed.
-func (a *Account) failures() (n int) {
-	for _, outcome := range a.done {
+// countFailures counts the events that failed.
+func (a *Account) countFailures() (n int) {
+	for _, outcome := range a.outcomeByEvent {
 		if outcome == Failed {
 			n++
 		}
@@ -150,8 +150,8 @@ func (a *Account) failures() (n int) {
 	return n
 }
 
-// lacking reports whether an event is missing that never passed.
-func (a *Account) lacking() bool {
+// hasEventThatNeverPassed reports whether an event is missing that never passed.
+func (a *Account) hasEventThatNeverPassed() bool {
 	passed := map[string]bool{}
 	for _, e := range a.Outcomes {
 		passed[e.Event] = passed[e.Event] || e.Outcome == Passed
@@ -159,8 +159,8 @@ func (a *Account) lacking() bool {
 	return slices.ContainsFunc(a.Outcomes, func(e Entry) bool { return !passed[e.Event] })
 }
 
-// headAfter is the newest transaction at the last check of a day or one before it, 0 without one.
-func (a *Account) headAfter(day int) uint64 {
+// headAtEndOfDay is the newest transaction at the last check of a day or one before it, 0 without one.
+func (a *Account) headAtEndOfDay(day int) uint64 {
 	for _, e := range slices.Backward(a.Outcomes) {
 		if e.Day <= day && e.Head > 0 {
 			return e.Head

@@ -35,9 +35,9 @@ func (c Check) Err() error {
 	return fmt.Errorf("%d acknowledged operations are lost, %d are there more than once; the audit says: %q", len(c.Lost), len(c.Doubled), c.Defect)
 }
 
-// audit proves the whole history and looks for every receipt. An error says that the store could
+// auditStore proves the whole history and looks for every receipt. An error says that the store could
 // not be read; what it holds is in the Check.
-func audit(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[string]string) (c Check, err error) {
+func auditStore(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[string]string) (c Check, err error) {
 	ref.Access = side.AccessLive
 	store, err := stores.Open(ctx, ref)
 	if err != nil {
@@ -47,7 +47,7 @@ func audit(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[s
 	times, proved := map[string]int{}, map[string]bool{}
 	lineage, err := store.Audit(ctx, nil, func(row authority.Row) error {
 		times[row.OperationID]++
-		proved[row.OperationID] = holds(row.Receipts, receipts[row.OperationID])
+		proved[row.OperationID] = hasReceiptOnce(row.Receipts, receipts[row.OperationID])
 		return nil
 	})
 	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassMissing {
@@ -70,8 +70,8 @@ func audit(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[s
 	return c, nil
 }
 
-// holds reports whether exactly one receipt of a list has that digest.
-func holds(list authority.Canonical, digest string) bool {
+// hasReceiptOnce reports whether exactly one receipt of a list has that digest.
+func hasReceiptOnce(list authority.Canonical, digest string) bool {
 	n := 0
 	for receipt := range canonical.Elements(list) {
 		if authority.DigestOf(receipt).String() == digest {
@@ -81,25 +81,25 @@ func holds(list authority.Canonical, digest string) bool {
 	return n == 1
 }
 
-// copies is how many failed events keep a copy of the store: what is lost fails each event that follows.
-const copies = 3
+// maxStoreCopies is how many failed events keep a copy of the store: what is lost fails each event that follows.
+const maxStoreCopies = 3
 
 // failureFormat is that of found.json, which only people read.
 var failureFormat = versioned.Format{Schema: "loopx_migrate_soak_failure_v1"}
 
-// keep leaves what a failed event needs to be understood: what was found, and the store's files as
+// saveFailureEvidence leaves what a failed event needs to be understood: what was found, and the store's files as
 // they are. It returns the folder's name.
-func (r *Runner) keep(o Occurrence, c Check, cause error) (string, error) {
+func (r *Runner) saveFailureEvidence(o Occurrence, c Check, cause error) (string, error) {
 	name := fmt.Sprintf("failed-day-%d-%s", o.Day, o.Name)
 	dir := filepath.Join(r.Dir, name)
 	found := map[string]any{"schema_version": failureFormat.Schema, "event": o.Name, "day": o.Day, "error": cause.Error(), "check": c}
 	if err := failureFormat.Write(filepath.Join(dir, "found.json"), found); err != nil {
 		return "", err
 	}
-	if r.Plan.Server != "" || r.account.failures() >= copies {
+	if r.Plan.Server != "" || r.account.countFailures() >= maxStoreCopies {
 		return name, nil
 	}
-	from := storeFolder(r.Dir, r.account.place)
+	from := storeFolder(r.Dir, r.account.storeSuffix)
 	files, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return name, nil // it is lost

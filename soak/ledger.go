@@ -74,7 +74,7 @@ type ledger struct {
 
 // readLedger shows every line in order. It returns the digest of the last one, and how long the
 // whole lines are: a crash may have left a part of one behind them.
-func readLedger(dir string, visit func(Entry)) (last string, whole int64, err error) {
+func readLedger(dir string, visit func(Entry)) (last string, completeBytes int64, err error) {
 	file, err := system.Open(filepath.Join(dir, LedgerName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", 0, nil
@@ -87,7 +87,7 @@ func readLedger(dir string, visit func(Entry)) (last string, whole int64, err er
 	for n := 1; ; n++ {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return last, whole, nil // without its line feed it was never written to its end
+			return last, completeBytes, nil // without its line feed it was never written to its end
 		}
 		if err != nil {
 			return "", 0, err
@@ -98,7 +98,7 @@ func readLedger(dir string, visit func(Entry)) (last string, whole int64, err er
 				"line %d of the ledger is not what was written there", n)
 		}
 		visit(e)
-		last, whole = authority.DigestOf(line[:len(line)-1]).String(), whole+int64(len(line))
+		last, completeBytes = authority.DigestOf(line[:len(line)-1]).String(), completeBytes+int64(len(line))
 	}
 }
 
@@ -148,8 +148,8 @@ func (l *ledger) close() error {
 	return errors.Join(err, l.lock.Release())
 }
 
-// lives reports whether a process runs the soak, by the lock that the kernel takes from a dead one.
-func lives(dir string) (bool, error) {
+// isRunning reports whether a process runs the soak, by the lock that the kernel takes from a dead one.
+func isRunning(dir string) (bool, error) {
 	file, err := system.Open(filepath.Join(dir, LedgerName+".lock"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

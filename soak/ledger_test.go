@@ -20,8 +20,8 @@ import (
 
 var noon = time.Date(2026, 9, 1, 12, 0, 0, 0, time.UTC)
 
-// written is a soak whose ledger has these lines, each with the digest of the one before.
-func written(t *testing.T, p soak.Plan, entries ...soak.Entry) string {
+// writeSoak is a soak whose ledger has these lines, each with the digest of the one before.
+func writeSoak(t *testing.T, p soak.Plan, entries ...soak.Entry) string {
 	t.Helper()
 	dir := t.TempDir()
 	p.Run, p.Kind, p.Started = "test", authority.KindSQLite, noon
@@ -46,7 +46,7 @@ func written(t *testing.T, p soak.Plan, entries ...soak.Entry) string {
 	return dir
 }
 
-func look(t *testing.T, dir string) soak.Report {
+func readReport(t *testing.T, dir string) soak.Report {
 	t.Helper()
 	report, err := soak.Look(t.Context(), dir, nil)
 	if err != nil {
@@ -60,7 +60,7 @@ func TestElapsedTime(t *testing.T) {
 	at := func(process, wall, ran, suspended int) soak.Entry {
 		return soak.Entry{Kind: soak.Beat, Process: process, At: noon.Add(time.Duration(wall) * time.Second), Ran: int64(ran) * 1000, Suspended: int64(suspended) * 1000}
 	}
-	report := look(t, written(t, soak.Plan{Days: 10, Accelerate: 1},
+	report := readReport(t, writeSoak(t, soak.Plan{Days: 10, Accelerate: 1},
 		at(1, 0, 0, 0),
 		at(1, 60, 60, 0),
 		at(1, 600, 120, 480),   // 480 of these 540 seconds the machine was suspended
@@ -120,7 +120,7 @@ func TestVerdict(t *testing.T) {
 			if end.Kind = soak.Finished; c.finished {
 				entries = append(entries, end)
 			}
-			if got := look(t, written(t, soak.Plan{Days: c.days, Accelerate: c.accelerate}, entries...)); got.Verdict != c.want {
+			if got := readReport(t, writeSoak(t, soak.Plan{Days: c.days, Accelerate: c.accelerate}, entries...)); got.Verdict != c.want {
 				t.Errorf("%s", got.Verdict)
 			}
 		})
@@ -140,9 +140,9 @@ func TestLedgerIsCheckedWithoutThisProgram(t *testing.T) {
 	_, script, _ := strings.Cut(string(page), "```python\n")
 	script, _, _ = strings.Cut(script, "```")
 	check := exec.Command(python, "-c", script)
-	check.Dir = written(t, soak.Plan{Days: 10, Accelerate: 1}, soak.Entry{Kind: soak.Began, Process: 1, At: noon}, soak.Entry{Kind: soak.Beat, Process: 1, At: noon})
+	check.Dir = writeSoak(t, soak.Plan{Days: 10, Accelerate: 1}, soak.Entry{Kind: soak.Began, Process: 1, At: noon}, soak.Entry{Kind: soak.Beat, Process: 1, At: noon})
 	out, err := check.CombinedOutput()
-	if want := look(t, check.Dir).Ledger + "\n"; err != nil || string(out) != want {
+	if want := readReport(t, check.Dir).Ledger + "\n"; err != nil || string(out) != want {
 		t.Errorf("%v: it prints %q, want %q", err, out, want)
 	}
 }
@@ -151,7 +151,7 @@ func TestLedgerIsCheckedWithoutThisProgram(t *testing.T) {
 func TestDamagedLedger(t *testing.T) {
 	entries := []soak.Entry{{Kind: soak.Began, Process: 1, At: noon}, {Kind: soak.Acknowledged, Process: 1, At: noon, Operation: "a"}, {Kind: soak.Beat, Process: 1, At: noon}}
 	change := func(change func(text []byte) []byte) string {
-		dir := written(t, soak.Plan{Days: 10, Accelerate: 1}, entries...)
+		dir := writeSoak(t, soak.Plan{Days: 10, Accelerate: 1}, entries...)
 		path := filepath.Join(dir, soak.LedgerName)
 		text, err := os.ReadFile(path)
 		if err == nil {
@@ -162,7 +162,7 @@ func TestDamagedLedger(t *testing.T) {
 		}
 		return dir
 	}
-	if got := look(t, change(func(text []byte) []byte { return text[:len(text)-9] })); got.Answers[soak.Acknowledged] != 1 || got.Answers[soak.Beat] != 0 {
+	if got := readReport(t, change(func(text []byte) []byte { return text[:len(text)-9] })); got.Answers[soak.Acknowledged] != 1 || got.Answers[soak.Beat] != 0 {
 		t.Errorf("%+v", got.Answers)
 	}
 	for name, damage := range map[string]func(text []byte) []byte{

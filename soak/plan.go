@@ -55,8 +55,8 @@ func (p Plan) Defaults() Plan {
 	return p
 }
 
-// check refuses values that make no sense.
-func (p Plan) check() error {
+// validate refuses values that make no sense.
+func (p Plan) validate() error {
 	switch {
 	case p.Days < 1 || p.Days > 366:
 		return hold.Refuse(hold.KindUsage, "flag_value", "--days must be from 1 to 366")
@@ -90,7 +90,7 @@ func ReadPlan(dir string) (p Plan, err error) {
 		err = fmt.Errorf("its schema is %q", p.Schema)
 	}
 	if err == nil {
-		err = p.check()
+		err = p.validate()
 	}
 	if err != nil {
 		return p, &hold.Refusal{Kind: hold.KindUnproved, Reason: "soak_plan_unreadable", Sentence: "the plan of the soak cannot be read", Err: err}
@@ -102,7 +102,7 @@ func ReadPlan(dir string) (p Plan, err error) {
 // stays as it is; another one is refused with soak_differs.
 func Begin(dir string, p Plan) error {
 	p = p.Defaults()
-	if err := p.check(); err != nil {
+	if err := p.validate(); err != nil {
 		return err
 	}
 	there, err := ReadPlan(dir)
@@ -126,36 +126,36 @@ func Begin(dir string, p Plan) error {
 // Goal is the id of the Goal that is worked on.
 func (p Plan) Goal() string { return "soak-" + p.Run }
 
-// clock is the time of the soak, by which leases end: the wall clock, or a faster one.
-func (p Plan) clock(now func() time.Time) func() time.Time {
+// soakClock is the time of the soak, by which leases end: the wall clock, or a faster one.
+func (p Plan) soakClock(now func() time.Time) func() time.Time {
 	if p.Accelerate == 1 {
 		return now
 	}
 	return func() time.Time { return p.Started.Add(now().Sub(p.Started) * time.Duration(p.Accelerate)) }
 }
 
-// real is how long a time of the soak takes.
-func (p Plan) real(d time.Duration) time.Duration { return d / time.Duration(p.Accelerate) }
+// realDuration is how long a time of the soak takes.
+func (p Plan) realDuration(d time.Duration) time.Duration { return d / time.Duration(p.Accelerate) }
 
-// size is how large the Goal's state is kept.
-func (p Plan) size() workload.Size {
+// workloadSize is how large the Goal's state is kept.
+func (p Plan) workloadSize() workload.Size {
 	return workload.Size{Bytes: p.Bytes, Payload: min(p.Bytes/16, 4096)}
 }
 
-// ref names the store. It begins at the place "" and moves with each backup that is restored.
-func (p Plan) ref(dir, place string) side.Ref {
+// storeRef names the store. It begins at the place "" and moves with each backup that is restored.
+func (p Plan) storeRef(dir, suffix string) side.Ref {
 	ref := side.Ref{Kind: p.Kind, Goal: p.Goal(), Server: p.Server, Access: side.AccessWrite}
 	if p.Kind == authority.KindPostgreSQL {
 		ref.Tenant = p.Tenant
-		ref.Tenant, ref.CandidateID = p.Tenant+place, p.Goal()
+		ref.Tenant, ref.CandidateID = p.Tenant+suffix, p.Goal()
 		return ref
 	}
 	ref.Identity = authority.Identity(string(p.Kind) + ":" + authority.GoalHash(p.Goal())[:32])
-	ref.Path = filepath.Join(storeFolder(dir, place), "goal."+map[authority.Kind]string{authority.KindFile: "json", authority.KindSQLite: "sqlite"}[p.Kind])
+	ref.Path = filepath.Join(storeFolder(dir, suffix), "goal."+map[authority.Kind]string{authority.KindFile: "json", authority.KindSQLite: "sqlite"}[p.Kind])
 	if p.Kind == authority.KindFile {
-		ref.IdentityFile = filepath.Join(storeFolder(dir, place), "store-identity")
+		ref.IdentityFile = filepath.Join(storeFolder(dir, suffix), "store-identity")
 	}
 	return ref
 }
 
-func storeFolder(dir, place string) string { return filepath.Join(dir, "store"+place) }
+func storeFolder(dir, suffix string) string { return filepath.Join(dir, "store"+suffix) }

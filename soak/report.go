@@ -75,28 +75,28 @@ func Look(ctx context.Context, dir string, stores side.Stores) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	running, err := lives(dir)
+	running, err := isRunning(dir)
 	if err != nil {
 		return Report{}, err
 	}
 	a := newAccount(p)
-	last, _, err := readLedger(dir, a.add)
+	last, _, err := readLedger(dir, a.addEntry)
 	if err != nil {
 		return Report{}, err
 	}
-	r := a.report(p)
+	r := a.buildReport(p)
 	r.Running, r.Ledger = running, last
 	if stores == nil {
 		return r, nil
 	}
-	c, err := audit(ctx, stores, p.ref(dir, a.place), a.receipts)
+	c, err := auditStore(ctx, stores, p.storeRef(dir, a.storeSuffix), a.receipts)
 	if r.Check = &c; c.Err() != nil {
 		r.Verdict = SoakFailed
 	}
 	return r, err
 }
 
-func (a *Account) report(p Plan) Report {
+func (a *Account) buildReport(p Plan) Report {
 	r := Report{Schema: ReportSchema, Verdict: a.verdict(p), Store: p.Kind, Accelerate: p.Accelerate, Days: p.Days, Day: min(int(a.Elapsed()/day)+1, p.Days),
 		Elapsed: a.Ran.Seconds(), Started: p.Started, Latest: a.Last.At, Processes: a.Processes, Programs: append([]string{}, a.Programs...), Gaps: append([]Gap{}, a.Gaps...), Events: []Result{}, Finished: a.Finished, Operations: a.Acknowledged(), Answers: a.Answers}
 	for _, e := range a.Outcomes {
@@ -104,8 +104,8 @@ func (a *Account) report(p Plan) Report {
 	}
 	for _, o := range Schedule(p.Days) {
 		first := !slices.ContainsFunc(r.Next, func(c Coming) bool { return c.Event == o.Name })
-		if first && a.done[occasion{o.Name, o.Day}] == "" {
-			r.Next = append(r.Next, Coming{o.Name, o.Day, max(p.real(o.Due-a.Elapsed()), 0).Seconds()})
+		if first && a.outcomeByEvent[eventKey{o.Name, o.Day}] == "" {
+			r.Next = append(r.Next, Coming{o.Name, o.Day, max(p.realDuration(o.Due-a.Elapsed()), 0).Seconds()})
 		}
 	}
 	return r
@@ -113,13 +113,13 @@ func (a *Account) report(p Plan) Report {
 
 func (a *Account) verdict(p Plan) Verdict {
 	switch {
-	case a.failures() > 0:
+	case a.countFailures() > 0:
 		return SoakFailed
 	case !a.Finished, p.Accelerate == 1 && a.Ran < Least*day:
 		return SoakUnfinished
 	case p.Accelerate > 1:
 		return SoakAccelerated
-	case a.lacking():
+	case a.hasEventThatNeverPassed():
 		return SoakIncomplete
 	}
 	return SoakPassed

@@ -23,43 +23,43 @@ import (
 
 const backupName = "backup.jsonl"
 
-// restore writes the history to an archive, makes a new store of that, and goes on there. The old
+// backUpAndRestore writes the history to an archive, makes a new store of that, and goes on there. The old
 // store stays until the next time.
-func restore(ctx context.Context, r *Runner, day int) (s seen, err error) {
-	if err := r.rest(); err != nil {
+func backUpAndRestore(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
+	if err := r.stopWorker(); err != nil {
 		return s, err
 	}
-	if err := r.tidy(); err != nil {
+	if err := r.removeOldStores(); err != nil {
 		return s, err
 	}
 	backup := filepath.Join(r.Dir, backupName)
-	seal, err := r.backUp(ctx, backup)
+	seal, err := r.writeBackup(ctx, backup)
 	if err != nil {
 		return s, err
 	}
 	place := fmt.Sprintf("-day%d-%d", day, r.processNumber)
-	if err := r.load(ctx, backup, r.Plan.ref(r.Dir, place), seal.Lineage.Logical); err != nil {
+	if err := r.restoreArchive(ctx, backup, r.Plan.storeRef(r.Dir, place), seal.Lineage.Logical); err != nil {
 		return s, err
 	}
 	// On record before anything is written there.
-	return seen{detail: fmt.Sprintf("restored %d transactions from an archive", seal.Cursor)}, r.note(Entry{Kind: Moved, Place: place})
+	return eventResult{detail: fmt.Sprintf("restored %d transactions from an archive", seal.Cursor)}, r.appendEntry(Entry{Kind: Moved, Place: place})
 }
 
-// tidy removes the last backup, and every store but the present one.
-func (r *Runner) tidy() error {
+// removeOldStores removes the last backup, and every store but the present one.
+func (r *Runner) removeOldStores() error {
 	err := faultio.RemoveAll(filepath.Join(r.Dir, backupName))
 	entries, unread := os.ReadDir(r.Dir)
 	for _, entry := range entries {
 		path := filepath.Join(r.Dir, entry.Name())
-		if strings.HasPrefix(entry.Name(), "store") && path != storeFolder(r.Dir, r.account.place) {
+		if strings.HasPrefix(entry.Name(), "store") && path != storeFolder(r.Dir, r.account.storeSuffix) {
 			err = errors.Join(err, faultio.RemoveAll(path))
 		}
 	}
 	return errors.Join(err, unread)
 }
 
-func (r *Runner) backUp(ctx context.Context, path string) (seal export.Seal, err error) {
-	store, err := r.open(ctx)
+func (r *Runner) writeBackup(ctx context.Context, path string) (seal export.Seal, err error) {
+	store, err := r.openStore(ctx)
 	if err != nil {
 		return seal, err
 	}
@@ -67,8 +67,8 @@ func (r *Runner) backUp(ctx context.Context, path string) (seal export.Seal, err
 	return seal, errors.Join(err, store.Close())
 }
 
-// load makes a store of an archive. Its history must have that digest.
-func (r *Runner) load(ctx context.Context, path string, to side.Ref, digest authority.Digest) (err error) {
+// restoreArchive makes a store of an archive. Its history must have that digest.
+func (r *Runner) restoreArchive(ctx context.Context, path string, to side.Ref, digest authority.Digest) (err error) {
 	archive, err := export.OpenArchive(path)
 	if err != nil {
 		return err
@@ -82,11 +82,11 @@ func (r *Runner) load(ctx context.Context, path string, to side.Ref, digest auth
 	if err = errors.Join(err, candidate.Close()); err != nil {
 		return err
 	}
-	return r.release(ctx, to, digest)
+	return r.verifyAndUnfence(ctx, to, digest)
 }
 
-// release proves the restored history, and lets everybody write to it.
-func (r *Runner) release(ctx context.Context, to side.Ref, digest authority.Digest) (err error) {
+// verifyAndUnfence proves the restored history, and lets everybody write to it.
+func (r *Runner) verifyAndUnfence(ctx context.Context, to side.Ref, digest authority.Digest) (err error) {
 	store, err := r.Stores.Open(ctx, to)
 	if err != nil {
 		return err
@@ -108,53 +108,53 @@ const (
 	otherSteps = 2
 )
 
-// downgrade lets an agent of another version of the program complete Todos. It is the one of the
+// runOtherVersion lets an agent of another version of the program complete Todos. It is the one of the
 // canary, which versions from before the soak have too.
-func downgrade(ctx context.Context, r *Runner, day int) (s seen, err error) {
+func runOtherVersion(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	if r.Other == "" {
-		return s, missing("needs another version of the program: soak resume --other-program PATH")
+		return s, unavailableEventError("needs another version of the program: soak resume --other-program PATH")
 	}
-	if err := r.rest(); err != nil {
+	if err := r.stopWorker(); err != nil {
 		return s, err
 	}
-	todos, err := r.todos(ctx, fmt.Sprintf("todo_other_%d", day))
+	todos, err := r.createTodos(ctx, fmt.Sprintf("todo_other_%d", day))
 	if err != nil {
 		return s, err
 	}
 	journal := canary.Ledger{Path: filepath.Join(r.Dir, fmt.Sprintf("other-program-day-%d.jsonl", day))}
 	plan := canary.Plan{Run: fmt.Sprintf("%s-other-%d", r.Plan.Run, day), Goal: r.Plan.Goal(), Todos: todos, Steps: otherSteps, Pace: time.Millisecond, TTLSeconds: 60}
 	program := arms.Program{Command: []string{r.Other, "--output=json", "canary-agent"}, Environment: r.Worker.Environment}
-	err = program.Run(ctx, arms.Errand{Ref: r.ref(), Errand: canary.Errand{Plan: plan, Name: "agent-older", Habit: canary.Steady, Ledger: journal.Path}})
+	err = program.Run(ctx, arms.Errand{Ref: r.storeRef(), Errand: canary.Errand{Plan: plan, Name: "agent-older", Habit: canary.Steady, Ledger: journal.Path}})
 	if err != nil {
 		return s, err
 	}
-	n, err := r.takeOver(journal)
+	n, err := r.importCanaryLedger(journal)
 	if err == nil && n < 2*otherTodos {
 		err = fmt.Errorf("the other program completed %d operations and had to do %d at least", n, 2*otherTodos)
 	}
-	return seen{detail: fmt.Sprintf("version %s did %d operations", r.otherVersion(ctx), n)}, err
+	return eventResult{detail: fmt.Sprintf("version %s did %d operations", r.otherVersion(ctx), n)}, err
 }
 
-// todos creates what the other program is to work on.
-func (r *Runner) todos(ctx context.Context, name string) (todos []string, err error) {
-	store, err := r.open(ctx)
+// createTodos creates what the other program is to work on.
+func (r *Runner) createTodos(ctx context.Context, name string) (todos []string, err error) {
+	store, err := r.openStore(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	a := r.Plan.authority(store, r.Now)
+	a := r.Plan.newAuthority(store, r.Now)
 	for i := range otherTodos {
 		todos = append(todos, fmt.Sprintf("%s_%d", name, i))
-		created, err := r.ask(ctx, a, agents[0], create(todos[i]))
-		if err = errors.Join(err, refusal(created)); err != nil {
+		created, err := r.applyAndRecord(ctx, a, agents[0], createTodoCommand(todos[i]))
+		if err = errors.Join(err, refusalError(created)); err != nil {
 			return nil, err
 		}
 	}
 	return todos, nil
 }
 
-// takeOver notes what the other program's agent was told by the store.
-func (r *Runner) takeOver(journal canary.Ledger) (n int, err error) {
+// importCanaryLedger notes what the other program's agent was told by the store.
+func (r *Runner) importCanaryLedger(journal canary.Ledger) (n int, err error) {
 	entries, err := journal.Entries()
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -165,7 +165,7 @@ func (r *Runner) takeOver(journal canary.Ledger) (n int, err error) {
 		}
 		n++
 		if r.account.receipts[e.Operation] == "" {
-			err = r.note(Entry{Kind: Acknowledged, Operation: e.Operation, Receipt: e.Receipt})
+			err = r.appendEntry(Entry{Kind: Acknowledged, Operation: e.Operation, Receipt: e.Receipt})
 		}
 	}
 	return n, err

@@ -19,16 +19,16 @@ const (
 
 // Event is something that happens to the Goal, its store or the worker on certain days.
 type Event struct {
-	Name string
-	Text string // what happens, for people
-	hour int    // of the day
-	on   func(day int) bool
+	Name     string
+	Text     string // what happens, for people
+	hour     int    // of the day
+	occursOn func(day int) bool
 	// perform returns what was seen. After it the whole store is checked, and the worker has to go on.
-	perform func(ctx context.Context, r *Runner, day int) (seen, error)
+	perform func(ctx context.Context, r *Runner, day int) (eventResult, error)
 }
 
-// seen is what an event leaves for the ledger.
-type seen struct {
+// eventResult is what an event leaves for the ledger.
+type eventResult struct {
 	detail   string
 	consumed uint64 // by the consumer
 }
@@ -36,24 +36,26 @@ type seen struct {
 // Events are the schedule, in the order of a day.
 func Events() []Event {
 	return []Event{
-		{"lease_expiry", "a lease ends; another agent takes the Todo over, and the first one is refused", 2, each(1, 7), leaseExpiry},
-		{"consumer", "a consumer that is a day behind reads on, page by page", 4, each(3, 1), consume},
-		{"retry", "operations of the first day are asked for again, and get their old receipts", 6, on(2, 3, 5, 10, 20, 30), retry},
-		{"kill", "the worker is killed while it waits for an answer", 8, each(1, 2), kill},
-		{"pause", "the worker stands still for longer than its leases last", 10, each(2, 7), pause},
-		{"disk_full", "no file can grow for a while", 12, each(3, 10), fillDisk},
-		{"restore", "the store is backed up, and the backup takes its place", 14, each(4, 10), restore},
-		{"other_program", "another version of this program works on the Goal, then this one again", 16, each(5, 10), downgrade},
-		{"suspend", "the machine was suspended since the beginning", 18, each(10, 10), suspended},
-		{"reopen", "the store is closed and opened again", 22, each(1, 1), reopen},
+		{"lease_expiry", "a lease ends; another agent takes the Todo over, and the first one is refused", 2, everyNthDay(1, 7), expireLease},
+		{"consumer", "a consumer that is a day behind reads on, page by page", 4, everyNthDay(3, 1), readAsConsumer},
+		{"retry", "operations of the first day are asked for again, and get their old receipts", 6, onDays(2, 3, 5, 10, 20, 30), retryFirstDayOperations},
+		{"kill", "the worker is killed while it waits for an answer", 8, everyNthDay(1, 2), killWorker},
+		{"pause", "the worker stands still for longer than its leases last", 10, everyNthDay(2, 7), pauseWorker},
+		{"disk_full", "no file can grow for a while", 12, everyNthDay(3, 10), simulateFullDisk},
+		{"restore", "the store is backed up, and the backup takes its place", 14, everyNthDay(4, 10), backUpAndRestore},
+		{"other_program", "another version of this program works on the Goal, then this one again", 16, everyNthDay(5, 10), runOtherVersion},
+		{"suspend", "the machine was suspended since the beginning", 18, everyNthDay(10, 10), checkMachineWasSuspended},
+		{"reopen", "the store is closed and opened again", 22, everyNthDay(1, 1), reopenStore},
 	}
 }
 
-func each(first, step int) func(int) bool {
+func everyNthDay(first, step int) func(int) bool {
 	return func(day int) bool { return day >= first && (day-first)%step == 0 }
 }
 
-func on(days ...int) func(int) bool { return func(day int) bool { return slices.Contains(days, day) } }
+func onDays(days ...int) func(int) bool {
+	return func(day int) bool { return slices.Contains(days, day) }
+}
 
 // Occurrence is an event on one day.
 type Occurrence struct {
@@ -67,7 +69,7 @@ func Schedule(days int) []Occurrence {
 	var all []Occurrence
 	for d := 1; d <= days; d++ {
 		for _, event := range Events() {
-			if event.on(d) {
+			if event.occursOn(d) {
 				all = append(all, Occurrence{event, d, time.Duration(d-1)*day + time.Duration(event.hour)*time.Hour})
 			}
 		}

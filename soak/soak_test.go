@@ -39,11 +39,11 @@ func TestMain(m *testing.M) {
 	case "worker":
 		err = soak.Work(ctx, store.Remembering(), time.Now, os.Stdin, os.Stdout)
 	case "canary-agent":
-		err = agent(ctx)
+		err = runCanaryAgent(ctx)
 	case "version":
 		fmt.Println(`{"facts": {"version": "v0.0.1"}}`)
 	case "runner":
-		r, left := runner(os.Args[1]), 0
+		r, left := newRunner(os.Args[1]), 0
 		if left, err = strconv.Atoi(os.Args[2]); err != nil {
 			break
 		}
@@ -63,8 +63,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// agent does what canary-agent does.
-func agent(ctx context.Context) error {
+// runCanaryAgent does what canary-agent does.
+func runCanaryAgent(ctx context.Context) error {
 	var errand arms.Errand
 	if err := json.NewDecoder(os.Stdin).Decode(&errand); err != nil {
 		return err
@@ -76,8 +76,8 @@ func agent(ctx context.Context) error {
 	return errand.Run(ctx, history, time.Now)
 }
 
-// runner runs the soak in a folder, with this test as its worker.
-func runner(dir string) *soak.Runner {
+// newRunner runs the soak in a folder, with this test as its worker.
+func newRunner(dir string) *soak.Runner {
 	self, err := os.Executable()
 	if err != nil {
 		panic(err)
@@ -86,7 +86,7 @@ func runner(dir string) *soak.Runner {
 		Version: "v0.0.2", Now: time.Now, Suspended: func() time.Duration { return 0 }, Tell: func(soak.Plan, *soak.Account) {}}
 }
 
-func begin(t *testing.T, p soak.Plan) string {
+func beginSoak(t *testing.T, p soak.Plan) string {
 	t.Helper()
 	dir := t.TempDir()
 	p.Run, p.Accelerate, p.Started, p.Bytes = "test", rate, time.Now(), 8<<10
@@ -113,11 +113,11 @@ func run(t *testing.T, r *soak.Runner) soak.Report {
 
 // In thirty days every event happens on each of its days, and passes.
 func TestThirtyDays_Slow(t *testing.T) {
-	dir := begin(t, soak.Plan{Kind: authority.KindSQLite, Days: 30})
-	r := runner(dir)
+	dir := beginSoak(t, soak.Plan{Kind: authority.KindSQLite, Days: 30})
+	r := newRunner(dir)
 	r.Other = r.Worker.Command[0]
 	began := time.Now()
-	r.Stores = &away{Stores: r.Stores}
+	r.Stores = &flakyStores{Stores: r.Stores}
 	asked := 0
 	r.Suspended = func() time.Duration { // ten seconds, in which the wall clock stands still: two gaps
 		if asked++; asked < 10 {
@@ -150,13 +150,13 @@ func TestThirtyDays_Slow(t *testing.T) {
 	}
 }
 
-// away is a store that cannot be reached now and then.
-type away struct {
+// flakyStores is a store that cannot be reached now and then.
+type flakyStores struct {
 	side.Stores
 	opened int
 }
 
-func (a *away) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (a *flakyStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 	if a.opened++; a.opened%9 == 0 {
 		return nil, &authority.Error{Verb: "open", Class: authority.ClassUnavailable, Reason: authority.ReasonConnectionUnavailable}
 	}
@@ -176,7 +176,7 @@ func TestOtherStores_Slow(t *testing.T) {
 			if want != "" {
 				p.Server, p.Tenant = server.DSN, "tenant-a"
 			}
-			report := run(t, runner(begin(t, p)))
+			report := run(t, newRunner(beginSoak(t, p)))
 			for _, e := range report.Events {
 				if (e.Outcome != soak.Passed) != (e.Event == want) || e.Outcome == soak.Failed {
 					t.Errorf("%+v", e)
@@ -192,10 +192,10 @@ func TestOtherStores_Slow(t *testing.T) {
 // A soak whose process is killed again and again, each time a few lines later, still comes to its end,
 // and loses nothing.
 func TestKilledRunner(t *testing.T) {
-	dir := begin(t, soak.Plan{Kind: authority.KindSQLite, Days: 4})
+	dir := beginSoak(t, soak.Plan{Kind: authority.KindSQLite, Days: 4})
 	lives := 0
-	for ; killed(t, dir, firstKill+3*lives); lives++ {
-		if after := look(t, dir); after.Running || !after.Stopped() {
+	for ; runAndKill(t, dir, firstKill+3*lives); lives++ {
+		if after := readReport(t, dir); after.Running || !after.Stopped() {
 			t.Errorf("after kill %d: running %t, finished %t", lives, after.Running, after.Finished)
 		}
 		file, err := os.OpenFile(filepath.Join(dir, soak.LedgerName), os.O_WRONLY|os.O_APPEND, 0)
@@ -206,7 +206,7 @@ func TestKilledRunner(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	report := run(t, runner(dir))
+	report := run(t, newRunner(dir))
 	if lives < 5 || report.Processes != lives+1 || len(report.Gaps) != lives || report.Check.Found != report.Operations {
 		t.Errorf("%d kills, %d processes, %d gaps; %d operations of %d are there", lives, report.Processes, len(report.Gaps), report.Check.Found, report.Operations)
 	}
@@ -220,11 +220,11 @@ func TestKilledRunner(t *testing.T) {
 // firstKill is after how many lines the first process is killed.
 const firstKill = 4
 
-// killed runs a soak in a process of its own and kills that after so many lines of the ledger. It
+// runAndKill runs a soak in a process of its own and kills that after so many lines of the ledger. It
 // returns false when the soak came to its end before.
-func killed(t *testing.T, dir string, lines int) bool {
+func runAndKill(t *testing.T, dir string, lines int) bool {
 	t.Helper()
-	command := exec.Command(runner(dir).Worker.Command[0], dir, strconv.Itoa(lines), "runner")
+	command := exec.Command(newRunner(dir).Worker.Command[0], dir, strconv.Itoa(lines), "runner")
 	command.Stderr = os.Stderr
 	out, err := command.StdoutPipe()
 	if err == nil {
@@ -239,11 +239,11 @@ func killed(t *testing.T, dir string, lines int) bool {
 		}
 		return false
 	}
-	if !look(t, dir).Running {
+	if !readReport(t, dir).Running {
 		t.Error("it runs, and is not called running")
 	}
 	if lines == firstKill { // it waits a second
-		if err := runner(dir).Run(t.Context()); hold.AsRefusal(err).Reason != "soak_running" {
+		if err := newRunner(dir).Run(t.Context()); hold.AsRefusal(err).Reason != "soak_running" {
 			t.Errorf("a second process: %v", err)
 		}
 	}
@@ -254,12 +254,12 @@ func killed(t *testing.T, dir string, lines int) bool {
 	return true
 }
 
-// until runs a soak until its ledger has a line that matches.
-func until(t *testing.T, dir string, enough func(*soak.Account) bool) soak.Report {
+// runUntil runs a soak until its ledger has a line that matches.
+func runUntil(t *testing.T, dir string, enough func(*soak.Account) bool) soak.Report {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	r := runner(dir)
+	r := newRunner(dir)
 	r.Tell = func(_ soak.Plan, a *soak.Account) {
 		if enough(a) {
 			cancel()
@@ -268,20 +268,20 @@ func until(t *testing.T, dir string, enough func(*soak.Account) bool) soak.Repor
 	if err := r.Run(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	return look(t, dir)
+	return readReport(t, dir)
 }
 
 // A store that was set back lost what was acknowledged since. The next event fails, names each
 // operation and keeps the store.
 func TestStoreSetBack(t *testing.T) {
-	dir := begin(t, soak.Plan{Kind: authority.KindSQLite, Days: 2})
+	dir := beginSoak(t, soak.Plan{Kind: authority.KindSQLite, Days: 2})
 	database := filepath.Join(dir, "store", "goal.sqlite")
-	first := until(t, dir, func(a *soak.Account) bool { return a.Acknowledged() >= 4 })
+	first := runUntil(t, dir, func(a *soak.Account) bool { return a.Acknowledged() >= 4 })
 	old, err := os.ReadFile(database)
 	if err != nil {
 		t.Fatal(err)
 	}
-	later := until(t, dir, func(a *soak.Account) bool { return a.Acknowledged() >= first.Operations+3 })
+	later := runUntil(t, dir, func(a *soak.Account) bool { return a.Acknowledged() >= first.Operations+3 })
 	for _, beside := range []string{"-wal", "-shm"} {
 		if err := os.Remove(database + beside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			t.Fatal(err)
@@ -290,10 +290,10 @@ func TestStoreSetBack(t *testing.T) {
 	if err := os.WriteFile(database, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := runner(dir).Run(t.Context()); err != nil {
+	if err := newRunner(dir).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	report := look(t, dir)
+	report := readReport(t, dir)
 	if report.Verdict != soak.SoakFailed || hold.AsRefusal(report.Err()).Reason != "soak_failed" {
 		t.Fatalf("%+v", report)
 	}

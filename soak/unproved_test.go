@@ -14,7 +14,7 @@ import (
 )
 
 func TestTornPlan(t *testing.T) {
-	dir := begin(t, soak.Plan{Kind: authority.KindSQLite, Days: 2})
+	dir := beginSoak(t, soak.Plan{Kind: authority.KindSQLite, Days: 2})
 	if err := os.Truncate(filepath.Join(dir, "plan.json"), 10); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestWorkerThatNeverAnswers(t *testing.T) {
 	if err := soak.Begin(dir, soak.Plan{Kind: authority.KindSQLite, Days: 2, Run: "test", Accelerate: 1, Started: time.Now(), Bytes: 8 << 10, Pace: 1}); err != nil {
 		t.Fatal(err)
 	}
-	r := runner(dir)
+	r := newRunner(dir)
 	r.Worker.Command = []string{"sh", "-c", "head -c 1 >/dev/null"}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -29,21 +29,21 @@ type Errand struct {
 
 // What the agents do: three Todos stay leased, and now and then a lease is forgotten.
 const (
-	leaseTime = 10 * time.Minute
-	leased    = 3
-	lapse     = 10 // percent
+	leaseTime    = 10 * time.Minute
+	leasedTodos  = 3
+	lapsePercent = 10 // percent
 )
 
 var agents = []string{"agent-a", "agent-b", "agent-c", "agent-d", "agent-e", "agent-f", "agent-g", "agent-h"}
 
-// shift is one worker at work.
-type shift struct {
+// workerState is one worker at work.
+type workerState struct {
 	Errand
-	crew  *workload.Crew
-	out   *json.Encoder
-	ended <-chan struct{} // nobody listens any more
-	asked string          // the operation that was asked last
-	lift  func() error    // lets files grow again; nil while they may
+	crew          *workload.Crew
+	out           *json.Encoder
+	inputClosed   <-chan struct{} // nobody listens any more
+	lastRequested string          // the operation that was asked last
+	liftFileLimit func() error    // lets files grow again; nil while they may
 }
 
 // Work reads an Errand, works until in ends, and writes an Entry to out for each thing that happens.
@@ -62,21 +62,21 @@ func Work(ctx context.Context, stores side.Stores, now func() time.Time, in io.R
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	s := shift{Errand: e, out: json.NewEncoder(out), ended: ended, crew: &workload.Crew{Authority: e.Plan.authority(store, now),
-		Goal: e.Plan.Goal(), Run: e.Plan.Run, Seed: 1, Agents: agents, Size: e.Plan.size(), Leased: leased, TTL: leaseTime, Renew: leaseTime / 2, Lapse: lapse}}
-	return s.work(ctx)
+	s := workerState{Errand: e, out: json.NewEncoder(out), inputClosed: ended, crew: &workload.Crew{Authority: e.Plan.newAuthority(store, now),
+		Goal: e.Plan.Goal(), Run: e.Plan.Run, Seed: 1, Agents: agents, Size: e.Plan.workloadSize(), Leased: leasedTodos, TTL: leaseTime, Renew: leaseTime / 2, Lapse: lapsePercent}}
+	return s.runAgents(ctx)
 }
 
-func (p Plan) authority(store authority.Store, now func() time.Time) *coordination.Authority {
-	return &coordination.Authority{Store: store, Clock: p.clock(now), Delegates: agents}
+func (p Plan) newAuthority(store authority.Store, now func() time.Time) *coordination.Authority {
+	return &coordination.Authority{Store: store, Clock: p.soakClock(now), Delegates: agents}
 }
 
-func (s *shift) work(ctx context.Context) error {
-	if err := s.askAgain(ctx); err != nil {
+func (s *workerState) runAgents(ctx context.Context) error {
+	if err := s.retryPending(ctx); err != nil {
 		return err
 	}
 	for turn := s.Turn; ; turn++ {
-		answered, err := s.next(ctx, agents[turn%len(agents)])
+		answered, err := s.runNextOperation(ctx, agents[turn%len(agents)])
 		if err != nil {
 			return err
 		}
@@ -85,25 +85,25 @@ func (s *shift) work(ctx context.Context) error {
 			turn--
 			pace /= 4
 		}
-		if !s.rest(ctx, s.Plan.real(pace)) {
+		if !s.sleepUnlessStopped(ctx, s.Plan.realDuration(pace)) {
 			return ctx.Err()
 		}
 	}
 }
 
-// rest returns false when the work is over.
-func (s *shift) rest(ctx context.Context, d time.Duration) bool {
+// sleepUnlessStopped returns false when the work is over.
+func (s *workerState) sleepUnlessStopped(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
-	case <-s.ended:
+	case <-s.inputClosed:
 	case <-time.After(d):
 		return true
 	}
 	return false
 }
 
-// askAgain asks for what an earlier worker got no answer for.
-func (s *shift) askAgain(ctx context.Context) error {
+// retryPending asks for what an earlier worker got no answer for.
+func (s *workerState) retryPending(ctx context.Context) error {
 	for s.Pending != "" {
 		e, err := coordination.ParseEnvelope([]byte(s.Pending))
 		if err != nil {
@@ -111,73 +111,73 @@ func (s *shift) askAgain(ctx context.Context) error {
 		}
 		result := s.crew.Authority.Apply(ctx, e)
 		if result.Outcome != coordination.Failed {
-			return s.say(answer(e, result))
+			return s.writeEntry(resultEntry(e, result))
 		}
-		if err := s.say(unanswered(errors.Join(result.Refusal, result.Err))); err != nil {
+		if err := s.writeEntry(unansweredEntry(errors.Join(result.Refusal, result.Err))); err != nil {
 			return err
 		}
-		if !s.rest(ctx, s.Plan.real(time.Duration(s.Plan.Pace)*time.Second/4)) {
+		if !s.sleepUnlessStopped(ctx, s.Plan.realDuration(time.Duration(s.Plan.Pace)*time.Second/4)) {
 			return ctx.Err()
 		}
 	}
 	return nil
 }
 
-// next lets an agent ask for its next operation, and reports whether there was an answer.
-func (s *shift) next(ctx context.Context, agent string) (bool, error) {
+// runNextOperation lets an agent ask for its next operation, and reports whether there was an answer.
+func (s *workerState) runNextOperation(ctx context.Context, agent string) (bool, error) {
 	e, err := s.crew.Next(ctx, agent)
 	if err != nil {
-		return false, s.fail(ctx, err)
+		return false, s.reportUnanswered(ctx, err)
 	}
-	if s.asked != e.OperationID {
-		if err := s.say(Entry{Kind: Asked, Operation: e.OperationID, Request: string(e.Canonical())}); err != nil {
+	if s.lastRequested != e.OperationID {
+		if err := s.writeEntry(Entry{Kind: Asked, Operation: e.OperationID, Request: string(e.Canonical())}); err != nil {
 			return false, err
 		}
 	}
-	s.asked = e.OperationID
+	s.lastRequested = e.OperationID
 	result, err := s.crew.Do(ctx, e)
 	if err != nil {
-		return false, s.fail(ctx, err)
+		return false, s.reportUnanswered(ctx, err)
 	}
-	s.asked = ""
-	if err := s.say(answer(e, result)); err != nil {
+	s.lastRequested = ""
+	if err := s.writeEntry(resultEntry(e, result)); err != nil {
 		return true, err
 	}
-	return true, s.fill()
+	return true, s.limitFileGrowth()
 }
 
-// fill stops the growth of all files, once.
-func (s *shift) fill() (err error) {
-	if s.Full && s.lift == nil {
-		s.lift, err = system.LimitFiles(0)
+// limitFileGrowth stops the growth of all files, once.
+func (s *workerState) limitFileGrowth() (err error) {
+	if s.Full && s.liftFileLimit == nil {
+		s.liftFileLimit, err = system.LimitFiles(0)
 	}
 	return err
 }
 
-// fail says that the store could not answer, and lets files grow again.
-func (s *shift) fail(ctx context.Context, err error) error {
+// reportUnanswered says that the store could not answer, and lets files grow again.
+func (s *workerState) reportUnanswered(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if s.lift != nil && s.Full {
+	if s.liftFileLimit != nil && s.Full {
 		s.Full = false
-		err = errors.Join(err, s.lift())
+		err = errors.Join(err, s.liftFileLimit())
 	}
-	return s.say(unanswered(err))
+	return s.writeEntry(unansweredEntry(err))
 }
 
-func (s *shift) say(e Entry) error { return s.out.Encode(e) }
+func (s *workerState) writeEntry(e Entry) error { return s.out.Encode(e) }
 
-// answer is what the ledger keeps of a command's result.
-func answer(e coordination.Envelope, r coordination.Result) Entry {
+// resultEntry is what the ledger keeps of a command's result.
+func resultEntry(e coordination.Envelope, r coordination.Result) Entry {
 	if r.Refusal != nil {
 		return Entry{Kind: Refused, Operation: e.OperationID, Reason: string(r.Refusal.Reason)}
 	}
 	return Entry{Kind: Acknowledged, Operation: e.OperationID, Receipt: authority.DigestOf(r.ReceiptText).String()}
 }
 
-// unanswered names the reason of a store by its code, since the ledger holds no paths.
-func unanswered(err error) Entry {
+// unansweredEntry names the reason of a store by its code, since the ledger holds no paths.
+func unansweredEntry(err error) Entry {
 	reason := "unknown"
 	if class, code := authority.ReasonOf(err); class != "" {
 		reason = string(class) + "/" + string(code)
@@ -187,7 +187,7 @@ func unanswered(err error) Entry {
 	return Entry{Kind: Unanswered, Reason: reason}
 }
 
-// wait is lockfile.Pause for a time of the soak.
-func (p Plan) wait(ctx context.Context, d time.Duration) error {
-	return lockfile.Pause(ctx, p.real(d))
+// sleep is lockfile.Pause for a time of the soak.
+func (p Plan) sleep(ctx context.Context, d time.Duration) error {
+	return lockfile.Pause(ctx, p.realDuration(d))
 }

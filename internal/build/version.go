@@ -9,28 +9,28 @@ import (
 
 const module = "github.com/loopx-project/loopx-migrate"
 
-// number is the release that this source is, or with "-dev" the one that it leads to. It is kept in the source because
+// releaseNumber is the release that this source is, or with "-dev" the one that it leads to. It is kept in the source because
 // Go knows a version only from a tag, and none at all in `go run` or outside a clone.
-const number = "0.6.0-dev"
+const releaseNumber = "0.6.0-dev"
 
 // Version is the version of this build, such as 0.6.0-dev+1a2b3c4d5e6f, and its revision if that is known.
 func Version() (version, revision string) {
 	info, known := debug.ReadBuildInfo()
 	if !known {
-		return number, ""
+		return releaseNumber, ""
 	}
-	return versionOf(info)
+	return versionFromBuildInfo(info)
 }
 
 var (
 	pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
-	tag           = regexp.MustCompile(`^v\d+\.\d+\.\d+`)
+	releaseTag    = regexp.MustCompile(`^v\d+\.\d+\.\d+`)
 )
 
-func versionOf(info *debug.BuildInfo) (version, revision string) {
+func versionFromBuildInfo(info *debug.BuildInfo) (version, revision string) {
 	for _, dependency := range info.Deps {
 		if dependency.Path == module { // the revision is that of the other program
-			return numbered(cmp.Or(dependency.Replace, dependency).Version), ""
+			return formatVersion(cmp.Or(dependency.Replace, dependency).Version), ""
 		}
 	}
 	for _, s := range info.Settings {
@@ -38,16 +38,16 @@ func versionOf(info *debug.BuildInfo) (version, revision string) {
 			revision = s.Value
 		}
 	}
-	return numbered(info.Main.Version), revision
+	return formatVersion(info.Main.Version), revision
 }
 
-// numbered keeps the commit of a pseudo-version, since a rehearsal is valid for one build only.
-func numbered(moduleVersion string) string {
+// formatVersion keeps the commit of a pseudo-version, since a rehearsal is valid for one build only.
+func formatVersion(moduleVersion string) string {
 	if found := pseudoVersion.FindStringSubmatch(moduleVersion); found != nil {
-		return number + "+" + found[1] + strings.Replace(found[2], "+", ".", 1)
+		return releaseNumber + "+" + found[1] + strings.Replace(found[2], "+", ".", 1)
 	}
-	if tag.MatchString(moduleVersion) {
+	if releaseTag.MatchString(moduleVersion) {
 		return moduleVersion[1:]
 	}
-	return number
+	return releaseNumber
 }

@@ -26,17 +26,17 @@ func TestEveryBuildHasANumber(t *testing.T) {
 		info              debug.BuildInfo
 		version, revision string
 	}{
-		"go run, or no clone": {program("(devel)"), number, ""},
-		"a list of files":     {debug.BuildInfo{}, number, ""},
-		"a clone":             {program(pseudo, vcs...), number + "+1a2b3c4d5e6f", revision},
-		"an edited clone":     {program(pseudo+"+dirty", vcs...), number + "+1a2b3c4d5e6f.dirty", revision},
-		"go install":          {program(pseudo), number + "+1a2b3c4d5e6f", ""},
+		"go run, or no clone": {program("(devel)"), releaseNumber, ""},
+		"a list of files":     {debug.BuildInfo{}, releaseNumber, ""},
+		"a clone":             {program(pseudo, vcs...), releaseNumber + "+1a2b3c4d5e6f", revision},
+		"an edited clone":     {program(pseudo+"+dirty", vcs...), releaseNumber + "+1a2b3c4d5e6f.dirty", revision},
+		"go install":          {program(pseudo), releaseNumber + "+1a2b3c4d5e6f", ""},
 		"a tag":               {program("v0.9.0", vcs...), "0.9.0", revision},
-		"after a tag":         {program("v0.3.1-0.20261225101500-1a2b3c4d5e6f"), number + "+1a2b3c4d5e6f", ""},
-		"a library":           {library(pseudo, nil), number + "+1a2b3c4d5e6f", ""},
-		"a replaced library":  {library("v0.0.0", &debug.Module{Path: "../copy", Version: "(devel)"}), number, ""},
+		"after a tag":         {program("v0.3.1-0.20261225101500-1a2b3c4d5e6f"), releaseNumber + "+1a2b3c4d5e6f", ""},
+		"a library":           {library(pseudo, nil), releaseNumber + "+1a2b3c4d5e6f", ""},
+		"a replaced library":  {library("v0.0.0", &debug.Module{Path: "../copy", Version: "(devel)"}), releaseNumber, ""},
 	} {
-		if version, revision := versionOf(&c.info); version != c.version || revision != c.revision {
+		if version, revision := versionFromBuildInfo(&c.info); version != c.version || revision != c.revision {
 			t.Errorf("%s: %q at %q, want %q at %q", name, version, revision, c.version, c.revision)
 		}
 	}
@@ -49,7 +49,7 @@ func TestTheManualListsTheReleases(t *testing.T) {
 	}
 	var commits []string
 	for _, row := range regexp.MustCompile("(?m)^\\| (\\d+\\.\\d+\\.\\d+) \\| `([0-9a-f]+)` \\|").FindAllStringSubmatch(string(page), -1) {
-		if commits = append(commits, row[2]); row[1] == strings.TrimSuffix(number, "-dev") {
+		if commits = append(commits, row[2]); row[1] == strings.TrimSuffix(releaseNumber, "-dev") {
 			t.Errorf("%s is released, and this source still has its number", row[1])
 		}
 	}

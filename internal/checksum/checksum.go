@@ -45,9 +45,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n := min(len(rest), blockSize-len(w.partial))
 		if n == blockSize {
-			w.tag(rest[:n])
+			w.addBlock(rest[:n])
 		} else if w.partial = append(w.partial, rest[:n]...); len(w.partial) == blockSize {
-			w.tag(w.partial)
+			w.addBlock(w.partial)
 			w.partial = w.partial[:0]
 		}
 		rest = rest[n:]
@@ -55,7 +55,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (w *Writer) tag(block []byte) { w.tags.Write(appendTag(nil, block)) }
+func (w *Writer) addBlock(block []byte) { w.tags.Write(appendTag(nil, block)) }
 
 func appendTag(tags, block []byte) []byte {
 	mac, err := gmac()
@@ -69,7 +69,7 @@ func appendTag(tags, block []byte) []byte {
 
 // Sum returns the checksum. The Writer cannot be used afterwards.
 func (w *Writer) Sum() [sha256.Size]byte {
-	w.tag(w.partial)
+	w.addBlock(w.partial)
 	return [sha256.Size]byte(w.tags.Sum(nil))
 }
 
@@ -98,10 +98,12 @@ func Of(ctx context.Context, r io.ReaderAt, size int64) ([sha256.Size]byte, erro
 	return sha256.Sum256(append(tags[0], tags[1]...)), cmp.Or(errs[:]...)
 }
 
-type unwanted struct{}
+type skipChecksumKey struct{}
 
 // Without marks work that reads each store once, so that a checksum for a second reading would be wasted.
-func Without(ctx context.Context) context.Context { return context.WithValue(ctx, unwanted{}, true) }
+func Without(ctx context.Context) context.Context {
+	return context.WithValue(ctx, skipChecksumKey{}, true)
+}
 
 // Unwanted reports whether ctx comes from Without.
-func Unwanted(ctx context.Context) bool { return ctx.Value(unwanted{}) != nil }
+func Unwanted(ctx context.Context) bool { return ctx.Value(skipChecksumKey{}) != nil }

@@ -35,8 +35,8 @@ func publicAPI(t *testing.T, tree string) *apidiff.Module {
 	return module
 }
 
-// breaks lists the incompatible changes. It adds JSON names, which apidiff ignores.
-func breaks(then, now *apidiff.Module) (found []string) {
+// incompatibleChanges lists the incompatible changes. It adds JSON names, which apidiff ignores.
+func incompatibleChanges(then, now *apidiff.Module) (found []string) {
 	for _, change := range apidiff.ModuleChanges(then, now).Changes {
 		if !change.Compatible {
 			found = append(found, strings.ReplaceAll(strings.TrimPrefix(change.Message, "./"), modulePath+"/", ""))
@@ -70,7 +70,7 @@ func TestGoAPIRemains(t *testing.T) {
 	t.Parallel()
 	now := publicAPI(t, fixture.Root(t))
 	for _, commit := range released.Commits[1:] {
-		for _, change := range breaks(publicAPI(t, released.Source(t, commit)), now) {
+		for _, change := range incompatibleChanges(publicAPI(t, released.Source(t, commit)), now) {
 			t.Errorf("since %s: %s", commit, change)
 		}
 	}

@@ -27,12 +27,12 @@ func check(t *testing.T, err error) {
 
 func read(t *testing.T, glob string) string {
 	t.Helper()
-	text, err := os.ReadFile(only(t, glob))
+	text, err := os.ReadFile(onlyMatch(t, glob))
 	check(t, err)
 	return string(text)
 }
 
-func only(t *testing.T, glob string) string {
+func onlyMatch(t *testing.T, glob string) string {
 	t.Helper()
 	paths, err := filepath.Glob(glob)
 	if err != nil || len(paths) != 1 {
@@ -128,13 +128,13 @@ var expectedHolds = []string{"loopx_0_5_1_seen", "rehearsal_missing", "needs_ser
 // prints, which it returns.
 func (g *goal) execute(command string, flags ...string) []string {
 	g.t.Helper()
-	args := g.previewed(command, flags...)
+	args := g.previewOnly(command, flags...)
 	g.succeed(command, args...)
 	return args
 }
 
-// previewed is execute without its last step.
-func (g *goal) previewed(command string, flags ...string) []string {
+// previewOnly is execute without its last step.
+func (g *goal) previewOnly(command string, flags ...string) []string {
 	g.t.Helper()
 	args := append(strings.Fields(command), flags...)
 	preview := g.run(command+" preview", args...)

@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-// tour runs the commands of a migration, right and wrong, and returns the answers.
-func tour(t *testing.T, program string, r route) map[string]answer {
+// collectAnswers runs the commands of a migration, right and wrong, and returns the answers.
+func collectAnswers(t *testing.T, program string, r route) map[string]answer {
 	g := newGoal(t, program, r)
 	look := func(phase string, more ...string) {
 		for _, command := range append(more, "status", "inspect", "manifest show", "manifest verify") {
@@ -75,10 +75,10 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 	for _, r := range routes[:3] {
 		t.Run(r.source+"-"+r.target, func(t *testing.T) {
 			t.Parallel()
-			now := tour(t, fixture.Program(t, "loopx-migrate"), r)
+			now := collectAnswers(t, fixture.Program(t, "loopx-migrate"), r)
 			outcomes, kinds := map[string]string{}, map[string]string{} // of the newest release that has them
 			for _, commit := range slices.Backward(released.Commits) {
-				then := tour(t, released.Program(t, commit, "loopx-migrate"), r)
+				then := collectAnswers(t, released.Program(t, commit, "loopx-migrate"), r)
 				for _, label := range slices.Sorted(maps.Keys(then)) {
 					was, is := then[label], now[label]
 					if commit != released.Commits[0] {

@@ -26,7 +26,7 @@ func oversize(g *goal, huge bool) string {
 		prose += strings.Repeat("\n", 1_000_000) + strings.Repeat("A", 16<<20) + "\n"
 	}
 	state := read(g.t, g.data) + prose
-	check(g.t, os.WriteFile(only(g.t, g.data), []byte(state), 0o600))
+	check(g.t, os.WriteFile(onlyMatch(g.t, g.data), []byte(state), 0o600))
 	leases := g.dir + "/runtime/goals/demo-complex/task-leases"
 	check(g.t, os.MkdirAll(leases, 0o700))
 	lease := `{"goal_id":"demo-complex","todo_id":"todo_long_gone","status":"released"}` + strings.Repeat(" ", 1<<20)
@@ -34,8 +34,8 @@ func oversize(g *goal, huge bool) string {
 	return state
 }
 
-// recorded reads the manifest without either program.
-func (g *goal) recorded() (m struct {
+// readManifest reads the manifest without either program.
+func (g *goal) readManifest() (m struct {
 	Phase  string
 	Intent *struct{}
 }) {
@@ -50,7 +50,7 @@ func (g *goal) finishAndRollBack(now, state string) {
 	if a := g.run("status", "status"); a.Exit != 0 && a.Reason != "migration_frozen" && a.Reason != "step_unfinished" {
 		g.t.Errorf("status:\n%s", a.text)
 	}
-	if g.steps(now); g.recorded().Phase == "promoted" {
+	if g.steps(now); g.readManifest().Phase == "promoted" {
 		g.succeed("status", "status")
 		g.steps("project rollback")
 	}
@@ -97,7 +97,7 @@ func TestGoalsBeyondTheLimitsLeftInTheMiddleOfACommand(t *testing.T) {
 			if command == "cutover" {
 				flags = slices.Concat(g.to, []string{"--max-stall", "1h"})
 			}
-			process := exec.Command(g.program, g.previewed(command, flags...)...)
+			process := exec.Command(g.program, g.previewOnly(command, flags...)...)
 			process.Dir, process.Env = g.dir, slices.Concat(g.env, []string{fault, "LM_FAULT_OP=rename"})
 			return g, state, process.Run()
 		}
@@ -112,9 +112,9 @@ func TestGoalsBeyondTheLimitsLeftInTheMiddleOfACommand(t *testing.T) {
 			if err == nil {
 				t.Fatalf("%s was not killed after %s", command, rename)
 			}
-			seen[g.recorded().Phase] = true
+			seen[g.readManifest().Phase] = true
 			now := ""
-			if g.recorded().Intent != nil {
+			if g.readManifest().Intent != nil {
 				now = "resume"
 			}
 			g.finishAndRollBack(now, state)

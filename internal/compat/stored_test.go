@@ -109,7 +109,7 @@ func (g *goal) requireHistory(journal string) {
 	if g.db != nil {
 		got = g.db.Text(g.t, query+"loopx_control_plane.authority_commits")
 	} else {
-		db, err := sql.Open("sqlite", only(g.t, g.dir+"/runtime/authority/sqlite-v0/*.sqlite"))
+		db, err := sql.Open("sqlite", onlyMatch(g.t, g.dir+"/runtime/authority/sqlite-v0/*.sqlite"))
 		check(g.t, err)
 		defer db.Close()
 		check(g.t, db.QueryRow(query+"commits").Scan(&got))

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// lifetime is how long a process takes new commands. It bounds what one holds while its caller is idle.
-	lifetime = time.Minute
-	// grace is how long an interrupted process has to end. Its commands freeze no Goal.
-	grace = time.Minute
+	// processLifetime is how long a process takes new commands. It bounds what one holds while its caller is idle.
+	processLifetime = time.Minute
+	// shutdownGrace is how long an interrupted process has to end. Its commands freeze no Goal.
+	shutdownGrace = time.Minute
 )
 
 // pool has a process for each command that runs at the same time.
@@ -25,10 +25,10 @@ type pool struct {
 	path string
 	env  []string
 
-	mu     sync.Mutex
-	idle   []*process
-	closed bool
-	ending sync.WaitGroup
+	mu      sync.Mutex
+	idle    []*process
+	closed  bool
+	exiting sync.WaitGroup
 }
 
 type process struct {
@@ -49,10 +49,10 @@ func Share(ctx context.Context, path string, env []string) (_ context.Context, e
 		p.mu.Lock()
 		p.closed = true
 		for len(p.idle) > 0 {
-			p.retire(p.idle[0])
+			p.stopProcess(p.idle[0])
 		}
 		p.mu.Unlock()
-		p.ending.Wait()
+		p.exiting.Wait()
 	}
 }
 
@@ -63,17 +63,17 @@ func Run(ctx context.Context, argv []string) (r Result, answered bool) {
 	if p == nil || p.path != argv[0] || ctx.Err() != nil {
 		return r, false
 	}
-	one, err := p.take()
+	one, err := p.acquireProcess()
 	if err != nil {
 		return r, false
 	}
 	unwatch := context.AfterFunc(ctx, one.interrupt)
 	answered = json.NewEncoder(one.in).Encode(argv[1:]) == nil && one.results.Decode(&r) == nil && r.Stdout != nil
-	p.give(one, unwatch() && answered && !r.Last)
+	p.releaseProcess(one, unwatch() && answered && !r.Last)
 	return r, answered
 }
 
-func (p *pool) take() (*process, error) {
+func (p *pool) acquireProcess() (*process, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if last := len(p.idle) - 1; last >= 0 {
@@ -81,47 +81,47 @@ func (p *pool) take() (*process, error) {
 		p.idle = p.idle[:last]
 		return one, nil
 	}
-	one, err := start(p.path, p.env)
+	one, err := startProcess(p.path, p.env)
 	if err != nil {
 		return nil, err
 	}
-	one.expiry = time.AfterFunc(lifetime, func() {
+	one.expiry = time.AfterFunc(processLifetime, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if one.expired = true; slices.Contains(p.idle, one) {
-			p.retire(one)
+			p.stopProcess(one)
 		}
 	})
 	return one, nil
 }
 
-func (p *pool) give(one *process, usable bool) {
+func (p *pool) releaseProcess(one *process, usable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if usable && !one.expired && !p.closed {
 		p.idle = append(p.idle, one)
 	} else {
-		p.retire(one)
+		p.stopProcess(one)
 	}
 }
 
-// retire ends a process by closing its input, so that it cleans up after LoopX.
-func (p *pool) retire(one *process) {
+// stopProcess ends a process by closing its input, so that it cleans up after LoopX.
+func (p *pool) stopProcess(one *process) {
 	p.idle = slices.DeleteFunc(p.idle, func(other *process) bool { return other == one })
 	one.expiry.Stop()
-	p.ending.Go(func() {
+	p.exiting.Go(func() {
 		defer one.interrupt()
-		defer time.AfterFunc(grace, one.interrupt).Stop()
+		defer time.AfterFunc(shutdownGrace, one.interrupt).Stop()
 		_ = one.in.Close() // it may have ended already
 		_ = one.cmd.Wait() // its commands have answered for themselves
 	})
 }
 
-func start(path string, env []string) (*process, error) {
+func startProcess(path string, env []string) (*process, error) {
 	ctx, interrupt := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, path, Args...)
 	system.Group(cmd)
-	cmd.Env, cmd.WaitDelay = env, grace
+	cmd.Env, cmd.WaitDelay = env, shutdownGrace
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	var out io.Reader
 	in, err := cmd.StdinPipe()

@@ -11,38 +11,38 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// notRows are the fields of refusals that say nothing against the stored history.
-var notRows = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
+// nonHistoryFields are the fields of refusals that say nothing against the stored history.
+var nonHistoryFields = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
 
 // Is reports whether a store's error means that its content does not verify.
 func Is(err error) bool {
-	said, is := errors.AsType[*authority.Error](err)
+	storeErr, is := errors.AsType[*authority.Error](err)
 	if !is {
 		return false
 	}
 	// LoopX reports a corrupt database as unavailable, and so does the SQLite store.
 	const missingColumn, corrupt, notADatabase = 1, 11, 26
-	if driver, is := errors.AsType[sqliteError](err); is && said.Kind == authority.KindSQLite {
-		return said.Reason == authority.ReasonReadUnavailable && driver.Code() == missingColumn ||
+	if driver, is := errors.AsType[sqliteError](err); is && storeErr.Kind == authority.KindSQLite {
+		return storeErr.Reason == authority.ReasonReadUnavailable && driver.Code() == missingColumn ||
 			slices.Contains([]int{corrupt, notADatabase}, driver.Code()&0xff)
 	}
-	return said.Class == authority.ClassFailed && !slices.Contains(notRows, said.Field) &&
-		(said.Reason == authority.ReasonProtocolViolation || said.Reason == authority.ReasonDefect)
+	return storeErr.Class == authority.ClassFailed && !slices.Contains(nonHistoryFields, storeErr.Field) &&
+		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
 // Frozen is Is for a local store behind a frozen selector. It was read before, and no LoopX can have changed it
 // since, so an unknown format or a malformed fence is damage too.
 func Frozen(err error) bool {
-	said, is := errors.AsType[*authority.Error](err)
-	return Is(err) || is && said.Kind != authority.KindPostgreSQL && said.Class == authority.ClassFailed && said.Field != "store-identity" &&
-		(said.Reason == authority.ReasonProtocolViolation || said.Reason == authority.ReasonDefect)
+	storeErr, is := errors.AsType[*authority.Error](err)
+	return Is(err) || is && storeErr.Kind != authority.KindPostgreSQL && storeErr.Class == authority.ClassFailed && storeErr.Field != "store-identity" &&
+		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
 // Unread reports whether an error kept a store or a file from being read, and so says nothing about its content.
 // It is false for one that is missing or damaged.
 func Unread(err error) bool {
-	said, ofStore := errors.AsType[*authority.Error](err)
-	ofServer := ofStore && said.Kind == authority.KindPostgreSQL // a stopped server's socket is a missing file too
+	storeErr, ofStore := errors.AsType[*authority.Error](err)
+	ofServer := ofStore && storeErr.Kind == authority.KindPostgreSQL // a stopped server's socket is a missing file too
 	if err == nil || Is(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {
 		return false
 	}
@@ -50,7 +50,7 @@ func Unread(err error) bool {
 		return true
 	}
 	if ofStore {
-		return said.Class == authority.ClassUnavailable || said.Class == authority.ClassAmbiguous || slices.Contains(unreadReasons, said.Reason)
+		return storeErr.Class == authority.ClassUnavailable || storeErr.Class == authority.ClassAmbiguous || slices.Contains(unreadReasons, storeErr.Reason)
 	}
 	_, ofSystem := errors.AsType[syscall.Errno](err)
 	return ofSystem

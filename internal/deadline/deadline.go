@@ -14,7 +14,7 @@ import (
 // It is zero in the programs. Only fixture.RaiseStallLimit sets it, before any test starts.
 var MinDefaultStall time.Duration
 
-type key struct{}
+type limitKey struct{}
 
 type limit struct {
 	ends  context.Context
@@ -23,17 +23,17 @@ type limit struct {
 
 // With returns a context in which waits for a server end when ends does.
 func With(ctx, ends context.Context) context.Context {
-	return context.WithValue(ctx, key{}, limit{ends: ends})
+	return context.WithValue(ctx, limitKey{}, limit{ends: ends})
 }
 
 // Final is With for a command's last attempt: a server that misses this limit is not waited for again.
 func Final(ctx, ends context.Context) context.Context {
-	return context.WithValue(ctx, key{}, limit{ends: ends, final: true})
+	return context.WithValue(ctx, limitKey{}, limit{ends: ends, final: true})
 }
 
 // Missed reports whether a final limit has passed.
 func Missed(ctx context.Context) bool {
-	l, has := ctx.Value(key{}).(limit)
+	l, has := ctx.Value(limitKey{}).(limit)
 	return has && l.final && l.ends.Err() != nil
 }
 
@@ -42,7 +42,7 @@ func Left(ctx context.Context, ceiling time.Duration) time.Duration {
 	if at, has := ctx.Deadline(); has {
 		ceiling = min(ceiling, time.Until(at))
 	}
-	if l, has := ctx.Value(key{}).(limit); has {
+	if l, has := ctx.Value(limitKey{}).(limit); has {
 		if at, has := l.ends.Deadline(); has {
 			ceiling = min(ceiling, time.Until(at))
 		}
@@ -53,7 +53,7 @@ func Left(ctx context.Context, ceiling time.Duration) time.Duration {
 // Apply returns a context that also ends at the limit, if there is one.
 func Apply(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	l, has := ctx.Value(key{}).(limit)
+	l, has := ctx.Value(limitKey{}).(limit)
 	if !has {
 		return ctx, cancel
 	}

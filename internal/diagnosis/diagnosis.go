@@ -37,15 +37,15 @@ func Of(err error) Cause {
 	}
 	switch store.Kind {
 	case authority.KindPostgreSQL:
-		return ofPostgres(store)
+		return diagnosePostgres(store)
 	case authority.KindNoKV:
 		return Cause{}
 	default:
-		return ofFile(store)
+		return diagnoseLocalStore(store)
 	}
 }
 
-func ofFile(store *authority.Error) Cause {
+func diagnoseLocalStore(store *authority.Error) Cause {
 	const otherUser = "switch to the user that agents run as, or correct the permissions"
 	const busy, locked, readOnly, corrupt, cannotOpen, notADatabase = 5, 6, 8, 11, 14, 26
 	name := store.Kind.Called()

@@ -52,12 +52,12 @@ var (
 )
 
 var (
-	noDatabase = Cause{"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database", NoDatabase}
-	tooMany    = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
+	noDatabase         = Cause{"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database", NoDatabase}
+	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
 )
 
-// bySQLState are the answers of PostgreSQL that an operator meets.
-var bySQLState = map[string]Cause{
+// causesBySQLState are the answers of PostgreSQL that an operator meets.
+var causesBySQLState = map[string]Cause{
 	"25006": {"PostgreSQL is read-only", "name the primary server, or turn default_transaction_read_only off; providers turn it on when a plan's storage is full", ReadOnly},
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
 	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
@@ -66,7 +66,7 @@ var bySQLState = map[string]Cause{
 	"3D000": noDatabase,
 	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; pg install grants it, and must be run as the database's owner", Login},
 	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
-	"53300": tooMany,
+	"53300": tooManyConnections,
 	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},
 	"55P03": {"another session of PostgreSQL holds a lock", "end the open transaction that pg_stat_activity lists", Busy},
 	"57014": {"PostgreSQL cancelled the statement", "end any transaction that blocks it, or raise statement_timeout for this role", Cancelled},
@@ -77,9 +77,9 @@ var bySQLState = map[string]Cause{
 	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
 }
 
-// byMessage recognizes what has no SQLSTATE of its own: poolers and providers answer nearly everything with 08P01
+// causesByMessage recognizes what has no SQLSTATE of its own: poolers and providers answer nearly everything with 08P01
 // or XX000. The first match counts, because a pooler may quote the server.
-var byMessage = []struct {
+var causesByMessage = []struct {
 	phrases []string
 	cause   Cause
 }{
@@ -89,7 +89,7 @@ var byMessage = []struct {
 		"resume the project if it is paused, and compare host and role with the provider's connection string", NoDatabase}},
 	{[]string{"quota", "endpoint has been disabled", "endpoint is disabled"}, Cause{"the provider has suspended the database",
 		"enable it or raise the plan's quota in the provider's console", Suspended}},
-	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooMany},
+	{[]string{"max client connections", "max clients reached", "no more connections allowed", "too many", "query_wait_timeout"}, tooManyConnections},
 	{[]string{"connect to compute node", "starting up"}, Starting},
 	{[]string{"ssl required", "ssl connection is required", "connection is insecure"}, tlsRequired},
 	{[]string{"login has been failing", "cannot connect to server", "server down"}, Cause{"PostgreSQL is unreachable behind its pooler", "", NoAnswer}},
@@ -107,9 +107,9 @@ func OfAnswer(sqlState, message string) Cause {
 	case sqlState == "40001" && strings.Contains(message, "conflict with recovery"):
 		return Standby
 	case sqlState != "XX000" && !strings.HasPrefix(sqlState, "08"):
-		return bySQLState[sqlState]
+		return causesBySQLState[sqlState]
 	}
-	for _, known := range byMessage {
+	for _, known := range causesByMessage {
 		for _, phrase := range known.phrases {
 			if strings.Contains(message, phrase) {
 				return known.cause
@@ -119,8 +119,8 @@ func OfAnswer(sqlState, message string) Cause {
 	return Cause{}
 }
 
-// diagnosed is an error whose cause was determined before its details were removed.
-type diagnosed interface {
+// diagnosedError is an error whose cause was determined before its details were removed.
+type diagnosedError interface {
 	error
 	Diagnosis() Cause
 }
@@ -140,12 +140,12 @@ func (c Cause) Diagnosis() Cause { return c }
 var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
 	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
 
-func ofPostgres(store *authority.Error) Cause {
-	if found, is := errors.AsType[diagnosed](store); is && found.Diagnosis().What != "" {
+func diagnosePostgres(store *authority.Error) Cause {
+	if found, is := errors.AsType[diagnosedError](store); is && found.Diagnosis().What != "" {
 		return found.Diagnosis()
 	}
 	if said, is := errors.AsType[serverError](store); is {
-		return bySQLState[said.SQLState()]
+		return causesBySQLState[said.SQLState()]
 	}
 	unreadable := store.Reason == authority.ReasonReadUnavailable || store.Reason == authority.ReasonIdentityUnavailable
 	failure, ofNetwork := errors.AsType[networkError](store)
@@ -158,7 +158,7 @@ func ofPostgres(store *authority.Error) Cause {
 	waited, is := errors.AsType[*deadline.Error](store)
 	switch {
 	case is && waited.Blockers != "":
-		return Cause{waited.Error(), bySQLState["55P03"].Remedy, Busy}
+		return Cause{waited.Error(), causesBySQLState["55P03"].Remedy, Busy}
 	case is && waited.Silent:
 		return Cause{silent, raise, NoAnswer}
 	case is, errors.Is(store, context.DeadlineExceeded):

@@ -28,9 +28,11 @@ func Check(dir string, needed uint64) (Space, error) {
 func (s Space) Short() bool { return s.Free < s.Needed }
 
 // String gives both figures: "3.0 MiB needed, 80 KiB free".
-func (s Space) String() string { return size(s.Needed) + " needed, " + size(s.Free) + " free" }
+func (s Space) String() string {
+	return formatSize(s.Needed) + " needed, " + formatSize(s.Free) + " free"
+}
 
-func size(bytes uint64) string {
+func formatSize(bytes uint64) string {
 	switch {
 	case bytes < 1<<20:
 		return fmt.Sprintf("%d KiB", bytes>>10)

@@ -24,16 +24,16 @@ type Cause struct {
 	Lines [][2]string
 }
 
-// found is a difference and the check that found it.
-type found struct {
+// finding is a difference and the check that found it.
+type finding struct {
 	parity.Difference
 	check *evidence.CheckVerdict
 }
 
-func (f found) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
+func (f finding) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
 
 // rank is higher for a difference that tells more. A check of store code knows the right answer, and so the arm at fault.
-func (f found) rank() (points int) {
+func (f finding) rank() (points int) {
 	for _, tells := range []bool{f.Arm != "", f.Cursor != 0, f.Field != ""} {
 		if tells {
 			points++
@@ -45,27 +45,27 @@ func (f found) rank() (points int) {
 	return points
 }
 
-// ranked are the differences that nobody accepted, the most telling first.
-func ranked(verdicts []evidence.CheckVerdict) (all []found) {
+// rankFindings are the differences that nobody accepted, the most telling first.
+func rankFindings(verdicts []evidence.CheckVerdict) (all []finding) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.Outcome != parity.Failed && (v.Outcome != parity.Differs || v.Total > 0 && v.Accepted >= v.Total) {
 			continue
 		}
 		if len(v.Differences) == 0 {
-			all = append(all, found{check: v})
+			all = append(all, finding{check: v})
 		}
 		for _, d := range v.Differences {
-			all = append(all, found{d, v})
+			all = append(all, finding{d, v})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b found) int { return cmp.Compare(b.rank(), a.rank()) })
+	slices.SortStableFunc(all, func(a, b finding) int { return cmp.Compare(b.rank(), a.rank()) })
 	return all
 }
 
 // First is the most telling difference, or nil.
 func First(verdicts []evidence.CheckVerdict) *parity.Difference {
-	if all := ranked(verdicts); len(all) > 0 && all[0].Code != "" {
+	if all := rankFindings(verdicts); len(all) > 0 && all[0].Code != "" {
 		return &all[0].Difference
 	}
 	return nil
@@ -73,16 +73,16 @@ func First(verdicts []evidence.CheckVerdict) *parity.Difference {
 
 // Causes groups the differences of a rehearsal. Values are in clear text only before the result is stored.
 func Causes(r *evidence.Rehearsal) (causes []Cause) {
-	var groups [][]found
-	for _, f := range ranked(r.Verdicts) {
-		i := slices.IndexFunc(groups, func(g []found) bool { return slices.ContainsFunc(g, f.followsFrom) })
+	var groups [][]finding
+	for _, f := range rankFindings(r.Verdicts) {
+		i := slices.IndexFunc(groups, func(g []finding) bool { return slices.ContainsFunc(g, f.sharesCauseWith) })
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
 		}
 		groups[i] = append(groups[i], f)
 	}
 	for _, g := range groups {
-		causes = append(causes, describe(r, g))
+		causes = append(causes, describeGroup(r, g))
 	}
 	return causes
 }
@@ -98,8 +98,8 @@ func Summary(r *evidence.Rehearsal) string {
 	return strings.Join(reasons, "; ")
 }
 
-// followsFrom reports whether a difference probably has the cause of an earlier one.
-func (f found) followsFrom(earlier found) bool {
+// sharesCauseWith reports whether a difference probably has the cause of an earlier one.
+func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
 	case f.inStoreCode() && f.Arm != "":
@@ -111,12 +111,12 @@ func (f found) followsFrom(earlier found) bool {
 	case f.Cursor != 0 && f.Cursor == earlier.Cursor && f.Field != "" && f.Field == earlier.Field:
 		return true
 	}
-	return sameArms && (lastName(f.Field) == lastName(earlier.Field) || f.Code == "lineage_differs" && earlier.Cursor != 0)
+	return sameArms && (lastPathSegment(f.Field) == lastPathSegment(earlier.Field) || f.Code == "lineage_differs" && earlier.Cursor != 0)
 }
 
-func lastName(field string) string { return field[strings.LastIndexAny(field, ". ")+1:] }
+func lastPathSegment(field string) string { return field[strings.LastIndexAny(field, ". ")+1:] }
 
-func describe(r *evidence.Rehearsal, group []found) Cause {
+func describeGroup(r *evidence.Rehearsal, group []finding) Cause {
 	f := group[0]
 	verdict := "arms " + strings.Join(f.check.Arms, " and ") + " disagree in"
 	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
@@ -138,20 +138,20 @@ func describe(r *evidence.Rehearsal, group []found) Cause {
 	add("commit", commit)
 	add("Todo", f.TodoID)
 	add("field", f.Field)
-	for _, key := range slices.SortedFunc(maps.Keys(f.Values), expectedFirst) {
-		add(f.label(key), cmp.Or(f.Readable[key], shortDigest(f.Values[key]), "none"))
+	for _, key := range slices.SortedFunc(maps.Keys(f.Values), compareExpectedFirst) {
+		add(f.valueLabel(key), cmp.Or(f.Readable[key], shortDigest(f.Values[key]), "none"))
 	}
-	add("also", others(group))
+	add("also", summarizeRest(group))
 	return c
 }
 
-func expectedFirst(a, b string) int {
+func compareExpectedFirst(a, b string) int {
 	rank := func(key string) int { return -slices.Index([]string{"wanted", "expected"}, key) }
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b))
 }
 
-// label names whose value a key holds. Between two arms, neither is the expected one.
-func (f found) label(key string) string {
+// valueLabel names whose value a key holds. Between two arms, neither is the expected one.
+func (f finding) valueLabel(key string) string {
 	if side := slices.Index([]string{"expected", "loopx"}, key); side >= 0 && len(f.check.Arms) == 2 {
 		return f.check.Arms[side]
 	}
@@ -164,17 +164,17 @@ func (f found) label(key string) string {
 	return "LoopX"
 }
 
-var digest = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 func shortDigest(value string) string {
-	if digest.MatchString(value) {
+	if digestPattern.MatchString(value) {
 		return "SHA-256 " + value[:12]
 	}
 	return value
 }
 
-// others counts the rest of a group, and names its checks.
-func others(group []found) string {
+// summarizeRest counts the rest of a group, and names its checks.
+func summarizeRest(group []finding) string {
 	if len(group) < 2 {
 		return ""
 	}

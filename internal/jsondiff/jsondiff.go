@@ -39,36 +39,36 @@ func (p *Place) descend() bool {
 	}
 	switch kind {
 	case canonical.Object:
-		p.intoObject()
+		p.descendIntoObject()
 	case canonical.Array:
-		p.intoArray()
+		p.descendIntoArray()
 	default:
 		return false
 	}
 	return p.Left != nil && p.Right != nil
 }
 
-func (p *Place) intoObject() {
+func (p *Place) descendIntoObject() {
 	right := canonical.MapOf(p.Right)
 	for key, left := range canonical.Members(p.Left) {
 		if other, there := right[key]; !there || !bytes.Equal(left, other) {
-			p.step("."+Segment(key), left, other)
+			p.moveTo("."+Segment(key), left, other)
 			return
 		}
 		delete(right, key)
 	}
 	for key, other := range canonical.Members(p.Right) {
 		if _, rest := right[key]; rest {
-			p.step("."+Segment(key), nil, other)
+			p.moveTo("."+Segment(key), nil, other)
 			return
 		}
 	}
 }
 
-func (p *Place) intoArray() {
+func (p *Place) descendIntoArray() {
 	left, right := slices.Collect(canonical.Elements(p.Left)), slices.Collect(canonical.Elements(p.Right))
 	for i := range max(len(left), len(right)) {
-		l, r := at(left, i), at(right, i)
+		l, r := elementAt(left, i), elementAt(right, i)
 		if bytes.Equal(l, r) {
 			continue
 		}
@@ -77,12 +77,12 @@ func (p *Place) intoArray() {
 			name = "[" + Segment(id) + "]"
 			p.Todo, p.RecordLeft, p.RecordRight = id, l, r
 		}
-		p.step(name, l, r)
+		p.moveTo(name, l, r)
 		return
 	}
 }
 
-func (p *Place) step(name string, left, right []byte) {
+func (p *Place) moveTo(name string, left, right []byte) {
 	p.Path = strings.TrimPrefix(p.Path+name, ".")
 	p.Left, p.Right = left, right
 }
@@ -100,7 +100,7 @@ func Segment(key string) string {
 // TodoID is the Todo id of a record, or empty.
 func TodoID(record []byte) string { return canonical.Text(canonical.Member(record, "todo_id")) }
 
-func at(list [][]byte, i int) []byte {
+func elementAt(list [][]byte, i int) []byte {
 	if i < len(list) {
 		return list[i]
 	}

@@ -49,18 +49,18 @@ func Resolve(path, base string) string {
 			return path // opening it reports the cause
 		}
 	}
-	path = join(base, path)
+	path = joinWithoutCleaning(base, path)
 	if windows {
 		path = filepath.Clean(path) // Windows removes ".." before it follows links
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil && !windows {
 		return real
 	}
-	return spelledOnDisk(follow(path))
+	return normalizeWindowsPath(followLinks(path))
 }
 
-// join does not clean: "link/.." is the parent of the link's target.
-func join(base, path string) string {
+// joinWithoutCleaning does not clean: "link/.." is the parent of the link's target.
+func joinWithoutCleaning(base, path string) string {
 	switch {
 	case filepath.IsAbs(path):
 		return path
@@ -70,9 +70,9 @@ func join(base, path string) string {
 	return base + separator + path
 }
 
-// follow walks an absolute path. Unlike filepath.EvalSymlinks it passes missing names, dangling
+// followLinks walks an absolute path. Unlike filepath.EvalSymlinks it passes missing names, dangling
 // links and Windows junctions.
-func follow(path string) string {
+func followLinks(path string) string {
 	done, rest := splitRoot(path)
 	for links := 0; rest != ""; {
 		var name string
@@ -84,7 +84,7 @@ func follow(path string) string {
 			continue
 		}
 		links++
-		done, rest = splitRoot(join(done, target) + separator + rest)
+		done, rest = splitRoot(joinWithoutCleaning(done, target) + separator + rest)
 	}
 	return done
 }
@@ -95,15 +95,15 @@ func splitRoot(path string) (root, rest string) {
 	return volume + separator, path[len(volume):]
 }
 
-// spelledOnDisk gives the existing part of a Windows path its long names and true case.
-func spelledOnDisk(path string) string {
+// normalizeWindowsPath gives the existing part of a Windows path its long names and true case.
+func normalizeWindowsPath(path string) string {
 	if !windows || path == filepath.Dir(path) {
 		return path
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
-	return filepath.Join(spelledOnDisk(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(normalizeWindowsPath(filepath.Dir(path)), filepath.Base(path))
 }
 
 // Exists reports whether a path leads to a file or directory.

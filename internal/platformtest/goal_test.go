@@ -190,7 +190,10 @@ func (g goal) preview(words ...string) []string {
 	return g.expect(g.run(words...), 0, "--execute").Next.Argv
 }
 
-func (g goal) do(words ...string) { g.Helper(); g.expect(g.exec(g.preview(words...)...), 0) }
+func (g goal) previewAndExecute(words ...string) {
+	g.Helper()
+	g.expect(g.exec(g.preview(words...)...), 0)
+}
 
 func (g goal) cutover(more ...string) []string {
 	return slices.Concat([]string{"cutover", "--to", "sqlite:", "--max-stall", "10m"}, g.flags, more)
@@ -224,7 +227,7 @@ func (g goal) status(exit int, texts ...string) {
 	g.expect(g.exec(g.argv("status")...), exit, texts...)
 }
 
-func (g goal) liveOn(store string) {
+func (g goal) requireLiveOn(store string) {
 	g.Helper()
 	r := g.expect(g.run("status"), 0)
 	if authority, _ := r.Facts["authority"].(map[string]any); authority["kind"] != store {
@@ -259,14 +262,14 @@ func (g gate) hold(command *exec.Cmd) (finish func() result) {
 	wait := g.start(command)
 	ended := make(chan result, 1)
 	go func() { ended <- wait() }()
-	g.until("the command reaches its gate", func() bool { return exists(g.file+".reached") || len(ended) > 0 })
+	g.waitUntil("the command reaches its gate", func() bool { return exists(g.file+".reached") || len(ended) > 0 })
 	if len(ended) > 0 {
 		g.Fatalf("the command ended before its gate:\n%s", (<-ended).text)
 	}
 	return func() result { g.open(); return <-ended }
 }
 
-func (g goal) until(what string, so func() bool) {
+func (g goal) waitUntil(what string, so func() bool) {
 	g.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !so(); <-time.After(10 * time.Millisecond) {
 		if time.Now().After(deadline) {

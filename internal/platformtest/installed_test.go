@@ -28,10 +28,10 @@ func TestPlatformLoopXWorksThroughout(t *testing.T) {
 	for kind, source := range sources {
 		t.Run(kind, func(t *testing.T) {
 			g := source(t, "g").besideLoopX()
-			g.do(g.cutover()...)
+			g.previewAndExecute(g.cutover()...)
 			g.expect(g.add("Added in SQLite"), 0, "sqlite")
-			g.do(g.rollback()...)
-			g.liveOn(kind)
+			g.previewAndExecute(g.rollback()...)
+			g.requireLiveOn(kind)
 			if kind == "file" { // LoopX 2.1 only reads Markdown
 				g.expect(g.add("Added afterwards"), 0)
 			}
@@ -81,10 +81,10 @@ func TestPlatformPostgreSQL(t *testing.T) {
 	server := os.Getenv("LM_TEST_POSTGRES")
 	g := journalGoal(t, "g").with("LOOPX_MIGRATE_POSTGRES="+server, "LOOPX_MIGRATE_TENANT=platform")
 	before := g.read(g.journal())
-	g.do("pg", "install")
-	g.do(g.accepting([]string{"cutover", "--to", server, "--max-stall", "10m"}, "gateway_unsupported", "needs_service_runtime", "rehearsal_missing")...)
-	g.liveOn("postgresql")
-	g.do("rollback")
+	g.previewAndExecute("pg", "install")
+	g.previewAndExecute(g.accepting([]string{"cutover", "--to", server, "--max-stall", "10m"}, "gateway_unsupported", "needs_service_runtime", "rehearsal_missing")...)
+	g.requireLiveOn("postgresql")
+	g.previewAndExecute("rollback")
 	if g.read(g.journal()) != before {
 		t.Error("the journal differs after the rollback")
 	}
@@ -94,6 +94,6 @@ func TestPlatformRehearsalAndReport(t *testing.T) {
 	g := journalGoal(t, "g")
 	out := tempDir(t)
 	g.expect(g.run("rehearse", "--arms", "file,sqlite", "--out", filepath.Join(out, "rehearsal.json")), 0)
-	g.do(g.cutover()...)
+	g.previewAndExecute(g.cutover()...)
 	g.expect(g.run("report", "--to", filepath.Join(out, "bundle")), 0)
 }

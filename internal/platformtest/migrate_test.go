@@ -30,11 +30,11 @@ func TestPlatformCutoverAndRollback(t *testing.T) {
 			g := source(t, filepath.Join(awkward, strings.Repeat("long", 30))) // stores lie beyond 260 characters
 			file := map[string]func() string{"file": g.journal, "legacy": g.stateFile}[kind]()
 			before := g.read(file)
-			g.do(g.cutover()...)
-			g.liveOn("sqlite")
+			g.previewAndExecute(g.cutover()...)
+			g.requireLiveOn("sqlite")
 			g.expect(g.run("verify", "sqlite:"+g.find("runtime/authority/sqlite-v0/*.sqlite")), 0)
-			g.do(g.rollback()...)
-			g.liveOn(kind)
+			g.previewAndExecute(g.rollback()...)
+			g.requireLiveOn(kind)
 			if g.read(file) != before {
 				t.Errorf("%s differs after the rollback", filepath.Base(file))
 			}
@@ -50,8 +50,8 @@ func TestPlatformKillAndResume(t *testing.T) {
 			g := source(t, awkward)
 			g.counting(selector).with("LM_FAULT=kill-after:1").exec(g.preview(g.cutover()...)...)
 			g.status(6, "FROZEN", "resume")
-			g.do("resume")
-			g.liveOn("sqlite")
+			g.previewAndExecute("resume")
+			g.requireLiveOn("sqlite")
 		})
 	}
 }
@@ -104,7 +104,7 @@ func findsUsers(g goal) {
 	must(g.T, db.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
 	g.expect(g.run("rollback"), 3, "database_open")
 	must(g.T, db.Close())
-	g.do(g.rollback()...)
+	g.previewAndExecute(g.rollback()...)
 }
 
 func TestPlatformChecksAgainBeforePublication(t *testing.T) {
@@ -115,7 +115,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 		finish := stall.hold(stall.command(g.preview(g.cutover()...)...))
 		must(t, os.Rename(g.journal()+".ts-effect.lock", g.path("broken")))
 		g.expect(finish(), 7, "lock_lost")
-		g.liveOn("file")
+		g.requireLiveOn("file")
 	})
 	t.Run("source", func(t *testing.T) {
 		g := markdownGoal(t, "g")
@@ -124,7 +124,7 @@ func TestPlatformChecksAgainBeforePublication(t *testing.T) {
 		edited := g.read(g.stateFile()) + "\nWritten without a lock.\n"
 		must(t, os.WriteFile(g.stateFile(), []byte(edited), 0o600))
 		g.expect(finish(), 6, "source_moved_while_frozen")
-		g.liveOn("legacy")
+		g.requireLiveOn("legacy")
 		if g.read(g.stateFile()) != edited {
 			t.Error("the edit is lost")
 		}
@@ -140,6 +140,6 @@ func TestPlatformTrialRefusesByName(t *testing.T) {
 		g.expect(broken.exec(cutover...), 3, "platform_unsupported", check)
 	}
 	g.expect(g.with("LM_FAULT_OP=rename", "LM_FAULT_MATCH=trial", "LM_FAULT=error:1:EIO").exec(cutover...), 7, "io_error")
-	g.liveOn("file")
+	g.requireLiveOn("file")
 	g.expect(g.exec(cutover...), 0)
 }

@@ -24,7 +24,7 @@ func TestPlatformStatusNamesAStoppedCommand(t *testing.T) {
 	command := stall.command(g.preview(g.cutover()...)...)
 	finish := stall.hold(command)
 	must(t, command.Process.Signal(syscall.SIGSTOP))
-	g.until("it is stopped", func() bool { return system.Stopped(command.Process.Pid) })
+	g.waitUntil("it is stopped", func() bool { return system.Stopped(command.Process.Pid) })
 	g.status(6, "is stopped", fmt.Sprint("kill -CONT ", command.Process.Pid))
 	must(t, command.Process.Signal(syscall.SIGCONT))
 	g.expect(finish(), 0)

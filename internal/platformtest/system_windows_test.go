@@ -35,7 +35,7 @@ func TestPlatformRenameWaitsForAReader(t *testing.T) {
 	reader, err := os.Open(g.journal()) // without FILE_SHARE_DELETE, like most programs
 	must(t, err)
 	g.expect(g.exec(g.preview(g.cutover()...)...), 7, "file_in_use")
-	g.liveOn("file")
+	g.requireLiveOn("file")
 	journal := g.journal()
 	time.AfterFunc(50*time.Millisecond, func() { _ = reader.Close() })
 	must(t, system.Rename(journal, journal+".moved"))

@@ -27,8 +27,8 @@ func TestPlatformWithoutTheListOfLocks(t *testing.T) {
 	findsUsers(g)
 }
 
-// typed runs a command in an interactive bash on a terminal of its own.
-func typed(g goal, argv []string) (terminal *os.File, hangUp func()) {
+// runInTerminal runs a command in an interactive bash on a terminal of its own.
+func runInTerminal(g goal, argv []string) (terminal *os.File, hangUp func()) {
 	master, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	must(g.T, err)
 	must(g.T, unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0))
@@ -60,12 +60,12 @@ func TestPlatformClosedTerminalLeavesTheGoalLive(t *testing.T) {
 			g := sources[[]string{"legacy", "file"}[i/4%2]](t, "g")
 			words := g.cutover()
 			if i/2%2 == 1 {
-				g.do(words...)
+				g.previewAndExecute(words...)
 				words = g.rollback()
 			}
 			stall := g.gate(selector, 1+i%2)
-			_, hangUp := typed(stall.goal, g.preview(words...))
-			g.until("the stall begins", func() bool { return exists(stall.file + ".reached") })
+			_, hangUp := runInTerminal(stall.goal, g.preview(words...))
+			g.waitUntil("the stall begins", func() bool { return exists(stall.file + ".reached") })
 			running, _ := g.run("status").Facts["running"].(map[string]any)
 			pid, found := running["process"].(float64)
 			if !found {
@@ -75,7 +75,7 @@ func TestPlatformClosedTerminalLeavesTheGoalLive(t *testing.T) {
 			must(t, err)
 			hangUp()
 			stall.open()
-			g.until("the command has ended", func() bool {
+			g.waitUntil("the command has ended", func() bool {
 				_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", process.Pid))
 				return err != nil || process.Signal(syscall.SIGHUP) != nil // no number of them may kill
 			})
@@ -90,9 +90,9 @@ func TestPlatformCtrlZDoesNotSuspendTheStall(t *testing.T) {
 	t.Parallel()
 	g := markdownGoal(t, "g")
 	stall := g.gate(selector, 1)
-	terminal, hangUp := typed(stall.goal, g.preview(g.cutover()...))
+	terminal, hangUp := runInTerminal(stall.goal, g.preview(g.cutover()...))
 	defer hangUp()
-	g.until("the stall begins", func() bool { return exists(stall.file + ".reached") })
+	g.waitUntil("the stall begins", func() bool { return exists(stall.file + ".reached") })
 	_, err := terminal.WriteString("\x1a")
 	must(t, err)
 	lines := bufio.NewScanner(terminal)
@@ -106,5 +106,5 @@ func TestPlatformCtrlZDoesNotSuspendTheStall(t *testing.T) {
 	await("Ctrl-Z is ignored")
 	stall.open()
 	await("status=0")
-	g.liveOn("sqlite")
+	g.requireLiveOn("sqlite")
 }

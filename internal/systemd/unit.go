@@ -23,24 +23,24 @@ func (s Service) Unit() string {
 	folder, enable, target := "~/.config/systemd/user", "systemctl --user enable --now "+s.Name+" && loginctl enable-linger", "default.target"
 	words := make([]string, len(s.Argv))
 	for i, word := range s.Argv {
-		words[i] = `"` + argument.Replace(word) + `"`
+		words[i] = `"` + argumentEscaper.Replace(word) + `"`
 	}
 	lines := []string{"ExecStart=" + strings.Join(words, " "), "Restart=on-failure"}
 	if s.Dir != "" {
-		lines = append(lines, "WorkingDirectory="+value.Replace(s.Dir))
+		lines = append(lines, "WorkingDirectory="+valueEscaper.Replace(s.Dir))
 	}
 	if s.User != "" {
 		folder, enable, target = "/etc/systemd/system", "systemctl enable --now "+s.Name, "multi-user.target"
-		lines = append(lines, "User="+value.Replace(s.User))
+		lines = append(lines, "User="+valueEscaper.Replace(s.User))
 	}
 	description := s.Description
 	if s.Persistent {
 		description += "\nStartLimitIntervalSec=0"
 	}
-	return fmt.Sprintf(unit, folder, s.Name, enable, description, strings.Join(append(lines, s.Settings...), "\n"), target)
+	return fmt.Sprintf(unitTemplate, folder, s.Name, enable, description, strings.Join(append(lines, s.Settings...), "\n"), target)
 }
 
-const unit = `# Save as %s/%s.service, then run:
+const unitTemplate = `# Save as %s/%s.service, then run:
 #   %s
 [Unit]
 Description=%s
@@ -53,9 +53,9 @@ WantedBy=%s
 `
 
 var (
-	// argument escapes a quoted word of a command; see "Command lines" in systemd.service(5).
-	argument = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`, "\r", `\r`)
-	// value escapes other settings, which expand specifiers only. They cannot hold a line break, and it must
+	// argumentEscaper escapes a quoted word of a command; see "Command lines" in systemd.service(5).
+	argumentEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`, "\r", `\r`)
+	// valueEscaper escapes other settings, which expand specifiers only. They cannot hold a line break, and it must
 	// not start another setting.
-	value = strings.NewReplacer("%", "%%", "\n", `\n`, "\r", `\r`)
+	valueEscaper = strings.NewReplacer("%", "%%", "\n", `\n`, "\r", `\r`)
 )

@@ -15,25 +15,25 @@ import (
 )
 
 const (
-	contendWord = "__contend"
-	excluded    = "excluded"
+	contendArgument = "__contend"
+	answerExcluded  = "excluded"
 )
 
-// served is set in a program whose main calls Serve. Any other program must not be started again,
+// canStartSelf is set in a program whose main calls Serve. Any other program must not be started again,
 // so it contends through a second open file.
-var served atomic.Bool
+var canStartSelf atomic.Bool
 
 // Serve acts as the trial's second process if args ask for that, and reports whether they did.
 func Serve(args []string, out io.Writer) bool {
-	served.Store(true)
-	if len(args) != 2 || args[0] != contendWord {
+	canStartSelf.Store(true)
+	if len(args) != 2 || args[0] != contendArgument {
 		return false
 	}
-	_, _ = io.WriteString(out, contend(context.Background(), args[1])) // no answer fails the trial
+	_, _ = io.WriteString(out, tryHeldLocks(context.Background(), args[1])) // no answer fails the trial
 	return true
 }
 
-var families = []func(context.Context, string) (*lockfile.Lock, error){
+var lockKinds = []func(context.Context, string) (*lockfile.Lock, error){
 	func(ctx context.Context, target string) (*lockfile.Lock, error) {
 		return lockfile.AcquireMarker(ctx, target, 0)
 	},
@@ -42,8 +42,8 @@ var families = []func(context.Context, string) (*lockfile.Lock, error){
 	},
 }
 
-func contend(ctx context.Context, target string) string {
-	for _, acquire := range families {
+func tryHeldLocks(ctx context.Context, target string) string {
+	for _, acquire := range lockKinds {
 		lock, err := acquire(ctx, target)
 		if err == nil {
 			err = errors.Join(errors.New("a lock was granted twice"), lock.Release())
@@ -52,29 +52,29 @@ func contend(ctx context.Context, target string) string {
 			return err.Error()
 		}
 	}
-	return excluded
+	return answerExcluded
 }
 
-// excludes holds both locks against a contender. Releasing the marker renames an open file.
-func excludes(ctx context.Context, target string) (err error) {
-	for _, acquire := range families {
+// checkLockExclusion holds both locks against a contender. Releasing the marker renames an open file.
+func checkLockExclusion(ctx context.Context, target string) (err error) {
+	for _, acquire := range lockKinds {
 		lock, failed := acquire(ctx, target)
 		if failed != nil {
 			return failed
 		}
 		defer func() { err = errors.Join(err, lock.Release()) }()
 	}
-	answer, err := ask(ctx, target)
-	if err == nil && answer != excluded {
+	answer, err := runContender(ctx, target)
+	if err == nil && answer != answerExcluded {
 		return fmt.Errorf("the second process answered %q", answer)
 	}
 	return err
 }
 
-func ask(ctx context.Context, target string) (string, error) {
+func runContender(ctx context.Context, target string) (string, error) {
 	// Linux treats two open files of one process as it treats two processes.
-	if !served.Load() || runtime.GOOS == "linux" && os.Getenv(Variable) != "1" {
-		return contend(ctx, target), nil
+	if !canStartSelf.Load() || runtime.GOOS == "linux" && os.Getenv(Variable) != "1" {
+		return tryHeldLocks(ctx, target), nil
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -82,6 +82,6 @@ func ask(ctx context.Context, target string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	answer, err := exec.CommandContext(ctx, self, contendWord, target).Output()
+	answer, err := exec.CommandContext(ctx, self, contendArgument, target).Output()
 	return string(answer), err
 }

@@ -32,44 +32,44 @@ func (e *Error) Error() string { return e.Check + ": " + e.Err.Error() }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-var passed sync.Map // of folders
+var passedFolders sync.Map // of folders
 
 // Ensure runs the trial in dir, once per process. The caller holds a lock that
 // keeps other trials out of dir.
 func Ensure(ctx context.Context, dir string) error {
 	// Crash tests number effects, and these change nothing of a Goal.
-	if _, done := passed.Load(dir); done || faultio.Enabled && os.Getenv(Variable) != "1" {
+	if _, done := passedFolders.Load(dir); done || faultio.Enabled && os.Getenv(Variable) != "1" {
 		return nil
 	}
-	if err := run(ctx, filepath.Join(dir, "trial")); err != nil {
+	if err := runChecks(ctx, filepath.Join(dir, "trial")); err != nil {
 		return err
 	}
-	passed.Store(dir, true)
+	passedFolders.Store(dir, true)
 	return nil
 }
 
-func run(ctx context.Context, dir string) error {
+func runChecks(ctx context.Context, dir string) error {
 	if err := errors.Join(faultio.RemoveAll(dir), faultio.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
 	defer func() { _ = faultio.RemoveAll(dir) }() // the next trial removes what is left
 	a, b, c := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")
-	if err := errors.Join(create(a), create(b)); err != nil {
+	if err := errors.Join(createNamedFile(a), createNamedFile(b)); err != nil {
 		return err
 	}
 	for _, check := range []struct {
 		name string
 		run  func() error
 	}{
-		{"lock exclusion", func() error { return excludes(ctx, filepath.Join(dir, "locked")) }},
-		{"exclusive creation", func() error { return refused(create(a)) }},
+		{"lock exclusion", func() error { return checkLockExclusion(ctx, filepath.Join(dir, "locked")) }},
+		{"exclusive creation", func() error { return requireExistsError(createNamedFile(a)) }},
 		{"exclusive publication", func() error {
-			return errors.Join(refused(atomicfile.Create(b, 0o600, nil)), contains(b, "b"))
+			return errors.Join(requireExistsError(atomicfile.Create(b, 0o600, nil)), requireContent(b, "b"))
 		}},
 		{"rename without replacement", func() error {
-			return errors.Join(refused(faultio.RenameNoReplace(a, b)), contains(b, "b"), faultio.RenameNoReplace(a, c))
+			return errors.Join(requireExistsError(faultio.RenameNoReplace(a, b)), requireContent(b, "b"), faultio.RenameNoReplace(a, c))
 		}},
-		{"rename with replacement", func() error { return errors.Join(faultio.Rename(c, b), contains(b, "a")) }},
+		{"rename with replacement", func() error { return errors.Join(faultio.Rename(c, b), requireContent(b, "a")) }},
 		{"directory flush", func() error { return faultio.SyncDir(dir) }},
 	} {
 		if err := check.run(); ctx.Err() != nil {
@@ -95,7 +95,7 @@ func Move(from, to, name string) error {
 			return err
 		}
 	}
-	err := create(source)
+	err := createNamedFile(source)
 	if err == nil {
 		err = faultio.RenameNoReplace(source, target)
 	}
@@ -109,8 +109,8 @@ func removeLeftover(path string) error {
 	return faultio.Remove(path)
 }
 
-// create makes a file that contains its own name.
-func create(path string) error {
+// createNamedFile makes a file that contains its own name.
+func createNamedFile(path string) error {
 	file, err := faultio.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func create(path string) error {
 	return errors.Join(err, file.Close())
 }
 
-func refused(err error) error {
+func requireExistsError(err error) error {
 	switch {
 	case err == nil:
 		return errors.New("an existing file was overwritten")
@@ -129,7 +129,7 @@ func refused(err error) error {
 	return err
 }
 
-func contains(path, want string) error {
+func requireContent(path, want string) error {
 	text, err := system.ReadFile(path)
 	if err == nil && string(text) != want {
 		return fmt.Errorf("read back %q instead of %q", text, want)

@@ -35,13 +35,13 @@ type Report struct {
 	Evidence string
 }
 
-// patience is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
-const patience = 2 * time.Second
+// stuckAfter is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
+const stuckAfter = 2 * time.Second
 
 // Check is CheckQuickly, and also verifies what a write reads back after its commit.
 func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
 	if r, err = CheckQuickly(ctx, g, live, head); err == nil && r.Obstacle == nil {
-		r.Obstacle, err = readBack(ctx, g, live, head)
+		r.Obstacle, err = verifyRecentRows(ctx, g, live, head)
 	}
 	return r, err
 }
@@ -51,7 +51,7 @@ func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head
 	const block = 4096
 	c := checker{g, agentUID(g), &r}
 	locks, path := filepath.Dir(g.Place.MaintenanceLock()), g.Live(live, side.AccessUntouched).Path
-	if err := c.directory(locks, "LoopX's lock directory", block, 0); err != nil {
+	if err := c.checkDirectory(locks, "LoopX's lock directory", block, 0); err != nil {
 		return r, err
 	}
 	switch live.Kind {
@@ -60,21 +60,21 @@ func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head
 			return r, nil
 		}
 		r.Obstacle = cmp.Or(r.Obstacle, StateFile(g))
-		if err := c.stateFileLock(ctx, path); err != nil {
+		if err := c.checkStateFileLock(ctx, path); err != nil {
 			return r, err
 		}
 		fallthrough
 	case authority.KindFile: // each write makes a new copy of the file
 		size := sizeOf(path)
 		r.Evidence = "the store's directory is writable and has room"
-		err = c.directory(filepath.Dir(path), "the store's directory", size+block, growth(size, head))
+		err = c.checkDirectory(filepath.Dir(path), "the store's directory", size+block, estimateGrowth(size, head))
 	case authority.KindSQLite:
 		r.Evidence = "the database and its directory are writable and have room"
-		if err = c.database(ctx, path, head); err == nil && r.Obstacle == nil {
-			err = c.triggers(ctx, live)
+		if err = c.checkSQLite(ctx, path, head); err == nil && r.Obstacle == nil {
+			err = c.checkForeignTriggers(ctx, live)
 		}
 	case authority.KindPostgreSQL:
-		err = c.server(ctx, live)
+		err = c.checkPostgres(ctx, live)
 	}
 	return r, err
 }
@@ -85,7 +85,7 @@ func StateFile(g *side.Goal) *Finding {
 	if system.MountPoint(path) {
 		return &Finding{"state_file_mounted", "the state file is a mount point", "mount the state file's directory instead"}
 	}
-	if err := system.Writable(side.Nearest(filepath.Dir(path)), agentUID(g)); denied(err) {
+	if err := system.Writable(side.Nearest(filepath.Dir(path)), agentUID(g)); isWriteDenied(err) {
 		return &Finding{"no_permission", "the state file's directory is not writable: " + errors.Unwrap(err).Error(), "make it writable for the agents"}
 	}
 	return nil
@@ -107,45 +107,49 @@ type checker struct {
 	report *Report
 }
 
-// stop records an obstacle, unless one is known.
-func (c checker) stop(code, cause, remedy string) {
+// setObstacle records an obstacle, unless one is known.
+func (c checker) setObstacle(code, cause, remedy string) {
 	if c.report.Obstacle == nil {
 		c.report.Obstacle = &Finding{code, cause, remedy}
 	}
 }
 
-func denied(err error) bool { return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) }
+func isWriteDenied(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+}
 
-// access checks a path that may be absent.
-func (c checker) access(path, name string) error {
+// checkWriteAccess checks a path that may be absent.
+func (c checker) checkWriteAccess(path, name string) error {
 	err := system.Writable(path, c.uid)
-	if denied(err) {
-		c.stop("no_permission", name+" is not writable: "+errors.Unwrap(err).Error(), "make "+c.goal.Place.Rel(path)+" writable for the agents")
+	if isWriteDenied(err) {
+		c.setObstacle("no_permission", name+" is not writable: "+errors.Unwrap(err).Error(), "make "+c.goal.Place.Rel(path)+" writable for the agents")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// directory checks that files of need bytes can be created, and warns unless there is reserve more.
-func (c checker) directory(path, name string, need, reserve int64) error {
+// checkDirectory checks that files of need bytes can be created, and warns unless there is reserve more.
+func (c checker) checkDirectory(path, name string, need, reserve int64) error {
 	path = side.Nearest(path)
-	if err := c.access(path, name); err != nil {
+	if err := c.checkWriteAccess(path, name); err != nil {
 		return err
 	}
 	free, err := system.SpaceFor(path, c.uid)
 	switch left := screen.Size(int64(free)); {
 	case err != nil:
 	case free < uint64(need):
-		c.stop("no_space", fmt.Sprintf("the disk of %s is full: a write needs %s, and %s is free", name, screen.Size(need), left), "free some space on that disk")
+		c.setObstacle("no_space", fmt.Sprintf("the disk of %s is full: a write needs %s, and %s is free", name, screen.Size(need), left), "free some space on that disk")
 	case free < uint64(need+reserve):
 		c.report.Warnings = append(c.report.Warnings, Finding{Code: "no_space", Cause: "the store's disk will soon be full: " + left + " is free"})
 	}
 	return err
 }
 
-// growth estimates the space for the next thousand commits.
-func growth(size int64, head authority.Head) int64 { return 1000 * size / int64(max(head.Cursor, 1)) }
+// estimateGrowth estimates the space for the next thousand commits.
+func estimateGrowth(size int64, head authority.Head) int64 {
+	return 1000 * size / int64(max(head.Cursor, 1))
+}
 
 func sizeOf(path string) int64 {
 	if info, err := os.Stat(path); err == nil {
@@ -154,10 +158,10 @@ func sizeOf(path string) int64 {
 	return 0
 }
 
-func (c checker) database(ctx context.Context, path string, head authority.Head) error {
+func (c checker) checkSQLite(ctx context.Context, path string, head authority.Head) error {
 	const logAndIndex = 64 << 10 // a new -shm file, and the pages of a small commit
-	err := errors.Join(c.access(path, "the database"), c.access(path+"-wal", "the database's log"), c.access(path+"-shm", "the database's index"),
-		c.directory(filepath.Dir(path), "the database's directory", logAndIndex+int64(len(head.Projection)), growth(sizeOf(path), head)))
+	err := errors.Join(c.checkWriteAccess(path, "the database"), c.checkWriteAccess(path+"-wal", "the database's log"), c.checkWriteAccess(path+"-shm", "the database's index"),
+		c.checkDirectory(filepath.Dir(path), "the database's directory", logAndIndex+int64(len(head.Projection)), estimateGrowth(sizeOf(path), head)))
 	written := func() (at time.Time) {
 		if log, err := os.Stat(path + "-wal"); err == nil {
 			at = log.ModTime()
@@ -165,9 +169,9 @@ func (c checker) database(ctx context.Context, path string, head authority.Head)
 		return at
 	}
 	pid, before := system.WALWriter(path), written()
-	for end := time.Now().Add(patience); err == nil && pid != 0 && system.WALWriter(path) == pid && written().Equal(before); {
+	for end := time.Now().Add(stuckAfter); err == nil && pid != 0 && system.WALWriter(path) == pid && written().Equal(before); {
 		if time.Now().After(end) {
-			c.stop("lock_stuck", fmt.Sprintf("process %d keeps a write transaction open on the database", pid), fmt.Sprintf("end the transaction of process %d", pid))
+			c.setObstacle("lock_stuck", fmt.Sprintf("process %d keeps a write transaction open on the database", pid), fmt.Sprintf("end the transaction of process %d", pid))
 			break
 		}
 		err = lockfile.Pause(ctx, 20*time.Millisecond)
@@ -175,20 +179,20 @@ func (c checker) database(ctx context.Context, path string, head authority.Head)
 	return err
 }
 
-// stateFileLock examines the lock that every write to a Markdown Goal takes. A holder that records itself is judged by
+// checkStateFileLock examines the lock that every write to a Markdown Goal takes. A holder that records itself is judged by
 // lockfile.FindStuck.
-func (c checker) stateFileLock(ctx context.Context, state string) error {
-	if err := c.access(lockfile.KernelFile(state), "the state file's lock"); err != nil {
+func (c checker) checkStateFileLock(ctx context.Context, state string) error {
+	if err := c.checkWriteAccess(lockfile.KernelFile(state), "the state file's lock"); err != nil {
 		return err
 	}
 	first, held := lockfile.HeldWithoutRecord(state)
-	for pid, end := first, time.Now().Add(patience); held && pid == first; pid, held = lockfile.HeldWithoutRecord(state) {
+	for pid, end := first, time.Now().Add(stuckAfter); held && pid == first; pid, held = lockfile.HeldWithoutRecord(state) {
 		if time.Now().After(end) {
 			holder := "another process"
 			if pid > 0 {
 				holder = fmt.Sprint("process ", pid)
 			}
-			c.stop("lock_stuck", holder+" keeps the state file locked", "end "+holder+", or have it release the lock")
+			c.setObstacle("lock_stuck", holder+" keeps the state file locked", "end "+holder+", or have it release the lock")
 			break
 		}
 		if err := lockfile.Pause(ctx, 20*time.Millisecond); err != nil {
@@ -198,9 +202,9 @@ func (c checker) stateFileLock(ctx context.Context, state string) error {
 	return nil
 }
 
-// readBack verifies what a write to SQLite reads after its commit, when it looks its receipt up: the rows since
+// verifyRecentRows verifies what a write to SQLite reads after its commit, when it looks its receipt up: the rows since
 // the newest checkpoint, at most 64.
-func readBack(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
+func verifyRecentRows(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
 	if live.Kind != authority.KindSQLite || head.Cursor == 0 {
 		return nil, nil
 	}
@@ -220,8 +224,8 @@ func Damaged() *Finding {
 	return &Finding{string(authority.ReasonProtocolViolation), "its store is damaged", "locate the damage with verify, and restore the store from a backup"}
 }
 
-// triggers tries what somebody has added to the database's schema.
-func (c checker) triggers(ctx context.Context, live manifest.Binding) error {
+// checkForeignTriggers tries what somebody has added to the database's schema.
+func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding) error {
 	obstacle, err := side.Patiently(ctx, side.Beside(c.goal, live), func(ref side.Ref) (string, error) {
 		return side.Ask(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
 			if s, able := store.(interface {
@@ -233,44 +237,44 @@ func (c checker) triggers(ctx context.Context, live manifest.Binding) error {
 		})
 	})
 	if obstacle != "" {
-		c.stop(string(authority.ReasonWriteUnavailable), "a trigger or constraint that was added to the database refuses commits: "+obstacle,
+		c.setObstacle(string(authority.ReasonWriteUnavailable), "a trigger or constraint that was added to the database refuses commits: "+obstacle,
 			"drop it; sqlite3 lists it with .schema")
 	}
 	return err
 }
 
-// server is a store that knows the roles of its writers.
-type server interface {
+// roleLister is a store that knows the roles of its writers.
+type roleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
 }
 
-// gateway is a store whose commits another process makes, which then does the test.
-type gateway interface {
+// gatewayStore is a store whose commits another process makes, which then does the test.
+type gatewayStore interface {
 	Writability(context.Context) (Report, error)
 }
 
 // Server is Check for a gateway, which needs only the PostgreSQL server and none of LoopX's files.
 func Server(ctx context.Context, g *side.Goal, live manifest.Binding) (r Report, err error) {
-	err = checker{goal: g, report: &r}.server(ctx, live)
+	err = checker{goal: g, report: &r}.checkPostgres(ctx, live)
 	return r, err
 }
 
-func (c checker) server(ctx context.Context, live manifest.Binding) error {
+func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error {
 	const code = string(authority.ReasonWriteUnavailable)
 	return c.goal.With(ctx, c.goal.Live(live, side.AccessUntouched), func(store side.History) error {
-		if g, is := store.(gateway); is {
+		if g, is := store.(gatewayStore); is {
 			found, err := g.Writability(ctx)
 			c.report.Evidence, c.report.Warnings = found.Evidence, append(c.report.Warnings, found.Warnings...)
 			if o := found.Obstacle; o != nil {
-				c.stop(o.Code, o.Cause, o.Remedy)
+				c.setObstacle(o.Code, o.Cause, o.Remedy)
 			}
 			return err
 		}
-		s, able := store.(server)
+		s, able := store.(roleLister)
 		if !able {
 			return nil
 		}
-		roles, obstacles, err := s.Writers(ctx, patience)
+		roles, obstacles, err := s.Writers(ctx, stuckAfter)
 		if err == nil && len(roles) == 0 {
 			cause, remedy := strings.Join(obstacles, "; "), "correct that in PostgreSQL; pg install restores any missing privilege"
 			if strings.HasPrefix(cause, "the server is a standby") {
@@ -278,7 +282,7 @@ func (c checker) server(ctx context.Context, live manifest.Binding) error {
 			} else if strings.HasPrefix(cause, "default_transaction_read_only") {
 				remedy = diagnosis.OfAnswer("25006", "").Remedy
 			}
-			c.stop(code, "PostgreSQL refuses writes: "+cause, remedy)
+			c.setObstacle(code, "PostgreSQL refuses writes: "+cause, remedy)
 			return nil
 		}
 		c.report.Evidence = "PostgreSQL lets these roles commit: " + strings.Join(roles, ", ")

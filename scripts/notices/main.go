@@ -13,7 +13,7 @@ func main() {
 	if len(os.Args) < 3 {
 		log.Fatal("usage: notices PACKAGE OS/ARCH...")
 	}
-	text, err := notices(context.Background(), os.Args[1], os.Args[2:])
+	text, err := collectNotices(context.Background(), os.Args[1], os.Args[2:])
 	if err == nil {
 		_, err = os.Stdout.Write(text)
 	}

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// linked is a package as `go list` describes it.
-type linked struct {
+// linkedPackage is a package as `go list` describes it.
+type linkedPackage struct {
 	Dir, Root  string
 	Standard   bool
 	EmbedFiles []string
@@ -35,16 +35,16 @@ const heading = `This program contains the following software. The source of eac
 its path and version, with "go mod download PATH@VERSION", and that of Go from https://go.dev/dl/.
 `
 
-func notices(ctx context.Context, program string, systems []string) ([]byte, error) {
+func collectNotices(ctx context.Context, program string, systems []string) ([]byte, error) {
 	libraries := map[string]library{}
 	for _, system := range systems {
-		if err := collect(ctx, program, system, libraries); err != nil {
+		if err := collectLibraries(ctx, program, system, libraries); err != nil {
 			return nil, err
 		}
 	}
 	text := []byte(heading)
 	for _, name := range slices.Sorted(maps.Keys(libraries)) {
-		own, err := libraries[name].notices(name)
+		own, err := libraries[name].readNotices(name)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +53,7 @@ func notices(ctx context.Context, program string, systems []string) ([]byte, err
 	return text, nil
 }
 
-func goCommand(ctx context.Context, system string, args ...string) ([]byte, error) {
+func runGo(ctx context.Context, system string, args ...string) ([]byte, error) {
 	goos, goarch, _ := strings.Cut(system, "/")
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0"), os.Stderr
@@ -64,18 +64,18 @@ func goCommand(ctx context.Context, system string, args ...string) ([]byte, erro
 	return bytes.TrimSpace(out), nil
 }
 
-// collect adds the libraries of a program on one system.
-func collect(ctx context.Context, program, system string, libraries map[string]library) error {
-	toolchain, err := goCommand(ctx, system, "env", "GOVERSION")
+// collectLibraries adds the libraries of a program on one system.
+func collectLibraries(ctx context.Context, program, system string, libraries map[string]library) error {
+	toolchain, err := runGo(ctx, system, "env", "GOVERSION")
 	if err != nil {
 		return err
 	}
-	list, err := goCommand(ctx, system, "list", "-deps", "-json=Dir,Root,Standard,EmbedFiles,Module", program)
+	list, err := runGo(ctx, system, "list", "-deps", "-json=Dir,Root,Standard,EmbedFiles,Module", program)
 	if err != nil {
 		return err
 	}
 	for packages := json.NewDecoder(bytes.NewReader(list)); packages.More(); {
-		var p linked
+		var p linkedPackage
 		if err := packages.Decode(&p); err != nil {
 			return err
 		}
@@ -89,15 +89,15 @@ func collect(ctx context.Context, program, system string, libraries map[string]l
 		if _, known := libraries[name]; !known {
 			libraries[name] = library{root, map[string]bool{root: true}}
 		}
-		libraries[name].add(p.Dir)
+		libraries[name].addFolder(p.Dir)
 		for _, file := range p.EmbedFiles { // a font has a licence of its own
-			libraries[name].add(filepath.Dir(filepath.Join(p.Dir, file)))
+			libraries[name].addFolder(filepath.Dir(filepath.Join(p.Dir, file)))
 		}
 	}
 	return nil
 }
 
-func (l library) add(folder string) {
+func (l library) addFolder(folder string) {
 	for ; len(folder) > len(l.root); folder = filepath.Dir(folder) {
 		l.folders[folder] = true
 	}
@@ -105,8 +105,8 @@ func (l library) add(folder string) {
 
 var noticeFile = regexp.MustCompile(`(?i)(^|[-_.])(licen[cs]es?|unlicense|copying|copyright|notices?|patents|ofl)($|[-_.])`)
 
-// notices fails for a library without one, which could not be distributed.
-func (l library) notices(name string) (text []byte, err error) {
+// readNotices fails for a library without one, which could not be distributed.
+func (l library) readNotices(name string) (text []byte, err error) {
 	for _, folder := range slices.Sorted(maps.Keys(l.folders)) {
 		files, err := os.ReadDir(folder)
 		if err != nil {

@@ -33,7 +33,7 @@ func TestNotices(t *testing.T) {
 	if err := os.CopyFS(".", files); err != nil {
 		t.Fatal(err)
 	}
-	text, err := notices(t.Context(), ".", []string{"linux/amd64"})
+	text, err := collectNotices(t.Context(), ".", []string{"linux/amd64"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestNotices(t *testing.T) {
 			t.Errorf("the notices contain %q: want %v", part, want)
 		}
 	}
-	if _, err := notices(t.Context(), ".", []string{"linux/amd64", "windows/amd64"}); err == nil || !strings.Contains(err.Error(), "example.com/win v0.1.0 has no licence") {
+	if _, err := collectNotices(t.Context(), ".", []string{"linux/amd64", "windows/amd64"}); err == nil || !strings.Contains(err.Error(), "example.com/win v0.1.0 has no licence") {
 		t.Errorf("a library without a licence, on one system only: %v", err)
 	}
 }

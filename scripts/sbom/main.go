@@ -15,12 +15,12 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: sbom PROGRAM DOCUMENT")
 	}
-	if err := write(os.Args[1], os.Args[2]); err != nil {
+	if err := writeBillOfMaterials(os.Args[1], os.Args[2]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func write(program, document string) error {
+func writeBillOfMaterials(program, document string) error {
 	binary, err := os.ReadFile(program)
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func write(program, document string) error {
 	if err != nil {
 		return err
 	}
-	bill, err := materials(info, sha256.Sum256(binary))
+	bill, err := billOfMaterials(info, sha256.Sum256(binary))
 	if err != nil {
 		return err
 	}

@@ -21,9 +21,9 @@ type hash struct {
 	Content   string `json:"content"`
 }
 
-// materials lists what the linker put into a program: its modules and the Go release. It has
+// billOfMaterials lists what the linker put into a program: its modules and the Go release. It has
 // no serial number and no time, so that the same program gives the same bill.
-func materials(info *buildinfo.BuildInfo, sum [32]byte) ([]byte, error) {
+func billOfMaterials(info *buildinfo.BuildInfo, sum [32]byte) ([]byte, error) {
 	type metadata struct {
 		Component component `json:"component"`
 	}
@@ -34,19 +34,19 @@ func materials(info *buildinfo.BuildInfo, sum [32]byte) ([]byte, error) {
 		Metadata   metadata    `json:"metadata"`
 		Components []component `json:"components"`
 	}{Format: "CycloneDX", Spec: "1.6", Version: 1}
-	bill.Metadata.Component = of("application", info.Main)
+	bill.Metadata.Component = moduleComponent("application", info.Main)
 	bill.Metadata.Component.Hashes = []hash{{"SHA-256", fmt.Sprintf("%x", sum)}}
-	bill.Components = []component{of("library", debug.Module{Path: "std", Version: info.GoVersion[len("go"):]})}
+	bill.Components = []component{moduleComponent("library", debug.Module{Path: "std", Version: info.GoVersion[len("go"):]})}
 	for _, m := range info.Deps {
 		if m.Replace != nil {
 			m = m.Replace
 		}
-		bill.Components = append(bill.Components, of("library", *m))
+		bill.Components = append(bill.Components, moduleComponent("library", *m))
 	}
 	text, err := json.MarshalIndent(bill, "", "  ")
 	return append(text, '\n'), err
 }
 
-func of(kind string, m debug.Module) component {
+func moduleComponent(kind string, m debug.Module) component {
 	return component{Type: kind, Name: m.Path, Version: m.Version, PURL: "pkg:golang/" + m.Path + "@" + m.Version}
 }
