@@ -1,7 +1,6 @@
-// Package bench measures the program as it is used against the targets of
-// docs/performance.md. Its benchmarks build the program, run its
-// commands as processes of their own on disposable Goals, and compare what those
-// cost with what SHA-256 over the same journal costs in the same run.
+// Package bench holds the benchmarks that check the program against the targets in docs/performance.md. They build
+// the program, run its commands as separate processes on disposable Goals, and compare their cost with that of
+// hashing the same journal with SHA-256 in the same run.
 //
 //	make bench
 package bench

@@ -148,7 +148,7 @@ func (g goal) append(b *testing.B, steps iter.Seq[fixture.Step]) {
 	must(b, err)
 }
 
-// copyGoal is the same Goal in another folder.
+// copyGoal copies the Goal to another folder.
 func (g goal) copyGoal(b *testing.B) goal {
 	b.Helper()
 	dir := b.TempDir()

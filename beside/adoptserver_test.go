@@ -65,7 +65,7 @@ func (s server) bootstrapped(state string) goal {
 	return g
 }
 
-// copyRuntimeRoot is a Goal in a copy of the runtime root.
+// copyRuntimeRoot returns the Goal in a copy of its runtime root.
 func (s server) copyRuntimeRoot(g goal) goal {
 	s.t.Helper()
 	root := filepath.Join(s.t.TempDir(), "runtime")

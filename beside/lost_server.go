@@ -17,8 +17,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A rollback needs its target, so the rollback from a lost server is an adoption: the Goal continues with the
-// best copy in the runtime root, at whatever step a migration had stopped. The server is then never used again.
+// An ordinary rollback reads its target, so a rollback from a lost server runs as an adoption instead: the Goal
+// continues with the best copy in the runtime root, at whatever step the migration had stopped. The server is
+// never used again.
 
 // planForLostServer plans to give up a lost server, or to close one that was given up and has come back. It
 // reports false if there is neither.
@@ -42,8 +43,8 @@ func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err err
 	return err != nil, err
 }
 
-// planWithoutLostServer chooses among the local copies. The hold for the server replaces those that only count
-// the commits which are missing without it.
+// planWithoutLostServer chooses among the local copies. It replaces the holds for missing commits and outdated
+// records with a single hold for the lost server.
 func (a *adoption) planWithoutLostServer(ctx context.Context) error {
 	if err := a.loadLastSeenCommit(); err != nil {
 		return err
@@ -73,7 +74,8 @@ func (a *adoption) planWithoutLostServer(ctx context.Context) error {
 	return nil
 }
 
-// chosenCursor returns the last commit of the copy that continues. Writable Markdown files have none of their own.
+// chosenCursor returns the last cursor of the chosen copy. Writable Markdown files have no cursor, so for them it
+// returns the last one in the manifest.
 func (a *adoption) chosenCursor() authority.Cursor {
 	if a.chosen.Unfenced {
 		return a.lastRecordedHead().Cursor
@@ -93,7 +95,7 @@ func (a *adoption) giveUpServer(context.Context) (err error) {
 	return err
 }
 
-// addLostServerFacts adds to a result what was given up or closed.
+// addLostServerFacts adds to a result the facts about a server that was given up or closed.
 func (a *adoption) addLostServerFacts(facts map[string]string) {
 	switch {
 	case a.lost != nil:
@@ -108,8 +110,8 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 	}
 }
 
-// explainLostServerHold makes the open hold of a server that does not answer end the command as any other outage
-// does, so that scripts go on waiting for the server.
+// explainLostServerHold rewrites the refusal for a server_lost hold that is not accepted. If the server is
+// unreachable, the command then fails as in any other outage, so that scripts keep waiting for the server.
 func explainLostServerHold(lost *reconcile.LostServer, err error) error {
 	refusal, is := errors.AsType[*hold.Refusal](err)
 	if !is || lost == nil || !slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == reason.ServerLost }) {
@@ -161,8 +163,8 @@ func (a *adoption) forgetClosedServer(context.Context) error {
 	})
 }
 
-// seenAfterReset returns what seen.json keeps when its commit no longer applies. Markdown files cannot skip lost
-// lease epochs, so these are left for the next migration.
+// seenAfterReset returns what seen.json keeps when its last commit no longer applies. Markdown files cannot skip
+// lost lease epochs, so those epochs are kept for the next migration.
 func (a *adoption) seenAfterReset() manifest.Seen {
 	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).Files {
 		return manifest.Seen{Epochs: a.lostEpochs}

@@ -135,7 +135,7 @@ func (m *model) fault(w world, format string, args ...any) {
 	m.faults = append(m.faults, text)
 }
 
-// check holds a world against the four invariants of design.md, "Proof".
+// check tests one state of the model against the invariants of a migration.
 func (m *model) check(w world) {
 	p := m.at(w)
 	a, b := m.pair.takes(w, "A"), m.pair.takes(w, "B")

@@ -77,7 +77,7 @@ func (s *Story) compare(ctx context.Context) error {
 }
 
 func (s *Story) promote(ctx context.Context) error {
-	unrehearsed := s.acceptOnServer(hold.RehearsalMissing, string(s.Target.Kind)) // it is a rehearsal itself
+	unrehearsed := s.acceptOnServer(hold.RehearsalMissing, string(s.Target.Kind)) // the demo needs no rehearsal
 	_, done, took, err := s.previewAndExecute(ctx, cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed})
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (s *Story) promote(ctx context.Context) error {
 		map[string]any{"store_identity": done.Facts["store_identity"], "outage_ms": done.Facts["outage_ms"]})
 }
 
-// commitOnTarget commits on the new authority, as LoopX will.
+// commitOnTarget makes a few commits in the new authority, as LoopX would.
 func (s *Story) commitOnTarget(ctx context.Context) error {
 	const commits = 3
 	began := s.Flow.Clock()
@@ -135,7 +135,7 @@ func (s *Story) showStatus(ctx context.Context) error {
 		map[string]any{"state": status.State, "authority": status.Verdict.Kind, "tripwires": len(status.Tripped)})
 }
 
-// rollback goes the way back, as one who changed his mind would.
+// rollback rolls the migration back, including the commits made since the promotion.
 func (s *Story) rollback(ctx context.Context) error {
 	_, done, took, err := s.previewAndExecute(ctx, cutover.Request{Command: cutover.CommandRollback})
 	if err != nil {

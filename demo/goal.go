@@ -11,21 +11,20 @@ import (
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
 
-// Goal is the id of the Goal that Unpack copies, Tenant where it lives on a server.
+// Goal is the id of the Goal that Unpack copies, and Tenant is its tenant in PostgreSQL.
 const (
 	Goal   = "harbour-crane"
 	Tenant = "harbour"
 )
 
-// Unpack copies a Goal that LoopX 1.2.0 made and promoted to a new temporary
-// folder: its runtime root is runtime, its project is project. The caller removes the
-// folder, also when there is an error.
+// Unpack copies a sample Goal, which LoopX 1.2.0 created and promoted, to a new temporary folder. The subfolders
+// runtime and project are its runtime root and its project. The caller removes the folder, also after an error.
 func Unpack() (dir string, err error) { return demogoal.Temporary(fixtures.Promoted) }
 
-// UnpackTo copies a Goal with the same id and a history of 231 commits into a folder that exists.
+// UnpackTo copies a sample Goal with the same id and a history of 231 commits into an existing folder.
 func UnpackTo(dir string) error { return demogoal.Unpack(fixtures.GoalFileV0, dir) }
 
-// Server starts a private PostgreSQL server with LoopX's schema in it, for who removes it.
+// Server starts a private PostgreSQL server and installs LoopX's schema in it. The caller removes the server.
 func Server(ctx context.Context) (*pgserver.Cluster, error) {
 	programs := pgserver.Programs()
 	if programs == "" {

@@ -1,5 +1,5 @@
-// Package demo tells what a migration is on a disposable copy of a real Goal: there, a day's
-// work, and back. Each step previews and executes what its command would.
+// Package demo demonstrates a migration on a disposable copy of a sample Goal: it migrates the Goal, makes new
+// commits, and rolls back. Each step is previewed and executed as the matching command would do it.
 package demo
 
 import (
@@ -14,27 +14,27 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Story is a migration in progress.
+// Story is one run of the demonstration.
 type Story struct {
 	Flow *cutover.Flow
-	// Target is where the Goal goes, and TargetName what people call that.
+	// Target is the store that the Goal moves to, and TargetName is its name in messages.
 	Target     cutover.Target
 	TargetName string
 	// Operation returns a new operation id.
 	Operation func() (string, error)
-	// Inspect and Status are what the commands of these names see, and how they end.
+	// Inspect and Status return the result and the error of the inspect and status commands.
 	Inspect func(context.Context) (cutover.Inspection, error)
 	Status  func(context.Context) (cutover.Status, error)
-	// Hear gets each chapter as soon as it is over.
+	// Hear is called with each chapter as soon as its step has finished.
 	Hear func(Chapter) error
 
 	began time.Time
 }
 
-// Chapter is one step of the story: in plain words, and as facts.
+// Chapter describes one finished step of the demonstration, as text and as facts.
 type Chapter struct {
 	Step    string
-	Command string // as an operator types it, "" for what is no command
+	Command string // as an operator types it; empty if the step is not a command
 	Words   string
 	Took    time.Duration
 	Facts   map[string]any
@@ -47,13 +47,13 @@ func (s *Story) ToServer(cluster *pgserver.Cluster) {
 	s.TargetName = "PostgreSQL"
 }
 
-// Tell tells all of it, in the order of events.
+// Tell runs every step of the demonstration, from the first inspection through the rollback.
 func (s *Story) Tell(ctx context.Context) error {
 	s.began = s.Flow.Clock()
 	return runChapters(ctx, s.inspect, s.freeze, s.copyHistory, s.compare, s.promote, s.commitOnTarget, s.verifyManifest, s.showStatus, s.rollback, s.inspectAfterRollback)
 }
 
-// Promote tells it up to where the target is the authority.
+// Promote runs only the steps from the freeze through the promotion.
 func (s *Story) Promote(ctx context.Context) error {
 	return runChapters(ctx, s.freeze, s.copyHistory, s.compare, s.promote)
 }
@@ -67,19 +67,19 @@ func runChapters(ctx context.Context, chapters ...func(context.Context) error) e
 	return nil
 }
 
-// Store is the target's store at LoopX's own place.
+// Store returns a writable reference to the target store at its default location.
 func (s *Story) Store() side.Ref {
 	ref := (&side.Goal{Place: s.Flow.Place}).Ref(s.Target.Kind, side.AccessWrite)
 	ref.Server, ref.Tenant = s.Flow.Server, s.Target.Tenant
 	return ref
 }
 
-// reportChapter says one step in plain words, with its facts.
+// reportChapter passes a finished step to Hear.
 func (s *Story) reportChapter(step, command, words string, took time.Duration, facts map[string]any) error {
 	return s.Hear(Chapter{Step: step, Command: command, Words: words, Took: took, Facts: facts})
 }
 
-// previewAndExecute previews and executes one step of the flow, as an operator would.
+// previewAndExecute previews a command and then executes its plan, as an operator would.
 func (s *Story) previewAndExecute(ctx context.Context, r cutover.Request) (preview, done cutover.Result, took time.Duration, err error) {
 	if r.OperationID, err = s.Operation(); err != nil {
 		return preview, done, 0, err
@@ -93,7 +93,8 @@ func (s *Story) previewAndExecute(ctx context.Context, r cutover.Request) (previ
 	return preview, done, s.Flow.Clock().Sub(began), err
 }
 
-// acceptOnServer is what the story accepts by name on a server: its goal is disposable.
+// acceptOnServer returns the acceptance of a hold if the target is PostgreSQL, and nil otherwise. Accepting is
+// safe because the Goal is disposable.
 func (s *Story) acceptOnServer(code, record string) []manifest.Accepted {
 	if s.Target.Kind != authority.KindPostgreSQL {
 		return nil

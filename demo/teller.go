@@ -10,26 +10,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// Teller prints the story, unless it is quiet, and keeps its facts.
+// Teller prints the chapters of a Story, unless Quiet is set, and collects their facts in Steps.
 type Teller struct {
 	To    io.Writer
 	Quiet bool
 	Steps []map[string]any
 }
 
-// Say prints a text of the story.
+// Say prints text, unless Quiet is set.
 func (t *Teller) Say(text string) error {
 	if t.Quiet {
 		return nil
 	}
 	_, err := io.WriteString(t.To, text)
 	if errors.Is(err, syscall.EPIPE) {
-		return nil // the story goes on to its end, so that nothing is left behind
+		return nil // continue to the end, so that the demo still cleans up
 	}
 	return err
 }
 
-// Hear prints a chapter.
+// Hear prints a chapter and records its facts.
 func (t *Teller) Hear(c Chapter) error {
 	c.Facts["step"], c.Facts["milliseconds"] = c.Step, c.Took.Milliseconds()
 	t.Steps = append(t.Steps, c.Facts)

@@ -13,17 +13,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Circumstances are what claims were tried with: the build, the scripts, the machine.
+// Circumstances describes the build, the scripts and the machine with which the claims were tested.
 type Circumstances struct {
 	evidence.Environment
-	// Tree is whether the build had changes that the revision does not: clean, modified or unknown.
+	// Tree says whether the build had uncommitted changes: clean, modified or unknown.
 	Tree    string           `json:"vcs_tree"`
-	Scripts authority.Digest `json:"scripts_sha256"` // over the digests of all scripts, in their order
+	Scripts authority.Digest `json:"scripts_sha256"` // the digest of all scripts' digests, in the order of Claims
 	Kernel  string           `json:"kernel,omitempty"`
 	Memory  string           `json:"memory,omitempty"`
 }
 
-// Observe adds what is known of the tree, the scripts, the machine and its server programs.
+// Observe adds to known the state of the source tree, the scripts' digest, the kernel, the memory size and the
+// installed PostgreSQL version.
 func Observe(ctx context.Context, known evidence.Environment) (Circumstances, error) {
 	c := Circumstances{Environment: known, Tree: "unknown", Kernel: firstLine("/proc/sys/kernel/osrelease"),
 		Memory: strings.TrimSpace(strings.TrimPrefix(firstLine("/proc/meminfo"), "MemTotal:"))}
@@ -49,7 +50,7 @@ func Observe(ctx context.Context, known evidence.Environment) (Circumstances, er
 	return c, err
 }
 
-// firstLine of a file, "" where there is none: other systems have no /proc.
+// firstLine returns the first line of a file, or "" if it cannot be read, as on systems without /proc.
 func firstLine(path string) string {
 	text, err := system.ReadFile(path)
 	if err != nil {

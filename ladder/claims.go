@@ -14,21 +14,21 @@ import (
 //go:embed scripts
 var scripts embed.FS
 
-// claimGroups are what ids begin with, in the order of an operator's day. Privacy is last: it looks
-// at what all others printed.
+// claimGroups are the prefixes of claim ids, in the order in which the claims are listed and run. Privacy is last,
+// because it checks the output of all other claims.
 var claimGroups = strings.Fields(`authority preview usage phases holds freeze abort import compare promote cutover rollback ways
 	retry closed record export evidence unreachable postgresql loopx crash grants heads legacy rehearse read canary qualify soak privacy`)
 
-// Claim is a sentence of the README or of docs/, and the script that holds this program to it.
+// Claim is a statement in the README or the manual, with the script that tests it.
 type Claim struct {
-	ID     string // the script's name; it never changes its meaning
+	ID     string // the script's name; an id is never reused for another claim
 	Text   string
-	Source string // where it is claimed
+	Source string // the page that makes the claim
 	Digest authority.Digest
 	script []byte
 }
 
-// Claims are all there are.
+// Claims returns all embedded claims, sorted by group.
 func Claims() ([]Claim, error) {
 	entries, err := scripts.ReadDir("scripts")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Result is a claim with its standing, as it is reported.
+// Result is the outcome of one claim, as the report shows it.
 type Result struct {
 	ID     string `json:"id"`
 	Claim  string `json:"claim"`
@@ -20,8 +20,8 @@ type Result struct {
 	Millis int64  `json:"milliseconds"`
 }
 
-// Select returns the claims whose ids begin with one of the prefixes, all without any, and the
-// first prefix that no id begins with.
+// Select returns the claims whose ids begin with one of the prefixes, or all claims if there are no prefixes. If a
+// prefix matches no id, Select returns only that prefix, as unknown.
 func Select(prefixes []string) (selected []Claim, unknown string, err error) {
 	all, err := Claims()
 	if err != nil || len(prefixes) == 0 {
@@ -40,8 +40,8 @@ func Select(prefixes []string) (selected []Claim, unknown string, err error) {
 	return selected, "", nil
 }
 
-// Climb tries claims side by side, and then the last one, which looks at what the others printed.
-// tried hears how many were.
+// Climb tests the claims concurrently, except for the last one, which runs afterwards because it checks the output
+// of the others. It calls tried with the number of claims finished so far.
 func (l *Ladder) Climb(ctx context.Context, claims []Claim, tried func(done int)) []Result {
 	all := make([]Result, len(claims))
 	var done atomic.Int32

@@ -1,48 +1,49 @@
-// Package ladder tries what this program claims, claim by claim, through its own command line.
+// Package ladder tests the claims that the manual makes about this program, by running scripts against its
+// command line.
 //
-// Each claim is a script, scripts/ID.txtar, for testscript (github.com/rogpeppe/go-internal): the
-// claim, where it is made, and the lines that hold the program to it.
+// Each claim is a file scripts/ID.txtar for testscript (github.com/rogpeppe/go-internal). It begins with two
+// comments, the claim and the page that makes it, followed by the commands that test it.
 //
-// The commands beside testscript's own (cp, rm, cmp, grep, stdout, env ...); the first three, and owner,
-// demand the opposite after !:
+// Scripts can use testscript's own commands (cp, rm, cmp, grep, stdout, env ...) and those below. The first
+// three, and owner, can be negated with "!".
 //
-//	loopx-migrate ARGS...   run the program, which must succeed. After ! it must refuse, with a
-//	                        reason code and one sentence. It answers in JSON
-//	next [FILE]             run the line that the last answer, or the one in FILE, printed to be
-//	                        run next. What it leaves to a person (--owner, --reason) is filled in
-//	answer NAME [VALUE]...  demand facts of the last answer: answer exit 3 reason_code wrong_phase,
-//	                        answer stores.0.cursor 231, answer stores.len 1; alone, that there is one
-//	keep VARIABLE NAME      give a fact of the last answer to a variable
+//	loopx-migrate ARGS...   run the program with JSON output; it must succeed. After "!" it must fail
+//	                        with a reason code and a one-line message
+//	next [FILE]             run the next command that the last output, or the output in FILE, printed.
+//	                        Placeholders (--owner, --reason) are filled in
+//	answer NAME [VALUE]...  check fields of the last output: answer exit 3 reason_code wrong_phase,
+//	                        answer stores.0.cursor 231, answer stores.len 1. A NAME alone must be present
+//	keep VARIABLE NAME      copy a field of the last output to a variable
 //
-//	goal [STAGE]            a disposable Goal: live (the default), frozen, imported, compared or
-//	                        promoted; files and files-promoted are in LoopX's legacy files
-//	tree save|same [loopx]  remember every byte of the Goal, or demand that none changed; loopx
-//	                        leaves out this program's own folder, where refusals are on record
-//	history save|same       the same for the digest of its longest history, $HISTORY
-//	takes-writes STORE      demand where a writer of LoopX would write now: file, sqlite or nobody
-//	head FILE, commit FILE  write the state that the Goal's store holds to a file; commit one, as
+//	goal [STAGE]            create a disposable Goal: live (the default), frozen, imported, compared or
+//	                        promoted. The stages files and files-promoted start from Markdown files
+//	tree save|same [loopx]  record all files of the runtime root, or require that none changed. With loopx,
+//	                        ignore the migration folder, where even refused commands are recorded
+//	history save|same       the same for the digest of the Goal's longest history, $HISTORY
+//	takes-writes STORE      require that LoopX would now write to STORE: file, sqlite or nobody
+//	head FILE, commit FILE  write the Goal's current state to a file; commit the state in a file, as
 //	                        LoopX would
-//	edit FILE PATTERN TEXT  replace what a pattern first finds
-//	find VARIABLE PATTERN   give the one file that a pattern names to a variable
-//	canonical FILE          demand LoopX's canonical form
-//	nothing-private [FILE]  demand that a file, or all answers so far, hold no path, credential or text
+//	edit FILE PATTERN TEXT  replace the first match of a regular expression
+//	find VARIABLE PATTERN   set a variable to the only file that matches a glob
+//	canonical FILE          require JSON in LoopX's canonical form
+//	nothing-private [FILE]  require that a file, or all output so far, has no path, credential or Todo text
 //
-//	kill-at N [EVERY]       run the line that the last answer printed, and kill it where it opens
-//	                        its Nth store (its N times EVERYth). A script that says $N runs with 1,
-//	                        2, 3 ... until there is no such store
-//	survives                after it: at most one store takes writes, status says which, resume
-//	                        finishes what is on record, and the same line ends well
-//	interrupt-at N          the same with a Ctrl-C, which must end at a safe point
-//	pause-at N, continue    stop that process there, $PID; let it go on, which must end well
-//	give-away               give the Goal to another user. Needs root
+//	kill-at N [EVERY]       run the printed next command, and kill it when it opens its Nth store (or store
+//	                        number N times EVERY). A script that uses $N is repeated with 1, 2, 3 ...
+//	                        until the command opens fewer stores
+//	survives                after kill-at: require that at most one store takes writes, that status names it,
+//	                        that resume finishes any unfinished command, and that the killed one then succeeds
+//	interrupt-at N          like kill-at, but with a Ctrl-C; the command must stop at a safe point
+//	pause-at N, continue    suspend the command at that point and set $PID; resume it and require success
+//	give-away               make another user the owner of the Goal's files. Needs root
 //	owner loopx-migrate ARGS..., owner next
-//	                        run a line as that user
-//	server                  an empty private PostgreSQL server, $SERVER, for the lines that follow
-//	loopx [ARGS...]         run LoopX's own program; alone, let it be the writer whose try must fail
-//	built COMMAND [FLAG]    leave the claim pending unless the program has that
-//	untried REASON          leave it unverified
-//	[server], [loopx]       before a line: only where there are server programs, or LoopX was named
+//	                        run a command as that user
+//	server                  start an empty private PostgreSQL server, $SERVER, for the rest of the script
+//	loopx [ARGS...]         run LoopX. Without ARGS, make it the test writer that a freeze must refuse
+//	built COMMAND [FLAG]    end the claim as pending unless the program has that command and flag
+//	untried REASON          end the claim as unverified
+//	[server], [loopx]       conditions: run the line only if PostgreSQL is installed, or LoopX was given
 //
-// $GOAL is the Goal's folder; $JOURNAL, $DATABASE, $SELECTOR, $FENCE, $RECORD, $REGISTRY and $STATE
-// are its files, and $ZEROS are 64 of them.
+// $GOAL is the Goal's folder. $JOURNAL, $DATABASE, $SELECTOR, $FENCE, $RECORD (the manifest), $REGISTRY and
+// $STATE are its files. $ZEROS is a string of 64 zeros.
 package ladder

@@ -26,11 +26,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// stages are where a script can begin. Each is reached by commands from the one before it, once
-// for all scripts: they get copies.
+// stages are the migration states in which a script's Goal can start. Each is built once, by running commands on
+// the stage named in from, and every script gets its own copy.
 var stages = map[string]struct {
 	from  string
-	files bool // the Goal is one of the legacy files
+	files bool // the Goal starts in Markdown files
 	steps []string
 }{
 	"live":           {},
@@ -48,7 +48,7 @@ type preparedStage struct {
 	err  error
 }
 
-// createGoal makes a disposable Goal: goal [STAGE].
+// createGoal implements "goal [STAGE]": it creates a disposable Goal and sets the variables that name its files.
 func (s *script) createGoal(ts *testscript.TestScript, args []string) {
 	name := "live"
 	if len(args) > 0 {
@@ -79,7 +79,7 @@ func (s *script) createGoal(ts *testscript.TestScript, args []string) {
 
 func registryPath(dir string) string { return filepath.Join(dir, "project", ".loopx", "registry.json") }
 
-// copyGoal copies a Goal; LoopX's registry alone names its folder.
+// copyGoal copies a Goal's folder and updates the paths in LoopX's registry, the only file that names the folder.
 func copyGoal(from, to string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return err
@@ -91,7 +91,8 @@ func copyGoal(from, to string) error {
 	return atomicfile.Replace(registryPath(to), 0o600, bytes.ReplaceAll(text, []byte(from), []byte(to)))
 }
 
-// stageDir is the folder of a Goal that stands there. Nobody changes it.
+// stageDir returns the folder of the Goal in the named stage, and builds it on first use. Callers must not change
+// the folder.
 func (l *Ladder) stageDir(ctx context.Context, name string) (string, error) {
 	if _, known := stages[name]; !known {
 		return "", fmt.Errorf("there is no stage %s", name)
@@ -145,7 +146,7 @@ func (l *Ladder) buildStage(ctx context.Context, name string) (string, error) {
 	return dir, nil
 }
 
-// previewAndExecute previews a command and executes the line that the preview printed.
+// previewAndExecute previews a command, and then runs the next command that the preview printed.
 func (l *Ladder) previewAndExecute(ctx context.Context, environment, words []string) error {
 	for range 2 {
 		var out bytes.Buffer
@@ -160,7 +161,7 @@ func (l *Ladder) previewAndExecute(ctx context.Context, environment, words []str
 	return nil
 }
 
-// sampleTodos are the sections of a state file with two Todos, in LoopX's grammar.
+// sampleTodos is a section of a state file with two Todos, in LoopX's format.
 const sampleTodos = `## Agent Todo
 
 - [ ] [P0] Grease the slew bearing of the tower
@@ -169,7 +170,8 @@ const sampleTodos = `## Agent Todo
   <!-- loopx:todo todo_id=todo_846ffcda7abf status=done task_class=advancement_task completion_continuation=no_followup no_followup=true completed_at=2026-09-01T06:00:00%2B00:00 updated_at=2026-09-01T06:00:00%2B00:00 -->
 `
 
-// convertToMarkdownGoal makes it a Goal that was never in a store: two Todos in its state file.
+// convertToMarkdownGoal removes the Goal's store and adds two Todos to its state file, so that it looks like a
+// Goal that has always been in Markdown files.
 func convertToMarkdownGoal(dir string) error {
 	state := filepath.Join(dir, "project", ".codex", "goals", demo.Goal, "ACTIVE_GOAL_STATE.md")
 	text, err := system.ReadFile(state)
@@ -177,8 +179,9 @@ func convertToMarkdownGoal(dir string) error {
 		atomicfile.Replace(state, 0o600, bytes.Replace(text, []byte("## Agent Todo\n"), []byte(sampleTodos), 1)))
 }
 
-// saveOrCompareFiles remembers every byte below the runtime root, or demands that none changed: tree save,
-// tree same, and tree same loopx for LoopX's files alone. Refusals are on record in our own.
+// saveOrCompareFiles implements "tree". "tree save" records a digest of the runtime root, and "tree same" fails if
+// any file has changed since. "tree same loopx" compares only LoopX's files, because even a refused command is
+// recorded in the migration folder.
 func (s *script) saveOrCompareFiles(ts *testscript.TestScript, args []string) {
 	all, err := digestTree(s.place.Root(), "")
 	ts.Check(err)
@@ -200,7 +203,7 @@ func (s *script) saveOrCompareFiles(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// digestTree is a digest over names and bytes of everything below a folder but one.
+// digestTree returns a digest of the names and contents of everything below root, except the folder without.
 func digestTree(root, without string) (string, error) {
 	sum := sha256.New()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -210,7 +213,7 @@ func digestTree(root, without string) (string, error) {
 		if path == without {
 			return fs.SkipDir
 		}
-		if entry.Name() == "seen.json" { // the newest commit, which status remembers
+		if entry.Name() == "seen.json" { // status writes the newest commit here
 			return nil
 		}
 		fmt.Fprintf(sum, "%q %v\n", strings.TrimPrefix(path, root), entry.Type())
@@ -224,15 +227,16 @@ func digestTree(root, without string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// requireWritableStore demands which store a writer of LoopX would write to now: file, sqlite or nobody.
+// requireWritableStore implements "takes-writes STORE": it fails unless LoopX would now write to that store (file,
+// sqlite or nobody).
 func (s *script) requireWritableStore(ts *testscript.TestScript, args []string) {
 	if found := s.writableStore(); found != args[0] {
 		ts.Fatalf("%s takes writes", found)
 	}
 }
 
-// writableStore is LoopX's rule of who takes a write, written down a second time from
-// docs/formats.md, for stores that are what they say.
+// writableStore returns the store to which LoopX would write now, or "nobody". It is an independent implementation
+// of the rule in docs/formats.md, and assumes that the stores are intact.
 func (s *script) writableStore() string {
 	there := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	const nobody = "nobody"
@@ -257,8 +261,8 @@ func (s *script) writableStore() string {
 	return selected.Provider
 }
 
-// saveOrCompareHistory remembers the digest of the longest history that the Goal has, or demands that it is
-// the same: history save, history same. $HISTORY is the digest.
+// saveOrCompareHistory implements "history". "history save" records the digest of the Goal's longest history, also
+// in $HISTORY, and "history same" fails if that digest has changed.
 func (s *script) saveOrCompareHistory(ts *testscript.TestScript, args []string) {
 	var out bytes.Buffer
 	s.l.Program(s.ctx, programEnvironment(ts), []string{"inspect"}, &out, io.Discard)
@@ -288,14 +292,14 @@ func (s *script) saveOrCompareHistory(ts *testscript.TestScript, args []string) 
 	}
 }
 
-// writeHeadToFile writes the state that the Goal's store holds to a file: head FILE.
+// writeHeadToFile implements "head FILE": it writes the Goal's current state to the file.
 func (s *script) writeHeadToFile(ts *testscript.TestScript, args []string) {
 	state, err := side.Ask(s.ctx, s.l.Stores, s.writableStoreRef(), side.History.Load)
 	ts.Check(err)
 	ts.Check(atomicfile.Replace(ts.MkAbs(args[0]), 0o600, state.Projection))
 }
 
-// commitFromFile commits one transaction with the state in a file, as LoopX would: commit FILE.
+// commitFromFile implements "commit FILE": it commits the state in the file, as LoopX would.
 func (s *script) commitFromFile(ts *testscript.TestScript, args []string) {
 	projection, err := canonical.Append(nil, []byte(ts.ReadFile(args[0])))
 	ts.Check(err)
@@ -311,7 +315,7 @@ func (s *script) commitFromFile(ts *testscript.TestScript, args []string) {
 	ts.Check(errors.Join(err, store.Close()))
 }
 
-// writableStoreRef is the one that takes writes, opened for one.
+// writableStoreRef returns a reference, with write access, to the store that takes writes.
 func (s *script) writableStoreRef() side.Ref {
 	return (&side.Goal{Place: s.place}).Ref(authority.Kind(s.writableStore()), side.AccessWrite)
 }

@@ -19,55 +19,54 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// How a claim stands.
+// The outcomes of a claim.
 const (
 	Pass       = "pass"
 	Fail       = "fail"
-	Unverified = "unverified" // its environment is missing, or a model stood in for LoopX
-	Pending    = "pending"    // not built
+	Unverified = "unverified" // this machine lacks what the test needs, or LoopX was simulated
+	Pending    = "pending"    // the program does not have the feature yet
 )
 
-// Standing is how a claim stands, and why.
+// Standing is the outcome of testing a claim, with the reason for it.
 type Standing struct {
 	State, Why string
-	// Log is what the script did, up to its failure.
+	// Log is the script's transcript, up to any failure.
 	Log  string
 	Took time.Duration
 }
 
-// Program runs one command line of this program, as a process with these variables would,
-// and returns its exit status.
+// Program runs one loopx-migrate command with the given environment variables, and returns its exit status.
 type Program func(ctx context.Context, environment, args []string, stdout, stderr io.Writer) (exit int)
 
-// Ladder tries claims.
+// Ladder runs the scripts that test claims. Create one with New.
 type Ladder struct {
 	Program Program
-	// Path is the program's file, for what has to be killed or is run by another user, and
-	// Environment what such a process gets.
+	// Path is the loopx-migrate executable, for commands that must be killed or run as another user. Environment
+	// is the environment of those processes.
 	Path        string
 	Environment []string
-	// LoopX is LoopX's own program, "" when there is none.
+	// LoopX is the path of the loopx executable, or "" if there is none.
 	LoopX  string
 	Stores side.Stores
 	// Operation returns a new operation id.
 	Operation func() (string, error)
-	// Fill fills in what a printed line leaves to a person.
+	// Fill replaces the placeholders in a printed command, such as the values of --owner and --reason.
 	Fill *strings.Replacer
 
 	shared *sharedState
 }
 
-// sharedState is what all claims leave for those that come after them.
+// sharedState is shared by all scripts: the temporary folder, the prepared stages and the output so far.
 type sharedState struct {
 	sync.Mutex
-	dir     string  // everything is below it
-	program Program // brings Goals to their stages
+	dir     string  // contains all temporary files
+	program Program // runs the commands that build the stages
 	printed strings.Builder
 	stages  map[string]*preparedStage
 	folders int
 }
 
-// New makes a ladder ready. The caller closes it.
+// New returns a copy of l with its own temporary folder. The caller must Close it.
 func New(l Ladder) (*Ladder, error) {
 	dir, err := os.MkdirTemp("", "loopx-migrate-ladder-")
 	if err != nil {
@@ -87,15 +86,16 @@ func New(l Ladder) (*Ladder, error) {
 // Close removes every disposable Goal.
 func (l *Ladder) Close() error { return faultio.RemoveAll(l.shared.dir) }
 
-// With is the same ladder with another program; the stages of Goals stay those of the first.
+// With returns a ladder that runs its scripts with another program. The stages are still built by the original
+// program.
 func (l *Ladder) With(p Program) *Ladder {
 	other := *l
 	other.Program = p
 	return &other
 }
 
-// Try runs the script of a claim. One that says $N runs again and again, with N from 1, until
-// its command is at its end before the Nth store.
+// Try runs the script of a claim. A script that uses $N is repeated with N = 1, 2, 3 and so on, until its command
+// finishes without opening an Nth store.
 func (l *Ladder) Try(ctx context.Context, c Claim) (standing Standing) {
 	began := time.Now()
 	defer func() { standing.Took = time.Since(began) }()
@@ -154,7 +154,7 @@ func (l *Ladder) runScript(c Claim, s *script) (standing Standing) {
 	return standing
 }
 
-// newFolder is a new one below the ladder's own.
+// newFolder creates a numbered folder in the ladder's temporary folder.
 func (l *Ladder) newFolder(name string) (string, error) {
 	l.shared.Lock()
 	l.shared.folders++
@@ -163,46 +163,47 @@ func (l *Ladder) newFolder(name string) (string, error) {
 	return dir, faultio.MkdirAll(dir, 0o700)
 }
 
-// scriptReporter is what testscript takes for a test.
+// scriptReporter implements testscript.T, so that scripts can run outside go test.
 type scriptReporter struct {
 	log    strings.Builder
 	failed bool
 }
 
-// errScriptEnded leaves a script. Testscript demands that FailNow and Skip do not return.
+// errScriptEnded is the panic value that ends a script, because testscript requires that FailNow and Skip do not
+// return.
 var errScriptEnded = errors.New("the script has ended")
 
-// Run runs a script until it ends or is left.
+// Run runs a script, and recovers from the panic with which Skip and FailNow end it.
 func (t *scriptReporter) Run(_ string, f func(testscript.T)) {
 	defer func() {
-		if r := recover(); r != nil && r != errScriptEnded { //nolint:errorlint // it is this very value, or a panic of somebody else
+		if r := recover(); r != nil && r != errScriptEnded { //nolint:errorlint // the sentinel is never wrapped; any other panic is passed on
 			panic(r)
 		}
 	}()
 	f(t)
 }
 
-// Log keeps what the script did.
+// Log appends to the script's transcript.
 func (t *scriptReporter) Log(args ...any) { fmt.Fprintln(&t.log, args...) }
 
-// Skip leaves the script without a failure.
+// Skip ends the script without a failure.
 func (t *scriptReporter) Skip(args ...any) { t.Log(args...); panic(errScriptEnded) }
 
-// Fatal says why the script fails, and leaves it.
+// Fatal logs the reason for a failure and ends the script.
 func (t *scriptReporter) Fatal(args ...any) { t.Log(args...); t.FailNow() }
 
-// FailNow leaves the script as one that failed.
+// FailNow marks the script as failed and ends it.
 func (t *scriptReporter) FailNow() { t.failed = true; panic(errScriptEnded) }
 
-// Parallel has nothing to do: a ladder runs its claims side by side itself.
+// Parallel does nothing, because Climb already runs the claims concurrently.
 func (t *scriptReporter) Parallel() {}
 
-// Verbose is off: the log is shown for a failure only.
+// Verbose returns false: the transcript is shown only after a failure.
 func (t *scriptReporter) Verbose() bool { return false }
 
 var failureLine = regexp.MustCompile(`(?m)^FAIL: .*?([^/\\]+\.txtar:\d+: .*)`)
 
-// failureReason is the line of the script that failed, and its reason.
+// failureReason returns the position and the message of the script's failure.
 func (t *scriptReporter) failureReason() string {
 	if found := failureLine.FindStringSubmatch(t.log.String()); found != nil {
 		return found[1]

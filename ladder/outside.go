@@ -19,7 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
 
-// startServer starts a private PostgreSQL server, empty, for the lines that follow. $SERVER is its URL.
+// startServer implements "server": it starts an empty private PostgreSQL server for the rest of the script, and
+// sets $SERVER to its URL.
 func (s *script) startServer(ts *testscript.TestScript, _ []string) {
 	programs := pgserver.Programs()
 	if programs == "" {
@@ -38,8 +39,8 @@ func (s *script) startServer(ts *testscript.TestScript, _ []string) {
 	ts.Setenv("LOOPX_MIGRATE_TENANT", demo.Tenant)
 }
 
-// runLoopX runs a command of LoopX's own program on the Goal. loopx alone names it to the lines that
-// follow, as the writer whose try must fail.
+// runLoopX implements "loopx [ARGS...]": it runs a LoopX command on the Goal. Without arguments, it makes later
+// commands use the real LoopX as the test writer that a freeze must refuse.
 func (s *script) runLoopX(ts *testscript.TestScript, args []string) {
 	if s.l.LoopX == "" {
 		s.endScript(ts, Unverified, "--with-loopx names LoopX's own program")
@@ -58,7 +59,8 @@ func (s *script) runLoopX(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// requireCommandExists ends the script as pending where the program has no such command, or no such flag of it.
+// requireCommandExists implements "built COMMAND [FLAG]": it ends the script as pending if the program lacks the
+// command or the flag.
 func (s *script) requireCommandExists(ts *testscript.TestScript, args []string) {
 	var out bytes.Buffer
 	exit := s.l.Program(s.ctx, nil, []string{args[0], "--help"}, &out, io.Discard)
@@ -70,13 +72,13 @@ func (s *script) requireCommandExists(ts *testscript.TestScript, args []string) 
 	}
 }
 
-// markUnverified ends the script as unverified, for a reason.
+// markUnverified implements "untried REASON": it ends the script as unverified.
 func (s *script) markUnverified(ts *testscript.TestScript, args []string) {
 	s.endScript(ts, Unverified, strings.Join(args, " "))
 }
 
-// checkNothingPrivate looks for paths, credentials and texts in a file, or in all answers that were
-// given to scripts so far.
+// checkNothingPrivate implements "nothing-private [FILE]": it fails if the file, or without one any output that a
+// script has received so far, contains a path, a credential or a Todo's text.
 func (s *script) checkNothingPrivate(ts *testscript.TestScript, args []string) {
 	private, err := s.l.Private()
 	ts.Check(err)
@@ -99,8 +101,8 @@ func (s *script) checkNothingPrivate(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// Private is what nothing that is printed may hold: paths of the disposable Goals and the texts
-// of the Goal they are copies of.
+// Private returns what no output may contain: the paths of the disposable Goals, and the texts of the sample Goal
+// from which they were copied.
 func (l *Ladder) Private() (evidence.Private, error) {
 	p := evidence.Private{Paths: []string{l.shared.dir}}
 	goal, err := fixtures.GoalFileV0()
@@ -119,7 +121,7 @@ func (l *Ladder) Private() (evidence.Private, error) {
 	return p, err
 }
 
-// evalCondition is what a script may ask in brackets beside testscript's own.
+// evalCondition evaluates the conditions [server] and [loopx], which scripts can use besides testscript's own.
 func (s *script) evalCondition(name string) (bool, error) {
 	switch name {
 	case "server":

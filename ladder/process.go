@@ -20,15 +20,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// watchedProcess is a real process of the program. Its log says each time that it opens a store.
+// watchedProcess is a loopx-migrate process whose debug log is read to count the stores that it opens.
 type watchedProcess struct {
 	command      *exec.Cmd
 	log          *bufio.Scanner
 	storesOpened int
 }
 
-// startAndAwaitStore starts a line as a process and waits until it opens a store for the nth time. reached
-// is whether it does.
+// startAndAwaitStore starts a command as a process and waits until it opens a store for the nth time. reached is
+// false if the process ended before that.
 func (s *script) startAndAwaitStore(ts *testscript.TestScript, n int, line []string) (w *watchedProcess, reached bool) {
 	w = &watchedProcess{command: exec.CommandContext(s.ctx, s.l.Path, append([]string{"--log-level=debug"}, line...)...)}
 	w.command.Env = slices.Concat(s.l.Environment, programEnvironment(ts))
@@ -36,7 +36,7 @@ func (s *script) startAndAwaitStore(ts *testscript.TestScript, n int, line []str
 	ts.Check(err)
 	ts.Check(w.command.Start())
 	ts.Defer(func() {
-		if w.command.ProcessState == nil { // a script that ends here leaves no process behind
+		if w.command.ProcessState == nil { // kill the process if the script ends before it
 			_ = errors.Join(w.command.Process.Kill(), w.command.Wait())
 		}
 	})
@@ -49,8 +49,8 @@ func (s *script) startAndAwaitStore(ts *testscript.TestScript, n int, line []str
 	return w, w.storesOpened == n
 }
 
-// waitForExit reads the log to its end, so that the process is not held up by it, and returns the exit
-// status, -1 after a kill.
+// waitForExit returns the process's exit status, or -1 if it was killed. It drains the log first, so that the
+// process does not block on a full pipe.
 func (w *watchedProcess) waitForExit(ts *testscript.TestScript) int {
 	for w.log.Scan() {
 		continue
@@ -63,8 +63,8 @@ func (w *watchedProcess) waitForExit(ts *testscript.TestScript) int {
 	return w.command.ProcessState.ExitCode()
 }
 
-// signalAtStore runs the printed line and sends it a signal where it opens its nth store. Without an
-// nth store the script is over: every place was tried.
+// signalAtStore runs the next command that the last output printed, and sends it a signal when it opens its nth
+// store. If it opens fewer stores, every point has been tested and the script ends as passed.
 func (s *script) signalAtStore(ts *testscript.TestScript, n int, signal os.Signal) (exit int) {
 	s.stoppedArgs = s.nextCommandArgs(ts, loadAnswer(ts, nil))
 	w, reached := s.startAndAwaitStore(ts, n, s.stoppedArgs)
@@ -81,8 +81,8 @@ func (s *script) signalAtStore(ts *testscript.TestScript, n int, signal os.Signa
 	return exit
 }
 
-// killAtStore kills the line that the last answer printed, without a warning: kill-at N [EVERY] at
-// its Nth store, or at its N times EVERYth.
+// killAtStore implements "kill-at N [EVERY]": it runs the printed next command, and kills it when it opens its Nth
+// store, or store number N times EVERY.
 func (s *script) killAtStore(ts *testscript.TestScript, args []string) {
 	s.wasStopped = s.signalAtStore(ts, multiplyArgs(ts, args), os.Kill) == -1
 }
@@ -97,12 +97,12 @@ func multiplyArgs(ts *testscript.TestScript, args []string) int {
 	return n
 }
 
-// interruptAtStore sends that line a Ctrl-C at its Nth store, and demands that it ends at a safe
-// point. One that is past its last safe point ends well.
+// interruptAtStore implements "interrupt-at N": it sends the printed next command a Ctrl-C at its Nth store, and
+// requires it to stop at a safe point. A command that has passed its last safe point must succeed.
 func (s *script) interruptAtStore(ts *testscript.TestScript, args []string) {
 	switch exit := s.signalAtStore(ts, multiplyArgs(ts, args), os.Interrupt); exit {
 	case int(hold.KindInterrupted):
-		s.wasStopped, s.noMoreStores = true, true // one place is enough
+		s.wasStopped, s.noMoreStores = true, true // one successful interruption is enough
 	case 0:
 		s.endScript(ts, Pass, "")
 	default:
@@ -110,7 +110,8 @@ func (s *script) interruptAtStore(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// pauseAtStore stops that line where it opens its Nth store. $PID is its process.
+// pauseAtStore implements "pause-at N": it suspends the printed next command when it opens its Nth store, and sets
+// $PID to its process id.
 func (s *script) pauseAtStore(ts *testscript.TestScript, args []string) {
 	w, reached := s.startAndAwaitStore(ts, multiplyArgs(ts, args), s.nextCommandArgs(ts, loadAnswer(ts, nil)))
 	if !reached {
@@ -121,7 +122,7 @@ func (s *script) pauseAtStore(ts *testscript.TestScript, args []string) {
 	s.paused = w
 }
 
-// continuePaused lets the line that was stopped go on, and demands that it ends well.
+// continuePaused implements "continue": it resumes the suspended command and requires it to succeed.
 func (s *script) continuePaused(ts *testscript.TestScript, _ []string) {
 	ts.Check(system.Continue(s.paused.command.Process))
 	if exit := s.paused.waitForExit(ts); exit != 0 {
@@ -129,8 +130,9 @@ func (s *script) continuePaused(ts *testscript.TestScript, _ []string) {
 	}
 }
 
-// checkRecoveryAfterKill demands after a kill that at most one store takes writes, that status says which,
-// that resume finishes a step on record, and that the same line then ends well.
+// checkRecoveryAfterKill implements "survives". It requires that at most one store takes writes, that status names
+// that store, that resume finishes any unfinished command, and that the killed command succeeds when it is
+// repeated.
 func (s *script) checkRecoveryAfterKill(ts *testscript.TestScript, _ []string) {
 	status := s.runIgnoringExit(ts, "status")
 	if exit := status.field("exit"); exit != "0" && exit != "6" {
@@ -151,7 +153,7 @@ func (s *script) checkRecoveryAfterKill(ts *testscript.TestScript, _ []string) {
 	s.runAndCheck(ts, false, s.stoppedArgs, io.Discard)
 }
 
-// runIgnoringExit runs a command whose exit status is not judged.
+// runIgnoringExit runs a command and returns its output, whatever its exit status.
 func (s *script) runIgnoringExit(ts *testscript.TestScript, words ...string) answer {
 	var out bytes.Buffer
 	s.l.Program(s.ctx, programEnvironment(ts), words, &out, io.Discard)
@@ -160,10 +162,10 @@ func (s *script) runIgnoringExit(ts *testscript.TestScript, words ...string) ans
 	return a
 }
 
-// otherUserID is a user id that no system gives to anybody by itself.
+// otherUserID is a user id that systems do not assign by default.
 const otherUserID = 54321
 
-// chownToOtherUser makes another user the owner of the Goal, which only root can.
+// chownToOtherUser implements "give-away": it makes another user the owner of the Goal's files. It needs root.
 func (s *script) chownToOtherUser(ts *testscript.TestScript, _ []string) {
 	if os.Geteuid() != 0 {
 		s.endScript(ts, Unverified, "only root can run the program as a second user")
@@ -171,13 +173,14 @@ func (s *script) chownToOtherUser(ts *testscript.TestScript, _ []string) {
 	program, err := system.ReadFile(s.l.Path)
 	ts.Check(err)
 	ts.Check(atomicfile.Create(filepath.Join(s.dir, "loopx-migrate"), 0o755, program))
-	ts.Check(os.Chmod(s.l.shared.dir, 0o711)) // the other user has to get through it
+	ts.Check(os.Chmod(s.l.shared.dir, 0o711)) // the other user must be able to traverse it
 	ts.Check(filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Lchown(path, otherUserID, otherUserID))
 	}))
 }
 
-// runAsOtherUser runs a line as that user, in a process of its own: owner loopx-migrate ARGS, owner next.
+// runAsOtherUser implements "owner loopx-migrate ARGS..." and "owner next": it runs the command in a separate
+// process, as the user to whom give-away gave the files.
 func (s *script) runAsOtherUser(ts *testscript.TestScript, negated bool, args []string) {
 	if len(args) == 0 {
 		ts.Fatalf("usage: owner loopx-migrate ARGS..., or owner next")

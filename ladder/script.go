@@ -19,7 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// script is one run of a script.
+// script holds the state of one run of a claim's script.
 type script struct {
 	l   *Ladder
 	ctx context.Context
@@ -28,19 +28,19 @@ type script struct {
 
 	dir          string // the Goal's folder
 	place        authority.Place
-	savedTrees   [2]string // as they were saved: everything, and LoopX's files
-	savedHistory string    // the digest of the history as it was saved
+	savedTrees   [2]string // digests from "tree save": of all files, and of LoopX's files only
+	savedHistory string    // the digest from "history save"
 
-	n            int  // what $N is
-	wasStopped   bool // a process was stopped before its end
-	noMoreStores bool // there is no Nth store
+	n            int  // the value of $N
+	wasStopped   bool // a signal stopped a command before it finished
+	noMoreStores bool // no higher N needs testing, usually because the command opens fewer stores
 	stoppedArgs  []string
 	paused       *watchedProcess
 }
 
 type scriptKey struct{}
 
-// commands are those of a script beside testscript's own; package documentation says what they do.
+// commands are the script commands that this package adds to testscript's own. The package comment describes them.
 var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"loopx-migrate": negatableCommand((*script).runProgram), "next": negatableCommand((*script).runNextCommand), "answer": negatableCommand((*script).requireFields), "owner": negatableCommand((*script).runAsOtherUser),
 
@@ -53,7 +53,7 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"server": plainCommand((*script).startServer, 0), "loopx": plainCommand((*script).runLoopX, 0), "built": plainCommand((*script).requireCommandExists, 1), "untried": plainCommand((*script).markUnverified, 1),
 }
 
-// negatableCommand is a command that demands the opposite after !.
+// negatableCommand adapts a method to a script command that can be negated with "!".
 func negatableCommand(run func(*script, *testscript.TestScript, bool, []string)) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, negated bool, args []string) {
 		s, _ := ts.Value(scriptKey{}).(*script)
@@ -61,7 +61,7 @@ func negatableCommand(run func(*script, *testscript.TestScript, bool, []string))
 	}
 }
 
-// plainCommand is a command that knows no !, and wants so many words at least.
+// plainCommand adapts a method to a script command that cannot be negated and has a minimum number of arguments.
 func plainCommand(run func(*script, *testscript.TestScript, []string), least int) func(*testscript.TestScript, bool, []string) {
 	return negatableCommand(func(s *script, ts *testscript.TestScript, negated bool, args []string) {
 		if negated {
@@ -83,7 +83,7 @@ func (s *script) setup(env *testscript.Env) error {
 	return nil
 }
 
-// endScript leaves the script with a state that is not a failure.
+// endScript ends the script early with an outcome other than failure.
 func (s *script) endScript(ts *testscript.TestScript, state, why string) {
 	s.state, s.why = state, why
 	t, _ := ts.Value(reporterKey{}).(testscript.T)
@@ -92,19 +92,19 @@ func (s *script) endScript(ts *testscript.TestScript, state, why string) {
 
 type reporterKey struct{}
 
-// runProgram runs a command line of this program.
+// runProgram implements "loopx-migrate ARGS...".
 func (s *script) runProgram(ts *testscript.TestScript, negated bool, args []string) {
 	s.runAndCheck(ts, negated, args, ts.Stdout())
 }
 
-// runAndCheck runs a command line and judges its answer, which goes to out too.
+// runAndCheck runs a loopx-migrate command, copies its output to out, and checks it with checkAnswer.
 func (s *script) runAndCheck(ts *testscript.TestScript, negated bool, args []string, out io.Writer) answer {
 	var text bytes.Buffer
 	exit := s.l.Program(s.ctx, programEnvironment(ts), args, io.MultiWriter(&text, out), ts.Stderr())
 	return s.checkAnswer(ts, negated, exit, text.Bytes())
 }
 
-// programEnvironment is what a script has set of this program's variables.
+// programEnvironment returns the LOOPX_MIGRATE_ variables that the script has set, as NAME=VALUE.
 func programEnvironment(ts *testscript.TestScript) (set []string) {
 	for _, name := range programVariables {
 		if value := ts.Getenv(name); value != "" {
@@ -117,11 +117,11 @@ func programEnvironment(ts *testscript.TestScript) (set []string) {
 var programVariables = []string{"LOOPX_MIGRATE_OUTPUT", "LOOPX_MIGRATE_PROGRESS", "LOOPX_MIGRATE_RUNTIME_ROOT", "LOOPX_MIGRATE_GOAL_ID",
 	"LOOPX_MIGRATE_REGISTRY", "LOOPX_MIGRATE_POSTGRES", "LOOPX_MIGRATE_TENANT", "LOOPX_MIGRATE_LOOPX"}
 
-// reasonCodePattern is what every reason code looks like.
+// reasonCodePattern matches a well-formed reason code.
 var reasonCodePattern = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 
-// checkAnswer demands success, or after ! a refusal with a reason code and one sentence. The answer
-// is kept for nothing-private.
+// checkAnswer requires that a command succeeded or, if negated, that it failed with a reason code and a one-line
+// message. It records the output for nothing-private.
 func (s *script) checkAnswer(ts *testscript.TestScript, negated bool, exit int, out []byte) answer {
 	a := answer{}
 	if err := a.decode(out); err != nil {
@@ -142,26 +142,28 @@ func (s *script) checkAnswer(ts *testscript.TestScript, negated bool, exit int, 
 	return a
 }
 
-// recordAnswer keeps an answer for nothing-private.
+// recordAnswer saves a command's output for the nothing-private check.
 func (l *Ladder) recordAnswer(a answer) {
 	l.shared.Lock()
 	defer l.shared.Unlock()
 	fmt.Fprintln(&l.shared.printed, a.field("sentence"), a.field("facts"))
 }
 
-// runNextCommand runs the line that the last answer, or the one in a file, printed to be run next.
+// runNextCommand implements "next [FILE]": it runs the next command that the last output, or the output saved in
+// the file, printed.
 func (s *script) runNextCommand(ts *testscript.TestScript, negated bool, args []string) {
 	s.runAndCheck(ts, negated, s.nextCommandArgs(ts, loadAnswer(ts, args)), ts.Stdout())
 }
 
-// loadAnswer is the last answer, or the one in a file.
+// loadAnswer parses the output saved in the first of files, or the last command's output if files is empty.
 func loadAnswer(ts *testscript.TestScript, files []string) answer {
 	a := answer{}
 	ts.Check(a.decode([]byte(ts.ReadFile(append(files, "stdout")[0]))))
 	return a
 }
 
-// nextCommandArgs is the answer's line to run next, filled in and without the program's name.
+// nextCommandArgs returns the arguments of the next command that an output printed, with its placeholders filled
+// in.
 func (s *script) nextCommandArgs(ts *testscript.TestScript, a answer) []string {
 	line := a.nextArgs()
 	if len(line) == 0 {
@@ -174,7 +176,8 @@ func (s *script) nextCommandArgs(ts *testscript.TestScript, a answer) []string {
 	return filled
 }
 
-// requireFields demands facts of the last answer, each by its name: answer exit 3 reason_code plan_changed.
+// requireFields implements "answer": it checks named fields of the last output, as in "answer exit 3 reason_code
+// plan_changed".
 func (s *script) requireFields(ts *testscript.TestScript, negated bool, args []string) {
 	a := loadAnswer(ts, nil)
 	if len(args) == 1 {
@@ -193,7 +196,8 @@ func (s *script) requireFields(ts *testscript.TestScript, negated bool, args []s
 	}
 }
 
-// saveFieldInVariable gives a fact of the last answer to a variable: keep DIGEST result.logical_digest.
+// saveFieldInVariable implements "keep": it copies a field of the last output to a variable, as in "keep DIGEST
+// result.logical_digest".
 func (s *script) saveFieldInVariable(ts *testscript.TestScript, args []string) {
 	a := loadAnswer(ts, nil)
 	value := a.field(args[1])
@@ -203,7 +207,7 @@ func (s *script) saveFieldInVariable(ts *testscript.TestScript, args []string) {
 	ts.Setenv(args[0], value)
 }
 
-// editFile replaces what a pattern first finds in a file: edit FILE PATTERN TEXT.
+// editFile implements "edit FILE PATTERN TEXT": it replaces the first match of a regular expression in the file.
 func (s *script) editFile(ts *testscript.TestScript, args []string) {
 	file := ts.MkAbs(args[0])
 	pattern, err := regexp.Compile(args[1])
@@ -217,7 +221,7 @@ func (s *script) editFile(ts *testscript.TestScript, args []string) {
 	ts.Check(atomicfile.Replace(file, 0o600, edited))
 }
 
-// findFile gives the only file that a pattern names to a variable: find NAME PATTERN.
+// findFile implements "find VARIABLE PATTERN": it sets the variable to the only file that matches the glob.
 func (s *script) findFile(ts *testscript.TestScript, args []string) {
 	files, err := filepath.Glob(filepath.Clean(args[1]))
 	ts.Check(err)
@@ -227,7 +231,7 @@ func (s *script) findFile(ts *testscript.TestScript, args []string) {
 	ts.Setenv(args[0], files[0])
 }
 
-// requireCanonical demands that a file is in canonical form: canonical FILE.
+// requireCanonical implements "canonical FILE": it fails unless the file is JSON in LoopX's canonical form.
 func (s *script) requireCanonical(ts *testscript.TestScript, args []string) {
 	text := []byte(ts.ReadFile(args[0]))
 	form, err := canonical.Append(nil, text)
@@ -237,7 +241,7 @@ func (s *script) requireCanonical(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// answer is what a command printed as JSON.
+// answer is a command's JSON output.
 type answer map[string]any
 
 func (a *answer) decode(text []byte) error {
@@ -246,8 +250,8 @@ func (a *answer) decode(text []byte) error {
 	return numbers.Decode(a)
 }
 
-// field is a fact by its name, of the answer or of its facts: exit, authority.kind, stores.0.cursor,
-// stores.len. What is not text is JSON; "" is nothing.
+// field returns the value at a dotted path in the output or in its facts, such as exit, authority.kind,
+// stores.0.cursor or stores.len. A value that is not a string is returned as JSON, and a missing one as "".
 func (a answer) field(name string) string {
 	words := strings.Split(name, ".")
 	var at any = map[string]any(a)
@@ -287,8 +291,8 @@ func (a answer) field(name string) string {
 	return string(text)
 }
 
-// nextArgs is the line that it printed to be run next, without the program's name, which is one word,
-// or go run ./cmd/loopx-migrate.
+// nextArgs returns the arguments of the printed next command. It drops the program's name, which is either one
+// word or "go run ./cmd/loopx-migrate".
 func (a answer) nextArgs() []string {
 	var next struct{ Argv []string }
 	if err := json.Unmarshal([]byte(a.field("next")), &next); err != nil || len(next.Argv) == 0 {

@@ -6,10 +6,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// Sum is how many claims ended in each state.
+// Sum counts the claims with each outcome.
 type Sum map[string]int
 
-// Add counts results.
+// Add counts results by outcome.
 func Add(all []Result) Sum {
 	sum := Sum{}
 	for _, r := range all {
@@ -18,13 +18,13 @@ func Add(all []Result) Sum {
 	return sum
 }
 
-// Sentence says it.
+// Sentence returns the counts as one sentence.
 func (s Sum) Sentence() string {
 	return fmt.Sprintf("%d claims: %d pass, %d fail, %d unverified, %d pending.",
 		s[Pass]+s[Fail]+s[Unverified]+s[Pending], s[Pass], s[Fail], s[Unverified], s[Pending])
 }
 
-// Verdict refuses unless all pass, but for what is allowed.
+// Verdict returns an error if a claim failed, or if one is unverified or pending and that is not allowed.
 func (s Sum) Verdict(allowUnverified, allowPending bool) error {
 	switch {
 	case s[Fail] > 0:

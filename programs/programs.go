@@ -1,5 +1,5 @@
-// Package programs finds the LoopX and the Node.js of this machine, and says which of them can open a
-// SQLite store.
+// Package programs finds the LoopX and Node.js installations on this machine, and reports whether each Node.js can
+// open a SQLite store.
 package programs
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
-// Program is a LoopX of this host, or a Node.js that it may run on. LoopX opens databases with the
-// SQLite inside Node.js and refuses versions with a faulty write-ahead log.
+// Program is an installation of LoopX, or of a Node.js that LoopX may run on. LoopX opens databases with the
+// SQLite inside Node.js, and refuses SQLite versions with a faulty write-ahead log.
 type Program struct {
 	Name    string `json:"program"`
-	Path    string `json:"-"` // no path leaves the host
+	Path    string `json:"-"` // not in JSON, because paths must not leave the host
 	Version string `json:"version"`
 	SQLite  string `json:"sqlite,omitempty"`
-	Reason  string `json:"reason_code,omitempty"` // what it cannot do
+	Reason  string `json:"reason_code,omitempty"` // set if LoopX cannot use this Node.js for SQLite
 }
 
 // The names of the programs.
@@ -31,16 +31,16 @@ const (
 	Node  = "node"
 )
 
-// Search looks for programs while the caller does something else, and returns what waits for the result.
+// Search runs Local in the background, and returns a function that waits for the result.
 func Search(ctx context.Context, names ...string) func() []Program {
 	found := make(chan []Program, 1)
 	go func() { found <- Local(ctx, names...) }()
 	return func() []Program { return <-found }
 }
 
-// Local are all programs of those names that PATH leads to, not the first of each alone: an agent may have
-// another PATH. Node.js matters only to a Goal that is, or is to be, in SQLite, and takes up to a tenth of a
-// second of processor time to say its version.
+// Local returns every program on PATH that has one of the names, not only the first, because an agent may have
+// another PATH. Include Node only for a Goal that is in SQLite or moves there: asking Node.js for its version
+// takes up to 0.1 s of processor time.
 func Local(ctx context.Context, names ...string) []Program {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -64,10 +64,11 @@ func Local(ctx context.Context, names ...string) []Program {
 		asked.Go(func() { found[i].Ask(ctx) })
 	}
 	asked.Wait()
-	return slices.DeleteFunc(found, func(p Program) bool { return p.Version == "" }) // whether it runs is not this tool's trouble
+	return slices.DeleteFunc(found, func(p Program) bool { return p.Version == "" }) // a program that reports no version is ignored
 }
 
-// Ask finds out the version. LoopX is not run for it: it would write into the user's home.
+// Ask fills in the program's version. It does not run LoopX for that, because LoopX would write to the user's home
+// directory.
 func (p *Program) Ask(ctx context.Context) {
 	if p.Name == LoopX {
 		p.Version = string(loopx.Packaged(p.Path))

@@ -4,17 +4,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 )
 
-// Outcome says whether a budget holds.
+// Outcome says whether a budget was met.
 type Outcome string
 
-// The outcomes, the worst last.
+// The outcomes, from best to worst.
 const (
 	Passed  Outcome = "passed"
-	Missing Outcome = "missing" // it was not measured, or not with the history that the budget speaks of
+	Missing Outcome = "missing" // not measured, or measured on a shorter history than the budget requires
 	Failed  Outcome = "failed"
 )
 
-// Budget is a limit and what was measured.
+// Budget is a performance limit, with the measured value and the outcome.
 type Budget struct {
 	Name     string  `json:"name"`
 	About    string  `json:"about"`
@@ -24,7 +24,7 @@ type Budget struct {
 	Outcome  Outcome `json:"outcome"`
 }
 
-// budgets are the limits for projections of 64 KiB. Each is judged alone.
+// budgets are the limits for a Goal whose state is 64 KiB. Each is evaluated independently.
 var budgets = []struct {
 	name, about string
 	limit       float64
@@ -54,7 +54,8 @@ func maxLatencyMetric(part, operation string) func(*Ledger) (float64, bool) {
 	return latencyMetric(part, operation, func(l evidence.Latency) int64 { return l.MaxMicros })
 }
 
-// latencyMetric is a latency in milliseconds, of a part with the whole history that belongs to it.
+// latencyMetric returns a function that reads an operation's latency from a ledger, in milliseconds. That function
+// reports false unless the part was measured on its full history.
 func latencyMetric(part, operation string, of func(evidence.Latency) int64) func(*Ledger) (float64, bool) {
 	return func(l *Ledger) (float64, bool) {
 		p, there := l.fullLengthPart(part)
@@ -66,6 +67,8 @@ func latencyMetric(part, operation string, of func(evidence.Latency) int64) func
 	}
 }
 
+// growthMetric returns a function that divides an operation's p95 latency on the long history by that on the base
+// history.
 func growthMetric(operation string) func(*Ledger) (float64, bool) {
 	return func(l *Ledger) (float64, bool) {
 		short, measured := p95Metric(partBase, operation)(l)
@@ -85,13 +88,14 @@ func valueMetric(part, name string) func(*Ledger) (float64, bool) {
 	}
 }
 
-// fullLengthPart is a part that was measured on a history of the length that belongs to it.
+// fullLengthPart returns a part's results, and reports whether it was measured on a history of its specified
+// length.
 func (l *Ledger) fullLengthPart(name string) (Part, bool) {
 	p, there := l.findPart(name)
 	return p, there && p.Transactions >= findPartSpec(name).transactions
 }
 
-// Judge compares what was measured with the budgets.
+// Judge compares the measurements with the budgets, and sets Budgets and Result.
 func (l *Ledger) Judge() {
 	l.Budgets, l.Result = nil, Passed
 	for _, b := range budgets {

@@ -1,7 +1,8 @@
-// Package qualify measures whether a profile holds its budgets: one kind and version of store,
-// on one file system, on one machine. It works on Goals that it makes up, never on a real one.
+// Package qualify measures whether a store meets its performance limits (budgets) on this machine. The result
+// applies to one [Profile]: a kind and version of store, a file system and a machine. It uses only synthetic
+// Goals.
 //
-// [Run] does the parts of the measurement one after another and writes the [Ledger] after
-// each, so that a run that was ended goes on with the next part. [Ledger.Judge] compares what was
-// measured with the budgets: each is passed, failed or missing.
+// [Run] measures the parts of the qualification in order and saves the [Ledger] after each, so that an interrupted
+// run continues with the next part. [Ledger.Judge] compares the measurements with the budgets, and marks each
+// budget as passed, failed or missing.
 package qualify

@@ -26,39 +26,40 @@ const (
 	PageName   = "ledger.html"
 )
 
-// Profile is what a ledger speaks of. Another value in any member is another profile.
+// Profile identifies the store, program and machine that were measured. Results apply only where every field is
+// the same.
 type Profile struct {
 	Store      string `json:"store"` // kind and version
 	Program    string `json:"program"`
 	Platform   string `json:"platform"`
-	Machine    string `json:"machine"` // its processor
+	Machine    string `json:"machine"` // the processor model
 	CPUs       int    `json:"cpus"`
-	FileSystem string `json:"file_system"` // its type
+	FileSystem string `json:"file_system"` // the type, such as ext4
 }
 
-// Ledger is everything that was measured of one profile, and what it means.
+// Ledger holds all measurements of one profile, and the outcome of each budget.
 type Ledger struct {
 	SchemaVersion string    `json:"schema_version"`
 	Profile       Profile   `json:"profile"`
 	UpdatedAt     time.Time `json:"updated_at"`
-	Result        Outcome   `json:"result"` // the worst of the budgets
+	Result        Outcome   `json:"result"` // the worst outcome of any budget
 	Budgets       []Budget  `json:"budgets"`
 	Parts         []Part    `json:"parts"`
 }
 
-// Part is what one part of the measurement found.
+// Part holds the results of one part of the qualification.
 type Part struct {
 	Name         string             `json:"name"`
 	About        string             `json:"about"`
-	Transactions int                `json:"transactions"` // in the history before it was measured
-	Bytes        int                `json:"bytes"`        // of the projection, as asked for
+	Transactions int                `json:"transactions"` // the history's length before the measurement
+	Bytes        int                `json:"bytes"`        // the requested size of the Goal's state
 	FinishedAt   time.Time          `json:"finished_at"`
 	TookMillis   int64              `json:"took_ms"`
 	Latencies    []evidence.Latency `json:"latencies"`
-	Values       map[string]float64 `json:"values,omitempty"` // by name, which ends with the unit
+	Values       map[string]float64 `json:"values,omitempty"` // other measurements; a name ends with its unit, if it has one
 }
 
-// findLatency is that of one operation; ok is false when it was not measured.
+// findLatency returns the latency of an operation; ok is false if it was not measured.
 func (p Part) findLatency(operation string) (l evidence.Latency, ok bool) {
 	for _, l := range p.Latencies {
 		if l.Operation == operation {
@@ -68,7 +69,7 @@ func (p Part) findLatency(operation string) (l evidence.Latency, ok bool) {
 	return l, false
 }
 
-// findPart finds what is on record under a name.
+// findPart returns the recorded results of the named part.
 func (l *Ledger) findPart(name string) (Part, bool) {
 	for _, p := range l.Parts {
 		if p.Name == name {
@@ -78,7 +79,7 @@ func (l *Ledger) findPart(name string) (Part, bool) {
 	return Part{}, false
 }
 
-// putPart puts a part in the place of an earlier one of its name.
+// putPart adds a part's results, and replaces any earlier results of that part.
 func (l *Ledger) putPart(p Part) {
 	for i := range l.Parts {
 		if l.Parts[i].Name == p.Name {
@@ -89,7 +90,8 @@ func (l *Ledger) putPart(p Part) {
 	l.Parts = append(l.Parts, p)
 }
 
-// openLedger reads the ledger of a folder, or begins one. That of another profile is refused.
+// openLedger reads the ledger in a folder, or returns an empty one if there is none. It refuses the ledger of
+// another profile.
 func openLedger(dir string, profile Profile) (*Ledger, error) {
 	l := &Ledger{SchemaVersion: Schema, Profile: profile}
 	text, err := system.ReadFile(filepath.Join(dir, ledgerName))
@@ -120,8 +122,8 @@ func decodeLedger(text []byte) (*Ledger, bool) {
 	return &l, err == nil && l.SchemaVersion == Schema
 }
 
-// Named reads the ledger that a promotion names, nil for no path, and says whether it speaks of this machine and of the
-// file system below root. Its budgets are judged again.
+// Named reads the ledger that was given for a promotion, and evaluates its budgets again. The result says whether
+// the ledger was measured on this machine and on the file system of root. It is nil if path is empty.
 func Named(path, root string, here evidence.Environment) (*hold.Qualified, error) {
 	if path == "" {
 		return nil, nil
@@ -148,7 +150,7 @@ func Named(path, root string, here evidence.Environment) (*hold.Qualified, error
 		Measured: l.Count(Missing) < len(l.Budgets), Exceeded: l.Result == Failed}, nil
 }
 
-// save writes the ledger and its page.
+// save writes the ledger as JSON and as an HTML page.
 func (l *Ledger) save(dir string) error {
 	page, err := l.renderPage()
 	if err != nil {

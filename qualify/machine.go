@@ -11,11 +11,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// serverFileSystem stands for the file system of a store in a server.
+// serverFileSystem is the Profile.FileSystem of a store in a database server.
 const serverFileSystem = "the server's"
 
-// Machine is the profile of a store in a folder of this machine, or of one in a server, which has no folder. What the
-// system does not tell is "unknown".
+// Machine returns the profile of a store in dir on this machine, or of a store in a server if dir is empty. Values
+// that the operating system does not report are "unknown".
 func Machine(store string, by evidence.Environment, dir string) Profile {
 	p := Profile{Store: store, Program: strings.TrimSpace(by.Program + " " + by.Revision), Platform: by.Platform, CPUs: by.CPUs, Machine: "unknown", FileSystem: "unknown"}
 	if model := readProcField("/proc/cpuinfo", "model name", ":"); model != "" {
@@ -31,7 +31,7 @@ func Machine(store string, by evidence.Environment, dir string) Profile {
 	return p
 }
 
-// fileSystemType is the type of the file system that is mounted closest above a path.
+// fileSystemType returns the type of the file system that contains path.
 func fileSystemType(path string) string {
 	mounts, err := system.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -50,7 +50,7 @@ func fileSystemType(path string) string {
 	return name
 }
 
-// readProcField is a value of one of the kernel's files of names and values, empty where there is none.
+// readProcField returns the value of a named field in a /proc file, or "" if the file or the field is missing.
 func readProcField(file, name, separator string) string {
 	text, err := system.ReadFile(file)
 	if err != nil {
@@ -64,14 +64,15 @@ func readProcField(file, name, separator string) string {
 	return ""
 }
 
-// residentBytes is the memory of this process after a garbage collection, in bytes; false where the system does not tell.
+// residentBytes returns this process's resident memory after a garbage collection. It reports false if the
+// operating system does not provide it.
 func residentBytes() (float64, bool) {
 	debug.FreeOSMemory()
 	kilobytes, err := strconv.ParseFloat(strings.TrimSuffix(readProcField("/proc/self/status", "VmRSS", ":"), " kB"), 64)
 	return kilobytes * 1024, err == nil
 }
 
-// bytesWrittenByProcess is how many bytes this process has handed to the system to be written.
+// bytesWrittenByProcess returns how many bytes this process has passed to write calls, if that is known.
 func bytesWrittenByProcess() (int64, bool) {
 	bytes, err := strconv.ParseInt(readProcField("/proc/self/io", "wchar", ":"), 10, 64)
 	return bytes, err == nil

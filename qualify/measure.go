@@ -25,32 +25,32 @@ const (
 	opWork          = "operation_of_an_agent"
 	opSeparateTodos = "four_writers_four_todos"
 	opSameTodo      = "four_writers_one_todo"
-	opBurst         = "commit_in_a_burst" // from the moment at which it was due
+	opBurst         = "commit_in_a_burst" // timed from the moment at which it was scheduled
 )
 
-// Names of values.
+// The keys of Part.Values.
 const (
 	valueWritten   = "written_x"        // bytes written for each byte that is committed
-	valueMemory    = "memory_growth_x"  // resident at the end against the first fifth of the work
-	valueResident  = "resident_bytes"   // at the end
-	valueStore     = "store_bytes"      // on disk
-	valueRefused   = "refused"          // operations that agents were refused
-	valueConflicts = "conflicts"        // operations that had to be decided again
-	valueLockWait  = "lock_wait_p95_ms" // a commit of four writers against the median of one alone
-	valueCaughtUp  = "consumer_ms"      // until a consumer that was a day behind had read everything
-	valueBehind    = "consumer_behind"  // transactions that it had to read
-	valueLoaded    = "load_ms"          // the bulk load of the history, where this part made it
-	valueCommitted = "committed_bytes"  // of a commit, on average
-	valueBurstRate = "commits_a_second" // that a burst asks for
+	valueMemory    = "memory_growth_x"  // resident memory at the end, divided by that after the first fifth of the work
+	valueResident  = "resident_bytes"   // resident memory at the end
+	valueStore     = "store_bytes"      // the store's size on disk
+	valueRefused   = "refused"          // agents' operations that were refused
+	valueConflicts = "conflicts"        // operations that were retried after a conflict
+	valueLockWait  = "lock_wait_p95_ms" // p95 commit time with four writers, minus the median with one
+	valueCaughtUp  = "consumer_ms"      // time for a consumer that was a day behind to catch up
+	valueBehind    = "consumer_behind"  // transactions that this consumer had to read
+	valueLoaded    = "load_ms"          // time to load the history, if this part loaded it
+	valueCommitted = "committed_bytes"  // the average size of a commit
+	valueBurstRate = "commits_a_second" // the commit rate that the burst aims for
 )
 
-// stopwatch collects how long operations took. Several goroutines may use it.
+// stopwatch collects the durations of operations. It is safe for concurrent use.
 type stopwatch struct {
 	mu        sync.Mutex
 	durations map[string][]time.Duration
 }
 
-// measure does work and notes how long it took, also when it fails.
+// measure runs work and records its duration, even if it fails.
 func (s *stopwatch) measure(operation string, work func() error) error {
 	began := time.Now()
 	err := work()
@@ -67,7 +67,7 @@ func (s *stopwatch) add(operation string, took time.Duration) {
 	s.durations[operation] = append(s.durations[operation], took)
 }
 
-// latencies are those of each operation.
+// latencies returns the statistics of each operation, sorted by its name.
 func (s *stopwatch) latencies(part string) []evidence.Latency {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,31 +78,31 @@ func (s *stopwatch) latencies(part string) []evidence.Latency {
 	return all
 }
 
-// timedStore is a store whose operations are timed.
+// timedStore wraps a store and records the duration of its Load, Receipt and Commit calls.
 type timedStore struct {
 	authority.Store
 	watch *stopwatch
 }
 
-// Load times the store's.
+// Load calls the store's Load and records its duration.
 func (t timedStore) Load(ctx context.Context) (h authority.Head, err error) {
 	err = t.watch.measure(opHead, func() error { h, err = t.Store.Load(ctx); return err })
 	return h, err
 }
 
-// Receipt times the store's.
+// Receipt calls the store's Receipt and records its duration.
 func (t timedStore) Receipt(ctx context.Context, operation string) (r authority.Receipt, err error) {
 	err = t.watch.measure(opReceipt, func() error { r, err = t.Store.Receipt(ctx, operation); return err })
 	return r, err
 }
 
-// Commit times the store's.
+// Commit calls the store's Commit and records its duration.
 func (t timedStore) Commit(ctx context.Context, r authority.CommitRequest) (a authority.Applied, err error) {
 	err = t.watch.measure(opCommit, func() error { a, err = t.Store.Commit(ctx, r); return err })
 	return a, err
 }
 
-// ignoreMissing drops the answer that there is no such thing.
+// ignoreMissing returns nil for authority.ErrMissing, and any other error unchanged.
 func ignoreMissing(err error) error {
 	if errors.Is(err, authority.ErrMissing) {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence/page"
 )
 
-// Count is how many budgets have an outcome.
+// Count returns how many budgets have the given outcome.
 func (l *Ledger) Count(o Outcome) int {
 	n := 0
 	for _, b := range l.Budgets {
@@ -24,12 +24,12 @@ func (l *Ledger) Count(o Outcome) int {
 	return n
 }
 
-// Sentence sums the budgets up.
+// Sentence says how many budgets passed, failed and are missing.
 func (l *Ledger) Sentence() string {
 	return fmt.Sprintf("Of %d budgets %d passed, %d failed, and %d are missing.", len(l.Budgets), l.Count(Passed), l.Count(Failed), l.Count(Missing))
 }
 
-// Figure prints a limit or what was measured, with its unit.
+// Figure formats a limit or a measured value with the budget's unit.
 func (b Budget) Figure(value float64) string {
 	precision := 2
 	if value >= 10 {
@@ -41,7 +41,7 @@ func (b Budget) Figure(value float64) string {
 	return strconv.FormatFloat(value, 'f', precision, 64) + " " + b.Unit
 }
 
-// Found is what was measured, in words.
+// Found formats the measured value, or returns a dash if there is none.
 func (b Budget) Found() string {
 	if b.Outcome == Missing {
 		return "–"
@@ -49,7 +49,7 @@ func (b Budget) Found() string {
 	return b.Figure(b.Measured)
 }
 
-// renderPage is the ledger for people.
+// renderPage renders the ledger as an HTML page.
 func (l *Ledger) renderPage() ([]byte, error) {
 	p := l.Profile
 	s := page.Sheet{Title: "Qualification of " + p.Store, Badge: string(l.Result), Good: l.Result == Passed, Bad: l.Result == Failed,
@@ -98,7 +98,7 @@ func (l *Ledger) valueTable() page.SheetTable {
 	return t
 }
 
-// chartLatencies are the operations that every one of some parts has.
+// chartLatencies returns the head, receipt, commit and scan latencies of the named parts, for a bar chart.
 func (l *Ledger) chartLatencies(parts []string) (all []evidence.Latency) {
 	for _, name := range parts {
 		p, _ := l.findPart(name)
@@ -113,5 +113,5 @@ func (l *Ledger) chartLatencies(parts []string) (all []evidence.Latency) {
 
 func formatMillis(micros int64) string { return strconv.FormatFloat(float64(micros)/1000, 'f', 2, 64) }
 
-// displayName makes a name readable.
+// displayName replaces the underscores in a name with spaces.
 func displayName(name string) string { return strings.ReplaceAll(name, "_", " ") }

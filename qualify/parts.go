@@ -15,7 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/workload"
 )
 
-// Names of the parts that budgets speak of.
+// The names of the parts that the budgets refer to.
 const (
 	partBase   = "64KiB"
 	partKill   = "kill"
@@ -23,20 +23,21 @@ const (
 	partLong   = "64KiB-100000"
 )
 
-// baseHistoryLength is the length of an ordinary history.
+// baseHistoryLength is the number of transactions in the history of most parts.
 const baseHistoryLength = 10_000
 
-// partSpec is one part of the measurement.
+// partSpec defines one part of the qualification.
 type partSpec struct {
 	name, about      string
 	quick            bool
 	size             workload.Size
-	transactions     int  // loaded before it is measured
-	needsFullHistory bool // left out where a history may not be as long; others are measured on a shorter one
+	transactions     int  // the length of the history that is loaded before measuring
+	needsFullHistory bool // skip the part if Config.History is shorter, instead of shortening its history
 	measure          func(context.Context, *bench) error
 }
 
-// partSpecs are all parts in their order. Parts of one size and length share a Goal.
+// partSpecs lists all parts in the order in which they run. Parts with the same size and history length share a
+// Goal.
 var partSpecs = []partSpec{
 	{partBase, "reads and commits with projections of 64 KiB", true, workload.Size{Bytes: 64 << 10}, baseHistoryLength, false, measureStoreCalls},
 	{partKill, "a writer is killed, and the next one goes on", true, workload.Size{Bytes: 64 << 10}, baseHistoryLength, false, measureKillRecovery},
@@ -59,12 +60,12 @@ func findPartSpec(name string) partSpec {
 	return partSpec{}
 }
 
-// goalID names the Goal of a part.
+// goalID returns the id of the synthetic Goal on which the part is measured.
 func (p partSpec) goalID() string {
 	return fmt.Sprintf("qualify-%dx%d-%d", p.size.Bytes>>10, p.size.Active, p.transactions)
 }
 
-// bench is what a part is measured on.
+// bench holds the open store and the measurements while one part runs.
 type bench struct {
 	partSpec
 	Config
@@ -75,20 +76,20 @@ type bench struct {
 	serial  atomic.Int64
 }
 
-// openNewConnection opens the same store anew.
+// openNewConnection opens another connection to the part's store.
 func (b *bench) openNewConnection(ctx context.Context) (authority.Store, error) {
 	return b.Stores.Begin(ctx, b.goalID())
 }
 
-// newOperationID is a new operation id. A part that is measured again has other ones.
+// newOperationID returns an operation id that is unique even if the part is measured again.
 func (b *bench) newOperationID() string {
 	return fmt.Sprintf("%s-%d-%d", b.name, b.Clock().UnixMilli(), b.serial.Add(1))
 }
 
-// noteBytes is how long the note of a commit is: the longest that agents write.
+// noteBytes is the size of the note in each commit: the longest that agents write.
 const noteBytes = 4096
 
-// commitNote commits a note and returns how long the commit was: the projection, event and receipt.
+// commitNote commits a note, and returns the commit's size in bytes: its projection, events and receipts.
 func (b *bench) commitNote(ctx context.Context, store authority.Store) (int, error) {
 	head, err := store.Load(ctx)
 	if err != nil {
@@ -99,7 +100,7 @@ func (b *bench) commitNote(ctx context.Context, store authority.Store) (int, err
 	return len(request.Projection) + len(request.Events) + len(request.Receipts), err
 }
 
-// measureStoreCalls measures each operation of the store alone.
+// measureStoreCalls times each kind of store call, without concurrent load.
 func measureStoreCalls(ctx context.Context, b *bench) error {
 	before, _ := b.bytesWritten(ctx)
 	sum := 0
@@ -128,13 +129,14 @@ func measureStoreCalls(ctx context.Context, b *bench) error {
 	return b.measureColdStart(ctx)
 }
 
-// randomCursor is a place in the loaded history with so many transactions behind it, if it has them.
+// randomCursor returns a random cursor in the loaded history. If the history is long enough, the given number of
+// transactions follow it.
 func (b *bench) randomCursor(behind int) authority.Cursor {
 	return authority.Cursor(2 + b.random.IntN(max(b.transactions-behind-1, 1)))
 }
 
-// measureColdStart measures what a process does that has nothing open yet: read the head, and everything that one LoopX
-// command asks of a store.
+// measureColdStart times two tasks on a new connection: reading the head, and all store calls of one LoopX
+// command.
 func (b *bench) measureColdStart(ctx context.Context) error {
 	for range clamp(5, b.samples/5, 100) {
 		if err := b.watch.measure(opOpen, func() error {
@@ -151,7 +153,8 @@ func (b *bench) measureColdStart(ctx context.Context) error {
 	return nil
 }
 
-// simulateLoopXCommand does what a LoopX command does: who is it, was this done before, the head, one commit, and its receipt.
+// simulateLoopXCommand makes the store calls of one LoopX command: it reads the store identity, looks for an
+// earlier receipt, loads the head, commits, and reads a receipt.
 func (b *bench) simulateLoopXCommand(ctx context.Context, s authority.Store) error {
 	if _, err := s.Identity(ctx); err != nil {
 		return err
@@ -174,11 +177,11 @@ func (b *bench) withNewConnection(ctx context.Context, work func(authority.Store
 	return errors.Join(work(store), store.Close())
 }
 
-// bytesWritten counts the bytes that were written so far, by the server or by this process.
+// bytesWritten returns the bytes written so far by the server or, for a local store, by this process.
 func (b *bench) bytesWritten(ctx context.Context) (float64, bool) {
 	n, known, err := b.Stores.Written(ctx)
 	if err != nil {
-		return 0, false // a role may not be allowed to ask; the budget is missing then
+		return 0, false // the role may lack the privilege; the budget is then reported as missing
 	}
 	if !known {
 		n, known = bytesWrittenByProcess()
@@ -189,7 +192,7 @@ func (b *bench) bytesWritten(ctx context.Context) (float64, bool) {
 // killCount is how many writers are killed.
 const killCount = 5
 
-// measureKillRecovery has processes write until they are killed, and measures until this one has committed.
+// measureKillRecovery repeatedly kills a writing process, and times the next commit on a new connection.
 func measureKillRecovery(ctx context.Context, b *bench) error {
 	for range killCount {
 		if err := b.startAndKillWriter(ctx, b.Writer(b.goalID())); err != nil {
@@ -205,7 +208,7 @@ func measureKillRecovery(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// startAndKillWriter ends a writer in the middle of its work, as soon as it has committed a few times.
+// startAndKillWriter starts a writer process, and kills it as soon as it has made three commits.
 func (b *bench) startAndKillWriter(ctx context.Context, writer *exec.Cmd) error {
 	before, err := b.Store.Load(ctx)
 	if err != nil {
@@ -232,8 +235,8 @@ func (b *bench) startAndKillWriter(ctx context.Context, writer *exec.Cmd) error 
 	}
 }
 
-// Writer starts a program's command qualify-writer, which gets the stores on its standard input: no address of a
-// server stands on its command line.
+// Writer returns a function that prepares the program's qualify-writer command for a Goal. The stores are passed
+// on standard input, so that no server address appears in the process's arguments.
 func Writer(program string, environment []string, stores Stores) func(goal string) *exec.Cmd {
 	return func(goal string) *exec.Cmd {
 		text, err := json.Marshal(stores)
@@ -243,7 +246,7 @@ func Writer(program string, environment []string, stores Stores) func(goal strin
 	}
 }
 
-// Write commits to a Goal of a qualification until ctx ends, for a process that is to be killed.
+// Write commits to a synthetic Goal until ctx ends. It runs in the writer process that the qualification kills.
 func Write(ctx context.Context, stores Stores, goal string) error {
 	store, err := stores.Begin(ctx, goal)
 	if err != nil {

@@ -17,36 +17,36 @@ import (
 	"github.com/loopx-project/loopx-migrate/workload"
 )
 
-// Stores makes stores of one kind for Goals that are made up.
+// Stores creates and opens stores of one kind for synthetic Goals.
 type Stores interface {
-	// Begin opens a Goal's store for writing, and makes it where it is not there.
+	// Begin opens a Goal's store for writing, and creates it if it does not exist.
 	Begin(ctx context.Context, goal string) (authority.Store, error)
-	// Fill loads a history into the store of a new Goal; rows that it has are passed over.
+	// Fill loads a history into a new Goal's store, and skips the rows that the store already has.
 	Fill(ctx context.Context, goal string, rows iter.Seq[authority.Row]) error
-	// Size is what the store takes on disk, in bytes, 0 where that is not to be seen.
+	// Size returns the store's size on disk in bytes, or 0 if that cannot be determined.
 	Size(goal string) (int64, error)
-	// Written is how many bytes a server has written; false where this process writes them.
+	// Written returns how many bytes the database server has written. known is false for a local store.
 	Written(ctx context.Context) (written int64, known bool, err error)
 }
 
-// StoresDir is the folder of the stores that are files, in that of the ledger. Once everything is measured it is removed.
+// StoresDir is the subfolder of Config.Dir for local stores. It is removed once all parts are measured.
 const StoresDir = "stores"
 
-// Config is one run.
+// Config holds the settings of one qualification run.
 type Config struct {
-	Dir     string // keeps the ledger
+	Dir     string // the folder of the ledger
 	Profile Profile
 	Stores  Stores
 	Clock   func() time.Time
 	Quick   bool // only the parts that take less than a minute
 	History int  // the longest history, in transactions
-	// Writer is a process that calls Write.
+	// Writer returns the command of a process that calls Write.
 	Writer func(goal string) *exec.Cmd
 	Watch  func(side.Progress)
 }
 
-// Run does the parts that are not on record yet, and returns the ledger. When ctx ends, what was
-// measured stays on record.
+// Run measures the parts that the ledger does not have yet, and returns the ledger. If ctx is cancelled, the
+// finished parts stay saved.
 func Run(ctx context.Context, c Config) (*Ledger, error) {
 	if err := atomicfile.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (c Config) measureMissingParts(ctx context.Context, l *Ledger) error {
 	return faultio.RemoveAll(filepath.Join(c.Dir, StoresDir))
 }
 
-// shouldMeasure says whether a part is to be measured, and with how long a history.
+// shouldMeasure reports whether a part must be measured, and returns it with its history limited to c.History.
 func (c Config) shouldMeasure(p partSpec, l *Ledger) (partSpec, bool) {
 	if c.Quick && !p.quick || p.needsFullHistory && p.transactions > c.History {
 		return p, false
@@ -89,7 +89,7 @@ func (c Config) shouldMeasure(p partSpec, l *Ledger) (partSpec, bool) {
 	return p, !there || done.Transactions < p.transactions
 }
 
-// measurePart does one part and puts it on record.
+// measurePart measures one part and saves its results in the ledger.
 func (c Config) measurePart(ctx context.Context, p partSpec, l *Ledger) error {
 	began := c.Clock()
 	values := map[string]float64{}
@@ -145,7 +145,7 @@ func (c Config) loadHistory(ctx context.Context, p partSpec, values map[string]f
 	return err
 }
 
-// hasHistory reports whether the Goal has its history.
+// hasHistory reports whether the part's Goal already has a history of the required length.
 func (c Config) hasHistory(ctx context.Context, p partSpec) (bool, error) {
 	store, err := c.Stores.Begin(ctx, p.goalID())
 	if err != nil {

@@ -24,18 +24,19 @@ func runConcurrently(n int, task func(i int) error) error {
 	return errors.Join(faults...)
 }
 
-// crew are the agents of a qualification.
+// The simulated agents and their workload.
 const (
 	agentCount    = 8
 	leasedTodos   = 3
 	leaseTTL      = 600 * time.Second
 	leaseRenewal  = 300 * time.Second
-	readsPerWrite = 5 // for each write
-	// thinkTime is the time from one operation of an agent to its next one.
+	readsPerWrite = 5 // reads that an agent makes after each write
+	// thinkTime is the interval between two operations of an agent.
 	thinkTime = time.Second
 )
 
-// warmUpAuthority has an authority count the revisions of a history, which its first command would do else.
+// warmUpAuthority has the authority scan the history for its Todo revisions now, so that the first timed command
+// does not include that work.
 func warmUpAuthority(ctx context.Context, a *coordination.Authority) error {
 	_, err := a.Look(ctx, "todo_00001")
 	if _, gone := errors.AsType[*coordination.Refusal](err); gone {
@@ -44,8 +45,8 @@ func warmUpAuthority(ctx context.Context, a *coordination.Authority) error {
 	return err
 }
 
-// measureAgents have a crew work, and compare the memory at its end with that after the first fifth. Each agent has a
-// connection of its own for what it reads beside.
+// measureAgents times the operations of concurrent agents, and compares the memory use at the end with that after
+// the first fifth of the work. Each agent has its own connection for its additional reads.
 func measureAgents(ctx context.Context, b *bench) error {
 	crew := workload.Crew{Authority: &coordination.Authority{Store: b, Clock: b.Clock, Delegates: []string{"agent-0"}}, Goal: b.goalID(), Run: "qualify",
 		Size: b.size, Leased: leasedTodos, TTL: leaseTTL, Renew: leaseRenewal}
@@ -75,7 +76,7 @@ func (b *bench) runAgentRounds(ctx context.Context, crew *workload.Crew, readers
 	var first float64
 	for fifth := range fifths {
 		err := runConcurrently(agentCount, func(i int) error {
-			time.Sleep(thinkTime / agentCount * time.Duration(i)) // they do not ask all at once
+			time.Sleep(thinkTime / agentCount * time.Duration(i)) // stagger the agents
 			return b.runAgentOperations(ctx, crew, crew.Agents[i], timedStore{readers[i], b.watch})
 		})
 		if err != nil {
@@ -93,7 +94,7 @@ func (b *bench) runAgentRounds(ctx context.Context, crew *workload.Crew, readers
 	return nil
 }
 
-// runAgentOperations is some operations of one agent, with the reads beside them.
+// runAgentOperations runs one round of an agent's operations, each followed by readsPerWrite reads.
 func (b *bench) runAgentOperations(ctx context.Context, crew *workload.Crew, agent string, reader authority.Store) error {
 	next := time.Now()
 	for range max(b.samples/80, 1) {
@@ -124,14 +125,15 @@ func (b *bench) runAgentOperations(ctx context.Context, crew *workload.Crew, age
 	return nil
 }
 
-// incrementValue adds one to a value, for several goroutines.
+// incrementValue adds one to a named value. It is safe for concurrent use.
 func (b *bench) incrementValue(name string) {
 	b.watch.mu.Lock()
 	defer b.watch.mu.Unlock()
 	b.values[name]++
 }
 
-// measureConcurrentWriters measures four writers, each with a connection of its own: first one alone, then on four Todos, then on one.
+// measureConcurrentWriters times one writer alone, then four writers on separate Todos, and then four writers on
+// the same Todo. Each writer has its own connection.
 func measureConcurrentWriters(ctx context.Context, b *bench) error {
 	const crowded = 4
 	alone := &stopwatch{}
@@ -155,7 +157,8 @@ func measureConcurrentWriters(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// updateTodoRepeatedly has one writer update one Todo so many times. Who was overtaken looks again.
+// updateTodoRepeatedly updates one Todo the given number of times, on a new connection. An update that conflicts
+// with another writer's is retried.
 func (b *bench) updateTodoRepeatedly(ctx context.Context, watch *stopwatch, operation string, todo, times int) error {
 	store, err := b.openNewConnection(ctx)
 	if err != nil {
@@ -190,14 +193,14 @@ func (b *bench) updateTodoWithRetry(ctx context.Context, a *coordination.Authori
 	}
 }
 
-// Of a burst, and of a Goal that gets a commit every ten seconds.
+// The commit rate in a burst, and a day's commits at one every ten seconds.
 const (
 	burstRate   = 10 // commits a second
 	commitsADay = 8640
 )
 
-// measureBurst commits at a steady rate, whatever the store takes, while a consumer reads what it missed. A commit is
-// timed from the moment at which it was due, so that one that waits for another one counts.
+// measureBurst commits on a fixed schedule while a consumer catches up on a day's commits. Each commit is timed
+// from its scheduled start, so that any wait for a slow earlier commit is included.
 func measureBurst(ctx context.Context, b *bench) error {
 	head, err := b.Load(ctx)
 	if err != nil {
@@ -222,7 +225,7 @@ func measureBurst(ctx context.Context, b *bench) error {
 	})
 }
 
-// scanBacklog reads page after page with a connection of its own.
+// scanBacklog reads the history between two cursors, page by page on a new connection, and records the total time.
 func (b *bench) scanBacklog(ctx context.Context, after, to authority.Cursor) error {
 	began := time.Now()
 	err := b.withNewConnection(ctx, func(s authority.Store) error {

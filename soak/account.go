@@ -6,30 +6,30 @@ import (
 	"time"
 )
 
-// Times that are told apart in the ledger.
+// Limits for summarizing the ledger.
 const (
-	// minReportedGap is the smallest difference between two clocks that is reported.
+	// minReportedGap is the shortest suspension or clock change that is reported as a gap.
 	minReportedGap = 2 * time.Second
-	// firstDaySamples is how many operations of the first day are kept, to be asked for again.
+	// firstDaySamples is how many operations of the first day are kept for the retry event.
 	firstDaySamples = 20
 )
 
-// Gap is a time that does not count, or a clock that was set.
+// Gap is a period that does not count towards the soak's duration, or a change of the wall clock.
 type Gap struct {
 	Kind   GapKind   `json:"kind"`
-	From   time.Time `json:"from"` // the last time that the ledger knows before it
+	From   time.Time `json:"from"` // the time of the last ledger entry before the gap
 	To     time.Time `json:"to"`
-	Length float64   `json:"seconds"` // of clock_set: how far it was set forward; negative is back
+	Length float64   `json:"seconds"` // for clock_set, how far the clock moved; negative if backwards
 }
 
-// GapKind says why.
+// GapKind is the cause of a gap.
 type GapKind string
 
 // The kinds of gaps.
 const (
 	WasStopped   GapKind = "stopped"   // no process ran
-	WasSuspended GapKind = "suspended" // the machine did not run
-	ClockSet     GapKind = "clock_set" // the wall clock was set; the time before and after counts
+	WasSuspended GapKind = "suspended" // the machine was suspended
+	ClockSet     GapKind = "clock_set" // the wall clock was changed; no running time is lost
 )
 
 type eventKey struct {
@@ -37,26 +37,26 @@ type eventKey struct {
 	day   int
 }
 
-// recordedRequest is a command that the ledger holds as JSON, with the receipt that it got.
+// recordedRequest is an operation from the ledger: its id, its command as JSON and the digest of its receipt.
 type recordedRequest struct{ operation, command, receipt string }
 
-// Account is what a ledger says, from its first line to its last.
+// Account is the summary of a ledger, built by reading its entries in order.
 type Account struct {
-	Ran       time.Duration // in which a process ran and the machine was awake; real time
-	Suspended time.Duration // while a process ran
+	Ran       time.Duration // real time in which a runner was running and the machine was awake
+	Suspended time.Duration // time in which the machine was suspended while a runner was running
 	Gaps      []Gap
 	Processes int
-	Programs  []string // versions of this program, in the order in which they took over
-	Outcomes  []Entry  // of events, in the order in which they happened
+	Programs  []string // the versions of this program that ran the soak, in order
+	Outcomes  []Entry  // the entries of finished events, in order
 	Answers   map[Kind]int
 	Finished  bool
 	Last      Entry
 
 	accelerate     int
-	receipts       map[string]string // of acknowledged operations
+	receipts       map[string]string // the receipt digest of each acknowledged operation, by id
 	firstDay       []recordedRequest
-	pastFirstDay   bool            // an event of the second day has its outcome
-	pending        recordedRequest // asked for, and without an answer
+	pastFirstDay   bool            // an event of day 2 or later has finished
+	pending        recordedRequest // the operation that was requested and has no result yet
 	outcomeByEvent map[eventKey]Outcome
 	storeSuffix    string
 	consumed       uint64 // cursor up to which the consumer has read
@@ -66,10 +66,10 @@ func newAccount(p Plan) *Account {
 	return &Account{accelerate: p.Accelerate, Answers: map[Kind]int{}, receipts: map[string]string{}, outcomeByEvent: map[eventKey]Outcome{}}
 }
 
-// Elapsed is how far the schedule is: the time that counts, accelerated if the soak is.
+// Elapsed returns the position in the schedule: the running time multiplied by the acceleration.
 func (a *Account) Elapsed() time.Duration { return a.Ran * time.Duration(a.accelerate) }
 
-// Acknowledged is how many different operations were.
+// Acknowledged returns the number of distinct operations that were acknowledged.
 func (a *Account) Acknowledged() int { return len(a.receipts) }
 
 func (a *Account) addEntry(e Entry) {
@@ -97,7 +97,7 @@ func (a *Account) addEntry(e Entry) {
 }
 
 func (a *Account) addAcknowledgement(e Entry) {
-	// What is acknowledged a second time with another receipt was lost: the first one counts.
+	// Keep the first receipt: a different second one means that the first commit was lost.
 	a.receipts[e.Operation] = cmp.Or(a.receipts[e.Operation], e.Receipt)
 	if a.pending.operation != e.Operation {
 		return
@@ -116,7 +116,7 @@ func (a *Account) addEventOutcome(e Entry) {
 	a.consumed = max(a.consumed, e.Consumed)
 }
 
-// addElapsedTime adds the time since the line before, and says what does not count.
+// addElapsedTime adds the running time since the previous entry, and records any gap between the two.
 func (a *Account) addElapsedTime(e Entry) {
 	before := a.Last
 	if e.Process != before.Process {
@@ -150,7 +150,7 @@ func (a *Account) countFailures() (n int) {
 	return n
 }
 
-// hasEventThatNeverPassed reports whether an event is missing that never passed.
+// hasEventThatNeverPassed reports whether some kind of event came up in the schedule but never passed.
 func (a *Account) hasEventThatNeverPassed() bool {
 	passed := map[string]bool{}
 	for _, e := range a.Outcomes {
@@ -159,7 +159,7 @@ func (a *Account) hasEventThatNeverPassed() bool {
 	return slices.ContainsFunc(a.Outcomes, func(e Entry) bool { return !passed[e.Event] })
 }
 
-// headAtEndOfDay is the newest transaction at the last check of a day or one before it, 0 without one.
+// headAtEndOfDay returns the head's cursor at the last check on or before the given day, or 0 if there was none.
 func (a *Account) headAtEndOfDay(day int) uint64 {
 	for _, e := range slices.Backward(a.Outcomes) {
 		if e.Day <= day && e.Head > 0 {

@@ -17,17 +17,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Check is what a store holds of what the ledger says was acknowledged.
+// Check is the result of comparing the store with the operations that the ledger records as acknowledged.
 type Check struct {
 	Transactions uint64           `json:"transactions"`
 	Digest       authority.Digest `json:"logical_digest"`
-	Found        int              `json:"acknowledged_found"` // each once, with its receipt
+	Found        int              `json:"acknowledged_found"` // operations found exactly once, with their receipt
 	Lost         []string         `json:"lost,omitempty"`     // ids of acknowledged operations without their receipt
 	Doubled      []string         `json:"doubled,omitempty"`  // ids of operations that are there more than once
-	Defect       string           `json:"defect,omitempty"`   // what the audit found
+	Defect       string           `json:"defect,omitempty"`   // the error, if the store's history failed verification
 }
 
-// Err is nil when everything is there.
+// Err returns nil if the store is intact and has every acknowledged operation exactly once.
 func (c Check) Err() error {
 	if len(c.Lost)+len(c.Doubled) == 0 && c.Defect == "" {
 		return nil
@@ -35,8 +35,8 @@ func (c Check) Err() error {
 	return fmt.Errorf("%d acknowledged operations are lost, %d are there more than once; the audit says: %q", len(c.Lost), len(c.Doubled), c.Defect)
 }
 
-// auditStore proves the whole history and looks for every receipt. An error says that the store could
-// not be read; what it holds is in the Check.
+// auditStore verifies the whole history and looks for the receipt of every acknowledged operation. An error means
+// that the store could not be read; defects in its content are reported in the Check.
 func auditStore(ctx context.Context, stores side.Stores, ref side.Ref, receipts map[string]string) (c Check, err error) {
 	ref.Access = side.AccessLive
 	store, err := stores.Open(ctx, ref)
@@ -70,7 +70,7 @@ func auditStore(ctx context.Context, stores side.Stores, ref side.Ref, receipts 
 	return c, nil
 }
 
-// hasReceiptOnce reports whether exactly one receipt of a list has that digest.
+// hasReceiptOnce reports whether exactly one receipt in the list has the digest.
 func hasReceiptOnce(list authority.Canonical, digest string) bool {
 	n := 0
 	for receipt := range canonical.Elements(list) {
@@ -81,14 +81,15 @@ func hasReceiptOnce(list authority.Canonical, digest string) bool {
 	return n == 1
 }
 
-// maxStoreCopies is how many failed events keep a copy of the store: what is lost fails each event that follows.
+// maxStoreCopies limits how many failed events save a copy of the store, because one lost commit fails every later
+// event too.
 const maxStoreCopies = 3
 
-// failureFormat is that of found.json, which only people read.
+// failureFormat is the format of found.json. No program reads that file.
 var failureFormat = versioned.Format{Schema: "loopx_migrate_soak_failure_v1"}
 
-// saveFailureEvidence leaves what a failed event needs to be understood: what was found, and the store's files as
-// they are. It returns the folder's name.
+// saveFailureEvidence writes the error and the check of a failed event to a new folder, with a copy of the store's
+// files, and returns the folder's name.
 func (r *Runner) saveFailureEvidence(o Occurrence, c Check, cause error) (string, error) {
 	name := fmt.Sprintf("failed-day-%d-%s", o.Day, o.Name)
 	dir := filepath.Join(r.Dir, name)
@@ -102,7 +103,7 @@ func (r *Runner) saveFailureEvidence(o Occurrence, c Check, cause error) (string
 	from := storeFolder(r.Dir, r.account.storeSuffix)
 	files, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
-		return name, nil // it is lost
+		return name, nil // the store is gone, so there is nothing to copy
 	}
 	for _, file := range files {
 		if file.Type().IsRegular() {

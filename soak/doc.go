@@ -1,12 +1,12 @@
-// Package soak has a synthetic Goal worked on for ten days and more, and proves every day that
-// nothing was lost.
+// Package soak runs an endurance test: simulated agents work on a synthetic Goal for ten days or more, and the
+// store is checked every day for lost commits.
 //
-// A [Runner] lives as long as the soak. It starts a worker, a process of its own in which agents
-// work on the Goal, and on each day it performs what the schedule says: it kills the worker, fills
-// its disk, restores a backup and so on (schedule.go). After each of these events the whole history
-// is audited, and each operation that was ever acknowledged must be in it once, with its receipt.
+// A [Runner] starts a worker process, in which the agents work on the Goal, and performs the events of the
+// schedule (schedule.go): it kills the worker, simulates a full disk, restores a backup and so on. After each
+// event it verifies the whole history. Every operation that was ever acknowledged must be there exactly once, with
+// its receipt.
 //
-// Everything is in one folder: the plan, the store, and the ledger. The ledger is a file of
-// JSON lines to which lines are only added. Whatever is said of a soak follows from it (account.go),
-// so that a soak goes on after a kill or a reboot, and somebody else can count again.
+// One folder holds the plan, a local store, and the ledger, which is an append-only file of JSON lines. The soak's
+// progress and its report are computed from the ledger (account.go). A soak can therefore continue after a kill or
+// a reboot, and anyone can check its results.
 package soak

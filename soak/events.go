@@ -12,14 +12,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// unavailableEventError is why an event could not be performed here.
+// unavailableEventError says why an event cannot be performed in this environment. Its outcome is then Missing.
 type unavailableEventError string
 
-// Error is the reason.
+// Error returns the reason.
 func (m unavailableEventError) Error() string { return string(m) }
 
-// performEvent performs an event, checks the store, sees that the worker goes on, and notes the outcome.
-// A soak that is stopped meanwhile performs the event again.
+// performEvent performs an event, verifies the store, checks that the worker continues, and records the outcome.
+// If the soak is stopped before that, the event is repeated when it resumes.
 func (r *Runner) performEvent(ctx context.Context, o Occurrence) error {
 	var s eventResult
 	err := r.retryWhileUnreachable(ctx, func() (err error) { s, err = o.perform(ctx, r, o.Day); return err })
@@ -42,16 +42,17 @@ func (r *Runner) performEvent(ctx context.Context, o Occurrence) error {
 	e.Head, e.Digest, e.Checked = c.Transactions, c.Digest.String(), c.Found
 	if err != nil {
 		e.Outcome = Failed
-		err = errors.Join(err, r.stopWorker()) // the evidence is a copy of files that nobody writes
+		err = errors.Join(err, r.stopWorker()) // stop all writes before the store's files are copied
 		var incomplete error
 		e.Evidence, incomplete = r.saveFailureEvidence(o, c, err)
-		// A report holds no path of this machine.
+		// A report must not contain this machine's paths.
 		e.Detail = strings.ReplaceAll(errors.Join(err, incomplete).Error(), r.Dir, "")
 	}
 	return r.appendEntry(e)
 }
 
-// retryWhileUnreachable does something again while the store is away. All events can be repeated.
+// retryWhileUnreachable repeats do while the store is unreachable or a commit's outcome is unknown, for at most
+// answerTimeout. All events are safe to repeat.
 func (r *Runner) retryWhileUnreachable(ctx context.Context, do func() error) error {
 	for end := r.Now().Add(answerTimeout); ; {
 		err := do()
@@ -88,7 +89,7 @@ func pauseWorker(ctx context.Context, r *Runner, _ int) (eventResult, error) {
 	if err := w.pause(); err != nil {
 		return eventResult{}, err
 	}
-	// The leases end by the clock, and what the worker had said already is heard meanwhile.
+	// Wait until the leases have expired, and meanwhile record what the worker sent before the pause.
 	err := r.runWorkerUntil(ctx, r.elapsed()+leaseTime+time.Minute)
 	return eventResult{detail: "stood still for longer than " + leaseTime.String()}, errors.Join(err, w.resume())
 }
@@ -112,7 +113,8 @@ func simulateFullDisk(ctx context.Context, r *Runner, _ int) (eventResult, error
 	return eventResult{detail: "the store answered " + refused.Reason}, err
 }
 
-// readAsConsumer reads what the Goal's history had at the end of the day before yesterday.
+// readAsConsumer continues scanning the history up to the head of two days earlier, and checks that the cursors
+// are contiguous.
 func readAsConsumer(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	store, err := r.openStore(ctx)
 	if err != nil {
@@ -145,7 +147,8 @@ func (r *Runner) openStore(ctx context.Context) (side.History, error) {
 	return r.Stores.Open(ctx, r.storeRef())
 }
 
-// retryFirstDayOperations asks for operations of the first day again, and for another one under an id of them.
+// retryFirstDayOperations repeats operations of the first day, which must return their original receipts. It also
+// sends a different command under each of their ids, which must be refused as a conflict.
 func retryFirstDayOperations(ctx context.Context, r *Runner, _ int) (s eventResult, err error) {
 	if len(r.account.firstDay) == 0 {
 		return s, errors.New("no operation was acknowledged on the first day")
@@ -172,8 +175,8 @@ func retryFirstDayOperations(ctx context.Context, r *Runner, _ int) (s eventResu
 	return eventResult{detail: fmt.Sprintf("%d operations got their old receipts", len(r.account.firstDay))}, nil
 }
 
-// applyAndRecord asks for an operation beside the worker, which is at rest. The same one again, after the soak
-// was stopped, has the same id.
+// applyAndRecord applies a command from the runner, while the worker is stopped, and records the request and its
+// result. The operation id is deterministic, so that an event which is repeated after a stop reuses it.
 func (r *Runner) applyAndRecord(ctx context.Context, a *coordination.Authority, agent string, c coordination.Command) (coordination.Result, error) {
 	e := coordination.Envelope{OperationID: fmt.Sprintf("%s-%s-%s-%s", r.Plan.Run, c.TodoID, c.Type, agent), GoalID: r.Plan.Goal(),
 		Actor: coordination.Actor{AgentID: agent, DeviceID: "soak"}, Command: c}

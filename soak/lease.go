@@ -10,7 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 )
 
-// expireLease has one agent lose a lease to another.
+// expireLease lets one agent's lease expire and another agent take over the Todo. The first agent's renewal must
+// then be refused.
 func expireLease(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	if err := r.stopWorker(); err != nil {
 		return s, err
@@ -49,7 +50,7 @@ func createTodoCommand(todo string) coordination.Command {
 	return coordination.Command{Type: coordination.CreateTodo, TodoID: todo, Set: canonical.Map{"role": []byte(`"agent"`), "text": []byte(`"inspect the winch"`)}}
 }
 
-// refusalError is nil for a command that was applied.
+// refusalError returns a result's refusal as an error, or nil if the command was applied.
 func refusalError(r coordination.Result) error {
 	if r.Refusal == nil {
 		return nil

@@ -19,61 +19,61 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Kind is what a line of the ledger says.
+// Kind is the type of a ledger entry.
 type Kind string
 
-// The kinds of lines.
+// The kinds of entries.
 const (
-	Began        Kind = "began"        // a process takes up the soak
-	Beat         Kind = "beat"         // it lives; written when there was nothing else for a minute
-	Asked        Kind = "asked"        // an operation is asked for, and has no answer yet
-	Acknowledged Kind = "acknowledged" // it was applied: from now on its receipt must be there
-	Refused      Kind = "refused"      // it was refused, and changed nothing
-	Unanswered   Kind = "unanswered"   // the store could not answer; the same operation is asked again
-	Moved        Kind = "moved"        // a restored store has taken the place of the old one
-	WorkerEnded  Kind = "worker_ended" // the worker ended, and nobody had stopped it
-	Happened     Kind = "event"        // an event of the schedule has its outcome
+	Began        Kind = "began"        // a runner process started or resumed the soak
+	Beat         Kind = "beat"         // a heartbeat, written after a minute without another entry
+	Asked        Kind = "asked"        // an operation was requested, and has no result yet
+	Acknowledged Kind = "acknowledged" // the operation was applied; from now on the store must have its receipt
+	Refused      Kind = "refused"      // the operation was refused, and changed nothing
+	Unanswered   Kind = "unanswered"   // the store failed to answer; the same operation will be retried
+	Moved        Kind = "moved"        // a restored store replaced the old one
+	WorkerEnded  Kind = "worker_ended" // the worker exited unexpectedly
+	Happened     Kind = "event"        // a scheduled event finished
 	Finished     Kind = "finished"     // the last day is over
 )
 
-// Entry is a line of the ledger. The three times together tell a machine that was suspended from a
-// clock that was set.
+// Entry is one line of the ledger. At, Ran and Suspended together distinguish a suspended machine from a changed
+// wall clock.
 type Entry struct {
 	Previous  string    `json:"previous"`     // SHA-256 of the line before, without its line feed; empty in the first
 	Process   int       `json:"process"`      // which process wrote it, counted from 1
 	At        time.Time `json:"at"`           // by the wall clock
-	Ran       int64     `json:"ran_ms"`       // since that process began, without the time in which the machine was suspended
+	Ran       int64     `json:"ran_ms"`       // time since that process started, excluding suspensions
 	Suspended int64     `json:"suspended_ms"` // how long the machine was suspended since the process began
 	Kind      Kind      `json:"kind"`
-	Program   string    `json:"program,omitempty"`   // began: its version
-	Operation string    `json:"operation,omitempty"` // its id
+	Program   string    `json:"program,omitempty"`   // began: the program's version
+	Operation string    `json:"operation,omitempty"` // the operation id
 	Request   string    `json:"request,omitempty"`   // asked: the whole command, as JSON
 	Receipt   string    `json:"receipt,omitempty"`   // acknowledged: SHA-256 of the receipt's canonical form
 	Reason    string    `json:"reason,omitempty"`    // refused, unanswered, worker_ended
-	Event     string    `json:"event,omitempty"`     // its name in the schedule
-	Day       int       `json:"day,omitempty"`       // of the schedule, from 1
-	Outcome   Outcome   `json:"outcome,omitempty"`   // of the event
-	Detail    string    `json:"detail,omitempty"`    // what was seen, for people
-	Evidence  string    `json:"evidence,omitempty"`  // folder with what a failed event left
-	Place     string    `json:"place,omitempty"`     // moved: the store is in the folder storePLACE since then
+	Event     string    `json:"event,omitempty"`     // the event's name
+	Day       int       `json:"day,omitempty"`       // the day of the schedule, from 1
+	Outcome   Outcome   `json:"outcome,omitempty"`   // the event's outcome
+	Detail    string    `json:"detail,omitempty"`    // a readable description of the outcome
+	Evidence  string    `json:"evidence,omitempty"`  // the folder with the files saved for a failed event
+	Place     string    `json:"place,omitempty"`     // moved: the suffix of the new store's folder or tenant
 	Consumed  uint64    `json:"consumed,omitempty"`  // cursor up to which the consumer has read
 	Head      uint64    `json:"head,omitempty"`      // cursor of the newest transaction
 	Digest    string    `json:"history,omitempty"`   // logical digest of the history up to head
 	Checked   int       `json:"checked,omitempty"`   // how many acknowledged operations were found, each once
 }
 
-// LedgerName is the ledger's name in the folder of a soak. PlanSchema versions its format too.
+// LedgerName is the ledger's file name in a soak's folder. PlanSchema is the version of its format too.
 const LedgerName = "ledger.jsonl"
 
-// ledger is open for one process, which holds its lock.
+// ledger is the ledger file, opened for appending by the process that holds its lock.
 type ledger struct {
 	file *faultio.File
 	last string
 	lock *lockfile.Lock
 }
 
-// readLedger shows every line in order. It returns the digest of the last one, and how long the
-// whole lines are: a crash may have left a part of one behind them.
+// readLedger calls visit with each entry in order. It returns the digest of the last line and the total length of
+// the complete lines, which a crash may have left followed by a partial line.
 func readLedger(dir string, visit func(Entry)) (last string, completeBytes int64, err error) {
 	file, err := system.Open(filepath.Join(dir, LedgerName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,7 +87,7 @@ func readLedger(dir string, visit func(Entry)) (last string, completeBytes int64
 	for n := 1; ; n++ {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return last, completeBytes, nil // without its line feed it was never written to its end
+			return last, completeBytes, nil // a line without a line feed is incomplete, and is ignored
 		}
 		if err != nil {
 			return "", 0, err
@@ -102,7 +102,8 @@ func readLedger(dir string, visit func(Entry)) (last string, completeBytes int64
 	}
 }
 
-// openLedger takes the ledger's lock and reads it. A soak that another process runs is refused.
+// openLedger locks and reads the ledger, and removes any partial last line. It refuses if another process is
+// running the soak.
 func openLedger(ctx context.Context, dir string, visit func(Entry)) (*ledger, error) {
 	path := filepath.Join(dir, LedgerName)
 	lock, err := lockfile.AcquireKernel(ctx, path, time.Second, "soak")
@@ -126,7 +127,7 @@ func openLedger(ctx context.Context, dir string, visit func(Entry)) (*ledger, er
 	return l, nil
 }
 
-// append makes a line durable.
+// append writes an entry, chained to the previous one by its digest, and flushes it to disk.
 func (l *ledger) append(e Entry) error {
 	e.Previous = l.last
 	line, err := json.Marshal(e)
@@ -148,7 +149,8 @@ func (l *ledger) close() error {
 	return errors.Join(err, l.lock.Release())
 }
 
-// isRunning reports whether a process runs the soak, by the lock that the kernel takes from a dead one.
+// isRunning reports whether a process is running the soak. It tests the ledger's lock, which the kernel releases
+// when its holder dies.
 func isRunning(dir string) (bool, error) {
 	file, err := system.Open(filepath.Join(dir, LedgerName+".lock"))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -20,7 +20,7 @@ import (
 
 var noon = time.Date(2026, 9, 1, 12, 0, 0, 0, time.UTC)
 
-// writeSoak is a soak whose ledger has these lines, each with the digest of the one before.
+// writeSoak writes a soak whose ledger has these entries, each with the digest of the one before.
 func writeSoak(t *testing.T, p soak.Plan, entries ...soak.Entry) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 )
 
-// WritePage writes the report as a page for people. Without a path it does nothing.
+// WritePage writes the report as an HTML page. It does nothing if path is empty.
 func (r Report) WritePage(path string) error {
 	if path == "" {
 		return nil
@@ -68,7 +68,7 @@ func (r Report) gapsTable() page.SheetTable {
 	return t
 }
 
-// formatDuration is a time in seconds, as a person says it.
+// formatDuration formats a number of seconds, in days if it is two days or more.
 func formatDuration(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))
 	if d < 2*day {

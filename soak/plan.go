@@ -20,27 +20,27 @@ import (
 // PlanSchema is the schema of plan.json.
 const PlanSchema = "loopx_migrate_soak_plan_v1"
 
-// Least is how many days a soak has to run before it can pass.
+// Least is the minimum number of days that a soak must run to pass.
 const Least = 10
 
 const day = 24 * time.Hour
 
-// Plan is what a soak was begun with. It never changes.
+// Plan holds the settings with which a soak was started. It never changes.
 type Plan struct {
 	Schema     string         `json:"schema_version"`
-	Run        string         `json:"run"` // begins the ids of all operations
+	Run        string         `json:"run"` // the prefix of all operation ids
 	Kind       authority.Kind `json:"store"`
 	Server     string         `json:"server,omitempty"` // URL without a password
 	Tenant     string         `json:"tenant,omitempty"`
 	Days       int            `json:"days"`
-	Pace       int            `json:"pace_seconds"`        // from one operation to the next
+	Pace       int            `json:"pace_seconds"`        // seconds between two operations
 	Bytes      int            `json:"state_bytes"`         // size of the Goal's state
-	Accelerate int            `json:"accelerate"`          // how many seconds of the soak a real second is; 1 in a real soak
+	Accelerate int            `json:"accelerate"`          // simulated seconds per real second; 1 in a real soak
 	Started    time.Time      `json:"started_at,omitzero"` // by the wall clock
 }
 
-// Defaults fills in what depends on the store. A journal is written as a whole for each commit, and
-// LoopX reads none above 512 MiB, so it gets fewer operations.
+// Defaults fills in the schema, and the pace and state size if they are unset. A journal gets a slower pace,
+// because each commit rewrites the whole file and LoopX cannot read one above 512 MiB.
 func (p Plan) Defaults() Plan {
 	p.Schema = PlanSchema
 	if p.Pace == 0 && p.Kind == authority.KindFile {
@@ -55,7 +55,7 @@ func (p Plan) Defaults() Plan {
 	return p
 }
 
-// validate refuses values that make no sense.
+// validate refuses settings that are out of range or incomplete.
 func (p Plan) validate() error {
 	switch {
 	case p.Days < 1 || p.Days > 366:
@@ -98,8 +98,8 @@ func ReadPlan(dir string) (p Plan, err error) {
 	return p, nil
 }
 
-// Begin writes the plan of a soak into a folder. A soak that was begun there with the same flags
-// stays as it is; another one is refused with soak_differs.
+// Begin writes the plan of a new soak into a folder. If the folder already has a soak with the same settings, it
+// does nothing; if the settings differ, it refuses with soak_differs.
 func Begin(dir string, p Plan) error {
 	p = p.Defaults()
 	if err := p.validate(); err != nil {
@@ -123,10 +123,10 @@ func Begin(dir string, p Plan) error {
 	return errors.Join(atomicfile.MkdirAll(dir, 0o700), atomicfile.Create(planPath(dir), 0o600, append(text, '\n')))
 }
 
-// Goal is the id of the Goal that is worked on.
+// Goal returns the id of the soak's synthetic Goal.
 func (p Plan) Goal() string { return "soak-" + p.Run }
 
-// soakClock is the time of the soak, by which leases end: the wall clock, or a faster one.
+// soakClock returns the clock by which leases expire: the wall clock, sped up by Accelerate.
 func (p Plan) soakClock(now func() time.Time) func() time.Time {
 	if p.Accelerate == 1 {
 		return now
@@ -134,15 +134,16 @@ func (p Plan) soakClock(now func() time.Time) func() time.Time {
 	return func() time.Time { return p.Started.Add(now().Sub(p.Started) * time.Duration(p.Accelerate)) }
 }
 
-// realDuration is how long a time of the soak takes.
+// realDuration converts a duration on the soak's clock to real time.
 func (p Plan) realDuration(d time.Duration) time.Duration { return d / time.Duration(p.Accelerate) }
 
-// workloadSize is how large the Goal's state is kept.
+// workloadSize returns the size at which the workload keeps the Goal's state.
 func (p Plan) workloadSize() workload.Size {
 	return workload.Size{Bytes: p.Bytes, Payload: min(p.Bytes/16, 4096)}
 }
 
-// storeRef names the store. It begins at the place "" and moves with each backup that is restored.
+// storeRef returns a reference to the soak's store. The suffix of its folder or tenant is empty at first, and
+// changes with each restore.
 func (p Plan) storeRef(dir, suffix string) side.Ref {
 	ref := side.Ref{Kind: p.Kind, Goal: p.Goal(), Server: p.Server, Access: side.AccessWrite}
 	if p.Kind == authority.KindPostgreSQL {

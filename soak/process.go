@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// workerProcess is a worker that was started.
+// workerProcess is the runner's handle on a running worker.
 type workerProcess struct {
 	command *exec.Cmd
 	stdin   io.Closer
-	entries chan Entry // closed when the process has ended and nothing is left to be heard
+	entries chan Entry // closed once the process has exited and all its entries were received
 	stderr  bytes.Buffer
 }
 
-// startWorkerProcess starts a worker on an errand.
+// startWorkerProcess starts a worker and sends it its Errand.
 func startWorkerProcess(p arms.Program, errand Errand) (*workerProcess, error) {
 	text, err := json.Marshal(errand)
 	if err != nil {
@@ -47,8 +47,9 @@ func startWorkerProcess(p arms.Program, errand Errand) (*workerProcess, error) {
 	return w, err
 }
 
-// runOnLockedThread starts the worker and stays with it. The worker is killed when the thread that started it
-// ends: a paused one that nobody continues could hold the store's lock for ever.
+// runOnLockedThread starts the worker and forwards its entries until it exits. The worker is set to be killed when
+// the starting thread ends, because a paused orphan could hold the store's lock forever. That thread must
+// therefore outlive the worker.
 func (w *workerProcess) runOnLockedThread(stdout io.Reader, started chan<- error) {
 	runtime.LockOSThread()
 	system.KillWithParent(w.command)
@@ -59,7 +60,7 @@ func (w *workerProcess) runOnLockedThread(stdout io.Reader, started chan<- error
 	}
 }
 
-// forwardEntries passes on what the worker says. A line that a kill cut off was never said.
+// forwardEntries sends the entries that the worker prints to w.entries. It drops a line that a kill truncated.
 func (w *workerProcess) forwardEntries(stdout io.Reader) {
 	defer close(w.entries)
 	for lines := json.NewDecoder(stdout); ; {
@@ -69,11 +70,11 @@ func (w *workerProcess) forwardEntries(stdout io.Reader) {
 		}
 		w.entries <- e
 	}
-	_, _ = io.Copy(io.Discard, stdout) // the answer of a worker that ended, which nobody needs
-	_ = w.command.Wait()               // how it ended is asked of ProcessState
+	_, _ = io.Copy(io.Discard, stdout) // discard the worker's final output
+	_ = w.command.Wait()               // callers read the exit status from ProcessState
 }
 
-// unexpectedExitError is how a worker ended that nobody had stopped: its exit status, and the end of its stderr.
+// unexpectedExitError describes a worker that exited by itself: its exit status and the end of its standard error.
 func (w *workerProcess) unexpectedExitError() error {
 	said := bytes.TrimSpace(w.stderr.Bytes())
 	return errors.New("the worker ended by itself: " + w.command.ProcessState.String() + "\n" + string(said[max(0, len(said)-500):]))

@@ -15,39 +15,39 @@ import (
 // ReportSchema is the schema of a Report.
 const ReportSchema = "loopx_migrate_soak_report_v1"
 
-// Verdict is what a soak shows so far.
+// Verdict is the overall result of a soak so far.
 type Verdict string
 
-// The verdicts. Only SoakPassed says that a store endured.
+// The verdicts. Only SoakPassed means that the store passed the endurance test.
 const (
-	SoakPassed      Verdict = "passed"      // in ten days at least, no event failed, and each passed once or more
-	SoakFailed      Verdict = "failed"      // an event failed, or the store does not hold what it should
-	SoakUnfinished  Verdict = "unfinished"  // there are days to come, or it ran for fewer than ten
-	SoakIncomplete  Verdict = "incomplete"  // nothing failed, and an event never passed
-	SoakAccelerated Verdict = "accelerated" // nothing failed, and its days were no days
+	SoakPassed      Verdict = "passed"      // it ran ten days or more, no event failed, and each event passed at least once
+	SoakFailed      Verdict = "failed"      // an event failed, or the store failed its check
+	SoakUnfinished  Verdict = "unfinished"  // days remain, or it ran for fewer than ten
+	SoakIncomplete  Verdict = "incomplete"  // nothing failed, but some event never passed
+	SoakAccelerated Verdict = "accelerated" // nothing failed, but the clock was accelerated
 )
 
-// Report is what the ledger says of a soak. Times are seconds.
+// Report summarizes a soak from its ledger. Durations are in seconds.
 type Report struct {
 	Schema     string         `json:"schema_version"`
 	Verdict    Verdict        `json:"verdict"`
-	Running    bool           `json:"running"`  // a process runs it now
+	Running    bool           `json:"running"`  // a process is running the soak now
 	Finished   bool           `json:"finished"` // the last day is over
 	Store      authority.Kind `json:"store"`
 	Accelerate int            `json:"accelerate"` // 1 is a real soak
-	Day        int            `json:"day"`        // of the schedule, from 1
+	Day        int            `json:"day"`        // the current day of the schedule, from 1
 	Days       int            `json:"days"`
 	Elapsed    float64        `json:"elapsed_seconds"` // real time in which it ran and the machine was awake
 	Started    time.Time      `json:"started_at"`
-	Latest     time.Time      `json:"latest_at"` // of the ledger's last line
+	Latest     time.Time      `json:"latest_at"` // the time of the ledger's last entry
 	Processes  int            `json:"processes"`
 	Programs   []string       `json:"programs"` // versions of this program that ran it
 	Gaps       []Gap          `json:"gaps"`
 	Events     []Result       `json:"events"`
 	Next       []Coming       `json:"next_events,omitempty"`
-	Operations int            `json:"acknowledged"`  // different ones
-	Answers    map[Kind]int   `json:"ledger_lines"`  // how many of each kind
-	Ledger     string         `json:"ledger_sha256"` // of its last line, which holds the digest of the line before, and so on
+	Operations int            `json:"acknowledged"`  // the number of distinct acknowledged operations
+	Answers    map[Kind]int   `json:"ledger_lines"`  // the number of ledger entries of each kind
+	Ledger     string         `json:"ledger_sha256"` // the digest of the last line, which covers all earlier lines by chaining
 	Check      *Check         `json:"store_now,omitempty"`
 }
 
@@ -61,15 +61,15 @@ type Result struct {
 	Evidence string    `json:"evidence,omitempty"` // a folder beside the ledger
 }
 
-// Coming is when an event happens next.
+// Coming is the next scheduled occurrence of an event.
 type Coming struct {
 	Event string  `json:"event"`
 	Day   int     `json:"day"`
-	In    float64 `json:"in_seconds"` // of running time; 0 when it is due
+	In    float64 `json:"in_seconds"` // running time until the event; 0 if it is due
 }
 
-// Look reads the soak in a folder, or in a copy of it, and changes nothing. With stores it also reads
-// the whole store again; nil leaves that out.
+// Look returns the report of the soak in a folder, or in a copy of that folder, and changes nothing. Unless stores
+// is nil, it also verifies the whole store again.
 func Look(ctx context.Context, dir string, stores side.Stores) (Report, error) {
 	p, err := ReadPlan(dir)
 	if err != nil {
@@ -125,10 +125,10 @@ func (a *Account) verdict(p Plan) Verdict {
 	return SoakPassed
 }
 
-// Stopped reports whether the soak has days to come, and nobody runs it.
+// Stopped reports whether the soak is unfinished and no process is running it.
 func (r Report) Stopped() bool { return !r.Finished && !r.Running }
 
-// Count is how often an event had an outcome.
+// Count returns how often an event had the given outcome.
 func (r Report) Count(event string, outcome Outcome) (n int) {
 	for _, e := range r.Events {
 		if e.Event == event && e.Outcome == outcome {
@@ -138,7 +138,7 @@ func (r Report) Count(event string, outcome Outcome) (n int) {
 	return n
 }
 
-// Err refuses a soak that failed, with soak_failed.
+// Err returns a soak_failed error if the soak failed, and nil otherwise.
 func (r Report) Err() error {
 	if r.Verdict != SoakFailed {
 		return nil

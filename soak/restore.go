@@ -23,8 +23,8 @@ import (
 
 const backupName = "backup.jsonl"
 
-// backUpAndRestore writes the history to an archive, makes a new store of that, and goes on there. The old
-// store stays until the next time.
+// backUpAndRestore exports the history to an archive, restores it into a new store, and continues the soak there.
+// The old store is kept until the next restore.
 func backUpAndRestore(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	if err := r.stopWorker(); err != nil {
 		return s, err
@@ -41,11 +41,11 @@ func backUpAndRestore(ctx context.Context, r *Runner, day int) (s eventResult, e
 	if err := r.restoreArchive(ctx, backup, r.Plan.storeRef(r.Dir, place), seal.Lineage.Logical); err != nil {
 		return s, err
 	}
-	// On record before anything is written there.
+	// Record the move before any agent writes to the new store.
 	return eventResult{detail: fmt.Sprintf("restored %d transactions from an archive", seal.Cursor)}, r.appendEntry(Entry{Kind: Moved, Place: place})
 }
 
-// removeOldStores removes the last backup, and every store but the present one.
+// removeOldStores removes the previous backup and every local store except the current one.
 func (r *Runner) removeOldStores() error {
 	err := faultio.RemoveAll(filepath.Join(r.Dir, backupName))
 	entries, unread := os.ReadDir(r.Dir)
@@ -67,7 +67,7 @@ func (r *Runner) writeBackup(ctx context.Context, path string) (seal export.Seal
 	return seal, errors.Join(err, store.Close())
 }
 
-// restoreArchive makes a store of an archive. Its history must have that digest.
+// restoreArchive creates a store from an archive. The restored history must have the given digest.
 func (r *Runner) restoreArchive(ctx context.Context, path string, to side.Ref, digest authority.Digest) (err error) {
 	archive, err := export.OpenArchive(path)
 	if err != nil {
@@ -85,7 +85,8 @@ func (r *Runner) restoreArchive(ctx context.Context, path string, to side.Ref, d
 	return r.verifyAndUnfence(ctx, to, digest)
 }
 
-// verifyAndUnfence proves the restored history, and lets everybody write to it.
+// verifyAndUnfence verifies the restored history and, if the store is a candidate in a server, opens it for
+// writes.
 func (r *Runner) verifyAndUnfence(ctx context.Context, to side.Ref, digest authority.Digest) (err error) {
 	store, err := r.Stores.Open(ctx, to)
 	if err != nil {
@@ -102,14 +103,14 @@ func (r *Runner) verifyAndUnfence(ctx context.Context, to side.Ref, digest autho
 	return err
 }
 
-// Todos and effects of the other program.
+// The number of Todos that the other program version works on, and of steps for each.
 const (
 	otherTodos = 2
 	otherSteps = 2
 )
 
-// runOtherVersion lets an agent of another version of the program complete Todos. It is the one of the
-// canary, which versions from before the soak have too.
+// runOtherVersion has another version of this program complete some Todos. It uses the canary-agent command, which
+// also exists in versions that have no soak.
 func runOtherVersion(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	if r.Other == "" {
 		return s, unavailableEventError("needs another version of the program: soak resume --other-program PATH")
@@ -135,7 +136,7 @@ func runOtherVersion(ctx context.Context, r *Runner, day int) (s eventResult, er
 	return eventResult{detail: fmt.Sprintf("version %s did %d operations", r.otherVersion(ctx), n)}, err
 }
 
-// createTodos creates what the other program is to work on.
+// createTodos creates the Todos for the other program version, and returns their ids.
 func (r *Runner) createTodos(ctx context.Context, name string) (todos []string, err error) {
 	store, err := r.openStore(ctx)
 	if err != nil {
@@ -153,7 +154,8 @@ func (r *Runner) createTodos(ctx context.Context, name string) (todos []string, 
 	return todos, nil
 }
 
-// importCanaryLedger notes what the other program's agent was told by the store.
+// importCanaryLedger copies the operations that the store acknowledged to the other program's agent into the
+// soak's ledger, and returns their number.
 func (r *Runner) importCanaryLedger(journal canary.Ledger) (n int, err error) {
 	entries, err := journal.Entries()
 	if errors.Is(err, fs.ErrNotExist) {

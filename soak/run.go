@@ -12,43 +12,43 @@ import (
 )
 
 const (
-	// heartbeatInterval is how often the ledger gets a line at least.
+	// heartbeatInterval is the longest time between two ledger entries.
 	heartbeatInterval = time.Minute
-	// answerTimeout is how long a worker has for an answer, beside the pace of the work. A store that is
-	// away for longer fails the event.
+	// answerTimeout is how long the runner waits for a worker's result, in addition to the workload's pace. An
+	// event fails if the store is unreachable for longer.
 	answerTimeout = 10 * time.Minute
-	// maxWorkerRestarts is how often in a row a worker may end by itself without an answer.
+	// maxWorkerRestarts is how many unexpected worker exits in a row, without a result in between, stop the soak.
 	maxWorkerRestarts = 5
 )
 
-// Runner runs a soak. Its methods are for one goroutine.
+// Runner runs a soak. It is not safe for concurrent use.
 type Runner struct {
 	Dir    string
 	Stores side.Stores
-	// Worker is started with an Errand on its standard input.
+	// Worker is the command of the worker process, which reads an Errand from its standard input.
 	Worker arms.Program
 	// Other is the path of another version of the program, empty for none.
 	Other     string
-	Version   string // of this program
+	Version   string // the version of this program
 	Now       func() time.Time
-	Suspended func() time.Duration // since the machine started
-	// Tell is told how it stands after each line of the ledger.
+	Suspended func() time.Duration // total time that the machine was suspended since it booted
+	// Tell is called with the soak's progress after each ledger entry.
 	Tell func(Plan, *Account)
 
 	Plan            Plan
 	account         *Account
 	ledger          *ledger
 	worker          *workerProcess
-	nextDiskFull    bool // the next worker's files cannot grow
-	unexpectedExits int  // workers that ended by themselves since the last answer
+	nextDiskFull    bool // the next worker simulates a full disk
+	unexpectedExits int  // unexpected worker exits since the last result
 
 	began, lastEntryAt time.Time
-	suspendedAtStart   time.Duration // before this process began
+	suspendedAtStart   time.Duration // the value of Suspended when this process started
 	processNumber      int
 }
 
-// Run goes on with the soak in the folder until its last day is over. When ctx ends it stops at a
-// safe point; Run goes on from there.
+// Run starts or resumes the soak in Dir, and returns when its last day is over. If ctx is cancelled, it stops at a
+// safe point, from which a later Run continues.
 func (r *Runner) Run(ctx context.Context) (err error) {
 	if r.Plan, err = ReadPlan(r.Dir); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (r *Runner) Run(ctx context.Context) (err error) {
 	return r.runSchedule(ctx)
 }
 
-// runSchedule goes through the schedule.
+// runSchedule performs the remaining events at their times, and runs the worker between them.
 func (r *Runner) runSchedule(ctx context.Context) error {
 	for _, o := range Schedule(r.Plan.Days) {
 		if r.account.outcomeByEvent[eventKey{o.Name, o.Day}] != "" {
@@ -90,8 +90,8 @@ func (r *Runner) runSchedule(ctx context.Context) error {
 	return r.appendEntry(Entry{Kind: Finished})
 }
 
-// createGoal makes the Goal in its store. Once an operation was acknowledged a store that is lost must
-// not be made anew.
+// createGoal creates the Goal and its store. It does nothing once an operation was acknowledged, because a lost
+// store must not be silently replaced by a new one.
 func (r *Runner) createGoal(ctx context.Context) error {
 	if len(r.account.receipts) > 0 {
 		return nil
@@ -105,7 +105,7 @@ func (r *Runner) createGoal(ctx context.Context) error {
 
 func (r *Runner) storeRef() side.Ref { return r.Plan.storeRef(r.Dir, r.account.storeSuffix) }
 
-// appendEntry makes an entry durable, and takes it into the account.
+// appendEntry timestamps an entry, writes it to the ledger and adds it to the Account.
 func (r *Runner) appendEntry(e Entry) error {
 	now := r.Now()
 	e.Process, e.At = r.processNumber, now.UTC().Truncate(time.Millisecond)
@@ -119,12 +119,12 @@ func (r *Runner) appendEntry(e Entry) error {
 	return nil
 }
 
-// elapsed is the schedule's time, up to now.
+// elapsed returns the current position in the schedule, including the time since the last entry.
 func (r *Runner) elapsed() time.Duration {
 	return r.account.Elapsed() + r.Now().Sub(r.lastEntryAt)*time.Duration(r.Plan.Accelerate)
 }
 
-// runWorkerUntil lets the worker work until the soak's time has come to due.
+// runWorkerUntil records the worker's entries until the soak's clock reaches due.
 func (r *Runner) runWorkerUntil(ctx context.Context, due time.Duration) error {
 	for {
 		left := r.Plan.realDuration(due - r.elapsed())
@@ -137,8 +137,8 @@ func (r *Runner) runWorkerUntil(ctx context.Context, due time.Duration) error {
 	}
 }
 
-// recordNextEntry notes the next thing that the worker says, and returns it. It returns an empty entry when
-// d is over, or a beat was due.
+// recordNextEntry starts a worker if none is running, and records and returns its next entry. It returns an empty
+// entry if the worker exited, or sent nothing within d or the heartbeat interval.
 func (r *Runner) recordNextEntry(ctx context.Context, d time.Duration) (Entry, error) {
 	if r.worker == nil {
 		if err := r.startWorker(); err != nil {
@@ -172,7 +172,8 @@ func (r *Runner) startWorker() (err error) {
 	return err
 }
 
-// handleWorkerExit notes that a worker ended by itself. After a few in a row the soak stops.
+// handleWorkerExit records an unexpected exit of the worker. After maxWorkerRestarts in a row it returns an error,
+// which stops the soak.
 func (r *Runner) handleWorkerExit(ctx context.Context) error {
 	complaint := r.worker.unexpectedExitError()
 	r.worker = nil
@@ -188,7 +189,7 @@ func (r *Runner) handleWorkerExit(ctx context.Context) error {
 	return err
 }
 
-// awaitEntry hears until the worker says one of these kinds.
+// awaitEntry records the worker's entries until one has one of the given kinds, and returns that one.
 func (r *Runner) awaitEntry(ctx context.Context, kinds ...Kind) (Entry, error) {
 	end := r.Now().Add(answerTimeout + 2*r.Plan.realDuration(time.Duration(r.Plan.Pace)*time.Second))
 	for {
@@ -210,7 +211,8 @@ func (r *Runner) awaitEntry(ctx context.Context, kinds ...Kind) (Entry, error) {
 
 var errNoAnswer = errors.New("the worker got no answer from the store in time")
 
-// stopWorker lets the worker finish its operation and end.
+// stopWorker lets the worker finish its current operation and exit. It kills a worker that takes longer than
+// answerTimeout.
 func (r *Runner) stopWorker() error {
 	if r.worker == nil {
 		return nil
@@ -218,11 +220,11 @@ func (r *Runner) stopWorker() error {
 	w := r.worker
 	r.worker = nil
 	err := w.stdin.Close()
-	defer time.AfterFunc(answerTimeout, func() { _ = w.kill() }).Stop() // it may have ended just now
+	defer time.AfterFunc(answerTimeout, func() { _ = w.kill() }).Stop() // the worker may have exited already
 	return errors.Join(err, r.recordRemainingEntries(w))
 }
 
-// recordRemainingEntries notes what a worker said before its end.
+// recordRemainingEntries records a worker's entries until it has exited.
 func (r *Runner) recordRemainingEntries(w *workerProcess) error {
 	for e := range w.entries {
 		if err := r.appendEntry(e); err != nil {

@@ -6,34 +6,35 @@ import (
 	"time"
 )
 
-// Outcome is what came of an event.
+// Outcome is the result of one event.
 type Outcome string
 
 // The outcomes.
 const (
 	Passed Outcome = "passed"
 	Failed Outcome = "failed"
-	// Missing: it could not be performed here. The detail says what it needs.
+	// Missing means that the event cannot be performed in this environment. The entry's detail says what it needs.
 	Missing Outcome = "missing"
 )
 
-// Event is something that happens to the Goal, its store or the worker on certain days.
+// Event is a fault or a check that the soak applies to the Goal, its store or the worker on certain days.
 type Event struct {
 	Name     string
-	Text     string // what happens, for people
-	hour     int    // of the day
+	Text     string // a description for the report
+	hour     int    // the hour of the day at which it is due
 	occursOn func(day int) bool
-	// perform returns what was seen. After it the whole store is checked, and the worker has to go on.
+	// perform carries out the event. Afterwards the runner verifies the whole store and checks that the worker
+	// continues.
 	perform func(ctx context.Context, r *Runner, day int) (eventResult, error)
 }
 
-// eventResult is what an event leaves for the ledger.
+// eventResult holds the values that an event adds to its ledger entry.
 type eventResult struct {
 	detail   string
-	consumed uint64 // by the consumer
+	consumed uint64 // the cursor up to which the consumer has read
 }
 
-// Events are the schedule, in the order of a day.
+// Events returns all kinds of events, ordered by their hour of the day.
 func Events() []Event {
 	return []Event{
 		{"lease_expiry", "a lease ends; another agent takes the Todo over, and the first one is refused", 2, everyNthDay(1, 7), expireLease},
@@ -61,10 +62,10 @@ func onDays(days ...int) func(int) bool {
 type Occurrence struct {
 	Event
 	Day int           // from 1
-	Due time.Duration // since the beginning, in the soak's time
+	Due time.Duration // time from the start of the soak, on the soak's clock
 }
 
-// Schedule is all that happens in so many days, in order.
+// Schedule returns all events of a soak that lasts the given number of days, in order.
 func Schedule(days int) []Occurrence {
 	var all []Occurrence
 	for d := 1; d <= days; d++ {

@@ -76,7 +76,7 @@ func runCanaryAgent(ctx context.Context) error {
 	return errand.Run(ctx, history, time.Now)
 }
 
-// newRunner runs the soak in a folder, with this test as its worker.
+// newRunner returns a Runner for the soak in a folder, with this test binary as its worker.
 func newRunner(dir string) *soak.Runner {
 	self, err := os.Executable()
 	if err != nil {
@@ -150,7 +150,7 @@ func TestThirtyDays_Slow(t *testing.T) {
 	}
 }
 
-// flakyStores is a store that cannot be reached now and then.
+// flakyStores opens stores that are sometimes unreachable.
 type flakyStores struct {
 	side.Stores
 	opened int

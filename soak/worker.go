@@ -16,18 +16,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/workload"
 )
 
-// Errand is what a worker reads from its standard input, which stays open for as long as it is to work.
+// Errand holds the instructions that a worker reads from its standard input. The worker runs until that input is
+// closed.
 type Errand struct {
 	Ref     side.Ref
 	Plan    Plan
 	Pending string // a command that an earlier worker got no answer for, as JSON; empty for none
-	Turn    int    // which agent begins
-	// Full lets no file of the worker grow, after its first answer and until the store has
-	// refused an operation for it.
+	Turn    int    // the number of the first turn, which selects the first agent
+	// Full simulates a full disk: after the worker's first result its files cannot grow, until that has made an
+	// operation fail.
 	Full bool
 }
 
-// What the agents do: three Todos stay leased, and now and then a lease is forgotten.
+// The agents' workload: three Todos are leased at any time, and some leases are left to expire.
 const (
 	leaseTime    = 10 * time.Minute
 	leasedTodos  = 3
@@ -36,17 +37,18 @@ const (
 
 var agents = []string{"agent-a", "agent-b", "agent-c", "agent-d", "agent-e", "agent-f", "agent-g", "agent-h"}
 
-// workerState is one worker at work.
+// workerState is the state of the worker process.
 type workerState struct {
 	Errand
 	crew          *workload.Crew
 	out           *json.Encoder
-	inputClosed   <-chan struct{} // nobody listens any more
-	lastRequested string          // the operation that was asked last
-	liftFileLimit func() error    // lets files grow again; nil while they may
+	inputClosed   <-chan struct{} // closed when the runner closes the worker's standard input
+	lastRequested string          // the id of the operation that was requested and has no result yet
+	liftFileLimit func() error    // removes the file size limit; nil until the limit has been set
 }
 
-// Work reads an Errand, works until in ends, and writes an Entry to out for each thing that happens.
+// Work is the body of the worker process. It reads an Errand from in, runs the agents until in is closed, and
+// writes an Entry to out for each request and each result.
 func Work(ctx context.Context, stores side.Stores, now func() time.Time, in io.Reader, out io.Writer) (err error) {
 	var e Errand
 	if err := json.NewDecoder(in).Decode(&e); err != nil {
@@ -54,7 +56,7 @@ func Work(ctx context.Context, stores side.Stores, now func() time.Time, in io.R
 	}
 	ended := make(chan struct{})
 	go func() {
-		_, _ = io.Copy(io.Discard, in) // however it ends, the work is over
+		_, _ = io.Copy(io.Discard, in) // a read error stops the worker just as EOF does
 		close(ended)
 	}()
 	store, err := stores.Open(ctx, e.Ref)
@@ -91,7 +93,7 @@ func (s *workerState) runAgents(ctx context.Context) error {
 	}
 }
 
-// sleepUnlessStopped returns false when the work is over.
+// sleepUnlessStopped waits for d, and returns false at once if the worker must stop.
 func (s *workerState) sleepUnlessStopped(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -102,7 +104,7 @@ func (s *workerState) sleepUnlessStopped(ctx context.Context, d time.Duration) b
 	return false
 }
 
-// retryPending asks for what an earlier worker got no answer for.
+// retryPending repeats the operation that an earlier worker got no result for, until the store answers.
 func (s *workerState) retryPending(ctx context.Context) error {
 	for s.Pending != "" {
 		e, err := coordination.ParseEnvelope([]byte(s.Pending))
@@ -123,7 +125,7 @@ func (s *workerState) retryPending(ctx context.Context) error {
 	return nil
 }
 
-// runNextOperation lets an agent ask for its next operation, and reports whether there was an answer.
+// runNextOperation runs an agent's next operation, and reports whether the store answered.
 func (s *workerState) runNextOperation(ctx context.Context, agent string) (bool, error) {
 	e, err := s.crew.Next(ctx, agent)
 	if err != nil {
@@ -146,7 +148,7 @@ func (s *workerState) runNextOperation(ctx context.Context, agent string) (bool,
 	return true, s.limitFileGrowth()
 }
 
-// limitFileGrowth stops the growth of all files, once.
+// limitFileGrowth simulates a full disk if the Errand asks for it. It does so only once.
 func (s *workerState) limitFileGrowth() (err error) {
 	if s.Full && s.liftFileLimit == nil {
 		s.liftFileLimit, err = system.LimitFiles(0)
@@ -154,7 +156,7 @@ func (s *workerState) limitFileGrowth() (err error) {
 	return err
 }
 
-// reportUnanswered says that the store could not answer, and lets files grow again.
+// reportUnanswered tells the runner that the store failed to answer, and ends any simulation of a full disk.
 func (s *workerState) reportUnanswered(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -168,7 +170,7 @@ func (s *workerState) reportUnanswered(ctx context.Context, err error) error {
 
 func (s *workerState) writeEntry(e Entry) error { return s.out.Encode(e) }
 
-// resultEntry is what the ledger keeps of a command's result.
+// resultEntry returns the ledger entry for a command's result.
 func resultEntry(e coordination.Envelope, r coordination.Result) Entry {
 	if r.Refusal != nil {
 		return Entry{Kind: Refused, Operation: e.OperationID, Reason: string(r.Refusal.Reason)}
@@ -176,7 +178,8 @@ func resultEntry(e coordination.Envelope, r coordination.Result) Entry {
 	return Entry{Kind: Acknowledged, Operation: e.OperationID, Receipt: authority.DigestOf(r.ReceiptText).String()}
 }
 
-// unansweredEntry names the reason of a store by its code, since the ledger holds no paths.
+// unansweredEntry returns the ledger entry for a store's error. It has only the reason code, because the message
+// may contain paths.
 func unansweredEntry(err error) Entry {
 	reason := "unknown"
 	if class, code := authority.ReasonOf(err); class != "" {
@@ -187,7 +190,7 @@ func unansweredEntry(err error) Entry {
 	return Entry{Kind: Unanswered, Reason: reason}
 }
 
-// sleep is lockfile.Pause for a time of the soak.
+// sleep waits for a duration on the soak's clock, or until ctx is cancelled.
 func (p Plan) sleep(ctx context.Context, d time.Duration) error {
 	return lockfile.Pause(ctx, p.realDuration(d))
 }

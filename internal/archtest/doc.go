@@ -1,6 +1,5 @@
-// Package archtest holds the project's rules of construction as tests: who may
-// import whom, who may change files, where a process may end.
-// Each rule stands in a table in policy_test.go with its reason.
+// Package archtest tests the project's architecture rules: which packages may import which, which may change
+// files, and which may exit the process. The tables in policy_test.go list each rule with its reason.
 //
-// A test that fails here is seldom a reason to change the table.
+// When one of these tests fails, the code usually needs to change, not the table.
 package archtest

@@ -1,4 +1,4 @@
-// Package build identifies this module's build, whether it is the program or a library of another.
+// Package build reports the version of this module, whether it is built as the program or as a library of another.
 package build
 
 import (

@@ -9,11 +9,12 @@ import (
 
 const module = "github.com/loopx-project/loopx-migrate"
 
-// releaseNumber is the release that this source is, or with "-dev" the one that it leads to. It is kept in the source because
-// Go knows a version only from a tag, and none at all in `go run` or outside a clone.
+// releaseNumber is the version of this source; a "-dev" suffix marks work towards that release. It is kept in the
+// source because Go takes versions only from tags, and has none under `go run` or outside a clone.
 const releaseNumber = "0.6.0-dev"
 
-// Version is the version of this build, such as 0.6.0-dev+1a2b3c4d5e6f, and its revision if that is known.
+// Version returns the version of this build, such as 0.6.0-dev+1a2b3c4d5e6f, and its VCS revision if that is
+// known.
 func Version() (version, revision string) {
 	info, known := debug.ReadBuildInfo()
 	if !known {
@@ -29,7 +30,7 @@ var (
 
 func versionFromBuildInfo(info *debug.BuildInfo) (version, revision string) {
 	for _, dependency := range info.Deps {
-		if dependency.Path == module { // the revision is that of the other program
+		if dependency.Path == module { // built as a library: the VCS revision belongs to the importing program
 			return formatVersion(cmp.Or(dependency.Replace, dependency).Version), ""
 		}
 	}
@@ -41,7 +42,8 @@ func versionFromBuildInfo(info *debug.BuildInfo) (version, revision string) {
 	return formatVersion(info.Main.Version), revision
 }
 
-// formatVersion keeps the commit of a pseudo-version, since a rehearsal is valid for one build only.
+// formatVersion converts a Go module version to this program's version. It keeps the commit of a pseudo-version,
+// because a rehearsal is valid for one build only.
 func formatVersion(moduleVersion string) string {
 	if found := pseudoVersion.FindStringSubmatch(moduleVersion); found != nil {
 		return releaseNumber + "+" + found[1] + strings.Replace(found[2], "+", ".", 1)

@@ -1,9 +1,8 @@
-// Package checksum tells whether bytes are the ones that this process read before, several
-// times faster than SHA-256.
+// Package checksum detects whether data has changed since this process last read it, several times faster than
+// SHA-256.
 //
-// Each block gets a GMAC tag under a random key, and the tags are hashed. Key and tags never
-// leave the process, so nobody can construct a collision. A checksum means nothing to
-// another process.
+// Each block gets a GMAC tag under a random key, and the tags are hashed. The key and the tags never leave the
+// process, so nobody can construct a collision. Checksums of different processes are not comparable.
 package checksum
 
 import (
@@ -20,7 +19,8 @@ import (
 
 const blockSize = 64 << 10
 
-// gmac fails in FIPS-only mode, where the blocks are hashed directly.
+// gmac returns this process's keyed GMAC. It fails in FIPS-only mode, where the blocks are hashed with SHA-256
+// instead.
 var gmac = sync.OnceValues(func() (cipher.AEAD, error) {
 	key := make([]byte, 16)
 	rand.Read(key)
@@ -40,7 +40,7 @@ type Writer struct {
 // New returns an empty Writer.
 func New() *Writer { return &Writer{tags: sha256.New()} }
 
-// Write never fails.
+// Write adds p to the checksum. It never fails.
 func (w *Writer) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n := min(len(rest), blockSize-len(w.partial))
@@ -75,7 +75,7 @@ func (w *Writer) Sum() [sha256.Size]byte {
 
 // Of returns the checksum of the first size bytes of r. It reads the two halves concurrently.
 func Of(ctx context.Context, r io.ReaderAt, size int64) ([sha256.Size]byte, error) {
-	blocks := size/blockSize + 1 // the last is short, and may be empty
+	blocks := size/blockSize + 1 // the last block is partial, and may be empty
 	var tags [2][]byte
 	var errs [2]error
 	read := func(half int, from, to int64) {
@@ -100,7 +100,8 @@ func Of(ctx context.Context, r io.ReaderAt, size int64) ([sha256.Size]byte, erro
 
 type skipChecksumKey struct{}
 
-// Without marks work that reads each store once, so that a checksum for a second reading would be wasted.
+// Without returns a context that tells stores to skip checksums. It is for commands that read each store only
+// once, and so never compare one.
 func Without(ctx context.Context) context.Context {
 	return context.WithValue(ctx, skipChecksumKey{}, true)
 }

@@ -1,8 +1,8 @@
-// Package coprocess runs many short commands of loopx-migrate in one process, which then asks Node.js once
-// and keeps one background process of LoopX for all of them.
+// Package coprocess runs many short loopx-migrate commands in one long-lived process. They then share one query of
+// Node.js and one LoopX background process.
 //
-// The caller writes the arguments of one command as a JSON array, and reads a Result. The protocol is
-// private: a program that does not answer so is started for each command.
+// The caller writes the arguments of one command as a JSON array, and reads a Result. The protocol is private. If
+// the program does not speak it, the caller starts a separate process for each command.
 package coprocess
 
 import (
@@ -11,14 +11,16 @@ import (
 	"io"
 )
 
-// Args start a coprocess. They begin as all commands of a fleet do, for the sake of wrappers.
+// Args are the arguments that start a coprocess. They begin with the same flag as every other command of the
+// fleet, so that wrapper scripts keep working.
 var Args = []string{"--output=json", "__coprocess"}
 
-// FleetVariable is set for every command of a fleet's agent. Those make no dry run with LoopX: they are many, and
-// their environment is not that of the Goal's agents.
+// FleetVariable is the environment variable that the fleet agent sets for all its commands. Those commands skip
+// the dry run with LoopX, because there are many of them and their environment differs from that of the Goal's
+// agents.
 const FleetVariable = "LOOPX_MIGRATE_FLEET_AGENT"
 
-// Result is how a command ended.
+// Result is a command's exit status and output.
 type Result struct {
 	Status int    `json:"exit"`
 	Stdout []byte `json:"stdout"`
@@ -26,7 +28,8 @@ type Result struct {
 	Last bool `json:"last,omitempty"`
 }
 
-// Serve runs commands in turn until the input or the context ends, or a result is the last.
+// Serve reads commands from in and runs them one at a time, until the input ends, ctx is cancelled, or a result
+// has Last set.
 func Serve(ctx context.Context, in io.Reader, out io.Writer, run func(args []string) Result) {
 	commands := make(chan []string)
 	go func() { // a read cannot be interrupted; the process ends instead

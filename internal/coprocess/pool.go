@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// processLifetime is how long a process takes new commands. It bounds what one holds while its caller is idle.
+	// processLifetime is how long a process accepts new commands. It limits how long an idle process holds
+	// resources.
 	processLifetime = time.Minute
-	// shutdownGrace is how long an interrupted process has to end. Its commands freeze no Goal.
+	// shutdownGrace is how long a process gets to exit before it is interrupted, and again before it is killed.
+	// Killing is safe, because its commands never freeze a Goal.
 	shutdownGrace = time.Minute
 )
 
-// pool has a process for each command that runs at the same time.
+// pool holds the coprocesses of one program, one for each command that runs concurrently.
 type pool struct {
 	path string
 	env  []string
@@ -42,7 +44,8 @@ type process struct {
 
 type poolKey struct{}
 
-// Share lets Run use processes of a program under the context. Call end when all commands have returned.
+// Share returns a context in which Run reuses processes of the program at path. Call end when all commands have
+// returned.
 func Share(ctx context.Context, path string, env []string) (_ context.Context, end func()) {
 	p := &pool{path: path, env: env}
 	return context.WithValue(ctx, poolKey{}, p), func() {
@@ -56,8 +59,8 @@ func Share(ctx context.Context, path string, env []string) (_ context.Context, e
 	}
 }
 
-// Run runs a command that is safe to repeat. Without an answer, as outside a Share, the caller has to
-// start the program itself.
+// Run runs a command in a shared process. If answered is false, as it always is without a context from Share, the
+// caller must start the program itself. The command must therefore be safe to repeat.
 func Run(ctx context.Context, argv []string) (r Result, answered bool) {
 	p, _ := ctx.Value(poolKey{}).(*pool)
 	if p == nil || p.path != argv[0] || ctx.Err() != nil {
@@ -112,8 +115,8 @@ func (p *pool) stopProcess(one *process) {
 	p.exiting.Go(func() {
 		defer one.interrupt()
 		defer time.AfterFunc(shutdownGrace, one.interrupt).Stop()
-		_ = one.in.Close() // it may have ended already
-		_ = one.cmd.Wait() // its commands have answered for themselves
+		_ = one.in.Close() // the process may have exited already
+		_ = one.cmd.Wait() // each command has already reported its own exit status
 	})
 }
 

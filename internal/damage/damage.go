@@ -1,4 +1,5 @@
-// Package damage tells a damaged store from one that is unreachable, of a newer format or refused for its setup.
+// Package damage classifies a store's errors: it distinguishes a damaged store from one that is unreachable, has a
+// newer format or is set up incorrectly.
 package damage
 
 import (
@@ -11,10 +12,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// nonHistoryFields are the fields of refusals that say nothing against the stored history.
+// nonHistoryFields are the values of authority.Error.Field that concern a store's format or identity. Errors about
+// them do not mean that the history is damaged.
 var nonHistoryFields = []string{"schema_version", "metadata.schema_version", "user_version", "sqlite_master", "store-identity"}
 
-// Is reports whether a store's error means that its content does not verify.
+// Is reports whether a store's error means that the store is damaged.
 func Is(err error) bool {
 	storeErr, is := errors.AsType[*authority.Error](err)
 	if !is {
@@ -30,19 +32,19 @@ func Is(err error) bool {
 		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
-// Frozen is Is for a local store behind a frozen selector. It was read before, and no LoopX can have changed it
-// since, so an unknown format or a malformed fence is damage too.
+// Frozen is like Is, for a local store behind a frozen selector. That store was read successfully before, and
+// LoopX cannot have changed it since, so an unknown format or a malformed fence counts as damage too.
 func Frozen(err error) bool {
 	storeErr, is := errors.AsType[*authority.Error](err)
 	return Is(err) || is && storeErr.Kind != authority.KindPostgreSQL && storeErr.Class == authority.ClassFailed && storeErr.Field != "store-identity" &&
 		(storeErr.Reason == authority.ReasonProtocolViolation || storeErr.Reason == authority.ReasonDefect)
 }
 
-// Unread reports whether an error kept a store or a file from being read, and so says nothing about its content.
-// It is false for one that is missing or damaged.
+// Unread reports whether an error only prevented a store or a file from being read, so that its content is
+// unknown. It is false if the store or file is missing or damaged.
 func Unread(err error) bool {
 	storeErr, ofStore := errors.AsType[*authority.Error](err)
-	ofServer := ofStore && storeErr.Kind == authority.KindPostgreSQL // a stopped server's socket is a missing file too
+	ofServer := ofStore && storeErr.Kind == authority.KindPostgreSQL // a stopped server's socket gives ErrNotExist too
 	if err == nil || Is(err) || errors.Is(err, fs.ErrNotExist) && !ofServer {
 		return false
 	}

@@ -1,8 +1,8 @@
-// Package deadline limits waits for a database server while writers are locked out.
+// Package deadline limits how long a command waits for a database server while agents cannot write.
 //
-// Cancelling a context is not enough for that. A COMMIT and an undo outlive their caller's context on purpose,
-// and local work that gives a Goal back must never be cut short. A limit therefore travels as a context value:
-// it survives context.WithoutCancel, and only code that waits for a server applies it.
+// Cancelling a context is not enough for that. A COMMIT and an undo deliberately outlive their caller's context,
+// and the local steps that make a Goal writable again must never be interrupted. The limit is therefore a context
+// value: it survives context.WithoutCancel, and only code that waits for a server applies it.
 package deadline
 
 import (
@@ -21,23 +21,24 @@ type limit struct {
 	final bool
 }
 
-// With returns a context in which waits for a server end when ends does.
+// With returns a copy of ctx with a limit: waits for a server stop when the context ends is done.
 func With(ctx, ends context.Context) context.Context {
 	return context.WithValue(ctx, limitKey{}, limit{ends: ends})
 }
 
-// Final is With for a command's last attempt: a server that misses this limit is not waited for again.
+// Final is like With, for a command's last attempt: after this limit, the command does not wait for the server
+// again.
 func Final(ctx, ends context.Context) context.Context {
 	return context.WithValue(ctx, limitKey{}, limit{ends: ends, final: true})
 }
 
-// Missed reports whether a final limit has passed.
+// Missed reports whether a limit set by Final has passed.
 func Missed(ctx context.Context) bool {
 	l, has := ctx.Value(limitKey{}).(limit)
 	return has && l.final && l.ends.Err() != nil
 }
 
-// Left is the time until the context's deadline or its limit, whichever comes first, and at most ceiling.
+// Left returns the time until the context's deadline or its limit, whichever comes first, but at most ceiling.
 func Left(ctx context.Context, ceiling time.Duration) time.Duration {
 	if at, has := ctx.Deadline(); has {
 		ceiling = min(ceiling, time.Until(at))
@@ -67,11 +68,12 @@ func Apply(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// Error is a wait for a server that was given up. Its text holds no secret and no user data.
+// Error reports that a wait for a server was abandoned. Its text contains no secret and no user data.
 type Error struct {
-	// Blockers describes the sessions whose locks were waited for. It is empty for a server that was silent.
+	// Blockers describes the sessions that held the awaited locks. It is empty if the server did not answer.
 	Blockers string
-	// Silent is set if the server said nothing for as long as a store waits by itself. Otherwise the caller's limit came first.
+	// Silent is set if the server did not answer within the store's own timeout. Otherwise the caller's limit came
+	// first.
 	Silent bool
 	// Err is the caller's own cancellation or the server's lock time-out, if that ended the wait.
 	Err error

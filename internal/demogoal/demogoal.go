@@ -19,13 +19,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// ID names the Goal of Markdown.
+// ID is the id of the sample Goal that the function Markdown returns.
 const ID = "shop"
 
 //go:embed all:testdata
 var files embed.FS
 
-// Markdown holds a project as LoopX 1.2.0 left it after bootstrap, register-agent and two todo add.
+// Markdown returns the files of a sample project, as LoopX 1.2.0 wrote them for the commands bootstrap,
+// register-agent and twice todo add.
 func Markdown() (fs.FS, error) { return fs.Sub(files, "testdata") }
 
 // Temporary copies a Goal to a new temporary folder, which the caller removes, also after an error.
@@ -39,7 +40,7 @@ func Temporary(open func() (fs.FS, error)) (dir string, err error) {
 	return dir, Unpack(open, dir)
 }
 
-// Unpack copies a Goal into a folder, and fills in the paths that its files leave open.
+// Unpack copies a Goal into a folder, and replaces the path placeholders in its files.
 func Unpack(open func() (fs.FS, error), dir string) error {
 	places := strings.NewReplacer("@GOAL@", filepath.ToSlash(dir), "@RUNTIME_SHA256@", authority.DigestOf([]byte(filepath.Join(dir, "runtime"))).String())
 	goal, err := open()

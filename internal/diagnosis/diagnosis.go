@@ -1,6 +1,6 @@
-// Package diagnosis says why a store could not be used, and what helps. Stores answer with LoopX's few fixed
-// sentences, so a wrong password and a stopped server differ only in the error below those. No text here
-// names a path, a host or a record's content.
+// Package diagnosis explains why a store could not be used, and suggests a remedy. Stores report errors with
+// LoopX's few fixed messages, so a wrong password and a stopped server differ only in the wrapped error. No text
+// from this package contains a path, a host name or a record's content.
 package diagnosis
 
 import (
@@ -13,7 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// Cause is a clause, and the instruction that goes with it. Remedy may be empty.
+// Cause explains an error. What is a clause that says what is wrong, and Remedy, which may be empty, says what to
+// do.
 type Cause struct {
 	What, Remedy string
 	Condition    Condition
@@ -29,7 +30,7 @@ type sqliteError interface {
 	Code() int
 }
 
-// Of returns the cause below a store's error, or the zero value if it has none.
+// Of returns the underlying cause of a store's error, or the zero value if none is recognized.
 func Of(err error) Cause {
 	store, is := errors.AsType[*authority.Error](err)
 	if !is || store.Err == nil || errors.Is(err, context.Canceled) {
@@ -81,7 +82,8 @@ func firstError(err error) error {
 	return err
 }
 
-// Describe is a clause for any error. For that of a store it has the cause, or else the store's own sentence.
+// Describe returns a clause that describes any error. For a store's error that is its cause if one is recognized,
+// and otherwise the store's own message.
 func Describe(err error) string {
 	store, is := errors.AsType[*authority.Error](err)
 	if !is {

@@ -9,26 +9,26 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
 )
 
-// Condition is the state of a PostgreSQL server that an error shows. It is empty for any other error.
+// Condition is the state of a PostgreSQL server that an error indicates. It is empty for other errors.
 type Condition string
 
 // The conditions of a server.
 const (
-	NoAnswer   Condition = "no_answer"   // no connection, or silence for the whole connection limit
+	NoAnswer   Condition = "no_answer"   // no connection, or no answer within the connection timeout
 	NoDatabase Condition = "no_database" // the server, or the provider's pooler, has no such database
 	NoSchema   Condition = "no_schema"   // the database lacks LoopX's tables
 	Suspended  Condition = "suspended"   // the provider has switched the database off
-	Closed     Condition = "closed"      // it is starting, stopping or waking, or admits nobody for now
-	Slow       Condition = "slow"        // the caller's own limit ended the wait, which proves nothing
+	Closed     Condition = "closed"      // the server is starting, stopping or waking, or accepts no connections for now
+	Slow       Condition = "slow"        // the caller's own limit ended the wait, so the server's state is unknown
 	Busy       Condition = "busy"        // too many connections, or a lock
 	Login      Condition = "login"       // the role, its password or its privileges are refused
-	TLS        Condition = "tls"         // the two ends do not agree on encryption or certificates
+	TLS        Condition = "tls"         // client and server disagree on encryption or certificates
 	ReadOnly   Condition = "read_only"   // a standby, a full disk or a setting refuses writes
-	Cancelled  Condition = "cancelled"   // a time-out of the server's own ended the work
+	Cancelled  Condition = "cancelled"   // one of the server's own timeouts ended the statement or session
 )
 
-// Gone reports whether the Goal's database may be lost for good. It is false wherever the server shows signs of
-// life that waiting or a corrected setting could turn into an answer.
+// Gone reports whether the Goal's database may be permanently lost. It is false if the server responds in a way
+// that waiting or a corrected setting could resolve.
 func (c Condition) Gone() bool {
 	return c == NoAnswer || c == NoDatabase || c == NoSchema || c == Suspended
 }
@@ -56,7 +56,7 @@ var (
 	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
 )
 
-// causesBySQLState are the answers of PostgreSQL that an operator meets.
+// causesBySQLState maps the SQLSTATE codes that operators commonly meet to their causes.
 var causesBySQLState = map[string]Cause{
 	"25006": {"PostgreSQL is read-only", "name the primary server, or turn default_transaction_read_only off; providers turn it on when a plan's storage is full", ReadOnly},
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
@@ -77,8 +77,8 @@ var causesBySQLState = map[string]Cause{
 	"57P05": {"PostgreSQL ended the session at its idle_session_timeout", "retry, or raise idle_session_timeout for this role", Cancelled},
 }
 
-// causesByMessage recognizes what has no SQLSTATE of its own: poolers and providers answer nearly everything with 08P01
-// or XX000. The first match counts, because a pooler may quote the server.
+// causesByMessage recognizes errors by their text, because poolers and hosting providers report nearly everything
+// as 08P01 or XX000. The first match wins, because a pooler may quote the server's message.
 var causesByMessage = []struct {
 	phrases []string
 	cause   Cause
@@ -98,7 +98,7 @@ var causesByMessage = []struct {
 var tlsRequired = Cause{"PostgreSQL does not admit this role from this host without TLS",
 	"set sslmode=verify-full or require in the URL; if that is set, check pg_hba.conf", TLS}
 
-// OfAnswer returns the cause of a server's error, or the zero value. No part of the message is repeated.
+// OfAnswer returns the cause of a server's error, or the zero value. The result never quotes the server's message.
 func OfAnswer(sqlState, message string) Cause {
 	message = strings.ToLower(message)
 	switch {
@@ -119,13 +119,14 @@ func OfAnswer(sqlState, message string) Cause {
 	return Cause{}
 }
 
-// diagnosedError is an error whose cause was determined before its details were removed.
+// diagnosedError is an error whose cause was determined before its details were redacted.
 type diagnosedError interface {
 	error
 	Diagnosis() Cause
 }
 
-// Error is the cause with its remedy. A Cause is an error where a store's answer shows a condition without failing.
+// Error returns the cause followed by its remedy. Cause implements error for cases in which a successful query
+// reveals a problem, such as a standby.
 func (c Cause) Error() string {
 	if c.Remedy == "" {
 		return c.What
@@ -133,10 +134,11 @@ func (c Cause) Error() string {
 	return c.What + "; " + c.Remedy
 }
 
-// Diagnosis is the cause itself.
+// Diagnosis returns c itself, so that Of finds a Cause that is wrapped in a store's error.
 func (c Cause) Diagnosis() Cause { return c }
 
-// ErrStandby replaces any conclusion from the state of a standby, which may only be behind.
+// ErrStandby is returned instead of any conclusion drawn from a standby's data, because a standby may only be
+// lagging.
 var ErrStandby error = &authority.Error{Kind: authority.KindPostgreSQL, Verb: "glance", Class: authority.ClassUnavailable,
 	Reason: authority.ReasonReadUnavailable, Detail: Standby.What, Err: Standby}
 

@@ -8,14 +8,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Space is in bytes.
+// Space holds the needed and the free disk space, in bytes.
 type Space struct{ Needed, Free uint64 }
 
-// ForMigration is what a migration of a source of this size needs: the copy, its write-ahead log,
+// ForMigration returns the bytes needed to migrate a source of the given size: for the copy, its write-ahead log,
 // and the copy that a rollback makes. The minimum covers an empty database and the manifest.
 func ForMigration(source int64) uint64 { return 3 * uint64(max(source, 1<<20)) }
 
-// Check looks at the disk of an existing directory.
+// Check returns the free space on the disk of an existing directory, together with needed.
 func Check(dir string, needed uint64) (Space, error) {
 	free, err := system.FreeSpace(dir)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package ending says what a command that failed or was stopped has changed. It goes by the
-// manifest's record of that operation, and never by how the Goal looks afterwards.
+// Package ending describes what a failed or interrupted command has changed. It relies on the manifest's record of
+// that operation, because the Goal's later state does not show which command caused it.
 package ending
 
 import (
@@ -9,7 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// Effect is that as a clause. It is empty if the manifest has no trace of the operation.
+// Effect returns a clause that says what the request changed, such as "the cutover was undone". It is empty if the
+// manifest has no record of the operation.
 func Effect(r position.Request, m *manifest.Manifest, p position.Position) string {
 	if !r.Execute || m == nil {
 		return ""

@@ -1,4 +1,4 @@
-// Package failures words what went wrong in a rehearsal, for the terminal and the HTML page alike.
+// Package failures describes the failures of a rehearsal, for both the terminal and the HTML page.
 package failures
 
 import (
@@ -13,18 +13,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// StoreChecks begins the names of the checks of LoopX's store code.
+// StoreChecks is the name prefix of the checks that run LoopX's store code.
 const StoreChecks = "loopx_store_"
 
-// Cause is a difference, together with the others that it explains.
+// Cause describes one difference, together with the other differences that it probably caused.
 type Cause struct {
 	// Title names the arm at fault, or the arms that disagree, and the check.
 	Title string
-	// Lines are labels and texts: where the difference is, the values, and what else it explains.
+	// Lines are pairs of a label and a text: where the difference is, its values, and the related differences.
 	Lines [][2]string
 }
 
-// finding is a difference and the check that found it.
+// finding is a difference together with the check that found it.
 type finding struct {
 	parity.Difference
 	check *evidence.CheckVerdict
@@ -32,7 +32,8 @@ type finding struct {
 
 func (f finding) inStoreCode() bool { return strings.HasPrefix(f.check.Check, StoreChecks) }
 
-// rank is higher for a difference that tells more. A check of store code knows the right answer, and so the arm at fault.
+// rank is higher for a more informative difference. Checks of LoopX's store code rank highest, because they know
+// the correct answer and so can name the arm at fault.
 func (f finding) rank() (points int) {
 	for _, tells := range []bool{f.Arm != "", f.Cursor != 0, f.Field != ""} {
 		if tells {
@@ -45,7 +46,8 @@ func (f finding) rank() (points int) {
 	return points
 }
 
-// rankFindings are the differences that nobody accepted, the most telling first.
+// rankFindings returns the differences of all checks that failed or have unaccepted differences, the most
+// informative first.
 func rankFindings(verdicts []evidence.CheckVerdict) (all []finding) {
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -63,7 +65,7 @@ func rankFindings(verdicts []evidence.CheckVerdict) (all []finding) {
 	return all
 }
 
-// First is the most telling difference, or nil.
+// First returns the most informative difference, or nil.
 func First(verdicts []evidence.CheckVerdict) *parity.Difference {
 	if all := rankFindings(verdicts); len(all) > 0 && all[0].Code != "" {
 		return &all[0].Difference
@@ -71,7 +73,8 @@ func First(verdicts []evidence.CheckVerdict) *parity.Difference {
 	return nil
 }
 
-// Causes groups the differences of a rehearsal. Values are in clear text only before the result is stored.
+// Causes groups the differences of a rehearsal by their probable cause. Readable values are available only before
+// the result is stored; afterwards texts appear as digests.
 func Causes(r *evidence.Rehearsal) (causes []Cause) {
 	var groups [][]finding
 	for _, f := range rankFindings(r.Verdicts) {
@@ -87,7 +90,8 @@ func Causes(r *evidence.Rehearsal) (causes []Cause) {
 	return causes
 }
 
-// Summary says in one sentence why a rehearsal failed, with one difference in place of every check that it upset.
+// Summary says in one sentence why a rehearsal failed. It names the most informative difference instead of listing
+// every failed check.
 func Summary(r *evidence.Rehearsal) string {
 	rest := *r
 	rest.Verdicts = []evidence.CheckVerdict{{Outcome: parity.Equal}}
@@ -98,7 +102,7 @@ func Summary(r *evidence.Rehearsal) string {
 	return strings.Join(reasons, "; ")
 }
 
-// sharesCauseWith reports whether a difference probably has the cause of an earlier one.
+// sharesCauseWith reports whether f probably has the same cause as an earlier finding.
 func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
@@ -150,7 +154,8 @@ func compareExpectedFirst(a, b string) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b))
 }
 
-// valueLabel names whose value a key holds. Between two arms, neither is the expected one.
+// valueLabel returns the label for a key of f.Values. When two arms are compared, it uses their names, because
+// neither value is the expected one.
 func (f finding) valueLabel(key string) string {
 	if side := slices.Index([]string{"expected", "loopx"}, key); side >= 0 && len(f.check.Arms) == 2 {
 		return f.check.Arms[side]
@@ -173,7 +178,7 @@ func shortDigest(value string) string {
 	return value
 }
 
-// summarizeRest counts the rest of a group, and names its checks.
+// summarizeRest counts the findings after the first one in a group, and names their checks.
 func summarizeRest(group []finding) string {
 	if len(group) < 2 {
 		return ""
@@ -191,7 +196,7 @@ func summarizeRest(group []finding) string {
 	return count + ", probably of this cause, in " + strings.Join(checks, ", ")
 }
 
-// Code says whose code a check ran.
+// Code names the software that a check ran, such as "the store code of LoopX 2.1.1".
 func Code(r *evidence.Rehearsal, v evidence.CheckVerdict) string {
 	loopx := strings.TrimSpace("LoopX " + r.Environment.LoopX)
 	switch {
@@ -205,10 +210,11 @@ func Code(r *evidence.Rehearsal, v evidence.CheckVerdict) string {
 	return "loopx-migrate"
 }
 
-// After is how a rehearsal names, among what was not checked, the rest of an arm whose phase failed.
+// After returns the name under which a rehearsal lists an arm's remaining phases as not checked, after one phase
+// failed.
 func After(arm, phase string) string { return "arm " + arm + " from " + phase + " on" }
 
-// OfPhase is the error that ended a phase.
+// OfPhase returns the message of the error that ended a phase, or "" if there was none.
 func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
 	i := slices.IndexFunc(r.NotChecked, func(n evidence.NotChecked) bool { return n.What == After(p.Arm, p.Name) })
 	if p.Error != "" || i < 0 {

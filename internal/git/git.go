@@ -1,4 +1,4 @@
-// Package git asks the user's git about a file. Without git or a repository, the answers are empty.
+// Package git runs the user's git to query a file's status. Without git or a repository, the results are empty.
 package git
 
 import (
@@ -14,7 +14,7 @@ func Output(ctx context.Context, file string, args ...string) []byte {
 	// Reading the index would start the program that a repository names as its fsmonitor.
 	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs", "-c", "core.fsmonitor="}, args...)...)
 	cmd.Dir = filepath.Dir(file)
-	out, _ := cmd.Output() // without git or a repository there is no evidence
+	out, _ := cmd.Output() // a failure counts as an empty result
 	return out
 }
 

@@ -16,14 +16,14 @@ import (
 // Place is where two values first differ.
 type Place struct {
 	Path        string // JSON path from the values compared
-	Left, Right []byte // what stands there; nil when nothing does
-	// RecordLeft and RecordRight are the innermost records around it that have a
-	// Todo id, or the whole values; Todo is that id.
+	Left, Right []byte // the two values at Path; nil for a value that is absent
+	// RecordLeft and RecordRight are the innermost enclosing records that have a Todo id, and Todo is that id. If
+	// there are none, they are the whole values.
 	RecordLeft, RecordRight []byte
 	Todo                    string
 }
 
-// First walks two different canonical values in printed order.
+// First returns the first difference between two unequal canonical values, in document order.
 func First(left, right []byte) Place {
 	p := Place{Left: left, Right: right, RecordLeft: left, RecordRight: right}
 	for p.descend() {
@@ -31,7 +31,7 @@ func First(left, right []byte) Place {
 	return p
 }
 
-// descend goes one level down to the first difference there, and says whether it could.
+// descend moves p to the first differing member or element of its values, and reports whether both sides have one.
 func (p *Place) descend() bool {
 	kind := canonical.Kind(p.Left)
 	if kind != canonical.Kind(p.Right) {
@@ -89,7 +89,7 @@ func (p *Place) moveTo(name string, left, right []byte) {
 
 var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,64}$`) })
 
-// Segment names a key, or its digest when it could be text of a person.
+// Segment returns a key as a path segment. A key that could be a user's text is replaced with a short digest.
 func Segment(key string) string {
 	if plainName().MatchString(key) {
 		return key
@@ -97,7 +97,7 @@ func Segment(key string) string {
 	return "#" + authority.DigestOf([]byte(key)).String()[:8]
 }
 
-// TodoID is the Todo id of a record, or empty.
+// TodoID returns the Todo id of a record, or "" if it has none.
 func TodoID(record []byte) string { return canonical.Text(canonical.Member(record, "todo_id")) }
 
 func elementAt(list [][]byte, i int) []byte {

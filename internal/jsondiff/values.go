@@ -13,13 +13,13 @@ import (
 // Absent stands for a value that one side does not have.
 const Absent = "absent"
 
-// codeFields hold ids and codes, never a person's text.
+// codeFields are the fields that contain ids and codes, never a user's text.
 var codeFields = []string{"status", "state", "role", "task_class", "archive_state", "handoff_mode", "decision", "owner", "claimed_by",
 	"agent_id", "todo_id", "goal_id", "operation_id", "schema_version", "reason_code", "conflict_kind", "store_identity",
 	"cursor", "next_cursor", "current_cursor", "provider_revision", "current_provider_revision"}
 
-// Shareable words the value at a path for a file that is shared. A text that a person may have written
-// becomes its SHA-256.
+// Shareable describes the value at a path for a report that may be shared. Any string that a user may have written
+// is replaced with its SHA-256.
 func Shareable(path string, value []byte) string {
 	if value == nil {
 		return Absent
@@ -39,7 +39,7 @@ func Shareable(path string, value []byte) string {
 	return string(value)
 }
 
-// Readable is the beginning of a value, for the terminal only.
+// Readable returns a value truncated to 160 bytes. It may contain private text, so it is only for the terminal.
 func Readable(value []byte) string {
 	const longest = 160
 	switch {

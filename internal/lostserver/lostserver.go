@@ -1,5 +1,5 @@
-// Package lostserver keeps the list of PostgreSQL servers that a Goal's owner has given up. Nothing could fence
-// such a server, so it stays on the list until it has been seen again and closed.
+// Package lostserver keeps the list of PostgreSQL servers that a Goal's owner has given up as lost. Such a server
+// could not be fenced, so it stays on the list until it comes back and adopt closes the Goal there.
 package lostserver
 
 import (
@@ -22,14 +22,14 @@ const FileName = "lost-servers.json"
 type Server struct {
 	Identity authority.Identity `json:"store_identity"`
 	Tenant   string             `json:"tenant_id"`
-	URLs     []string           `json:"urls"`   // at which it was looked for, without passwords
-	Cursor   authority.Cursor   `json:"cursor"` // of the newest commit that this host knew it to have
+	URLs     []string           `json:"urls"`   // the URLs that were tried, without passwords
+	Cursor   authority.Cursor   `json:"cursor"` // the newest commit that this host knew the server to have
 	Owner    string             `json:"owner"`
 	Reason   string             `json:"reason"`
 	At       time.Time          `json:"at"`
 }
 
-// IsAt reports whether the server was looked for in that database and tenant.
+// IsAt reports whether the entry has this tenant, and a URL that names the same database as url.
 func (s Server) IsAt(url, tenant string) bool {
 	return s.Tenant == tenant && slices.ContainsFunc(s.URLs, func(known string) bool { return pgurl.SameDatabase(known, url) })
 }
@@ -57,7 +57,7 @@ func IsListed(folder *manifest.Folder, url, tenant string) bool {
 	return slices.ContainsFunc(servers, func(s Server) bool { return s.IsAt(url, tenant) })
 }
 
-// HasIdentity is IsListed for a server that has said who it is.
+// HasIdentity is like IsListed, but identifies the server by its store identity instead of its URL.
 func HasIdentity(folder *manifest.Folder, identity authority.Identity, tenant string) bool {
 	servers, _ := List(folder)
 	return slices.ContainsFunc(servers, func(s Server) bool { return s.Identity == identity && s.Tenant == tenant })

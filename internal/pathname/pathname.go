@@ -59,7 +59,7 @@ func Resolve(path, base string) string {
 	return normalizeWindowsPath(followLinks(path))
 }
 
-// joinWithoutCleaning does not clean: "link/.." is the parent of the link's target.
+// joinWithoutCleaning joins base and path. It keeps "..", because "link/.." is the parent of the link's target.
 func joinWithoutCleaning(base, path string) string {
 	switch {
 	case filepath.IsAbs(path):
@@ -70,8 +70,8 @@ func joinWithoutCleaning(base, path string) string {
 	return base + separator + path
 }
 
-// followLinks walks an absolute path. Unlike filepath.EvalSymlinks it passes missing names, dangling
-// links and Windows junctions.
+// followLinks resolves the links in an absolute path. Unlike filepath.EvalSymlinks, it accepts missing names and
+// dangling links, and follows Windows junctions.
 func followLinks(path string) string {
 	done, rest := splitRoot(path)
 	for links := 0; rest != ""; {
@@ -112,7 +112,7 @@ func Exists(path string) bool {
 	return err == nil
 }
 
-// Same reports whether two resolved paths are one place, also on a file system that ignores case.
+// Same reports whether two resolved paths name the same file, also on a case-insensitive file system.
 func Same(a, b string) bool {
 	if a == b || !strings.EqualFold(a, b) {
 		return a == b
@@ -132,7 +132,8 @@ func Within(path, dir string) bool {
 	return false
 }
 
-// Foreign names the family of operating systems that a path was written for, if not this one.
+// Foreign returns "Unix" or "Windows" if a path was written for the other kind of operating system, and ""
+// otherwise.
 func Foreign(path string) string {
 	switch {
 	case windows && strings.HasPrefix(path, "/") && !filepath.IsAbs(path):

@@ -1,4 +1,4 @@
-// Package platformtest holds the tests that drive the built program on every operating system.
+// Package platformtest holds end-to-end tests of the built program that run on every operating system.
 //
 // They need the build tag faultinject. The tag installed adds tests that need LoopX in the python
 // on PATH and a PostgreSQL server; withpostgres provides one. LM_TEST_PROGRAM names a program that

@@ -41,4 +41,5 @@ func (e Entry) repeatWith(flags ...string) Entry {
 	return e
 }
 
+// final marks a code for which no next command helps.
 func (e Entry) final() Entry { e.Advice = Advice{Step: None}; return e }

@@ -3,10 +3,10 @@ package reason
 // Policy is how the programs treat a code. An entry sets each field with the method of the same name.
 type Policy struct {
 	Advice Advice
-	// Summary describes a group of holds whose details differ, and goes on record when one is accepted.
+	// Summary describes a group of holds whose details differ. It is also recorded when one of them is accepted.
 	Summary string
-	// ByRecord holds are accepted one by one. Each stands for commits that may be lost, or for the
-	// question which store or root is the right one, so the operator has to read it.
+	// ByRecord holds must be accepted one by one, as CODE:RECORD. Each concerns commits that may be lost, or the
+	// choice of a store or runtime root, so the operator has to read it.
 	ByRecord bool
 	// Conditional holds depend on the host or the release. A script may accept them where they are not raised.
 	Conditional bool

@@ -28,7 +28,7 @@ type Entry struct {
 	Code    string `json:"code"`
 	Topic   string `json:"topic"`
 	Class   Class  `json:"class"`
-	Exits   []int  `json:"exit_statuses"` // the usual one first
+	Exits   []int  `json:"exit_statuses"` // possible exit statuses, the usual one first
 	Meaning string `json:"meaning"`
 	Remedy  string `json:"remedy"`
 	Policy  `json:"-"`
@@ -42,7 +42,7 @@ func Lookup(code string) (Entry, bool) {
 	return entry, ok
 }
 
-// Of returns the entry of a code. A code from a newer release has an empty one.
+// Of returns the entry of a code, or the zero value for an unknown code, such as one from a newer release.
 func Of(code string) Entry { return catalogue[code] }
 
 // Select returns the codes whose entries match, sorted.

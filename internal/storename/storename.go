@@ -1,4 +1,4 @@
-// Package storename is the one table of the names that people type for a kind of store.
+// Package storename parses the names that users type for a kind of store, such as sqlite or postgres.
 package storename
 
 import (

@@ -1,4 +1,4 @@
-// Package systemd writes the service units that the programs print.
+// Package systemd generates the systemd unit files that the programs print.
 package systemd
 
 import (
@@ -8,7 +8,7 @@ import (
 
 // Service is a command that systemd restarts when it fails.
 type Service struct {
-	Name        string // of the unit, without ".service"
+	Name        string // the unit's name, without ".service"
 	Description string
 	Argv        []string
 	Dir         string   // the working directory, if it matters
@@ -18,7 +18,7 @@ type Service struct {
 	Persistent bool
 }
 
-// Unit is the unit file. Its first lines say how to install it.
+// Unit returns the text of the unit file. Its first lines say how to install it.
 func (s Service) Unit() string {
 	folder, enable, target := "~/.config/systemd/user", "systemctl --user enable --now "+s.Name+" && loginctl enable-linger", "default.target"
 	words := make([]string, len(s.Argv))
@@ -55,7 +55,7 @@ WantedBy=%s
 var (
 	// argumentEscaper escapes a quoted word of a command; see "Command lines" in systemd.service(5).
 	argumentEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$", "\n", `\n`, "\r", `\r`)
-	// valueEscaper escapes other settings, which expand specifiers only. They cannot hold a line break, and it must
-	// not start another setting.
+	// valueEscaper escapes other settings, in which systemd expands only % specifiers. It also escapes line
+	// breaks, which would otherwise start another setting.
 	valueEscaper = strings.NewReplacer("%", "%%", "\n", `\n`, "\r", `\r`)
 )

@@ -19,17 +19,17 @@ const (
 	answerExcluded  = "excluded"
 )
 
-// canStartSelf is set in a program whose main calls Serve. Any other program must not be started again,
-// so it contends through a second open file.
+// canStartSelf is set in a program whose main calls Serve. Any other program must not be started a second time, so
+// it tests the locks through a second open file instead.
 var canStartSelf atomic.Bool
 
-// Serve acts as the trial's second process if args ask for that, and reports whether they did.
+// Serve acts as the second process of the lock test if args ask for that, and reports whether they did.
 func Serve(args []string, out io.Writer) bool {
 	canStartSelf.Store(true)
 	if len(args) != 2 || args[0] != contendArgument {
 		return false
 	}
-	_, _ = io.WriteString(out, tryHeldLocks(context.Background(), args[1])) // no answer fails the trial
+	_, _ = io.WriteString(out, tryHeldLocks(context.Background(), args[1])) // without this output the lock test fails
 	return true
 }
 
@@ -42,6 +42,8 @@ var lockKinds = []func(context.Context, string) (*lockfile.Lock, error){
 	},
 }
 
+// tryHeldLocks tries to take both kinds of lock while they are held. It returns answerExcluded if both are refused
+// as busy, and otherwise the error's text.
 func tryHeldLocks(ctx context.Context, target string) string {
 	for _, acquire := range lockKinds {
 		lock, err := acquire(ctx, target)
@@ -55,7 +57,8 @@ func tryHeldLocks(ctx context.Context, target string) string {
 	return answerExcluded
 }
 
-// checkLockExclusion holds both locks against a contender. Releasing the marker renames an open file.
+// checkLockExclusion takes both kinds of lock, and checks that a contender can take neither. Releasing the marker
+// lock also tests that an open file can be renamed.
 func checkLockExclusion(ctx context.Context, target string) (err error) {
 	for _, acquire := range lockKinds {
 		lock, failed := acquire(ctx, target)

@@ -1,5 +1,5 @@
-// Package trial tests, beside a Goal and before it is changed, the locks and renames that a
-// migration relies on.
+// Package trial tests whether a Goal's file system supports the locks and renames that a migration relies on. The
+// test runs before the Goal is changed.
 package trial
 
 import (
@@ -17,7 +17,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Variable, set to 1, asks for the trial in a build for crash tests, and for a second process on Linux.
+// Variable is an environment variable. Set to 1, it enables the trial in builds for crash tests, and makes the
+// lock test use a second process on Linux too.
 const Variable = "LOOPX_MIGRATE_TRIAL"
 
 // Error names the check that failed.
@@ -32,12 +33,12 @@ func (e *Error) Error() string { return e.Check + ": " + e.Err.Error() }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-var passedFolders sync.Map // of folders
+var passedFolders sync.Map // the folders in which the trial has passed
 
 // Ensure runs the trial in dir, once per process. The caller holds a lock that
 // keeps other trials out of dir.
 func Ensure(ctx context.Context, dir string) error {
-	// Crash tests number effects, and these change nothing of a Goal.
+	// Crash tests count file operations. Skip the trial there, because its operations do not affect a Goal.
 	if _, done := passedFolders.Load(dir); done || faultio.Enabled && os.Getenv(Variable) != "1" {
 		return nil
 	}
@@ -75,7 +76,7 @@ func runChecks(ctx context.Context, dir string) error {
 		if err := check.run(); ctx.Err() != nil {
 			return ctx.Err()
 		} else if _, reported := errors.AsType[syscall.Errno](err); reported && !system.Unsupported(err) {
-			return err // a fault of the disk says nothing about its file system
+			return err // an I/O error does not show that the file system lacks the feature
 		} else if err != nil {
 			return &Error{check.name, err}
 		}
@@ -83,15 +84,15 @@ func runChecks(ctx context.Context, dir string) error {
 	return nil
 }
 
-// Move creates the folders from and to, and takes a file from the first to the second as a store will go.
-// The caller holds a lock that keeps others from using name.
+// Move tests whether a store can be moved between two folders, by creating them and renaming a temporary file from
+// one to the other. The caller holds a lock that keeps others from using name.
 func Move(from, to, name string) error {
 	source, target := filepath.Join(from, name+".tmp-trial"), filepath.Join(to, name+".tmp-tried")
 	for _, path := range []string{source, target} {
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
-		if err := removeLeftover(path); err != nil { // of a killed trial
+		if err := removeLeftover(path); err != nil { // left by a killed trial
 			return err
 		}
 	}

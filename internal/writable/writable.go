@@ -1,6 +1,6 @@
-// Package writable looks for what would stop an agent's write to a live store, without running LoopX. It
-// sees what LoopX's dry run cannot, since that stops before the commit: a full disk, a foreign trigger, a
-// missing privilege. It commits nothing and creates no file.
+// Package writable checks, without running LoopX, whether an agent could write to a live store. It finds problems
+// that LoopX's dry run misses because that stops before the commit: a full disk, a foreign trigger, a missing
+// privilege. It commits nothing and creates no file.
 package writable
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Finding is something that stops writes, or soon may. Remedy completes "first …".
+// Finding is a problem that blocks writes, or soon may. Remedy is an instruction that can follow the word "first".
 type Finding struct{ Code, Cause, Remedy string }
 
 // Report is the result of Check.
@@ -38,7 +38,7 @@ type Report struct {
 // stuckAfter is how long one transaction may hold a store before it counts as stuck. LoopX's take milliseconds.
 const stuckAfter = 2 * time.Second
 
-// Check is CheckQuickly, and also verifies what a write reads back after its commit.
+// Check runs CheckQuickly, and also verifies the rows that a write reads back after its commit.
 func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
 	if r, err = CheckQuickly(ctx, g, live, head); err == nil && r.Obstacle == nil {
 		r.Obstacle, err = verifyRecentRows(ctx, g, live, head)
@@ -46,7 +46,7 @@ func Check(ctx context.Context, g *side.Goal, live manifest.Binding, head author
 	return r, err
 }
 
-// CheckQuickly examines what a write of LoopX needs: its lock directory and the store.
+// CheckQuickly checks that LoopX's lock directory and the store are writable and have enough free space.
 func CheckQuickly(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (r Report, err error) {
 	const block = 4096
 	c := checker{g, agentUID(g), &r}
@@ -91,7 +91,7 @@ func StateFile(g *side.Goal) *Finding {
 	return nil
 }
 
-// agentUID is the user that agents run as: the owner of the runtime root.
+// agentUID returns the id of the user that agents run as: the owner of the runtime root.
 func agentUID(g *side.Goal) int {
 	if info, err := os.Stat(g.Place.Root()); err == nil {
 		if file, known := system.Of(info); known {
@@ -107,7 +107,7 @@ type checker struct {
 	report *Report
 }
 
-// setObstacle records an obstacle, unless one is known.
+// setObstacle records an obstacle, unless the report already has one.
 func (c checker) setObstacle(code, cause, remedy string) {
 	if c.report.Obstacle == nil {
 		c.report.Obstacle = &Finding{code, cause, remedy}
@@ -118,7 +118,7 @@ func isWriteDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// checkWriteAccess checks a path that may be absent.
+// checkWriteAccess records an obstacle if agents may not write to path. A missing path is not an error.
 func (c checker) checkWriteAccess(path, name string) error {
 	err := system.Writable(path, c.uid)
 	if isWriteDenied(err) {
@@ -129,7 +129,8 @@ func (c checker) checkWriteAccess(path, name string) error {
 	return nil
 }
 
-// checkDirectory checks that files of need bytes can be created, and warns unless there is reserve more.
+// checkDirectory records an obstacle unless agents can write need bytes in the directory. It warns if less than
+// reserve would then be left.
 func (c checker) checkDirectory(path, name string, need, reserve int64) error {
 	path = side.Nearest(path)
 	if err := c.checkWriteAccess(path, name); err != nil {
@@ -179,8 +180,8 @@ func (c checker) checkSQLite(ctx context.Context, path string, head authority.He
 	return err
 }
 
-// checkStateFileLock examines the lock that every write to a Markdown Goal takes. A holder that records itself is judged by
-// lockfile.FindStuck.
+// checkStateFileLock checks that the lock which every write to Markdown files takes is accessible and not stuck.
+// It covers only holders that leave no record of themselves; lockfile.FindStuck checks the others.
 func (c checker) checkStateFileLock(ctx context.Context, state string) error {
 	if err := c.checkWriteAccess(lockfile.KernelFile(state), "the state file's lock"); err != nil {
 		return err
@@ -202,8 +203,8 @@ func (c checker) checkStateFileLock(ctx context.Context, state string) error {
 	return nil
 }
 
-// verifyRecentRows verifies what a write to SQLite reads after its commit, when it looks its receipt up: the rows since
-// the newest checkpoint, at most 64.
+// verifyRecentRows verifies the rows that a write to SQLite reads after its commit, to look up its receipt: those
+// since the newest checkpoint, at most 64.
 func verifyRecentRows(ctx context.Context, g *side.Goal, live manifest.Binding, head authority.Head) (*Finding, error) {
 	if live.Kind != authority.KindSQLite || head.Cursor == 0 {
 		return nil, nil
@@ -219,12 +220,13 @@ func verifyRecentRows(ctx context.Context, g *side.Goal, live manifest.Binding, 
 	return nil, err
 }
 
-// Damaged is the finding on a store that LoopX refuses as damaged.
+// Damaged returns the finding for a store that LoopX refuses as damaged.
 func Damaged() *Finding {
 	return &Finding{string(authority.ReasonProtocolViolation), "its store is damaged", "locate the damage with verify, and restore the store from a backup"}
 }
 
-// checkForeignTriggers tries what somebody has added to the database's schema.
+// checkForeignTriggers tests whether a trigger or constraint that was added to the SQLite database rejects
+// commits.
 func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding) error {
 	obstacle, err := side.Patiently(ctx, side.Beside(c.goal, live), func(ref side.Ref) (string, error) {
 		return side.Ask(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
@@ -243,17 +245,18 @@ func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding
 	return err
 }
 
-// roleLister is a store that knows the roles of its writers.
+// roleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type roleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
 }
 
-// gatewayStore is a store whose commits another process makes, which then does the test.
+// gatewayStore is a store that commits through a gateway. The gateway runs the check itself.
 type gatewayStore interface {
 	Writability(context.Context) (Report, error)
 }
 
-// Server is Check for a gateway, which needs only the PostgreSQL server and none of LoopX's files.
+// Server is the form of Check that a gateway runs: it checks only the PostgreSQL server, and none of LoopX's
+// files.
 func Server(ctx context.Context, g *side.Goal, live manifest.Binding) (r Report, err error) {
 	err = checker{goal: g, report: &r}.checkPostgres(ctx, live)
 	return r, err
@@ -293,8 +296,8 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 	})
 }
 
-// ServerDown reports whether an error shows that PostgreSQL serves nobody on this host. A refusal
-// of this user's session says nothing about the agents.
+// ServerDown reports whether an error shows that PostgreSQL is unavailable to every user on this host. An error
+// that only rejects this user's session does not count, because agents may still connect.
 func ServerDown(err error) bool {
 	if c := diagnosis.Of(err).Condition; c != "" {
 		return c == diagnosis.NoAnswer || c == diagnosis.Closed || c == diagnosis.Suspended

@@ -1,4 +1,5 @@
-// Notices prints the licence notices of everything that is linked into a program, on any of the given systems.
+// Command notices prints the licence notices of everything that is linked into a program on any of the given
+// platforms.
 //
 //	notices PACKAGE OS/ARCH...
 package main

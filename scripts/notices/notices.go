@@ -28,7 +28,7 @@ type linkedPackage struct {
 // library is a module, or Go itself.
 type library struct {
 	root    string
-	folders map[string]bool // those with linked code or embedded files, and their parents up to root
+	folders map[string]bool // the folders with linked code or embedded files, and their parents up to root
 }
 
 const heading = `This program contains the following software. The source of each module is available from
@@ -64,7 +64,7 @@ func runGo(ctx context.Context, system string, args ...string) ([]byte, error) {
 	return bytes.TrimSpace(out), nil
 }
 
-// collectLibraries adds the libraries of a program on one system.
+// collectLibraries adds to libraries those that are linked into the program on one platform.
 func collectLibraries(ctx context.Context, program, system string, libraries map[string]library) error {
 	toolchain, err := runGo(ctx, system, "env", "GOVERSION")
 	if err != nil {
@@ -105,7 +105,8 @@ func (l library) addFolder(folder string) {
 
 var noticeFile = regexp.MustCompile(`(?i)(^|[-_.])(licen[cs]es?|unlicense|copying|copyright|notices?|patents|ofl)($|[-_.])`)
 
-// readNotices fails for a library without one, which could not be distributed.
+// readNotices returns the text of the library's licence files. It fails if there is none, because the library
+// could then not be distributed.
 func (l library) readNotices(name string) (text []byte, err error) {
 	for _, folder := range slices.Sorted(maps.Keys(l.folders)) {
 		files, err := os.ReadDir(folder)

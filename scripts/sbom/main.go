@@ -1,4 +1,4 @@
-// Sbom writes the CycloneDX bill of materials of a Go program. GoReleaser calls it:
+// Command sbom writes the CycloneDX bill of materials of a Go program. GoReleaser calls it:
 //
 //	sbom PROGRAM DOCUMENT
 package main

@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 )
 
-// component is one part of a bill of materials, as CycloneDX 1.6 spells it.
+// component is one entry of a bill of materials in CycloneDX 1.6.
 type component struct {
 	Type    string `json:"type"`
 	Name    string `json:"name"`
@@ -21,8 +21,8 @@ type hash struct {
 	Content   string `json:"content"`
 }
 
-// billOfMaterials lists what the linker put into a program: its modules and the Go release. It has
-// no serial number and no time, so that the same program gives the same bill.
+// billOfMaterials lists the modules and the Go release that are linked into a program. The document has no serial
+// number and no timestamp, so that it is reproducible.
 func billOfMaterials(info *buildinfo.BuildInfo, sum [32]byte) ([]byte, error) {
 	type metadata struct {
 		Component component `json:"component"`

@@ -1,5 +1,5 @@
-// Withpostgres runs a command with a private PostgreSQL server, named by LM_TEST_POSTGRES and
-// PGPASSWORD. Tests under Wine cannot start a server themselves.
+// Command withpostgres runs a command with a private PostgreSQL server, which it names in LM_TEST_POSTGRES and
+// PGPASSWORD. It exists because tests under Wine cannot start a server themselves.
 package main
 
 import (
