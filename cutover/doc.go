@@ -1,6 +1,6 @@
 // Package cutover moves a Goal from one store to another, rolls such a migration back, and reports
-// whether agents can work. Read docs/concepts.md first, then steptable.go (the steps), sequencer.go
-// (how they run), undo.go and runcommand.go.
+// whether agents can work. Read docs/concepts.md first, then step_table.go (the steps), sequencer.go
+// (how they run), undo.go and run_command.go.
 //
 // # Terms
 //
@@ -69,7 +69,7 @@
 //
 // An undo must work while the fault that caused it lasts. It therefore makes the old store writable
 // even if the new store cannot be set aside or the manifest cannot be saved, and leaves the rest to
-// resume or abort (undo.go, diskfaultrecovery.go). The exception is a new store that could take writes:
+// resume or abort (undo.go, disk_fault_recovery.go). The exception is a new store that could take writes:
 // the old store then stays fenced until the new one is set aside.
 //
 // If step 11 finds that the new store has the wrong content, the Goal is frozen again, and abort
@@ -77,7 +77,7 @@
 //
 // # The command protocol
 //
-// [Flow.Run] executes the commands of the table in this order (runcommand.go): check the grant;
+// [Flow.Run] executes the commands of the table in this order (run_command.go): check the grant;
 // return the operation's stored outcome, if any; take the operator lock; plan again and require the
 // previewed digest; save the intent; run the steps; record the completion in the manifest; store
 // the outcome. [Flow.Once] gives other commands the same protocol without the intent and the steps.

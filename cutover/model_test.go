@@ -231,7 +231,7 @@ func (m *model) harm(w world) {
 		}
 	}
 	still := w.book.intent == ""
-	if w.backup != (book{}) { // of the record alone: modelrestore_test.go restores roots and servers
+	if w.backup != (book{}) { // of the record alone: model_restore_test.go restores roots and servers
 		if still {
 			one("the record is restored", func(w *world) { w.book, w.backup = w.backup, book{} })
 		}

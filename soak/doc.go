@@ -7,6 +7,6 @@
 // its receipt.
 //
 // One folder holds the plan, a local store, and the ledger, which is an append-only file of JSON lines. The soak's
-// progress and its report are computed from the ledger (account.go). A soak can therefore continue after a kill or
+// progress and its report are computed from the ledger (ledger_summary.go). A soak can therefore continue after a kill or
 // a reboot, and anyone can check its results.
 package soak

@@ -202,7 +202,7 @@ func (o outage) try(t *testing.T) (reached bool) {
 	}
 	over := (<-blocked).Sub(frozenAt) - request.MaxStall
 	t.Logf("limit %+.2f s: %v", over.Seconds(), err)
-	if over > 10*time.Second { // any wait that misses the deadline takes longer; stalllimit_test.go has the exact times
+	if over > 10*time.Second { // any wait that misses the deadline takes longer; stall_limit_test.go has the exact times
 		t.Errorf("writers were blocked for %s beyond the limit", over)
 	}
 	if r.writable() == "" && (hold.AsRefusal(err).Reason != "writers_blocked" || !strings.Contains(err.Error(), "did not answer")) {
