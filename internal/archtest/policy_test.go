@@ -101,7 +101,7 @@ var layers = []layer{
 	{"store/pgstore", nouns + base, stores},
 	{"store/nokvstore", nouns + base, stores},
 	{"store/legacystore", nouns + "internal/system legacy", "shows the legacy files as a history; what they mean, package legacy says alone"},
-	{"store", nouns + base + "internal/storename legacy export bootstrap hold side witness store/legacystore store/filestore store/sqlitestore store/pgstore store/nokvstore", "opens what a side asks for, through the interfaces it defines; only cmd imports it"},
+	{"store", nouns + base + "internal/storename legacy export bootstrap hold side witness store/legacystore store/filestore store/sqlitestore store/pgstore store/nokvstore", "opens what a side asks for, through the interfaces it defines; only the programs and the root package import it"},
 
 	{"interop", "", "holds tests alone, and they drive the built program"},
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
