@@ -52,9 +52,9 @@ linters:
 
   exclusions:
     rules:
-      # These two come straight from our own readers, in loops over every byte of a history.
+      # It comes straight from our own readers, in loops over every byte of a history.
       - linters: [errorlint]
-        source: 'err(or)? [!=]= (io\.EOF|errEnough)'
+        source: 'err(or)? [!=]= io\.EOF'
       # It has failed the test by then; what it returns is for those who look further.
       - linters: [errcheck]
         source: '(requireRefusal|requireReason|r\.refused|\.refusedUnchanged)\('

@@ -63,7 +63,7 @@ func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
 				if !ok || !strings.HasSuffix(types.TypeString(p.info.Types[literal].Type, nil), "/position.Way") {
 					return true
 				}
-				if p.name+"/"+filepath.Base(p.fset.Position(literal.Pos()).Filename) != "cutover/commandwithoutsteps.go" {
+				if p.name+"/"+filepath.Base(p.fset.Position(literal.Pos()).Filename) != "cutover/command_without_steps.go" {
 					t.Errorf("%s words a next line: package position does", p.at(literal.Pos()))
 				}
 				return true

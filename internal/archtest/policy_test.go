@@ -206,7 +206,7 @@ var exceptions = []exception{
 	{"store/sqlitestore", "snapshot.go", "os.MkdirTemp os.RemoveAll", "a private copy to read from: a crash leaves litter in the temporary folder, never state"},
 	{"scripts/notices", "", "os.ReadFile log.Fatal", "prints a file of a release"},
 	{"scripts/sbom", "", "os.* log.Fatal", "writes a file of a release"},
-	{"internal/atomicfile", "like.go", "os.Lchown", "sets the owner of a temporary file before the seam renames it"},
+	{"internal/atomicfile", "replace_like.go", "os.Lchown", "sets the owner of a temporary file before the seam renames it"},
 	{"internal/loopx", "session.go", "os.*", "a disposable home for LoopX"},
 	{"internal/loopx/check", "trial.go", "os.*", "a disposable copy of the Goal"},
 	{"internal/gateway", "", "os.Chmod os.Chtimes os.Mkdir* os.Remove*", "sockets and the hook, which hold no state of a Goal"},
