@@ -180,7 +180,7 @@ func (r *run) advanceClockPastLeases() error {
 // that store, by copying the history.
 func (r *run) migrateArms(ctx context.Context) error {
 	for _, a := range copyOnly.filter(r.arms) {
-		r.noteUnchecked("promotion and way back of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
+		r.noteUnchecked("promotion and rollback of arm "+a.name, "LoopX's selector does not take such a store: its history was copied there")
 		r.noteUnchecked("witness of arm "+a.name, "it has no reader of its own for such a store")
 		to := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
 		if err := r.runPhase(ctx, a, "copy", func() error { return a.copyFrom(ctx, r.source, to) }); err != nil {

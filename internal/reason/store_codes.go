@@ -25,7 +25,7 @@ func init() {
 			"Check the disk or server, then retry."),
 		failure("provider_transaction_failed provider_refused", 3,
 			"The store refused the request; nothing was written.",
-			"Run `status`; check privileges and the server log.").or(7).or(7),
+			"Run `status`; check privileges and the server log.").or(7),
 		failure("provider_write_unavailable", 3,
 			"The store cannot take a write now; nothing was written.",
 			"Run `status`; check privileges and the server log.").or(7).

@@ -316,7 +316,7 @@ func (h *history) audit(ctx context.Context, from *authority.Bookmark, visit fun
 	}
 	if begin > 0 {
 		if row := h.rows[begin-1]; row.Revision != from.Revision || row.StateDigest != from.StateDigest {
-			return authority.Lineage{}, authority.Rewritten("the remembered row does not stand there").At(uint64(begin))
+			return authority.Lineage{}, authority.Rewritten("the commit that was verified last is not in this history").At(uint64(begin))
 		}
 	}
 	for _, row := range h.rows[begin:] {

@@ -122,7 +122,7 @@ func (a *audit) verifySealed(ctx context.Context, s *session) error {
 		return err
 	}
 	if a.from != nil {
-		return authority.Rewritten("the remembered row is gone").At(uint64(a.from.Cursor)).
+		return authority.Rewritten("the commit that was verified last is gone").At(uint64(a.from.Cursor)).
 			Field("authority_commits.cursor")
 	}
 	return cmp.Or(around.checkNoOrphanSeal(*a.head), a.verifyHead(*a.head, around.headMovedAt), around.checkNoOrphanRows())
@@ -303,11 +303,11 @@ func (a *audit) verifyBookmarkRow(l *auditRow) error {
 		return authority.Rewritten(detail).At(uint64(l.cursor)).Operation(l.operation).Field(field)
 	}
 	if uint64(a.from.Cursor) != uint64(l.cursor) {
-		return authority.Rewritten("the remembered row is gone").At(uint64(a.from.Cursor)).
+		return authority.Rewritten("the commit that was verified last is gone").At(uint64(a.from.Cursor)).
 			Field("authority_commits.cursor")
 	}
 	if a.from.Revision != revisionOf(a.Lineage.Identity, l.revision) {
-		return at("the remembered row is not in this history", "authority_commits.provider_revision")
+		return at("the commit that was verified last is not in this history", "authority_commits.provider_revision")
 	}
 	row, err := l.canonicalRow(a.Lineage.Identity, &a.states)
 	if err != nil {
