@@ -60,7 +60,7 @@ const minTextLength = 8
 
 // Scan searches a file for private data, both in its raw and in its decoded form. No flag can disable it.
 func (p Private) Scan(name string, content []byte) error {
-	for _, form := range searchableForms(name, content) {
+	for _, form := range rawAndDecodedText(name, content) {
 		form = strings.ReplaceAll(form, svgNamespace, "")
 		for _, rule := range privateRules() {
 			if found := rule.pattern.FindString(form); found != "" {
@@ -94,8 +94,8 @@ func newPrivateError(name, what, found string) error {
 	return &PrivateError{name, what, authority.DigestOf([]byte(found)).String()[:8]}
 }
 
-// searchableForms returns a file's raw text and, for HTML and JSON, its decoded text.
-func searchableForms(name string, content []byte) []string {
+// rawAndDecodedText returns a file's raw text and, for HTML and JSON, its decoded text.
+func rawAndDecodedText(name string, content []byte) []string {
 	all := []string{string(content)}
 	switch {
 	case strings.HasSuffix(name, ".html"):

@@ -40,7 +40,7 @@ func (a *agent) unfreeze(ctx context.Context, g goal, request string) bool {
 		for _, command := range []string{"resume", "abort"} {
 			answer, line := g.Preview(ctx, command, "--operation-id", operationPrefix+cmp.Or(request, "agent")+"-"+randomID())
 			if line != nil {
-				answer = a.guardedProgram(g, request, defaultStallLimit<<round).Execute(ctx, line)
+				answer = a.programWithStallLimit(g, request, defaultStallLimit<<round).Execute(ctx, line)
 			}
 			a.Log.Info("a command ended", "goal", g.name(), "command", command, "exit", answer.Exit, "reason", answer.Code)
 			status := g.Run(ctx, "status")

@@ -42,10 +42,10 @@ func (a *agent) commandFile(c command) string {
 	return filepath.Join(a.Folder, fmt.Sprintf("command-%d.json", c.PID))
 }
 
-// guardedProgram returns the Goal's program, set up to be killed if it keeps writers out for longer than limit.
+// programWithStallLimit returns the Goal's program, set up to be killed if it keeps writers out for longer than limit.
 // River's timeout cannot do that: it counts from the start of the job, and the copy before the freeze can take
 // hours.
-func (a *agent) guardedProgram(g goal, request string, limit time.Duration) child.Program {
+func (a *agent) programWithStallLimit(g goal, request string, limit time.Duration) child.Program {
 	place, err := a.locateGoal(g.key)
 	if err != nil {
 		return g.Program // the command will not find the Goal either

@@ -43,8 +43,9 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 	return delayForever // the server makes a new job if the request has more to do
 }
 
-// healthStatus runs status for a health check, and returns it with the LoopX release that listed the Goal. An
-// earlier listing is reused only if the same release is installed and the status is clearly healthy.
+// healthStatus runs status for a health check, and also returns the LoopX release that was seen to read the Goal.
+// Starting LoopX is slow, so the server may ask to skip it. That is done only if the Goal is healthy and the
+// installed release is the one that passed the last check.
 func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
 	if item.SkipLoopX {
 		status := a.liveStatus(ctx, g, item, plan)
@@ -53,11 +54,11 @@ func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan 
 		}
 	}
 	status := a.liveStatus(ctx, g, item, plan, checkLoopX)
-	return status, listingRelease(status)
+	return status, checkedRelease(status)
 }
 
-// listingRelease returns the LoopX release that listed the Goal during a command, or "" if none did.
-func listingRelease(answer child.Answer) string {
+// checkedRelease returns the LoopX release whose "todo list" matched the store during a command, or "" if none did.
+func checkedRelease(answer child.Answer) string {
 	if answer.Facts.LoopX.Status != "checked" {
 		return ""
 	}

@@ -280,9 +280,9 @@ func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fle
 	s.Line[0] = g.Path // the agent may have been upgraded since
 	var answer child.Answer
 	for range maxTries {
-		answer = a.guardedProgram(g, s.Request, cmp.Or(s.Limit, defaultStallLimit)).Execute(ctx, s.Line)
+		answer = a.programWithStallLimit(g, s.Request, cmp.Or(s.Limit, defaultStallLimit)).Execute(ctx, s.Line)
 		a.Log.Info("a command ended", "goal", g.name(), "command", s.Verb, "operation", s.Operation, "exit", answer.Exit, "reason", answer.Code)
-		if answer.Exit == 0 && listingRelease(answer) != "" {
+		if answer.Exit == 0 && checkedRelease(answer) != "" {
 			a.listedByLoopX.Store(s.Request, true)
 		}
 		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // the Goal has moved; its first check runs LoopX again

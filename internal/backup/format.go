@@ -78,11 +78,11 @@ func wrongFormatError(format string, args ...any) *hold.Refusal {
 // memberVisitor is called for each member of a backup. It need not read the content.
 type memberVisitor func(h *tar.Header, content io.Reader) error
 
-func (f *File) expansionLimit() int64 { return expansionSlack + expansionRatio*f.size }
+func (f *File) unpackedSizeLimit() int64 { return expansionSlack + expansionRatio*f.size }
 
 // eachInTar streams the members of a tar, compressed or not. It refuses a file that expands beyond its limit.
 func (f *File) eachInTar(ctx context.Context, in *bufio.Reader, visit memberVisitor) error {
-	limit := f.expansionLimit()
+	limit := f.unpackedSizeLimit()
 	for layer := 0; layer < maxLayers && isGzip(peekHeader(in)); layer++ {
 		in = bufio.NewReaderSize(&gzipReader{in: in, left: limit}, bufferSize)
 	}

@@ -49,7 +49,7 @@ func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
 		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
 	}
-	for _, choose := range []func() error{s.selectHistory, s.selectRetainedArchive, s.selectStateFile, s.selectFolders, s.selectPreferences, s.selectOffers, s.noteHostParts, s.noteUnknownFiles, s.checkExpansion} {
+	for _, choose := range []func() error{s.selectHistory, s.selectRetainedArchive, s.selectStateFile, s.selectFolders, s.selectPreferences, s.selectOffers, s.noteHostParts, s.noteUnknownFiles, s.checkUnpackedSize} {
 		if err := choose(); err != nil {
 			return nil, err
 		}
@@ -57,10 +57,10 @@ func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	return s, nil
 }
 
-// checkExpansion refuses a selection whose total size exceeds the expansion limit. A hard link takes no room in
+// checkUnpackedSize refuses a selection whose total size exceeds the limit for unpacking. A hard link takes no room in
 // the backup, but is extracted as a full copy.
-func (s *selection) checkExpansion() error {
-	left := s.f.expansionLimit()
+func (s *selection) checkUnpackedSize() error {
+	left := s.f.unpackedSizeLimit()
 	for _, file := range s.files {
 		if left -= s.f.members[file.name].size; left < 0 && s.f.folder == "" {
 			return invalidBackupError("%s", errExpands)
@@ -137,7 +137,7 @@ func (s *selection) selectHistory() error {
 			"restore a file from export --to backup:FILE, or continue in the server with adopt", s.goal.ID)
 	}
 	s.add(fenced, place.WriterFence())
-	return s.selectRawStore(selected, frozen.MigrationID)
+	return s.selectStoreFiles(selected, frozen.MigrationID)
 }
 
 // readSmallFile returns the backup's content for a small file of the runtime root, or nil.
@@ -161,8 +161,8 @@ func (s *selection) readSelector() (kind authority.Kind, frozen fence.Frozen, er
 	return selected.Provider, frozen, err
 }
 
-// selectRawStore selects the store's own files. A migration that froze the Goal may have moved them already.
-func (s *selection) selectRawStore(selected authority.Kind, migration string) error {
+// selectStoreFiles selects the store's own files. A migration that froze the Goal may have moved them already.
+func (s *selection) selectStoreFiles(selected authority.Kind, migration string) error {
 	place := s.stage.Place
 	if selected == "" {
 		selected = authority.KindFile

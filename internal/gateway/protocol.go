@@ -117,7 +117,7 @@ func errorText(e *authority.Error) string {
 		return text + ": " + cause.Error()
 	}
 	if e.Err != nil {
-		text += ": " + hold.FirstLine(e.Err) // the store has removed secrets and content
+		text += ": " + hold.FirstLine(e.Err) // a store's error messages contain no passwords or Todo text
 	}
 	return text
 }

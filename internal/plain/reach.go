@@ -22,10 +22,11 @@ const (
 type Reach struct {
 	// State is the state of the hook. It is empty if there is no LoopX to install it into.
 	State string
-	// Fault says why the hook is Broken. NeedsExec is set if installing it again would not help.
+	// Fault says why the hook is Broken. NeedsExec is set if the hook cannot work in this installation of LoopX,
+	// so that agents have to run under "loopx-migrate exec".
 	Fault     string
 	NeedsExec bool
-	// UnderExec is set if LoopX takes the hook and the gateway of an enclosing exec instead.
+	// UnderExec is set if this process runs under "loopx-migrate exec", whose hook and gateway LoopX then uses.
 	UnderExec bool
 	// Seen is set once LoopX has opened the Goal without exec.
 	Seen bool

@@ -20,7 +20,7 @@ type seal struct {
 	projection  []byte
 	events      [][]byte
 	receipts    [][]byte
-	movedAt     []byte // timestamptz_send, nil where the head did not move to this cursor
+	movedAt     []byte // the head's updated_at; of commits that were sealed together, only the last has it
 	maker       string
 	seal        []byte
 }
