@@ -61,8 +61,8 @@ var sharedConditions = []sharedCondition{
 	{name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: ownerDoes(stops, resumes)},
 	{name: "rejected gate", answer: "yes", cause: ownerDoes("operator-gate --decision reject --reason-summary Windy", "operator-gate --decision approve --reason-summary Calm")},
 	{name: "tracked registry", answer: "no", hidden: true, code: checkFailed, says: "git tracks its registry", cause: func(p *pair) func() { return p.tracksRegistry() }},
-	{name: "removed registry", answer: "no", code: "decisions_pending", says: "loopx-migrate join", cause: func(p *pair) func() { return whileAway(p.t, p.registry()) }},
-	{name: "reverted registry", answer: "no", code: "two_runtime_roots", says: "loopx-migrate join", cause: func(p *pair) func() {
+	{name: "removed registry", answer: "no", code: "decisions_pending", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() { return whileAway(p.t, p.registry()) }},
+	{name: "reverted registry", answer: "no", code: "two_runtime_roots", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() {
 		return replaceIn(p.t, p.registry(), p.home, filepath.Join(p.t.TempDir(), "owner"))
 	}},
 	{name: "removed state file", answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.t, p.sharedStateFile()) }},
