@@ -83,17 +83,17 @@ type adoption struct {
 	plan      cutover.Plan
 	// operation identifies this command in the server, which records it with each change that the
 	// command makes.
-	operation authority.Operation
-	sealsRows bool // some commits in the server have no checksum yet
+	operation     authority.Operation
+	addsChecksums bool // some commits in the server have no checksum yet
 	// mustClaim is set if this runtime root has to claim ownership of the Goal in the server.
 	mustClaim bool
 	takesOver bool // the claim takes ownership from another runtime root
-	// suspect is set if the Goal's copies may disagree and have to be compared. conflict is set if
+	// mustCompareCopies is set if the Goal's copies may disagree and have to be compared. conflict is set if
 	// the Goal's state refuses every command until it is adopted: this runtime root and the server
 	// disagree, or an adoption is unfinished.
-	suspect, conflict bool
-	damaged           bool // the migration's source or target is damaged
-	resuming          bool // an earlier adoption was interrupted
+	mustCompareCopies, hasConflict bool
+	damaged                        bool // the migration's source or target is damaged
+	resuming                       bool // an earlier adoption was interrupted
 	// knownIdentity is the database's identity according to the selector or the manifest.
 	// newIdentity is its present identity if that was rotated, and otherwise empty.
 	knownIdentity, newIdentity authority.Identity
@@ -136,7 +136,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 			Place: cutover.Target{Path: f.Place.Root()}.Place()}} // a copy of this root must not run the plan, or it would claim the Goal too
 	findHolds := a.compareStoresWithRecords
 	if r.To.Tenant != "" {
-		findHolds = a.planJoin
+		findHolds = a.planJoinServer
 	}
 	planned, err := a.planForLostServer(ctx)
 	if !planned {
@@ -181,13 +181,13 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		return err
 	}
 	p := status.Position
-	a.conflict = p.Refusal(a.req) != nil
-	a.suspect = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
+	a.hasConflict = p.Refusal(a.req) != nil
+	a.mustCompareCopies = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
 		slices.ContainsFunc(status.Next, func(w cutover.Way) bool { return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == "" })
 	a.resuming = p.Row().ID == "adopt_interrupted"
 	a.damaged = p.A.Damaged || p.B.Damaged
 	if a.req.Detach {
-		if a.conflict || a.isStaleClone(ctx) {
+		if a.hasConflict || a.isStaleClone(ctx) {
 			a.planDetachFromOwner()
 		}
 		return nil
@@ -196,9 +196,9 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 		return err
 	}
 	if a.resetSeen { // a damaged seen.json alone is no reason to suspect a store
-		a.suspect = a.conflict || a.suspect && a.damaged
+		a.mustCompareCopies = a.hasConflict || a.mustCompareCopies && a.damaged
 	}
-	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.conflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.suspect) {
+	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.hasConflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.mustCompareCopies) {
 		return a.planServerAdoption(ctx, here)
 	}
 	return a.planWithoutServer(ctx)
@@ -208,7 +208,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 // runtime root may not change it.
 func (a *adoption) planWithoutServer(ctx context.Context) error {
 	a.serverRef, a.serverState = side.Ref{}, authority.Glance{}
-	if !a.suspect {
+	if !a.mustCompareCopies {
 		return nil
 	}
 	return a.planWhichCopyContinues(ctx)
@@ -240,7 +240,7 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 	if state.Standby {
 		return diagnosis.ErrStandby
 	}
-	if leaving, err := a.planLeave(state); leaving || err != nil {
+	if leaving, err := a.planDisconnectFromServer(state); leaving || err != nil {
 		return err
 	}
 	if err := a.planAcceptNewIdentity(ctx, state.Identity); err != nil {
@@ -257,8 +257,8 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 		a.mustClaim = true
 		a.addHold(hold.NotLed, a.serverRef.Tenant, "no host owns the Goal in the server: LoopX or an earlier release of loopx-migrate created it",
 			"make this runtime root the Goal's owner; no other root can then move it")
-	case isOwner && (a.conflict || !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)):
-		a.mustClaim, a.suspect = true, true
+	case isOwner && (a.hasConflict || !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)):
+		a.mustClaim, a.mustCompareCopies = true, true
 		a.addHold(hold.Outdated, a.serverRef.Tenant, "this runtime root or the server was restored; "+undetectableLossDetail+
 			". If this is a clone of a machine that is still running, use --detach", "compare every copy of the Goal")
 	case isOwner:
@@ -266,15 +266,15 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 		if err := a.planTakeover(ctx); err != nil {
 			return err
 		}
-	case a.suspect && (!a.conflict || a.resuming) && !a.selectorNamesServer():
+	case a.mustCompareCopies && (!a.hasConflict || a.resuming) && !a.selectorNamesServer():
 		return a.planWithoutServer(ctx)
 	default:
 		return a.planAsNonOwner(ctx)
 	}
-	if a.suspect {
+	if a.mustCompareCopies {
 		err = a.planWhichCopyContinues(ctx)
 	} else if a.selectorNamesServer() {
-		err = a.holdIfSeenCommitsLost(ctx, a.serverRef)
+		err = a.addHoldIfSeenCommitsLost(ctx, a.serverRef)
 	}
 	if err != nil {
 		return err
@@ -286,7 +286,7 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 // accept missing commits, unsealed rows or a new identity, but cannot change which store is the
 // authority.
 func (a *adoption) planAsNonOwner(ctx context.Context) error {
-	if err := a.holdIfSeenCommitsLost(ctx, a.serverRef); err != nil {
+	if err := a.addHoldIfSeenCommitsLost(ctx, a.serverRef); err != nil {
 		return err
 	}
 	if len(a.plan.Holds) == 0 {
@@ -303,20 +303,20 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	a.addHold(hold.LedElsewhere, state.Lead, state.LeadName+" owns the Goal, and can never move it again after the takeover",
 		"take ownership of the Goal, which requires connecting as the owner of the tables")
 	if a.host.Place == nil || a.host.Place.ID != state.Lead || known == nil || known.Epoch != state.LeadEpoch {
-		a.suspect = true
+		a.mustCompareCopies = true
 	}
 	m, id := a.snap.Manifest, a.migrationFenceID()
 	if id != "" && (state.End.Cursor > 0 || state.Candidate != "") && (m == nil || id != "loopx-migrate:"+m.MigrationID) {
 		a.addHold("owner_step_unfinished", id, state.LeadName+" fenced the Goal in the server for a migration that this runtime root does not know; "+
 			undetectableLossDetail, "end that migration")
 	}
-	if a.suspect || state.Candidate == "" || a.selectorNamesServer() || !a.flow.InStore(a.observed) {
+	if a.mustCompareCopies || state.Candidate == "" || a.selectorNamesServer() || !a.flow.InStore(a.observed) {
 		return nil
 	}
 	// The server does not count an import as a step, so even with a current manifest the candidate
 	// may have commits that are newer than the backup from which this runtime root was restored.
 	contained, err := side.Begins(ctx, a.flow.Goal(), a.serverRef, a.flow.Goal().Live(a.observed.Authority(), side.AccessUntouched))
-	a.suspect = !contained
+	a.mustCompareCopies = !contained
 	return err
 }
 
@@ -384,7 +384,7 @@ func (a *adoption) planMissingChecksums(ctx context.Context) error {
 	if !errors.As(err, &defect) || defect.Reason != hold.Unsealed {
 		return err
 	}
-	a.sealsRows = true
+	a.addsChecksums = true
 	a.addHold(hold.Unsealed, defect.Cursor.String(), "the commits from this cursor on have no checksum, so changes to them cannot be detected",
 		"add checksums to these commits as they are, and mark them as adopted")
 	return nil
@@ -416,7 +416,7 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	case actionLeave:
 		steps = []func(context.Context) error{a.saveHostSettings, a.disconnectHostFromServer}
 	case actionReconcile:
-		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.giveUpServer, a.markStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
+		steps = []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.giveUpServer, a.markAdoptionStarted, a.saveHostSettings, a.blockLostOperationIDs, a.rebuildStore,
 			func(ctx context.Context) error { return a.switchAuthority(ctx, op) },
 			a.skipLostLeaseEpochs, a.updateManifest, a.takeOwnershipAndAddChecksums, a.updateSelectorIdentity}
 		if !a.takesOver && a.serverState.Lead != "" {
@@ -495,7 +495,7 @@ func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 // when the command ends.
 func (a *adoption) updateManifest(context.Context) error {
 	if a.resetSeen {
-		if err := a.flow.Folder.Forget(a.seenAfterReset()); err != nil {
+		if err := a.flow.Folder.Forget(a.seenFileAfterReset()); err != nil {
 			return err
 		}
 	}
@@ -514,7 +514,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		accepted.OperationID = a.req.OperationID
 		m.Accepted = append(m.Accepted, accepted)
 	}
-	if a.mustClaim && a.serverLacksRecordedSteps() {
+	if a.mustClaim && a.serverIsOlderThanManifest() {
 		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)
@@ -525,7 +525,7 @@ func (a *adoption) updateManifest(context.Context) error {
 }
 
 func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
-	if !a.mustClaim && !a.sealsRows {
+	if !a.mustClaim && !a.addsChecksums {
 		return nil
 	}
 	ref := a.serverRef
@@ -535,7 +535,7 @@ func (a *adoption) takeOwnershipAndAddChecksums(ctx context.Context) error {
 		if a.mustClaim {
 			err = owned.Claim(ctx, a.takesOver)
 		}
-		if err == nil && a.sealsRows {
+		if err == nil && a.addsChecksums {
 			err = owned.AdoptRows(ctx)
 		}
 		return err

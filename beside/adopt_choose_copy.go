@@ -21,7 +21,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 		a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
 	}
 	if a.isSimpleFailover() && !a.damaged {
-		return a.holdIfSeenCommitsLost(ctx, a.serverRef)
+		return a.addHoldIfSeenCommitsLost(ctx, a.serverRef)
 	}
 	copies, err := a.readCopies(ctx)
 	if err != nil {
@@ -46,7 +46,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if a.closesManifest = a.snap.Manifest != nil && !a.manifestStaysValid(); a.closesManifest {
 		a.addPlanEffect("close the manifest: that migration can no longer be rolled back; use cutover to move the Goal")
 	}
-	if err := a.holdIfRecordedCommitsLost(ctx); err != nil {
+	if err := a.addHoldIfRecordedCommitsLost(ctx); err != nil {
 		return err
 	}
 	if len(a.plan.Holds) == 0 {
@@ -81,7 +81,7 @@ const undetectableLossDetail = "lost commits can be detected only if this host s
 func (a *adoption) isSimpleFailover() bool {
 	m := a.snap.Manifest
 	return a.selectorNamesServer() && a.serverState.Open && a.serverState.End.Cursor > 0 && (m == nil ||
-		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverLacksRecordedSteps())
+		m.Phase == manifest.PhasePromoted && m.Intent == nil && m.Target.Tenant != "" && m.Target.Cursor <= a.serverState.End.Cursor && !a.serverIsOlderThanManifest())
 }
 
 func (a *adoption) selectorNamesServer() bool {
@@ -89,15 +89,15 @@ func (a *adoption) selectorNamesServer() bool {
 	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
 }
 
-// serverLacksRecordedSteps reports whether the server lacks steps that the manifest records, as after
+// serverIsOlderThanManifest reports whether the server lacks steps that the manifest records, as after
 // a restore of the database.
-func (a *adoption) serverLacksRecordedSteps() bool {
+func (a *adoption) serverIsOlderThanManifest() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
 
 // trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime
 // root has to claim the Goal, and the server shows no sign of a restore.
-func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverLacksRecordedSteps() }
+func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOlderThanManifest() }
 
 // readCopies reads and verifies every copy of the Goal. The first of several equal copies is
 // chosen, so they are sorted with the one that disturbs the fewest agents first.
@@ -159,9 +159,9 @@ func (a *adoption) noteLostOperationsAndEpochs(operations []string, epochs map[s
 	}
 }
 
-// lastRecordedHead returns the newest commit that the manifest records, or the zero value without a
+// lastHeadInManifest returns the newest commit that the manifest records, or the zero value without a
 // manifest.
-func (a *adoption) lastRecordedHead() manifest.Binding {
+func (a *adoption) lastHeadInManifest() manifest.Binding {
 	switch m := a.snap.Manifest; {
 	case m == nil:
 		return manifest.Binding{}
@@ -175,7 +175,7 @@ func (a *adoption) lastRecordedHead() manifest.Binding {
 // manifestStaysValid reports whether the manifest will still describe the Goal once the chosen copy
 // is the authority.
 func (a *adoption) manifestStaysValid() bool {
-	m, last := a.snap.Manifest, a.lastRecordedHead()
+	m, last := a.snap.Manifest, a.lastHeadInManifest()
 	switch {
 	case m.Intent != nil, !a.chosen.Selected, !a.chosen.Unfenced && !a.chosen.Has(last.Cursor, last.LogicalDigest):
 		return false
@@ -185,18 +185,18 @@ func (a *adoption) manifestStaysValid() bool {
 	return m.Phase.Closed() && a.chosen.Ref.Kind == m.Source.Kind
 }
 
-// holdIfRecordedCommitsLost adds a hold if the manifest or seen.json records commits that the
+// addHoldIfRecordedCommitsLost adds a hold if the manifest or seen.json records commits that the
 // chosen copy lacks.
-func (a *adoption) holdIfRecordedCommitsLost(ctx context.Context) error {
+func (a *adoption) addHoldIfRecordedCommitsLost(ctx context.Context) error {
 	if a.chosen.Unfenced {
 		return nil
 	}
-	end, last, before := a.chosen.End(), a.lastRecordedHead(), len(a.plan.Holds)
+	end, last, before := a.chosen.End(), a.lastHeadInManifest(), len(a.plan.Holds)
 	for _, c := range a.copies {
 		inUse := c.Ref.Tenant != "" && c.Ref.Quarantine == "" || reconcile.InPlace(a.flow.Goal(), c.Ref)
 		recovered := c.End() < a.lastSeen.Cursor && c.End() < end
 		if inUse && !recovered && c.Ref.Identity == a.lastSeen.Identity && a.lastSeen.Cursor >= max(1, last.Cursor) {
-			if err := a.holdIfSeenCommitsLost(ctx, c.Ref); err != nil {
+			if err := a.addHoldIfSeenCommitsLost(ctx, c.Ref); err != nil {
 				return err
 			}
 		}
@@ -213,8 +213,8 @@ func (a *adoption) holdIfRecordedCommitsLost(ctx context.Context) error {
 	return nil
 }
 
-// holdIfSeenCommitsLost adds a hold if a store no longer has commits that this host saw in it.
-func (a *adoption) holdIfSeenCommitsLost(ctx context.Context, ref side.Ref) error {
+// addHoldIfSeenCommitsLost adds a hold if a store no longer has commits that this host saw in it.
+func (a *adoption) addHoldIfSeenCommitsLost(ctx context.Context, ref side.Ref) error {
 	ref.Marked = a.lastSeen.Cursor
 	state, err := a.flow.Stores.Glance(ctx, ref)
 	if err != nil {

@@ -22,10 +22,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planJoin plans to point this host's agents at a Goal that another host migrated to PostgreSQL. It
+// planJoinServer plans to point this host's agents at a Goal that another host migrated to PostgreSQL. It
 // refuses if a local store has work on the Goal, because the two hosts would then have separate
 // histories.
-func (a *adoption) planJoin(ctx context.Context) error {
+func (a *adoption) planJoinServer(ctx context.Context) error {
 	to, o, m := a.req.To, a.observed.Observation, a.snap.Manifest
 	a.serverRef = a.flow.Goal().Live(manifest.Binding{Kind: to.Kind, Tenant: to.Tenant}, side.AccessUntouched)
 	a.plan.Source, a.plan.Target = cutover.PlanSide{}, cutover.PlanSide{Kind: to.Kind, Tenant: to.Tenant}
@@ -121,9 +121,9 @@ func (a *adoption) hasLiveMarkdownTodos() bool {
 	return err != nil || len(listing.Rows) > 0
 }
 
-// selectServerAndQuarantineUnused points the selector at the server and quarantines the unused local stores. It
+// selectServerAndQuarantineLocalStores points the selector at the server and quarantines the unused local stores. It
 // examines them again under LoopX's locks, so that a Todo added since the plan is not lost.
-func (a *adoption) selectServerAndQuarantineUnused(ctx context.Context) (err error) {
+func (a *adoption) selectServerAndQuarantineLocalStores(ctx context.Context) (err error) {
 	held, err := fence.Lock(ctx, a.flow.Place, fence.LockRequest{StateFile: a.flow.Registration.StateFile, Wait: a.flow.LockWait, Operation: "loopx-migrate adopt"})
 	if err != nil {
 		return err
@@ -173,18 +173,18 @@ func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 		}
 	}
 	if len(a.observed.Observation.Stores()) > 0 {
-		if err := a.selectServerAndQuarantineUnused(ctx); err != nil {
+		if err := a.selectServerAndQuarantineLocalStores(ctx); err != nil {
 			return err
 		}
 	}
 	return a.publishServerSelector(ctx, op)
 }
 
-// planLeave plans to undo a join if the owner has fenced the Goal in the server, and reports
+// planDisconnectFromServer plans to undo a join if the owner has fenced the Goal in the server, and reports
 // whether that is the case. This host's agents would otherwise retry there forever. Without a
 // selector LoopX refuses them at once, provided that there is no local store for it to fall back
 // to.
-func (a *adoption) planLeave(state authority.Glance) (leaving bool, err error) {
+func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving bool, err error) {
 	o, m := a.observed.Observation, a.snap.Manifest
 	s, ownedElsewhere := o.Selector.Selection, state.Lead != "" && (a.host.Place == nil || state.Lead != a.host.Place.ID)
 	if !ownedElsewhere || a.req.TakeLead || !strings.HasPrefix(state.Fence, "loopx-migrate:") || s == nil || s.TenantID != a.serverRef.Tenant ||

@@ -11,8 +11,8 @@ import (
 // noteLostEpochsOfJoinedHosts notes the lease epochs that joined hosts may have obtained through
 // this host's service in lost commits; kept is the last commit that the store still has. It returns
 // the end of the hold's detail, which names those hosts, or "" if there are none.
-func (a *adoption) noteLostEpochsOfJoinedHosts(ctx context.Context, ref side.Ref, kept authority.Cursor) (hosts string) {
-	loss := gateway.LossAfter(a.flow.Place, kept)
+func (a *adoption) noteLostEpochsOfJoinedHosts(ctx context.Context, ref side.Ref, lastIntact authority.Cursor) (hosts string) {
+	loss := gateway.LossAfter(a.flow.Place, lastIntact)
 	if loss.Hosts() == "" {
 		return ""
 	}

@@ -30,7 +30,7 @@ func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err err
 	if a.lost, err = reconcile.FindLostServer(ctx, a.flow.Goal(), a.snap.Manifest); err != nil {
 		return true, err
 	} else if a.lost != nil {
-		return true, a.planWithoutLostServer(ctx)
+		return true, a.planGivingUpLostServer(ctx)
 	}
 	if a.req.Command == cutover.CommandRollback {
 		return true, hold.Refuse(hold.KindConflict, "plan_changed", "PostgreSQL answers again, so it is not given up")
@@ -43,9 +43,9 @@ func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err err
 	return err != nil, err
 }
 
-// planWithoutLostServer chooses among the local copies. It replaces the holds for missing commits and outdated
+// planGivingUpLostServer chooses among the local copies. It replaces the holds for missing commits and outdated
 // records with a single hold for the lost server.
-func (a *adoption) planWithoutLostServer(ctx context.Context) error {
+func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 	if err := a.loadLastSeenCommit(); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (a *adoption) planWithoutLostServer(ctx context.Context) error {
 		}
 		return err
 	}
-	kind, end := a.chosen.Ref.Kind, a.chosenCursor()
+	kind, end := a.chosen.Ref.Kind, a.lastCursorOfChosenCopy()
 	a.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: a.lost.Identity, Tenant: a.lost.Tenant}
 	a.plan.Source = cutover.PlanSide{Kind: kind, Identity: a.chosen.Ref.Identity, Cursor: end, Place: a.plan.Source.Place}
 	a.plan.Holds = append(slices.DeleteFunc(a.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.CommitsMissing || h.Code == hold.Outdated }), a.lost.Hold(end))
@@ -74,11 +74,11 @@ func (a *adoption) planWithoutLostServer(ctx context.Context) error {
 	return nil
 }
 
-// chosenCursor returns the last cursor of the chosen copy. Writable Markdown files have no cursor, so for them it
+// lastCursorOfChosenCopy returns the last cursor of the chosen copy. Writable Markdown files have no cursor, so for them it
 // returns the last one in the manifest.
-func (a *adoption) chosenCursor() authority.Cursor {
+func (a *adoption) lastCursorOfChosenCopy() authority.Cursor {
 	if a.chosen.Unfenced {
-		return a.lastRecordedHead().Cursor
+		return a.lastHeadInManifest().Cursor
 	}
 	return a.chosen.End()
 }
@@ -91,7 +91,7 @@ func (a *adoption) giveUpServer(context.Context) (err error) {
 	if err := a.lost.GiveUp(a.flow.Goal(), a.plan.Accepted); err != nil {
 		return err
 	}
-	a.savedStateFile, err = reconcile.KeepStateFile(a.flow.Goal(), a.adoptionID(), a.chosen.Ref.Kind, a.chosenCursor())
+	a.savedStateFile, err = reconcile.KeepStateFile(a.flow.Goal(), a.adoptionID(), a.chosen.Ref.Kind, a.lastCursorOfChosenCopy())
 	return err
 }
 
@@ -100,7 +100,7 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 	switch {
 	case a.lost != nil:
 		delete(facts, "leads")
-		facts["cursor"], facts["commits_known_lost"] = a.chosenCursor().String(), (a.lost.Cursor - min(a.lost.Cursor, a.chosenCursor())).String()
+		facts["cursor"], facts["commits_known_lost"] = a.lastCursorOfChosenCopy().String(), (a.lost.Cursor - min(a.lost.Cursor, a.lastCursorOfChosenCopy())).String()
 		if a.savedStateFile != "" {
 			facts["saved_state_file"] = a.savedStateFile
 		}
@@ -163,9 +163,9 @@ func (a *adoption) forgetClosedServer(context.Context) error {
 	})
 }
 
-// seenAfterReset returns what seen.json keeps when its last commit no longer applies. Markdown files cannot skip
+// seenFileAfterReset returns what seen.json keeps when its last commit no longer applies. Markdown files cannot skip
 // lost lease epochs, so those epochs are kept for the next migration.
-func (a *adoption) seenAfterReset() manifest.Seen {
+func (a *adoption) seenFileAfterReset() manifest.Seen {
 	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).Files {
 		return manifest.Seen{Epochs: a.lostEpochs}
 	}

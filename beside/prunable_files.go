@@ -248,7 +248,7 @@ func (s *leftoverSurvey) reasonToKeep(ctx context.Context, l *Leftover) (string,
 	case s.isNeededForRollback(l) && s.hasHealthProblem():
 		return "status reports a problem that a rollback may solve", nil
 	}
-	if why, err := s.reasonToKeepLinked(l); why != "" || err != nil {
+	if why, err := s.reasonToKeepLinkedFiles(l); why != "" || err != nil {
 		return why, err
 	}
 	if l.Name == s.rollbackSourceName() {
@@ -286,10 +286,10 @@ func (s *leftoverSurvey) authorityRef() side.Ref {
 	return side.Beside(s.flow.Goal(), s.observed.Authority())
 }
 
-// reasonToKeepLinked returns a reason to keep l if it contains a symbolic link or the authority's
+// reasonToKeepLinkedFiles returns a reason to keep l if it contains a symbolic link or the authority's
 // own file. Links are copied along with a runtime root, and the original root may still need their
 // targets.
-func (s *leftoverSurvey) reasonToKeepLinked(l *Leftover) (string, error) {
+func (s *leftoverSurvey) reasonToKeepLinkedFiles(l *Leftover) (string, error) {
 	authorityFile, _ := os.Stat(s.authorityRef().Path) // nil for PostgreSQL, which has no file
 	for _, path := range append([]string{filepath.Dir(l.dir)}, l.files...) {
 		switch info, err := os.Lstat(path); {

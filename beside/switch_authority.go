@@ -40,9 +40,9 @@ func (a *adoption) withOwnableStore(ctx context.Context, ref side.Ref, do func(s
 	})
 }
 
-// markStarted records that an adoption is in progress. It saves the lost lease epochs in seen.json
+// markAdoptionStarted records that an adoption is in progress. It saves the lost lease epochs in seen.json
 // first, because a repeated run would no longer find the copies that this run quarantines.
-func (a *adoption) markStarted(context.Context) error {
+func (a *adoption) markAdoptionStarted(context.Context) error {
 	if len(a.lostEpochs) > 0 {
 		a.lastSeen.Epochs = a.lostEpochs
 		if err := a.flow.Folder.Forget(a.lastSeen); err != nil {

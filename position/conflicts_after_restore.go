@@ -17,10 +17,10 @@ import (
 type conflict int
 
 const (
-	noConflict       conflict = iota
-	outOfStep                 // the root or the server was restored to an earlier time
-	ownedByOtherRoot          // another root put the Goal in the server, and this root has a store for it too
-	adoptInterrupted          // adopt began to resolve a conflict and did not finish
+	noConflict           conflict = iota
+	rootOrServerRestored          // the root or the server was restored to an earlier time
+	ownedByOtherRoot              // another root put the Goal in the server, and this root has a store for it too
+	adoptInterrupted              // adopt began to resolve a conflict and did not finish
 )
 
 // serverStore returns the Goal's store in PostgreSQL, whether or not the current migration involves
@@ -52,17 +52,17 @@ func (p Position) findServerConflict(seen Sight) conflict {
 	twoWriters := s.writable && p.expectsServerFenced(s)
 	switch {
 	case g.Err != nil: // without the server, a copied root cannot rule out that the Goal moved there
-		return outOfStep.onlyIf(seen.Copied && p.authorityIsLocal())
+		return rootOrServerRestored.onlyIf(seen.Copied && p.authorityIsLocal())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.authorityStore().inServer && p.seemsWritable() && p.interrupted == ""
 		longer := p.authorityIsLocal() && p.Writers != GateAbsent && p.authorityStore().seemsIntact() && s.lastCursor > p.authorityStore().lastCursor // no writer fence means Markdown files, which have no cursor
-		return outOfStep.onlyIf(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
+		return rootOrServerRestored.onlyIf(twoWriters || longer || g.Rewound || g.Ahead && !atRest)
 	case g.Lead == "" && s.inServer:
 		emptied := s.lastCursor == 0 && !s.otherIdentity && seen.Root.ID != "" && p.inProgress() && (oldStore.inServer || p.Reached >= ReachedOpened)
 		// The first release lifted the target's fence before it published the selector. That is no
 		// conflict: resume and abort handle it.
 		unfencedEarly := p.interrupted != "" && !p.authorityIsLocal() && s.How == HowBound
-		return outOfStep.onlyIf(twoWriters && !unfencedEarly || emptied)
+		return rootOrServerRestored.onlyIf(twoWriters && !unfencedEarly || emptied)
 	case seen.Root.ID != "" && !seen.Copied && !g.Superseded:
 		return noConflict // this root is a detached copy, or a host that shares the Goal
 	}
@@ -133,7 +133,7 @@ func (p Position) Refusal(r Request) error {
 	switch {
 	case p.rollbackPruned && r.Command == CommandRollback:
 		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible; only cutover can move the Goal")
-	case p.conflict == outOfStep, p.conflict == adoptInterrupted:
+	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold
 		return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "%s", p.Means())
@@ -150,7 +150,7 @@ func (p Position) Refusal(r Request) error {
 			where = "the server"
 		}
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "at least %s missing in %s, %s, and agents may hold receipts for them",
-			pluralizeCommitsAre(p.missingCommits), where, p.describeMissingCursors())
+			formatCommitCountWithVerb(p.missingCommits), where, p.describeMissingCursors())
 	case s.How == HowShorter && !p.inProgress() && r.Command != CommandRollback: // a rollback reports this as the hold target_rewound
 		return hold.Refuse(hold.KindUnproved, hold.CommitsMissing, "%s ends at cursor %s, and had more commits after the last migration",
 			s.Kind.Called(), s.lastCursor)
@@ -158,7 +158,7 @@ func (p Position) Refusal(r Request) error {
 	return nil
 }
 
-func pluralizeCommitsAre(n authority.Cursor) string {
+func formatCommitCountWithVerb(n authority.Cursor) string {
 	if n == 1 {
 		return "1 commit is"
 	}

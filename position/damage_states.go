@@ -62,5 +62,5 @@ func (p Position) adviseAdoptOrAcceptLoss(s Spot) []Way {
 	if p.repair != "" {
 		return []Way{newNextStep(CommandAdopt, "")}
 	}
-	return []Way{p.adviseAbort().accepting(hold.CommitsLost, s.lastCursorText())}
+	return []Way{p.adviseAbort().withAcceptedHold(hold.CommitsLost, s.lastCursorText())}
 }

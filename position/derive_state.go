@@ -116,7 +116,7 @@ func Locate(record Record, seen Sight) Position {
 	case p.manifestOutdated(m, seen.Selector):
 		p.Record = RecordBehind
 	}
-	p.advanceProgressPastManifest()
+	p.includeStepsNotYetInManifest()
 	p.conflict, p.joinTarget = p.findConflict(seen), seen.Join
 	p.Lead, p.root = p.classifyOwner(seen), seen.Root
 	if p.Lead == LeadAnother {
@@ -396,9 +396,9 @@ func (p Position) manifestOutdated(m *manifest.Manifest, view fence.SelectorView
 	return false
 }
 
-// advanceProgressPastManifest accounts for steps that ran after the manifest was last saved: the
+// includeStepsNotYetInManifest accounts for steps that ran after the manifest was last saved: the
 // new store may already be at its default location, or the selector may already name it.
-func (p *Position) advanceProgressPastManifest() {
+func (p *Position) includeStepsNotYetInManifest() {
 	newStore, published := p.B, p.Selector == SelectsB || p.Leads == EndB
 	if p.Leg == LegBack {
 		// An absent selector may be the source's original state, or may have been removed by hand.

@@ -114,7 +114,7 @@ func statesOfLostAuthority() []Row {
 			applies: func(p Position) bool {
 				return p.authorityInManifest().isMissing() || p.authorityInManifest().How == HowShorter
 			},
-			nextSteps: nextStepsIfTruncated},
+			nextSteps: nextStepsIfStoreTruncated},
 		{ID: "store_replaced", Name: "the selected store's identity changed",
 			Means:   "the selected store was restored, replaced by a copy, or given a new identity",
 			Ways:    "`adopt`; or restore the right store, then `status`; `rollback` from an empty one",
@@ -122,7 +122,7 @@ func statesOfLostAuthority() []Row {
 			nextSteps: func(p Position) []Way {
 				s := p.authorityInManifest()
 				if p.Leg == LegForward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
-					return nextStepsIfTruncated(p)
+					return nextStepsIfStoreTruncated(p)
 				}
 				return s.nextStepsIfReplaced()
 			}},
@@ -160,7 +160,7 @@ func (s Spot) nextStepsIfReplaced() []Way {
 	return []Way{restore}
 }
 
-func nextStepsIfTruncated(p Position) []Way {
+func nextStepsIfStoreTruncated(p Position) []Way {
 	s := p.authorityInManifest()
 	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdvice())
 	switch {
@@ -169,7 +169,7 @@ func nextStepsIfTruncated(p Position) []Way {
 	case p.Leg != LegForward:
 		return s.addAdoptIfCommitsLost(backup)
 	}
-	return []Way{backup, newNextStep(CommandRollback, p.A.Kind).accepting(hold.TargetRewound, s.lastCursorText())}
+	return []Way{backup, newNextStep(CommandRollback, p.A.Kind).withAcceptedHold(hold.TargetRewound, s.lastCursorText())}
 }
 
 // statesOfOtherwiseBlockedGoal returns the state that applies if no other does: LoopX finds no

@@ -28,7 +28,7 @@ func statesOfLiveGoal() []Row {
 			Ways:    "move it away or accept the hold, then `rollback`",
 			applies: func(p Position) bool { return liveOnTarget(p) && !p.rollbackPruned && p.A.Where == WhereTwo },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.withFreeLocationPrerequisite(rollback(p), p.A), rollback(p).accepting(hold.RetiredWritten, p.A.location)}
+				return []Way{p.withPrerequisiteToClearLocation(rollback(p), p.A), rollback(p).withAcceptedHold(hold.RetiredWritten, p.A.location)}
 			}},
 		{ID: "retired_source_damaged", Name: "B live, retired A damaged",
 			Means: "the retired source was changed or removed, so a rollback must rebuild {source}",
@@ -37,7 +37,7 @@ func statesOfLiveGoal() []Row {
 			applies: func(p Position) bool {
 				return liveOnTarget(p) && !p.rollbackPruned && (!p.A.seemsUnchanged() || p.A.Where == WhereNowhere)
 			},
-			nextSteps: func(p Position) []Way { return []Way{rollback(p).accepting(hold.RetiredWritten, p.A.location)} }},
+			nextSteps: func(p Position) []Way { return []Way{rollback(p).withAcceptedHold(hold.RetiredWritten, p.A.location)} }},
 		{ID: "migrated", Name: "live and settled on B",
 			Means:     "the migration is complete, and {target} accepts writes",
 			Ways:      "`rollback` reverses it, until `prune` removes the retired source",

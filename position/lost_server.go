@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-const goneForGood = "make sure that the server is gone for good, since its newest commits are given up"
+const confirmServerGoneAdvice = "make sure that the server is gone for good, since its newest commits are given up"
 
 // lostServer returns the server that has the Goal's newest commits or that an unfinished command needs, if it
 // may be gone for good and this runtime root owns the Goal there.
@@ -65,5 +65,5 @@ func (p Position) nextStepsIfServerLost() []Way {
 	default:
 		giveUp.Ends = p.A.Kind
 	}
-	return []Way{bringBack, giveUp.withPrerequisite(goneForGood)}
+	return []Way{bringBack, giveUp.withPrerequisite(confirmServerGoneAdvice)}
 }

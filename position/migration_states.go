@@ -216,14 +216,14 @@ func statesOfUnfinishedRollback() []Row {
 				if p.Leads == EndA && p.A.How == HowShorter { // abort never takes a Goal away from its authority
 					return p.A.addAdoptIfCommitsLost(resume)
 				}
-				return []Way{resume, p.adviseAbort().accepting(hold.CommitsLost, p.A.lastCursorText())}
+				return []Way{resume, p.adviseAbort().withAcceptedHold(hold.CommitsLost, p.A.lastCursorText())}
 			}},
 		{ID: "rollback_verification_interrupted", Name: "way back: A selected, died before settled",
 			Means:   "the rollback published {source}, but the final verification was interrupted",
 			Ways:    "`resume`",
 			applies: func(p Position) bool { return p.Reached == ReachedOpened && p.Walk != WalkTurning },
 			nextSteps: func(p Position) []Way {
-				return []Way{p.withFreeLocationPrerequisite(newNextStep(CommandResume, p.A.Kind), p.A)}
+				return []Way{p.withPrerequisiteToClearLocation(newNextStep(CommandResume, p.A.Kind), p.A)}
 			}},
 		{ID: "rollback_target_unavailable", Name: "way back: B cannot be read",
 			Means: "the rollback cannot read {target}: it is missing, damaged or unreachable",
@@ -261,12 +261,12 @@ func statesBeforeRollbackPublishes() []Row {
 		{ID: "rollback_source_changed", Name: "way back: retired A was written to",
 			Means:     "the retired source has changed, so the rollback cannot append to it",
 			Ways:      "`abort`; the next `rollback` names the hold to accept",
-			applies:   func(p Position) bool { return p.cannotExtendSource() && p.describesRetiredSource() },
+			applies:   func(p Position) bool { return p.cannotAppendToSource() && p.sourceIsUntouchedByRollback() },
 			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "rollback_copy_unusable", Name: "way back: the copy of A cannot be used",
 			Means:     "the rollback's copy in {source} is unreachable, incomplete or discarded; {target} has every commit",
 			Ways:      "`abort`, then `rollback` again",
-			applies:   Position.cannotExtendSource,
+			applies:   Position.cannotAppendToSource,
 			nextSteps: func(p Position) []Way { return []Way{p.adviseAbort()} }},
 		{ID: "rollback_freeze_lost", Name: "way back: frozen selector gone",
 			Means: "the Goal should be frozen for the rollback, but the frozen selector is missing",
@@ -288,14 +288,14 @@ func statesBeforeRollbackPublishes() []Row {
 	}
 }
 
-// cannotExtendSource reports whether the source is not in the state that the rollback needs next.
-func (p Position) cannotExtendSource() bool {
+// cannotAppendToSource reports whether the source is not in the state that the rollback needs next.
+func (p Position) cannotAppendToSource() bool {
 	return p.A.isUnusable() || p.A.How == HowLonger && p.Reached < ReachedProved
 }
 
-// describesRetiredSource reports whether A shows the retired source as others left it. Once the
+// sourceIsUntouchedByRollback reports whether A shows the retired source as others left it. Once the
 // rollback has begun to write, A shows the rollback's own work.
-func (p Position) describesRetiredSource() bool {
+func (p Position) sourceIsUntouchedByRollback() bool {
 	extended := p.A.inServer && p.A.How == HowLonger && p.Reached >= ReachedClosed && !p.A.writable
 	return p.Reached < ReachedProved && p.A.How != HowAway && !extended
 }

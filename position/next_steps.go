@@ -161,9 +161,9 @@ func (w Way) withPrerequisite(need string) Way {
 	return w
 }
 
-// accepting returns the step with an added acceptance of the given hold. record names what the hold
+// withAcceptedHold returns the step with an added acceptance of the given hold. record names what the hold
 // concerns, as in --accept CODE:RECORD.
-func (w Way) accepting(hold, record string) Way {
+func (w Way) withAcceptedHold(hold, record string) Way {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
 	}
@@ -206,7 +206,7 @@ func (p Position) adviseCutoverOrFreeze(target Target) []Way {
 	for i := range steps {
 		steps[i].Do.To, steps[i].Do.WritersStopped = target, p.newMigration.WritersStopped
 		steps[i].Do.HandoffMode = p.newMigration.HandoffMode
-		steps[i] = p.withFreeLocationPrerequisite(steps[i], p.B).adjustedForHolds(p.holds)
+		steps[i] = p.withPrerequisiteToClearLocation(steps[i], p.B).adjustedForHolds(p.holds)
 	}
 	return steps
 }
@@ -219,7 +219,7 @@ func (p Position) adviseContinuing() Way {
 	}
 	next := newNextStep(nextCommand[p.Reached], "")
 	if next.Ends = p.writableStoreAfter(next.Do); next.Ends != "" {
-		next = p.withFreeLocationPrerequisite(next, p.B)
+		next = p.withPrerequisiteToClearLocation(next, p.B)
 	}
 	return next.adjustedForHolds(p.holds)
 }
@@ -233,11 +233,11 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 	return p.A, p.B
 }
 
-// withFreeLocationPrerequisite makes the step ask the operator to move away unexpected files that would
+// withPrerequisiteToClearLocation makes the step ask the operator to move away unexpected files that would
 // keep destination from becoming the authority. A file at that store's location is never
 // overwritten. A source that had no selector also needs the target's location to be free, because
 // LoopX finds such a source only if no other store is present.
-func (p Position) withFreeLocationPrerequisite(w Way, destination Spot) Way {
+func (p Position) withPrerequisiteToClearLocation(w Way, destination Spot) Way {
 	for _, s := range []Spot{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {
 			w = w.withPrerequisite("move away the file at " + s.location)
@@ -276,7 +276,7 @@ func (p Position) adviseResume() Way {
 	}
 	step := newNextStep(CommandResume, p.writableStoreAfter(Request{Command: p.interrupted}))
 	if _, newStore := p.oldAndNewStore(); step.Ends == newStore.Kind {
-		return p.withFreeLocationPrerequisite(step, newStore)
+		return p.withPrerequisiteToClearLocation(step, newStore)
 	}
 	return step
 }
@@ -284,7 +284,7 @@ func (p Position) adviseResume() Way {
 // adviseAbort returns the abort command, which undoes the migration or rollback in progress.
 func (p Position) adviseAbort() Way {
 	oldStore, _ := p.oldAndNewStore()
-	return p.withFreeLocationPrerequisite(newNextStep(CommandAbort, oldStore.Kind), oldStore)
+	return p.withPrerequisiteToClearLocation(newNextStep(CommandAbort, oldStore.Kind), oldStore)
 }
 
 // adviseResumeOrAbort returns the next steps after an interrupted command. It leaves out abort if

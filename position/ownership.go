@@ -59,7 +59,7 @@ func statesOfOwnershipProblems() []Row {
 				if p.inProgress() && (p.A.inServer || p.Leg == LegBack || p.Reached >= ReachedOpened) {
 					return steps // only the owner can finish or abort this migration
 				}
-				detach := newNextStep(CommandAdopt, live).accepting(hold.LedElsewhere, p.root.ID)
+				detach := newNextStep(CommandAdopt, live).withAcceptedHold(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
 				return append(steps, detach.withPrerequisite("make sure that this is a test copy, and that the original still exists"))
 			}},
@@ -71,9 +71,9 @@ func statesOfOwnershipProblems() []Row {
 		{ID: "restore_detected", Name: "restored from before the last step in the server",
 			Means:   "this runtime root and PostgreSQL disagree about the migration: one of them was restored, or a standby took over",
 			Ways:    "`adopt` continues with the store that has every commit; add --detach in a clone",
-			applies: func(p Position) bool { return p.conflict == outOfStep },
+			applies: func(p Position) bool { return p.conflict == rootOrServerRestored },
 			nextSteps: func(p Position) []Way {
-				detach := newNextStep(CommandAdopt, "").accepting(hold.LedElsewhere, p.root.ID)
+				detach := newNextStep(CommandAdopt, "").withAcceptedHold(hold.LedElsewhere, p.root.ID)
 				detach.Do.Detach = true
 				return []Way{newNextStep(CommandAdopt, ""), detach.withPrerequisite("make sure that this is a clone, and that the original still exists")}
 			}},

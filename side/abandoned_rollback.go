@@ -7,10 +7,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// isLeftByRollback reports whether the retired source in a server is as a rollback left it whose
+// isCandidateOfUndoneRollback reports whether the retired source in a server is as a rollback left it whose
 // undo could not reach the server. It is then a candidate, to which only that rollback can have
 // added commits, and the next rollback continues with them.
-func isLeftByRollback(m *manifest.Manifest, source authority.Glance) bool {
+func isCandidateOfUndoneRollback(m *manifest.Manifest, source authority.Glance) bool {
 	return m.Phase == manifest.PhasePromoted && source.Identity == m.Source.Identity && source.Candidate == "loopx-migrate:"+m.MigrationID &&
 		source.End.Cursor >= m.Source.Cursor &&
 		slices.ContainsFunc(m.Incidents, func(i manifest.Incident) bool { return i.Code == "source_left_behind" })

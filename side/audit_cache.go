@@ -21,7 +21,7 @@ var errNotCached = errors.New("the store needs an audit")
 // withVerifiedSnapshot calls ask with a snapshot of the store, if this process has already verified the
 // store and it ends at cursor. It returns false on any failure; the caller then audits the store,
 // which reports the cause.
-func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authority.Cursor, ask func(authority.View) error) bool {
+func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authority.Cursor, use func(authority.View) error) bool {
 	return g.With(ctx, ref, func(store History) (err error) {
 		known, ok := store.(auditCache)
 		if !ok {
@@ -35,7 +35,7 @@ func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authori
 		if view.Lineage().End.Cursor != cursor {
 			return errNotCached
 		}
-		return ask(view)
+		return use(view)
 	}) == nil
 }
 
@@ -65,13 +65,13 @@ func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority
 }
 
 // Revisions verifies that a store matches pinned, and calls show once for each commit, in order.
-func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, show func(authority.Cursor, authority.Revision) error) error {
+func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, visit func(authority.Cursor, authority.Revision) error) error {
 	var shown authority.Cursor
 	next := func(row authority.Transaction) error {
 		if row.Cursor <= shown {
 			return nil
 		}
-		err := show(row.Cursor, row.Revision)
+		err := visit(row.Cursor, row.Revision)
 		if err == nil {
 			shown = row.Cursor
 		}

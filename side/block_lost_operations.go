@@ -15,35 +15,35 @@ import (
 // commit therefore reserves the operation id, and refuses it from then on. Journals and SQLite
 // cannot do that.
 
-// rememberedOperations is how many of a server's newest operation ids a host keeps, in case the
+// maxRememberedOperations is how many of a server's newest operation ids a host keeps, in case the
 // server loses them.
-const rememberedOperations = 100
+const maxRememberedOperations = 100
 
 // Remember saves the newest commit that this host has seen in the authority, so that a later loss
 // of commits is noticed. If the authority is a database, it adds the lease epochs, unless newest
 // has them, and a server's newest operation ids.
-func Remember(ctx context.Context, g *Goal, newest manifest.Seen) error {
+func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	before, err := g.Folder.Seen()
-	if err == nil && before.Covers(newest) {
+	if err == nil && before.Covers(lastSeen) {
 		return nil
 	}
-	hasEpochs := newest.Epochs != nil
-	if err == nil && before.Identity == newest.Identity && !hasEpochs {
-		newest.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
+	hasEpochs := lastSeen.Epochs != nil
+	if err == nil && before.Identity == lastSeen.Identity && !hasEpochs {
+		lastSeen.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
 	}
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile { // loading a journal reads all of it
 		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
 		if !hasEpochs {
 			if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
-				newest.Epochs = head.Of(now.Projection).Epochs()
+				lastSeen.Epochs = head.Of(now.Projection).Epochs()
 			}
 		}
-		_ = Outcomes{g}.withServerLog(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
-			newest.Operations, err = t.Newest(ctx, rememberedOperations)
+		_ = Outcomes{g}.withServerCommandLog(ctx, s.TenantID, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
+			lastSeen.Operations, err = t.Newest(ctx, maxRememberedOperations)
 			return err
 		})
 	}
-	return g.Folder.Remember(newest)
+	return g.Folder.Remember(lastSeen)
 }
 
 // Reserve makes a server refuse the operations whose commits were lost. It returns how many were
@@ -92,7 +92,7 @@ func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error
 func operationIDsAfterCursor(ctx context.Context, g *Goal, ref Ref, cursor authority.Cursor) (operations []string) {
 	_ = g.With(ctx, ref, func(store History) error {
 		for more := true; more; {
-			page, err := store.Scan(ctx, cursor, rememberedOperations)
+			page, err := store.Scan(ctx, cursor, maxRememberedOperations)
 			if err != nil {
 				return err
 			}

@@ -15,7 +15,7 @@ import (
 // the target displaces it: the old store is kept next to the retired source, and is put back when
 // the target is taken out of use.
 
-func (s baseStore) displacedPath() string {
+func (s baseStore) displacedStorePath() string {
 	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
 }
 
@@ -53,7 +53,7 @@ func (s baseStore) installFrom(ctx context.Context, from string) error {
 			return err
 		}
 	}
-	if err := moveWithoutOverwrite(inPlace.Path, s.displacedPath()); err != nil {
+	if err := moveWithoutOverwrite(inPlace.Path, s.displacedStorePath()); err != nil {
 		return err
 	}
 	return moveWithoutOverwrite(from, inPlace.Path)
@@ -68,10 +68,10 @@ func (s baseStore) installFromQuarantine(ctx context.Context) error {
 	return s.installFrom(ctx, aside)
 }
 
-// canDisplace reports whether a file at the target's default location can only be an old store, which
+// targetMayDisplaceOldStore reports whether a file at the target's default location can only be an old store, which
 // the target may displace. It returns false if there is no selector or the selector names the target,
 // because LoopX then takes that file for the authority.
-func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
+func targetMayDisplaceOldStore(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	v := fence.ReadSelector(g.Place)
 	if v.State != fence.SelectorFrozen && (v.State != fence.SelectorSelection || v.Selection.StoreIdentity == m.Target.Identity) {
 		return false
@@ -80,15 +80,15 @@ func canDisplace(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	return err == nil && where == ""
 }
 
-// restoreDisplaced moves the old store that the target displaced back to the default location.
-func (s baseStore) restoreDisplaced() error {
-	return moveWithoutOverwrite(s.displacedPath(), s.defaultLocationRef(AccessUntouched).Path)
+// restoreDisplacedStore moves the old store that the target displaced back to the default location.
+func (s baseStore) restoreDisplacedStore() error {
+	return moveWithoutOverwrite(s.displacedStorePath(), s.defaultLocationRef(AccessUntouched).Path)
 }
 
 // Begins reports whether the history of first is a prefix of the history of whole, or equal to it.
 // An empty history is a prefix of any.
-func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
-	beginning, err := g.Prove(ctx, first, nil, authority.Bookmark{})
+func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
+	beginning, err := g.Prove(ctx, prefix, nil, authority.Bookmark{})
 	if class, _ := authority.ReasonOf(err); !damage.Unread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
 		return false, nil // a damaged store does not count as a prefix
 	}
@@ -99,7 +99,7 @@ func Begins(ctx context.Context, g *Goal, first, whole Ref) (bool, error) {
 	if end == 0 {
 		return true, nil
 	}
-	through, _, err := g.Through(ctx, whole, end)
+	through, _, err := g.Through(ctx, full, end)
 	return err == nil && through == beginning.Logical, err
 }
 

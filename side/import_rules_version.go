@@ -8,15 +8,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// importRules caches whether the first release's import rules produced a recorded head from a saved
+// importRulesCacheEntry caches whether the first release's import rules produced a recorded head from a saved
 // copy of Markdown files. Both are identified by their digests.
-type importRules struct {
+type importRulesCacheEntry struct {
 	kept, head authority.Digest
 	first      bool
 }
 
 // lastImportRules saves a command from importing the same files again in each of its steps.
-var lastImportRules atomic.Pointer[importRules]
+var lastImportRules atomic.Pointer[importRulesCacheEntry]
 
 // importedByFirstRelease reports whether the Markdown files were imported by the rules of the first
 // release. That release recorded no version of its rules, so this applies them to the saved copy
@@ -25,7 +25,7 @@ func (s markdownStore) importedByFirstRelease() bool {
 	if s.m.Kept == nil || s.m.Mode != nil || s.m.Source.HeadDigest.IsZero() {
 		return false
 	}
-	now := importRules{kept: s.m.Kept.SHA256, head: s.m.Source.HeadDigest}
+	now := importRulesCacheEntry{kept: s.m.Kept.SHA256, head: s.m.Source.HeadDigest}
 	if last := lastImportRules.Load(); last != nil && last.kept == now.kept && (last.head == now.head || last.head.IsZero()) {
 		return last.first
 	}

@@ -229,7 +229,7 @@ func (s journalStore) Leave(_ context.Context, to Place) error {
 	if err := s.moveTo(to, s.isInstalled); err != nil || s.end == Source {
 		return err
 	}
-	return s.restoreDisplaced()
+	return s.restoreDisplacedStore()
 }
 
 // Return moves the journal back to the default location. A target again displaces any old journal
@@ -252,11 +252,11 @@ func LongestPrint(row authority.Row) int64 {
 // has received the newer commits of the store that rows names. Other kinds of store have no such
 // limit. longest is an upper bound on the size of those commits; the exact size is measured only if
 // the bound exceeds the limit.
-func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, longest int64) ([]hold.Hold, error) {
-	if onto.Kind != authority.KindFile || onto.Bytes+longest <= g.Stores.JournalLimit() {
+func (g *Goal) TooLong(ctx context.Context, from Ref, onto manifest.Binding, sizeBound int64) ([]hold.Hold, error) {
+	if onto.Kind != authority.KindFile || onto.Bytes+sizeBound <= g.Stores.JournalLimit() {
 		return nil, nil
 	}
-	err := g.checkJournalFits(ctx, rows, onto)
+	err := g.checkJournalFits(ctx, from, onto)
 	if _, reason := authority.ReasonOf(err); reason == authority.ReasonCapacity {
 		detail := "the journal would be longer than LoopX can read, 512 MiB of text"
 		if onto.Format == authority.FormatFileV0 {
@@ -267,10 +267,10 @@ func (g *Goal) TooLong(ctx context.Context, rows Ref, onto manifest.Binding, lon
 	return nil, err
 }
 
-func (g *Goal) checkJournalFits(ctx context.Context, rows Ref, onto manifest.Binding) error {
+func (g *Goal) checkJournalFits(ctx context.Context, from Ref, onto manifest.Binding) error {
 	var journal Measure
 	var newest authority.Canonical
-	return g.With(ctx, rows, func(store History) error {
+	return g.With(ctx, from, func(store History) error {
 		_, err := g.Audit(ctx, store, nil, func(row authority.Row) (err error) {
 			if row.Cursor <= onto.Cursor {
 				newest = append(newest[:0], row.Projection...)

@@ -19,8 +19,8 @@ const NewerFilesKept = "newer_files_kept"
 // FilesAreNewer reports whether a rollback would leave the Markdown files unchanged. It would if
 // the store's head, whose digest is stored, is still the imported one, and the files contain all of
 // its Todos and leases as well as newer work.
-func FilesAreNewer(g *Goal, m *manifest.Manifest, stored authority.Digest) bool {
-	if m == nil || m.Kept == nil || stored != m.Source.HeadDigest {
+func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) bool {
+	if m == nil || m.Kept == nil || headDigest != m.Source.HeadDigest {
 		return false
 	}
 	s, isMarkdown := g.Store(m, Source).(markdownStore)

@@ -70,7 +70,7 @@ func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand 
 	}
 	// Restoring a backup over a newer runtime root can leave both a staged and a quarantined copy.
 	// LoopX uses neither, so that is no conflict.
-	if len(found) > 1 && end == Target && (!slices.Contains(result.At, OwnPlace) || canDisplace(ctx, g, m)) {
+	if len(found) > 1 && end == Target && (!slices.Contains(result.At, OwnPlace) || targetMayDisplaceOldStore(ctx, g, m)) {
 		found, result.At = found[:1], result.At[:1]
 	}
 	switch len(found) {
@@ -122,7 +122,7 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	if result.Fence == "" && glance.Candidate != "" {
 		result.Fence = glance.Candidate // a candidate counts as fenced: only the importer can write
 	}
-	if ref.Kind == m.Source.Kind && isLeftByRollback(m, glance) {
+	if ref.Kind == m.Source.Kind && isCandidateOfUndoneRollback(m, glance) {
 		result.End = authority.Applied{Cursor: m.Source.Cursor, Revision: m.Source.Revision}
 	}
 	root, _, err := g.Folder.Root()

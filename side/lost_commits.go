@@ -16,18 +16,18 @@ import (
 // Missing returns a lower bound on the number of commits that this host saw in a store and that the
 // store now lacks, with their operation ids if known. now must come from Stores.Glance with
 // Ref.Marked set to seen.Cursor.
-func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
-	if seen.Identity != now.Identity || now.End.Cursor == 0 && !now.Open { // quarantined rows are not missing
+func Missing(ctx context.Context, g *Goal, ref Ref, glance authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
+	if seen.Identity != glance.Identity || glance.End.Cursor == 0 && !glance.Open { // quarantined rows are not missing
 		return 0, nil, nil
 	}
-	short := seen.Cursor - min(now.End.Cursor, seen.Cursor)
+	short := seen.Cursor - min(glance.End.Cursor, seen.Cursor)
 	switch {
-	case seen.Mark != "" && (seen.Mark == now.Marked || seen.Mark == string(now.End.Revision)):
+	case seen.Mark != "" && (seen.Mark == glance.Marked || seen.Mark == string(glance.End.Revision)):
 		return short, nil, nil
 	case len(seen.Operations) > 0:
 		// Checksums also differ when the same commits were migrated again, so compare the operation
 		// ids.
-		operations, err = missingOperations(ctx, g, ref, seen.Operations, now.End.Cursor+short-seen.Cursor)
+		operations, err = missingOperations(ctx, g, ref, seen.Operations, glance.End.Cursor+short-seen.Cursor)
 		return max(short, authority.Cursor(len(operations))), operations, err
 	case short > 0, seen.Mark == "":
 		return short, nil, nil
@@ -42,7 +42,7 @@ func Missing(ctx context.Context, g *Goal, ref Ref, now authority.Glance, seen m
 // missingOperations returns those of the operations that the server lacks. They were once its
 // newest, and since is the number of commits made after them, so only the end of the history is
 // searched.
-func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, since authority.Cursor) (lost []string, err error) {
+func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, laterCommits authority.Cursor) (lost []string, err error) {
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""
 	err = g.With(ctx, ref, func(store History) error {
@@ -50,7 +50,7 @@ func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []strin
 		if !able {
 			return nil
 		}
-		there, err := trail.Newest(ctx, len(operations)+int(since)+meanwhile)
+		there, err := trail.Newest(ctx, len(operations)+int(laterCommits)+meanwhile)
 		lost = slices.DeleteFunc(slices.Clone(operations), func(id string) bool { return slices.Contains(there, id) })
 		return err
 	})

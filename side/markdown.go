@@ -180,7 +180,7 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
 	if err == nil { // this release made the copy; cache that, so that importedByFirstRelease need not read it during the downtime
-		lastImportRules.Store(&importRules{kept: s.m.Kept.SHA256})
+		lastImportRules.Store(&importRulesCacheEntry{kept: s.m.Kept.SHA256})
 	}
 	return err
 }

@@ -133,7 +133,7 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	if err != nil {
 		return nil, err
 	}
-	if changed := g.findStrayMarkdownWork(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
+	if changed := g.findWorkOnlyInMarkdown(ctx, m.Target, head).Changed; len(changed) > 0 && !slices.ContainsFunc(rollback.holds, holdCoversEditedStateFile) {
 		found = append(found, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: "an edit of the state file " + describeStrayWork(legacy.Stray{Changed: changed}) +
 				"; if accepted, the store's version wins, and the current file is saved in the migration folder"})
@@ -271,14 +271,14 @@ func (s markdownStore) Enter(context.Context) error {
 // removes those that files lacks. It reports whether any had to change. The caller syncs their folder
 // once for all of them.
 func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed bool, err error) {
-	if err := s.saveEditedState(); err != nil {
+	if err := s.saveEditedStateFile(); err != nil {
 		return false, err
 	}
 	entries := leasesByName(files)
 	for _, name := range leases {
 		put := removeWithoutFolderSync
 		if entry, there := entries[name]; there {
-			put = func(path string) (bool, error) { return putWithoutFolderSync(path, entry.Bytes) }
+			put = func(path string) (bool, error) { return putFileWithoutFolderSync(path, entry.Bytes) }
 		}
 		written, err := put(filepath.Join(s.g.Place.LeaseDir(), name))
 		if err != nil {

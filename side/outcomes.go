@@ -60,7 +60,7 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	if url, _ := g.serverURL(); tenant == "" && !lostserver.IsListed(g.Folder, url, g.Tenant) {
 		tenant = g.Tenant
 	}
-	e := g.findInServerLog(ctx, tenant, c)
+	e := g.findInServerCommandLog(ctx, tenant, c)
 	if e == nil || e.Exit == nil && e.Fingerprint == content {
 		return nil, nil
 	}
@@ -73,10 +73,10 @@ func (g Outcomes) Of(ctx context.Context, c manifest.Command, content authority.
 	return o, nil
 }
 
-// findInServerLog returns the server's log entry for an operation. It returns nil on any error, so
+// findInServerCommandLog returns the server's log entry for an operation. It returns nil on any error, so
 // that only the migration folder counts while the server is unreachable.
-func (g Outcomes) findInServerLog(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
-	_ = g.withServerLog(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
+func (g Outcomes) findInServerCommandLog(ctx context.Context, tenant string, c manifest.Command) (e *authority.Entry) {
+	_ = g.withServerCommandLog(ctx, tenant, authority.Lead{}, AccessUntouched, func(ctx context.Context, t Trail) (err error) {
 		e, err = t.Entry(ctx, c.Principal, c.OperationID)
 		if err != nil {
 			e = nil
@@ -94,14 +94,14 @@ func (g Outcomes) Keep(ctx context.Context, c manifest.Command, o manifest.Outco
 		o.Tenant = g.tenantOf(snap.Manifest)
 	}
 	if o.Tenant != "" {
-		g.sendMissingToServer(ctx, snap.Manifest, o)
+		g.sendOutcomesToServer(ctx, snap.Manifest, o)
 	}
 	return g.Folder.StoreOutcome(c, o)
 }
 
-// sendMissingToServer sends the server every outcome that it may lack. Errors are ignored, because
+// sendOutcomesToServer sends the server every outcome that it may lack. Errors are ignored, because
 // the command has already taken effect and the next command sends the outcomes again.
-func (g Outcomes) sendMissingToServer(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
+func (g Outcomes) sendOutcomesToServer(ctx context.Context, m *manifest.Manifest, newest manifest.Outcome) {
 	before, err := g.Folder.Outcomes()
 	if err != nil {
 		before = nil // an older outcome cannot be trusted, so send only the newest
@@ -117,14 +117,14 @@ func (g Outcomes) sendMissingToServer(ctx context.Context, m *manifest.Manifest,
 	if m == nil {
 		m = &manifest.Manifest{}
 	}
-	_ = g.withServerLog(context.WithoutCancel(ctx), newest.Tenant, runtimeRootIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
+	_ = g.withServerCommandLog(context.WithoutCancel(ctx), newest.Tenant, runtimeRootIdentity(g.Folder, m), AccessWrite, func(ctx context.Context, t Trail) error {
 		return t.Keep(ctx, answers)
 	})
 }
 
-// withServerLog opens the Goal in its server, whatever the server's identity, and calls do with its
+// withServerCommandLog opens the Goal in its server, whatever the server's identity, and calls do with its
 // command log. It does nothing if no server or tenant is known.
-func (g Outcomes) withServerLog(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
+func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
 	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {
 		return err

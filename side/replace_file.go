@@ -32,16 +32,16 @@ const stateFileMounted = "the state file is a mount point and cannot be replaced
 // PutFile replaces a file atomically and preserves its owner and mode. A new file is accessible to
 // its owner only.
 func PutFile(path string, text []byte) error {
-	written, err := putWithoutFolderSync(path, text)
+	written, err := putFileWithoutFolderSync(path, text)
 	if err != nil || !written {
 		return err
 	}
 	return atomicfile.Settle(path)
 }
 
-// putWithoutFolderSync is PutFile for a caller that syncs the folder itself. A file that already
+// putFileWithoutFolderSync is PutFile for a caller that syncs the folder itself. A file that already
 // has this content is not written.
-func putWithoutFolderSync(path string, text []byte) (written bool, err error) {
+func putFileWithoutFolderSync(path string, text []byte) (written bool, err error) {
 	if err := checkSizeForReadBack(path, text); err != nil {
 		return false, err
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// saveEditedState saves a copy of the state file if it is neither the version that the rollback
+// saveEditedStateFile saves a copy of the state file if it is neither the version that the rollback
 // found nor the one that it rendered. An editor can change the file between a kill and the resume
 // or abort that replaces it again.
-func (s markdownStore) saveEditedState() error {
+func (s markdownStore) saveEditedStateFile() error {
 	live, err := system.ReadFile(s.g.Registration.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

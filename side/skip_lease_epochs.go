@@ -22,7 +22,7 @@ import (
 // given up, a journal first skips the lease epochs that they issued. It cannot do so after the
 // move, because the caller holds LoopX's lock on the default location.
 func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinned manifest.Binding) error {
-	if resting, is := from.(journalStore); is && acceptsLoss(m) {
+	if resting, is := from.(journalStore); is && acceptsLossOfCommits(m) {
 		now, err := resting.Now(AccessWrite)
 		if err != nil {
 			return err
@@ -46,7 +46,7 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 	if err != nil {
 		return err
 	}
-	if err := g.Holds(ctx, inPlace, pinned); err != nil || !acceptsLoss(m) {
+	if err := g.Holds(ctx, inPlace, pinned); err != nil || !acceptsLossOfCommits(m) {
 		return err
 	}
 	switch s := from.(type) {
@@ -67,17 +67,17 @@ func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fenc
 	return nil
 }
 
-// acceptsLoss reports whether the operator accepted a loss of commits for the running command.
-func acceptsLoss(m *manifest.Manifest) bool {
+// acceptsLossOfCommits reports whether the operator accepted a loss of commits for the running command.
+func acceptsLossOfCommits(m *manifest.Manifest) bool {
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.OperationID == m.Intent.OperationID && (a.Hold == hold.CommitsLost || a.Hold == hold.TargetRewound)
 	})
 }
 
-// highestAbandonedEpochs returns the highest lease epoch of each Todo in the store that is being
+// highestEpochsOfAbandonedStore returns the highest lease epoch of each Todo in the store that is being
 // abandoned. It combines the store's head, if readable, with the epochs that this host saw there
 // earlier.
-func highestAbandonedEpochs(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
+func highestEpochsOfAbandonedStore(ctx context.Context, g *Goal, m *manifest.Manifest) map[string]int64 {
 	abandoned, pinned := Target, m.Target
 	if m.Rollback != nil {
 		abandoned, pinned = Source, m.Source
@@ -107,7 +107,7 @@ type epochSkip struct {
 
 // newEpochSkip returns the commit that skips the lease epochs of the store that is being abandoned.
 func newEpochSkip(ctx context.Context, g *Goal, m *manifest.Manifest) epochSkip {
-	return epochSkip{g, epochSkipID(m.Intent.OperationID), highestAbandonedEpochs(ctx, g, m)}
+	return epochSkip{g, epochSkipID(m.Intent.OperationID), highestEpochsOfAbandonedStore(ctx, g, m)}
 }
 
 func epochSkipID(operation string) string {

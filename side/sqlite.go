@@ -88,7 +88,7 @@ func (s sqliteStore) Leave(ctx context.Context, to Place) error {
 	if err := s.baseStore.Leave(ctx, to); err != nil || s.end == Source || s.binding.Elsewhere {
 		return err
 	}
-	return s.restoreDisplaced()
+	return s.restoreDisplacedStore()
 }
 
 // withFenceableStore opens a store that has a fence of its own, calls do and closes the store.

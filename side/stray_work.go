@@ -19,7 +19,7 @@ const WorkOutside = "work_outside_authority"
 // LoopX 0.5 or an editor wrote it to the files, or a restored store has lost it. There is no hold
 // if the files cannot be read.
 func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authority.Head) []hold.Hold {
-	stray := g.findStrayMarkdownWork(ctx, live, head)
+	stray := g.findWorkOnlyInMarkdown(ctx, live, head)
 	if stray.None() {
 		return nil
 	}
@@ -27,7 +27,7 @@ func StrayWork(ctx context.Context, g *Goal, live manifest.Binding, head authori
 		Detail: "the Markdown files hold work that the store lacks: " + describeStrayWork(stray)}}
 }
 
-func (g *Goal) findStrayMarkdownWork(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
+func (g *Goal) findWorkOnlyInMarkdown(ctx context.Context, live manifest.Binding, head authority.Head) legacy.Stray {
 	files, err := g.LoadFiles()
 	if err != nil || len(head.Projection) == 0 {
 		return legacy.Stray{}
@@ -46,7 +46,7 @@ func (g *Goal) findStrayMarkdownWork(ctx context.Context, live manifest.Binding,
 	}
 	heads := []authority.Canonical{head.Projection}
 	err = g.With(ctx, ref, func(store History) error {
-		for _, cursor := range g.cursorsOfUneditedFiles(files.State) {
+		for _, cursor := range g.cursorsShownByUneditedFiles(files.State) {
 			if cursor == 0 || cursor >= head.Cursor {
 				continue
 			}
@@ -75,9 +75,9 @@ func lastRenderedCursor(state []byte) (cursor authority.Cursor) {
 	return cursor
 }
 
-// cursorsOfUneditedFiles returns the older commits that unedited Markdown files may still show: the
+// cursorsShownByUneditedFiles returns the older commits that unedited Markdown files may still show: the
 // last import and the last rendering. An import by LoopX itself is commit 1.
-func (g *Goal) cursorsOfUneditedFiles(state []byte) []authority.Cursor {
+func (g *Goal) cursorsShownByUneditedFiles(state []byte) []authority.Cursor {
 	last := authority.Cursor(1)
 	for _, m := range manifestsOfMarkdownImports(g.Folder, nil) {
 		last = max(last, m.Source.Cursor)

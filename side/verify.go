@@ -29,10 +29,10 @@ func (p Proof) Newest() authority.Head {
 
 // Bound returns the manifest's entry for a store, pinned at the verified last commit. It takes the
 // store's kind and location from side.
-func (p Proof) Bound(side manifest.Binding) manifest.Binding {
+func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 	l := p.Lineage
 	return manifest.Binding{
-		Kind: side.Kind, Format: l.Format, Identity: l.Identity, Tenant: side.Tenant, Elsewhere: side.Elsewhere,
+		Kind: entry.Kind, Format: l.Format, Identity: l.Identity, Tenant: entry.Tenant, Elsewhere: entry.Elsewhere,
 		Revision: l.End.Revision, Cursor: l.End.Cursor, LogicalDigest: l.Logical, HeadDigest: l.End.StateDigest,
 		FieldManifest: p.Fields, Transactions: l.Transactions, Events: l.Events, Receipts: l.Receipts,
 		Bytes: l.Bytes, End: l.End,
@@ -89,7 +89,7 @@ func (g *Goal) ProveOpen(ctx context.Context, store History, earlier *Proof, thr
 		p.Head = append(p.Head[:0], row.Projection...)
 		return nil
 	})
-	if err == nil && (!prefix.matchesManifest() || p.End.Cursor < through.Cursor) {
+	if err == nil && (!prefix.matchesPlannedPrefix() || p.End.Cursor < through.Cursor) {
 		err = hold.Refuse(hold.KindUnproved, "history_rewritten",
 			"the history up to cursor %s has changed since the plan was made", through.Cursor)
 	}
@@ -161,9 +161,9 @@ func (p *prefixCheck) hashCommit(row authority.Row) {
 	}
 }
 
-// matchesManifest returns false if the history was read from the start and differs from the
+// matchesPlannedPrefix returns false if the history was read from the start and differs from the
 // recorded prefix.
-func (p *prefixCheck) matchesManifest() bool {
+func (p *prefixCheck) matchesPlannedPrefix() bool {
 	if !p.fromStart || p.through.Cursor == 0 {
 		return true
 	}

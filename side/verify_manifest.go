@@ -89,7 +89,7 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		proof.Sides = append(proof.Sides, found)
 	}
 	for _, q := range m.Quarantine {
-		found, err := verifyQuarantined(ctx, g, m, q)
+		found, err := verifyQuarantinedStore(ctx, g, m, q)
 		if err != nil {
 			return proof, err
 		}
@@ -108,9 +108,9 @@ func wasPruned(m *manifest.Manifest, end End, ref Ref) bool {
 	return step != nil && step.Phase.Closed() && !m.Target.Elsewhere
 }
 
-// verifyQuarantined reads a quarantined store again. A file must have the recorded digest, and rows
+// verifyQuarantinedStore reads a quarantined store again. A file must have the recorded digest, and rows
 // in a server the recorded checksum.
-func verifyQuarantined(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
+func verifyQuarantinedStore(ctx context.Context, g *Goal, m *manifest.Manifest, q manifest.Quarantined) (SideProof, error) {
 	found := SideProof{Side: "quarantine", Kind: q.Kind, Where: q.Where}
 	if id, rows := strings.CutPrefix(q.Where, string(q.Kind)+":"); rows {
 		return verifyQuarantineInServer(ctx, g, quarantineRef(g, m, q.Kind, id), q, found)

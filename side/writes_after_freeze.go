@@ -25,13 +25,13 @@ type Trip struct {
 // Tripped checks whether the source has changed since a freeze fenced it or a promotion retired it.
 // It checks nothing during an unfinished command, when the source's location is uncertain. Edits
 // before the last commit are found only with whole, which reads the entire history.
-func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([]Trip, error) {
+func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) ([]Trip, error) {
 	if m == nil || m.Intent != nil {
 		return nil, nil
 	}
 	source := g.Store(m, Source)
 	if markdown, isMarkdown := source.(markdownStore); isMarkdown {
-		return markdown.findForbiddenWrites()
+		return markdown.findChangesSinceFreeze()
 	}
 	switch m.Phase {
 	case manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified, manifest.PhasePromoted:
@@ -44,7 +44,7 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	}
 	var trips []Trip
 	if !m.Final() || ref.Path == "" { // prune may have removed a retired file, but never rows in a server
-		trips, err = g.TripAt(ctx, m, ref, whole)
+		trips, err = g.TripAt(ctx, m, ref, readAll)
 	}
 	if err != nil || m.Phase != manifest.PhasePromoted || ref.Path == "" {
 		return trips, err
@@ -64,10 +64,10 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, whole bool) ([
 	return trips, err
 }
 
-// findForbiddenWrites checks the saved copy of the Markdown files. Until the promotion it also
+// findChangesSinceFreeze checks the saved copy of the Markdown files. Until the promotion it also
 // checks that the live files have the same Todos and leases as the copy; prose may change. After
 // the promotion LoopX renders into the live files, so they are not checked.
-func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
+func (s markdownStore) findChangesSinceFreeze() ([]Trip, error) {
 	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
@@ -100,17 +100,17 @@ func (s markdownStore) findForbiddenWrites() ([]Trip, error) {
 // TripAt checks the source at ref for changes since the manifest recorded it. With whole it reads
 // the entire history. Otherwise it checks only the last commit and, if that differs, reads the
 // newer commits to name the first.
-func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, whole bool) ([]Trip, error) {
-	if !whole && g.endsAtPinnedCommit(ctx, ref, m.Source) {
+func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAll bool) ([]Trip, error) {
+	if !readAll && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
 	}
 	if ref.Tenant != "" {
-		if now, err := g.Stores.Glance(ctx, ref); err == nil && isLeftByRollback(m, now) {
+		if now, err := g.Stores.Glance(ctx, ref); err == nil && isCandidateOfUndoneRollback(m, now) {
 			return nil, g.Holds(ctx, ref, m.Source)
 		}
 	}
 	from := &m.Source.End
-	if whole {
+	if readAll {
 		if known, ok := g.cachedHistorySummary(ctx, ref, m.Source.Cursor); ok && known.Logical == m.Source.LogicalDigest {
 			return nil, nil
 		}
