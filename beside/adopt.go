@@ -21,12 +21,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Adopt previews or executes the adopt command, which lets a runtime root continue when its
-// manifest and the Goal's stores disagree: after a restore, a failover, damage or a change of
-// owner. Each difference is a hold that the operator must accept. Adopt also joins this host to a
-// Goal in PostgreSQL, and takes the host off a Goal that its owner has moved out of the server.
-// It gives up a server that is lost, also for a request whose command is rollback, and closes one
-// that comes back.
+// Adopt previews or executes the adopt command. The command lets a runtime root continue when its
+// manifest and the Goal's stores disagree: after a restore, a failover, damage or a change of owner.
+// Each difference is a hold that the operator must accept.
+//
+// Adopt also connects this host to a Goal in PostgreSQL, and disconnects it after the owner has moved
+// the Goal out of the server.
+//
+// Finally, Adopt gives up a lost server; a rollback request can be passed for that purpose. If such a
+// server comes back, Adopt fences and quarantines the Goal in it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
 	result, err := f.Once(ctx, r, cutover.Deed{
@@ -88,9 +91,9 @@ type adoption struct {
 	// mustClaim is set if this runtime root has to claim ownership of the Goal in the server.
 	mustClaim bool
 	takesOver bool // the claim takes ownership from another runtime root
-	// mustCompareCopies is set if the Goal's copies may disagree and have to be compared. conflict is set if
-	// the Goal's state refuses every command until it is adopted: this runtime root and the server
-	// disagree, or an adoption is unfinished.
+	// mustCompareCopies is set if the Goal's copies may disagree. hasConflict is set if every command
+	// is refused until adopt has run, because this runtime root and the server disagree or an
+	// adoption is unfinished.
 	mustCompareCopies, hasConflict bool
 	damaged                        bool // the migration's source or target is damaged
 	resuming                       bool // an earlier adoption was interrupted
@@ -195,7 +198,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 	if err := a.loadLastSeenCommit(); err != nil {
 		return err
 	}
-	if a.resetSeen { // a damaged seen.json alone is no reason to suspect a store
+	if a.resetSeen { // a damaged seen.json alone is no reason to compare the copies
 		a.mustCompareCopies = a.hasConflict || a.mustCompareCopies && a.damaged
 	}
 	if a.serverRef.Tenant != "" && (a.knownIdentity != "" || a.hasConflict && !a.resuming || a.req.TakeLead || a.host.Place != nil && a.mustCompareCopies) {
@@ -223,8 +226,8 @@ func (a *adoption) planDetachFromOwner() {
 		"give this runtime root its own id; nothing changes in the server")
 }
 
-// isStaleClone reports whether the server records a step by this runtime root that the manifest
-// lacks. That happens in a clone of a machine whose original kept running.
+// isStaleClone reports whether the server records a change under this runtime root's id that the
+// manifest lacks. That happens in a clone of a machine whose original kept running.
 func (a *adoption) isStaleClone(ctx context.Context) bool {
 	state, err := a.flow.Stores.Glance(ctx, a.serverRef)
 	return err == nil && a.host.Place != nil && state.Lead == a.host.Place.ID && !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)
@@ -282,9 +285,9 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 	return a.planMissingChecksums(ctx)
 }
 
-// planAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may
-// accept missing commits, unsealed rows or a new identity, but cannot change which store is the
-// authority.
+// planAsNonOwner plans for a host that uses a Goal which another host owns. Such a host may accept
+// the holds for missing commits, commits without a checksum, and a new database identity. It cannot
+// change which store is the authority.
 func (a *adoption) planAsNonOwner(ctx context.Context) error {
 	if err := a.addHoldIfSeenCommitsLost(ctx, a.serverRef); err != nil {
 		return err
@@ -313,8 +316,9 @@ func (a *adoption) planTakeover(ctx context.Context) error {
 	if a.mustCompareCopies || state.Candidate == "" || a.selectorNamesServer() || !a.flow.InStore(a.observed) {
 		return nil
 	}
-	// The server does not count an import as a step, so even with a current manifest the candidate
-	// may have commits that are newer than the backup from which this runtime root was restored.
+	// This runtime root may have been restored from a backup, and the candidate in the server may
+	// have newer commits than that backup. A manifest that looks current does not rule this out,
+	// because the server does not count an import as a step. So compare the two histories.
 	contained, err := side.Begins(ctx, a.flow.Goal(), a.serverRef, a.flow.Goal().Live(a.observed.Authority(), side.AccessUntouched))
 	a.mustCompareCopies = !contained
 	return err
@@ -370,9 +374,9 @@ func (a *adoption) updateSelectorIdentity(ctx context.Context) error {
 	return errors.Join(fence.Select(a.flow.Place, *selected), lock.Release())
 }
 
-// planMissingChecksums verifies the Goal in the server and adds a hold if some commits have no
-// checksum (seal). LoopX writes such commits where this program's triggers are not installed, or do
-// not know the commit's form.
+// planMissingChecksums verifies the Goal in the server, and adds a hold if some commits have no
+// checksum (seal). A commit gets no checksum if the triggers of loopx-migrate are not installed, or
+// if they do not know the commit's form.
 func (a *adoption) planMissingChecksums(ctx context.Context) error {
 	if a.action == actionReconcile || a.serverState.End.Cursor == 0 || a.serverRef.Tenant == storename.ServiceTenant {
 		return nil // already verified, empty, or verified by the host that runs the service
@@ -405,9 +409,9 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	if err := a.ensureRootID(); err != nil {
 		return err
 	}
-	// The order lets an interrupted run be repeated. If the Goal has an owner, a copied runtime
-	// root saves its new id only after the server has accepted its claim, and the selector keeps
-	// the database's old identity until the end.
+	// The steps are ordered so that an interrupted run can be repeated. If the Goal has an owner, a
+	// copied runtime root saves its new id only after the server has accepted its claim. The selector
+	// keeps the database's old identity until the end.
 	markFinished := func(context.Context) error { return a.flow.Folder.EndAdoption() }
 	steps := []func(context.Context) error{a.takeOwnershipAndAddChecksums, a.blockLostOperationIDs, a.skipLostLeaseEpochs, a.updateManifest, a.saveHostSettings, a.updateSelectorIdentity}
 	switch a.action {
@@ -423,7 +427,10 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 			steps = steps[1:]
 		}
 	}
-	if a.mustClaim && a.serverState.Lead == "" { // save the id first: if a crash lost it, an operator's role could not claim again
+	// If the Goal has no owner yet, save this root's id before claiming it. A crash could otherwise
+	// lose the id that the server knows as the owner, and an operator's database role may not claim a
+	// Goal that has an owner.
+	if a.mustClaim && a.serverState.Lead == "" {
 		steps = append([]func(context.Context) error{a.saveHostSettings}, steps...)
 	}
 	return runInOrder(ctx, append(steps, markFinished)...)
@@ -439,8 +446,8 @@ func runInOrder(ctx context.Context, steps ...func(context.Context) error) error
 }
 
 // ensureRootID gives this runtime root its own id, by which the server recognizes it. A copied root
-// that only accepts lost commits or a new database identity gets none, and is still treated as a
-// copy.
+// gets no new id if the adoption only accepts lost commits or a new database identity. Such a root is
+// still treated as a copy afterwards.
 func (a *adoption) ensureRootID() error {
 	if a.req.Detach {
 		a.host.Place = nil // force a new id: a cloned machine looks exactly like the original
@@ -455,7 +462,8 @@ func (a *adoption) saveHostSettings(context.Context) error {
 		return nil
 	}
 	a.host.RuntimeRoot = a.flow.Place.Root()
-	// A takeover connects as the owner of the tables, which agents must not inherit.
+	// A takeover connects as the role that owns the tables. Agents must not inherit that role, so a
+	// takeover keeps the saved URL if it names the same database.
 	if server := pgurl.Effective(a.flow.Server); !a.req.TakeLead || !pgurl.SameDatabase(server, a.host.Postgres) {
 		a.host.Postgres = cmp.Or(server, a.host.Postgres)
 	}
@@ -473,8 +481,8 @@ func (a *adoption) authorityAfterAdoption() side.Ref {
 // blockLostOperationIDs makes PostgreSQL refuse the ids of lost operations, so that a retry is not
 // applied twice.
 func (a *adoption) blockLostOperationIDs(ctx context.Context) (err error) {
-	// The chosen copy may be in quarantine, where the server does not see its operations. Those are
-	// not lost.
+	// The server does not see the operations of a quarantined copy, so it reports them as lost. Those
+	// that the chosen copy contains are not lost, and must not be blocked.
 	a.lostOperations = slices.DeleteFunc(a.lostOperations, func(id string) bool { return slices.Contains(a.chosen.Operations, id) })
 	a.reserved, err = side.Reserve(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.lostOperations)
 	return err
@@ -490,9 +498,9 @@ func (a *adoption) skipLostLeaseEpochs(ctx context.Context) error {
 	return side.PassOver(ctx, a.flow.Goal(), a.authorityAfterAdoption(), a.req.OperationID, a.lostEpochs)
 }
 
-// updateManifest clears an obsolete seen.json, records the accepted holds and any new identity in
-// the manifest, and closes the manifest if it no longer applies. The new head goes into seen.json
-// when the command ends.
+// updateManifest records the accepted holds and any new database identity in the manifest, and closes
+// the manifest if it no longer describes the Goal. It first clears seen.json if that is obsolete. The
+// new head goes into seen.json when the command ends.
 func (a *adoption) updateManifest(context.Context) error {
 	if a.resetSeen {
 		if err := a.flow.Folder.Forget(a.seenFileAfterReset()); err != nil {

@@ -66,8 +66,9 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 	return all.previewOrExecute(r, next, executions)
 }
 
-// previewOrExecute runs the executions if r accepts every hold and has the digest of the preview.
-// For a preview, or while a hold is not accepted, it sets Next instead.
+// previewOrExecute adopts the Goals if the request accepts every hold and has the digest of the
+// preview. For a preview, or while a hold is not accepted, it only sets all.Next to the request that
+// the operator should run next.
 func (all *Adoptions) previewOrExecute(r, next cutover.Request, executions []func() error) (*Adoptions, error) {
 	switch {
 	case len(next.Accept) > len(r.Accept):

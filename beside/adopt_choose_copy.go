@@ -89,8 +89,8 @@ func (a *adoption) selectorNamesServer() bool {
 	return s != nil && s.TenantID != "" && !a.storeTraits(a.observed.Verdict.Kind).Files
 }
 
-// serverIsOlderThanManifest reports whether the server lacks steps that the manifest records, as after
-// a restore of the database.
+// serverIsOlderThanManifest reports whether the server lacks changes of the fence or owner that the
+// manifest records, as after a restore of the database.
 func (a *adoption) serverIsOlderThanManifest() bool {
 	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
 }
@@ -99,8 +99,9 @@ func (a *adoption) serverIsOlderThanManifest() bool {
 // root has to claim the Goal, and the server shows no sign of a restore.
 func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOlderThanManifest() }
 
-// readCopies reads and verifies every copy of the Goal. The first of several equal copies is
-// chosen, so they are sorted with the one that disturbs the fewest agents first.
+// readCopies reads and verifies every copy of the Goal. It sorts them so that the copy whose choice
+// would disturb the fewest agents comes first, because chooseCopy takes the first of several equal
+// copies.
 func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	g := a.flow.Goal()
 	copies, err := reconcile.Local(ctx, g, a.snap.Manifest, a.observed.Observation)
@@ -227,8 +228,12 @@ func (a *adoption) addHoldIfSeenCommitsLost(ctx context.Context, ref side.Ref) e
 	a.noteLostOperationsAndEpochs(operations, a.lastSeen.Epochs)
 	detail := describeMissingCommits(n, a.lastSeen.Cursor) + a.noteLostEpochsOfJoinedHosts(ctx, ref, a.lastSeen.Cursor-min(n, a.lastSeen.Cursor))
 	a.resetSeen = true
-	record := min(state.End.Cursor, a.lastSeen.Cursor).String() // unchanged by later commits, so an acceptance stays valid
-	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {        // for SQLite, existing scripts accept this code
+	// The cursor in the hold is capped at the last commit that this host saw, so that commits beyond
+	// it do not invalidate the operator's --accept.
+	record := min(state.End.Cursor, a.lastSeen.Cursor).String()
+	// For SQLite the hold's code is other_commits instead of commits_missing, because operators'
+	// existing scripts pass that code to --accept.
+	if ref.Path != "" && !a.storeTraits(ref.Kind).Bare {
 		a.addHold(hold.OtherCommits, record, detail, skipMissingEffect)
 	} else {
 		a.addHold(hold.CommitsMissing, record, detail, skipMissingEffect)

@@ -12,8 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// planRepair plans to extend the chosen copy, if there is one, with the commits of damaged copies
-// that still verify. It adds holds for the damage and for commits that cannot be recovered.
+// planRepair plans to recover the commits that still verify in damaged copies. They are added to the
+// chosen undamaged copy, if there is one. It adds holds for the damage and for commits that cannot be
+// recovered.
 func (a *adoption) planRepair(ctx context.Context, damaged []reconcile.Copy) (err error) {
 	if a.chosen.Unfenced { // commits cannot be appended to Markdown files that still take writes
 		for _, c := range damaged {
@@ -104,7 +105,7 @@ func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 		return server.EngageFence(ctx, id, a.serverState.End)
 	})
 	if err == nil {
-		a.mustClaim = true // the fence is a step in the server that no manifest records
+		a.mustClaim = true // no manifest records this fence, so ownership must be claimed again
 		// The server lifts the fence only for a caller that knows its new state, so an interruption
 		// must not cancel this read.
 		a.serverState, err = a.flow.Stores.Glance(context.WithoutCancel(ctx), a.serverRef)

@@ -53,8 +53,9 @@ func (a *adoption) planJoinServer(ctx context.Context) error {
 		a.addPlanEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
 	}
 	const effect = "point this host's selector at the server; the Todos in its Markdown files are then ignored"
-	// Earlier releases always raised this hold. It is still raised when it is accepted, so that
-	// scripts which accept it keep working.
+	// The hold is needed only if the Markdown files have live Todos. Earlier releases always raised
+	// it, so operators' scripts may still pass --accept for it. To keep those scripts working, the
+	// hold is also raised whenever the request accepts it.
 	if a.hasLiveMarkdownTodos() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
 		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host can use it, but never move it", effect)
 	} else {
@@ -69,9 +70,10 @@ func refuseJoin(why string) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", "%s; adopt --to is for a host that has not worked on it", why)
 }
 
-// requireLocalStoresUnused returns the local stores, and refuses unless all of them are without
-// Todos and leases, as after loopx bootstrap. It allows what an interrupted join leaves behind: a
-// selector that names the server while a local store remains or the writer fence is missing.
+// requireLocalStoresUnused returns the local stores, and refuses the join if any of them has Todos or
+// leases. A store that loopx bootstrap created has neither. It also refuses a host whose selector
+// already names the server, unless an earlier join was interrupted. That is the case if a local store
+// remains or the writer fence is missing.
 func (a *adoption) requireLocalStoresUnused(ctx context.Context, o fence.Observation) (unused []side.Ref, err error) {
 	switch s := o.Selector.Selection; {
 	case o.Selector.State == fence.SelectorAbsent:
@@ -121,8 +123,9 @@ func (a *adoption) hasLiveMarkdownTodos() bool {
 	return err != nil || len(listing.Rows) > 0
 }
 
-// selectServerAndQuarantineLocalStores points the selector at the server and quarantines the unused local stores. It
-// examines them again under LoopX's locks, so that a Todo added since the plan is not lost.
+// selectServerAndQuarantineLocalStores points the selector at the server and quarantines the unused
+// local stores. It examines them again under LoopX's locks, so that a Todo added since the plan is
+// not lost.
 func (a *adoption) selectServerAndQuarantineLocalStores(ctx context.Context) (err error) {
 	held, err := fence.Lock(ctx, a.flow.Place, fence.LockRequest{StateFile: a.flow.Registration.StateFile, Wait: a.flow.LockWait, Operation: "loopx-migrate adopt"})
 	if err != nil {
@@ -159,8 +162,8 @@ func (a *adoption) selectServerAndQuarantineLocalStores(ctx context.Context) (er
 }
 
 // joinServer registers this host in the server as a user of the Goal, and then points LoopX at the
-// server. After a crash between the two, a host is listed that does not use the Goal, which is
-// harmless.
+// server. A crash between the two is harmless: the server's list of users then only has one host too
+// many.
 func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}
@@ -180,10 +183,10 @@ func (a *adoption) joinServer(ctx context.Context, op cutover.Operation) error {
 	return a.publishServerSelector(ctx, op)
 }
 
-// planDisconnectFromServer plans to undo a join if the owner has fenced the Goal in the server, and reports
-// whether that is the case. This host's agents would otherwise retry there forever. Without a
-// selector LoopX refuses them at once, provided that there is no local store for it to fall back
-// to.
+// planDisconnectFromServer plans to remove this host's selector if the owner has fenced the Goal in
+// the server, and reports whether that is the case. With the selector in place, this host's agents
+// would retry in the server forever. Without it, LoopX refuses them at once, provided that there is
+// no local store to fall back to.
 func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving bool, err error) {
 	o, m := a.observed.Observation, a.snap.Manifest
 	s, ownedElsewhere := o.Selector.Selection, state.Lead != "" && (a.host.Place == nil || state.Lead != a.host.Place.ID)
@@ -205,9 +208,9 @@ func (a *adoption) planDisconnectFromServer(state authority.Glance) (leaving boo
 	return true, nil
 }
 
-// disconnectHostFromServer removes this host from the server's list of the Goal's users, and removes the
-// selector. The selector goes last, because it is how a repeated run detects that an interrupted
-// one has not finished.
+// disconnectHostFromServer removes this host from the server's list of the Goal's users, and removes
+// the selector. The selector is removed last, because its presence tells a repeated run that there is
+// work left to do.
 func (a *adoption) disconnectHostFromServer(ctx context.Context) error {
 	ref := a.serverRef
 	ref.Access, ref.Lead = side.AccessWrite, authority.Lead{Root: a.host.Place.ID, Name: a.host.Place.Name}

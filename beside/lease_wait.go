@@ -17,10 +17,12 @@ import (
 // whole Goal.
 const leasePollInterval = time.Second
 
-// AwaitQuiet waits, for at most r.Wait, while running leases are all that blocks the command. It
-// does not block agents, and a timeout is not an error: the command itself then reports its holds.
-// Whenever the set of leases changes, report receives a message that names their holders and
-// the commands that release them, with a warning if a lease outlasts the wait.
+// AwaitQuiet waits for running leases to end, if they are all that blocks the command. It waits for
+// at most r.Wait and does not block agents. A timeout is not an error: the command itself then
+// reports its holds.
+//
+// Whenever the set of leases changes, the report function receives a message. The message names the
+// holders and the commands that release their leases, and warns if a lease outlasts the wait.
 func AwaitQuiet(ctx context.Context, flow *cutover.Flow, r cutover.Request, report func(string)) error {
 	preview, shown := r, []hold.Hold(nil)
 	preview.Execute, preview.PlanDigest, preview.Through = false, "", 0

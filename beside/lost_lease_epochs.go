@@ -8,9 +8,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// noteLostEpochsOfJoinedHosts notes the lease epochs that joined hosts may have obtained through
-// this host's service in lost commits; kept is the last commit that the store still has. It returns
-// the end of the hold's detail, which names those hosts, or "" if there are none.
+// noteLostEpochsOfJoinedHosts adds to a.lostEpochs the lease epochs that this host's service may have
+// issued to joined hosts in lost commits. lastIntact is the last commit that the store still has. The
+// result is a text that names those hosts, to be appended to the hold's detail, or "" if there are
+// none.
 func (a *adoption) noteLostEpochsOfJoinedHosts(ctx context.Context, ref side.Ref, lastIntact authority.Cursor) (hosts string) {
 	loss := gateway.LossAfter(a.flow.Place, lastIntact)
 	if loss.Hosts() == "" {

@@ -17,12 +17,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// An ordinary rollback reads its target, so a rollback from a lost server runs as an adoption instead: the Goal
-// continues with the best copy in the runtime root, at whatever step the migration had stopped. The server is
-// never used again.
+// An ordinary rollback must read its target, which is impossible if the target's server is lost. Such
+// a rollback therefore runs as an adoption. The Goal continues with the best copy in the runtime
+// root, whatever step the migration had reached, and the server is never used again.
 
-// planForLostServer plans to give up a lost server, or to close one that was given up and has come back. It
-// reports false if there is neither.
+// planForLostServer plans to give up a lost server. If instead a server that was given up has come
+// back, it plans to fence and quarantine the Goal there. It returns false if neither applies.
 func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err error) {
 	if a.req.To.Tenant != "" || a.req.Detach || a.req.TakeLead {
 		return false, nil
@@ -43,8 +43,8 @@ func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err err
 	return err != nil, err
 }
 
-// planGivingUpLostServer chooses among the local copies. It replaces the holds for missing commits and outdated
-// records with a single hold for the lost server.
+// planGivingUpLostServer plans to continue with the best local copy. It replaces the holds for
+// missing commits and outdated records with a single hold for the lost server.
 func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 	if err := a.loadLastSeenCommit(); err != nil {
 		return err
@@ -83,7 +83,8 @@ func (a *adoption) lastCursorOfChosenCopy() authority.Cursor {
 	return a.chosen.End()
 }
 
-// giveUpServer records the loss and saves the state file, before the selector changes.
+// giveUpServer records that the server is lost, and saves a copy of the state file, which may show
+// commits that only the server had. It must run before the selector changes.
 func (a *adoption) giveUpServer(context.Context) (err error) {
 	if a.lost == nil {
 		return nil
@@ -110,8 +111,10 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 	}
 }
 
-// explainLostServerHold rewrites the refusal for a server_lost hold that is not accepted. If the server is
-// unreachable, the command then fails as in any other outage, so that scripts keep waiting for the server.
+// explainLostServerHold rewrites the refusal for a server_lost hold that the operator has not
+// accepted. If the server is unreachable, the refusal gets the same exit status and reason code as
+// any other outage. An operator's script that retries during outages thus keeps waiting for the
+// server.
 func explainLostServerHold(lost *reconcile.LostServer, err error) error {
 	refusal, is := errors.AsType[*hold.Refusal](err)
 	if !is || lost == nil || !slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return h.Code == reason.ServerLost }) {
@@ -125,8 +128,9 @@ func explainLostServerHold(lost *reconcile.LostServer, err error) error {
 	return &explained
 }
 
-// planClosingReturnedServer plans to fence and quarantine the Goal in a server that was given up. The cursor is in
-// a note and not in the plan, because other hosts may be writing there.
+// planClosingReturnedServer plans to fence and quarantine the Goal in a server that was given up and
+// has come back. The server's cursor appears only in a note. Other hosts may be writing there, and a
+// cursor in the plan itself would change the plan digest.
 func (a *adoption) planClosingReturnedServer(server reconcile.GivenUpServer) {
 	a.action, a.serverRef, a.serverState, a.mustClaim = actionCloseServer, server.Ref, server.Now, true
 	a.plan.Source = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: server.Identity, Tenant: server.Tenant, Place: a.plan.Source.Place}
@@ -163,8 +167,9 @@ func (a *adoption) forgetClosedServer(context.Context) error {
 	})
 }
 
-// seenFileAfterReset returns what seen.json keeps when its last commit no longer applies. Markdown files cannot skip
-// lost lease epochs, so those epochs are kept for the next migration.
+// seenFileAfterReset returns the new content of seen.json when the commit that it records no longer
+// applies. That is normally nothing. If the Goal continues in Markdown files, which cannot skip lease
+// epochs, the lost epochs are kept for the next migration.
 func (a *adoption) seenFileAfterReset() manifest.Seen {
 	if a.action == actionReconcile && a.storeTraits(a.chosen.Ref.Kind).Files {
 		return manifest.Seen{Epochs: a.lostEpochs}

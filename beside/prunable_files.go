@@ -196,9 +196,10 @@ func (s *leftoverSurvey) collectRemovableFiles(l *Leftover) error {
 	return err
 }
 
-// mayRemoveFile reports whether prune may delete a file of l. The user's own files that a restore
-// replaced or a rollback wrote are kept, because no store has their prose. So is the identity file
-// of a candidate journal, which is needed to read that journal wherever it is moved.
+// mayRemoveFile reports whether prune may delete a file of the leftover. Prune keeps the user's own
+// files that a restore replaced or a rollback wrote, because no store has their prose. It also keeps
+// the identity file of a candidate journal, which is needed to read that journal wherever it is
+// moved.
 func (s *leftoverSurvey) mayRemoveFile(l *Leftover, path string) bool {
 	name, place := path[len(l.dir)+1:], s.flow.Place
 	switch {
@@ -265,8 +266,8 @@ func (s *leftoverSurvey) reasonToKeep(ctx context.Context, l *Leftover) (string,
 }
 
 // mayBecomeCurrentMigration reports whether a closed migration may become the current one again, so
-// that it could be rolled back. That happens if an abort of its successor was killed before
-// reinstating it, or if an older manifest was restored.
+// that it could be rolled back. Aborting a migration makes its predecessor current again, and that
+// abort may have been killed halfway. An older manifest may also have been restored.
 func (s *leftoverSurvey) mayBecomeCurrentMigration(closed *manifest.Manifest) bool {
 	if closed.Final() {
 		return false
@@ -376,9 +377,9 @@ func reasonToKeepSQLiteLog(path string) (string, error) {
 	return filepath.Base(path) + " cannot be read without its database, and may have commits that the authority lacks", nil
 }
 
-// isAbortedImport reports whether a store holds only an aborted import of Markdown files, possibly
-// preceded by commits that the archive of an earlier rollback also has. The authority never
-// contains that import, but no agent has a receipt for it, so the store can be removed.
+// isAbortedImport reports whether a store holds only an aborted import of Markdown files. Commits
+// before the import are allowed if the archive of an earlier rollback also has them. Such a store can
+// be removed although the authority lacks the import, because no agent has a receipt for it.
 func (s *leftoverSurvey) isAbortedImport(ctx context.Context, m *manifest.Manifest, store side.Proof) bool {
 	if m == nil || m.Kept == nil || m.Phase != manifest.PhaseAborted || m.Promotion != nil {
 		return false

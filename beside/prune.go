@@ -38,7 +38,7 @@ func Prune(ctx context.Context, f *cutover.Flow, r cutover.Request, names []stri
 
 func (p *pruning) makePlan(ctx context.Context) (plan cutover.Plan, err error) {
 	plan = cutover.Plan{SchemaVersion: cutover.PlanSchema, Command: p.req.Command, GoalID: p.flow.Place.GoalID(), OperationID: p.req.OperationID,
-		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // a copy's plan must not run in the original
+		Source: cutover.PlanSide{Place: cutover.Target{Path: p.flow.Place.Root()}.Place()}} // valid in this runtime root only, not in a copy
 	if err := p.selectLeftovers(ctx); err != nil {
 		return plan, err
 	}

@@ -115,9 +115,9 @@ func (a *adoption) adoptionID() string {
 	return "adopt-" + authority.DigestOf([]byte(a.req.OperationID)).String()[:16]
 }
 
-// pointSelectorAtChosenCopy points LoopX at the chosen copy. It quarantines the other local stores
-// at their default locations, unless the chosen copy was already selected and the manifest stays
-// valid.
+// pointSelectorAtChosenCopy points LoopX at the chosen copy, and quarantines the other local stores
+// that are at their default locations. Those stores stay in place if the chosen copy was already
+// selected and the manifest stays valid.
 func (a *adoption) pointSelectorAtChosenCopy(ctx context.Context, op cutover.Operation) error {
 	to, m := a.chosen.Ref, a.snap.Manifest
 	if err := a.requireNoNewCommits(ctx); err != nil {

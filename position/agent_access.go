@@ -32,9 +32,9 @@ func (p Position) Agents() Agents {
 	return AgentsUnknown
 }
 
-// Complete reports whether a Goal that is frozen for a migration or a rollback is known to have
-// lost nothing: the store that the Goal is leaving was verified and ends with exactly the recorded
-// commit, and the other store was never published.
+// Complete reports whether a Goal that is frozen for a migration or a rollback is known to have lost
+// no commit. For that, the store that the Goal is leaving must be verified and end with exactly the
+// recorded commit. The other store must never have been published.
 func (p Position) Complete() bool {
 	oldStore, _ := p.oldAndNewStore()
 	return p.inProgress() && p.hasNoAuthority() && !p.Incident && !p.hasConflict() && p.Reached < ReachedOpened && oldStore.pinned && oldStore.verified && oldStore.How == HowBound

@@ -51,7 +51,7 @@ func (p Position) findServerConflict(seen Sight) conflict {
 	oldStore, _ := p.oldAndNewStore()
 	twoWriters := s.writable && p.expectsServerFenced(s)
 	switch {
-	case g.Err != nil: // without the server, a copied root cannot rule out that the Goal moved there
+	case g.Err != nil: // a copied root cannot rule out that the Goal moved to the server that does not answer
 		return rootOrServerRestored.onlyIf(seen.Copied && p.authorityIsLocal())
 	case g.Lead != "" && g.Lead == seen.Root.ID:
 		atRest := p.authorityStore().inServer && p.seemsWritable() && p.interrupted == ""
@@ -126,8 +126,8 @@ func (p Position) describeMissingCursors() string {
 }
 
 // Refusal returns the error that forbids the request in this state, or nil. It refuses a rollback
-// that prune gave up, and commands that must wait until adopt has resolved a conflict with
-// PostgreSQL or a possible loss of commits.
+// after prune has made it impossible. It also refuses commands that must wait until adopt has
+// resolved a conflict with PostgreSQL or a possible loss of commits.
 func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {

@@ -23,10 +23,11 @@ type Record struct {
 	Err      error // why the manifest is unreadable or cannot be trusted
 }
 
-// Sight holds the facts about a Goal that the caller gathers for [Locate]. [Record.Stores] says
-// which two stores to query for A and B, normally the source and the target. Only the Observation
-// is required, and anything left out counts as not checked, so that a command can gather only what
-// it needs and status only what is cheap.
+// Sight holds the facts about a Goal that the caller gathers for [Locate]. [Record.Stores] says which
+// two stores to query for the fields A and B, normally the source and the target.
+//
+// Only the Observation is required. Anything left out counts as not checked. Each command can thus
+// gather only the facts that it needs, and the status command only those that are cheap to get.
 type Sight struct {
 	fence.Observation
 	manifest.Known
@@ -53,8 +54,8 @@ type Sight struct {
 // During a rollback the source exists twice, as the retired store and as the copy that will replace
 // it. The Glance describes the copy once the manifest's phase is "exported".
 //
-// Markdown files have no cursor. Their End is the recorded one while they match the copy saved at
-// the freeze, and one cursor higher if they have changed.
+// Markdown files have no cursor. While they match the copy saved at the freeze, End is the commit
+// that the manifest records. If they have changed, End is one cursor higher.
 type Glance struct {
 	Where Where
 	Name  string // the store's location as holds name it, relative to the runtime root
@@ -75,7 +76,7 @@ type Glance struct {
 	Missing    authority.Cursor // at least this many commits that this host saw are gone from the store
 	Rewound    bool             // PostgreSQL has an older state than the manifest; implies Ahead
 	Superseded bool             // this runtime root took ownership from the root that Lead names
-	// If the caller also read the store in full, one of these gives the result.
+	// Verified or Damaged is set if the caller also read the store in full.
 	Verified, Damaged bool
 }
 
@@ -130,9 +131,10 @@ func Locate(record Record, seen Sight) Position {
 
 // Stores returns the two stores to query, with the identity and last commit that each should have.
 //
-// Normally a is the manifest's source and b its target. If a third store is the authority, or there
-// is no manifest, a is the authority and b is empty. If the selector was frozen by a migration
-// whose manifest is not here, a is the store that was the authority before the freeze.
+// Normally they are the manifest's source and target. If a third store is the authority, or there is
+// no manifest, the first result is the authority and the second is empty. If the selector was frozen
+// by a migration whose manifest is not here, the first result is the store that was the authority
+// before the freeze.
 func (r Record) Stores(o fence.Observation) (a, b manifest.Binding) {
 	v, m, from := o.Authority(), r.Manifest, authority.Kind("")
 	if r.classifySelector(o) == SelectorForeign {
@@ -352,9 +354,10 @@ func (p *Position) setProgressFromManifest(m *manifest.Manifest) {
 	}
 }
 
-// hasAcceptedLoss reports whether the interrupted command accepted the hold code, which allows it
-// to lose the commits of the store that it takes out of use. An acceptance of commits_lost names a
-// cursor, and no longer counts if that store has taken a later commit.
+// hasAcceptedLoss reports whether the operator accepted the given hold for the interrupted command.
+// The hold is one that allows the command to lose the commits of the store that it takes out of use.
+// An acceptance of commits_lost names a cursor, and no longer counts if that store has taken a later
+// commit.
 func (p Position) hasAcceptedLoss(m *manifest.Manifest, code string) bool {
 	_, newStore := p.oldAndNewStore()
 	return m.Intent != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {

@@ -1,8 +1,8 @@
 package position
 
-// Remedy returns the next step for a problem outside the stores and the manifest, such as a full
-// disk or a broken LoopX. The operator first does what need says, if anything, and then runs the
-// given command.
+// Remedy returns the next step for a problem outside the stores and the manifest, such as a full disk
+// or a broken LoopX. The operator first carries out the prerequisite, if there is one, and then runs
+// the given command.
 func (p Position) Remedy(prerequisite string, then Request) Way {
 	return Way{Do: then, Need: prerequisite, Ends: p.authorityStore().Kind}
 }

@@ -149,9 +149,10 @@ func (p Position) authorityInManifest() Spot {
 	return p.A
 }
 
-// nextStepsIfReplaced returns the next steps if the store is not the one that the selector names.
-// Besides restoring the right store, it offers adopt for a store whose history diverged, and for
-// PostgreSQL, which remembers its earlier identities.
+// nextStepsIfReplaced returns the next steps if the store is not the one that the selector names. It
+// always suggests restoring the right store. It also suggests adopt if the store's history has
+// diverged, or if a PostgreSQL database has a new identity, because adopt can look up the database's
+// earlier identities.
 func (s Spot) nextStepsIfReplaced() []Way {
 	restore := newNextStep(commandStatus, s.Kind).withPrerequisite("put back the store whose identity is " + string(s.expectedID))
 	if s.inServer && s.otherIdentity || s.diverged {

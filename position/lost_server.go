@@ -11,8 +11,9 @@ import (
 
 const confirmServerGoneAdvice = "make sure that the server is gone for good, since its newest commits are given up"
 
-// lostServer returns the server that has the Goal's newest commits or that an unfinished command needs, if it
-// may be gone for good and this runtime root owns the Goal there.
+// lostServer returns the store that the Goal depends on: the one that has the newest commits, or the
+// one that an unfinished command needs. The second result is true if that store is in a server that
+// may be gone for good, and this runtime root owns the Goal there.
 func (p Position) lostServer() (Spot, bool) {
 	s := p.selectedStore()
 	if oldStore, newStore := p.oldAndNewStore(); p.Incident {

@@ -77,9 +77,9 @@ func statesBlockedByTarget() []Row {
 		{ID: "target_foreign", Name: "the Goal at B's place is open and another's",
 			Means: "the Goal in {target} is not the copy that this migration made",
 			Ways:  "`abort` leaves it untouched",
-			// A candidate in PostgreSQL stays fenced until it is published, and by then the source
-			// is retired. An unfenced target is therefore not this migration's while the source is
-			// still in place.
+			// A candidate in PostgreSQL stays fenced until it is published, and the source is retired
+			// before that. So if the target is unfenced while the source is still in place, this
+			// migration did not make it.
 			applies: func(p Position) bool {
 				open := p.B.inServer && p.B.writable && p.A.Where == WhereHome
 				return p.B.Where == WhereHome && (open || !p.B.seemsIntact() && !p.B.Damaged)
@@ -293,8 +293,9 @@ func (p Position) cannotAppendToSource() bool {
 	return p.A.isUnusable() || p.A.How == HowLonger && p.Reached < ReachedProved
 }
 
-// sourceIsUntouchedByRollback reports whether A shows the retired source as others left it. Once the
-// rollback has begun to write, A shows the rollback's own work.
+// sourceIsUntouchedByRollback reports whether the status in p.A is that of the retired source before
+// the rollback wrote to it. Any change found there was then made by someone else. Once the rollback
+// has begun to write, p.A shows the rollback's own commits.
 func (p Position) sourceIsUntouchedByRollback() bool {
 	extended := p.A.inServer && p.A.How == HowLonger && p.Reached >= ReachedClosed && !p.A.writable
 	return p.Reached < ReachedProved && p.A.How != HowAway && !extended

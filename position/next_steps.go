@@ -15,8 +15,8 @@ import (
 
 // Way is a next step: a command that the operator can run in the Goal's current state.
 type Way struct {
-	// Do is the command to preview, with its arguments. The caller formats them as flags. The
-	// operator supplies the owner and the reason of each hold that Do accepts.
+	// Do is the command to preview, with its arguments. The caller formats them as flags. For each
+	// hold that the command accepts, the operator supplies the responsible person and the reason.
 	Do Request
 	// Need is what the operator must do by hand before Do can succeed, if anything.
 	Need string
@@ -161,8 +161,8 @@ func (w Way) withPrerequisite(need string) Way {
 	return w
 }
 
-// withAcceptedHold returns the step with an added acceptance of the given hold. record names what the hold
-// concerns, as in --accept CODE:RECORD.
+// withAcceptedHold returns the step with an added --accept CODE:RECORD. The record is what the hold
+// concerns, such as a path or a cursor.
 func (w Way) withAcceptedHold(hold, record string) Way {
 	if one := (manifest.Accepted{Hold: hold, Record: record}); !slices.Contains(w.Do.Accept, one) {
 		w.Do.Accept = append(slices.Clone(w.Do.Accept), one)
@@ -233,10 +233,10 @@ func (p Position) oldAndNewStore() (oldStore, newStore Spot) {
 	return p.A, p.B
 }
 
-// withPrerequisiteToClearLocation makes the step ask the operator to move away unexpected files that would
-// keep destination from becoming the authority. A file at that store's location is never
-// overwritten. A source that had no selector also needs the target's location to be free, because
-// LoopX finds such a source only if no other store is present.
+// withPrerequisiteToClearLocation makes the step ask the operator to move away unexpected files that
+// would keep the destination store from becoming the authority. A file at that store's location is
+// never overwritten. A source that had no selector also needs the target's location to be free,
+// because LoopX finds such a source only if no other store is present.
 func (p Position) withPrerequisiteToClearLocation(w Way, destination Spot) Way {
 	for _, s := range []Spot{p.A, p.B} {
 		if s.Where == WhereTwo && (s.Kind == destination.Kind || destination.Kind == p.A.Kind && p.hadNoSelector) {

@@ -19,7 +19,7 @@ type commandResult struct {
 
 // After returns the position with the result of a command attached: the request, the reason code of
 // its refusal (manifest.Done for a success), and the holds that were reported. [Position.Ways] then
-// prefers the next steps that follow from that result to those of the Goal's state.
+// bases its next steps on that result, and falls back to those of the Goal's state.
 func (p Position) After(r Request, reason string, holds ...manifest.Hold) Position {
 	r.Execute, r.OperationID, r.PlanDigest, r.Through = false, "", "", 0 // a suggested retry starts with a new preview
 	p.lastResult = &commandResult{request: r, reason: reason, holds: holds}
@@ -59,8 +59,9 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	case p.interrupted == "" && result.request.Command == CommandResume: // resume undid the command, so nothing is left to resume
 		retry = p.Row().nextSteps(p)[0]
 	}
-	// If a store is damaged or commits could be lost, the state's own next steps say how to keep
-	// them. The exceptions are adopt and restore, which are themselves the recovery.
+	// If a store is damaged or commits could be lost, return nil: the next steps of the Goal's state
+	// say how to save the commits. The exceptions are adopt and restore, which are themselves the
+	// recovery.
 	recovers := result.request.Command == CommandAdopt || result.request.Command == commandRestore && len(result.holds) > 0
 	if !recovers && (result.reason == hold.CommitsLost || p.damagedStore().Damaged || p.inProgress() && (p.A.Damaged || p.B.Damaged)) {
 		return nil
@@ -124,7 +125,7 @@ func (p Position) nextStepsExceptMigrations(result commandResult, advice reason.
 		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
-	if len(steps) > 0 || advice.Step == reason.Help { // status could fail on the same bad argument
+	if len(steps) > 0 || advice.Step == reason.Help { // do not suggest status: it could fail on the same bad argument
 		return steps
 	}
 	return []Way{newNextStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}

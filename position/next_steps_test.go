@@ -80,7 +80,7 @@ func (w wanted) check(t *testing.T) {
 	}
 }
 
-// The table of design positions, those where no leg is open.
+// The states in which no migration or rollback is in progress.
 func TestWaysOfASettledGoal(t *testing.T) {
 	for _, c := range []wanted{
 		{"live, never migrated", scene{selector: "absent", a: a5}, "cutover to sqlite -> sqlite; freeze to sqlite"},
@@ -132,7 +132,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 	}
 }
 
-// Those where B was never published.
+// The states in which the target was never published.
 func TestWaysForward(t *testing.T) {
 	planned := scene{phase: manifest.PhasePlanned, selector: "absent", a: a5, b: staged(b5)}
 	frozen := scene{phase: manifest.PhaseFrozen, selector: "frozen", a: a5, b: nowhere}
@@ -181,7 +181,7 @@ func TestWaysForward(t *testing.T) {
 	}
 }
 
-// Those where B was published, and the way back.
+// The states in which the target was published, and those of a rollback.
 func TestWaysOpenedAndBack(t *testing.T) {
 	opened := scene{phase: manifest.PhasePromoted, died: "promote", selector: "B", a: aside(a5), b: b5}
 	wrong := opened.with(func(s *scene) { s.selector = "frozen" })
@@ -218,7 +218,7 @@ func TestWaysOpenedAndBack(t *testing.T) {
 	}
 }
 
-// What a command was told decides where the position does not.
+// A command's result can change the next steps of a state.
 func TestWaysAfterAnAnswer(t *testing.T) {
 	live := scene{selector: "absent", a: a5}
 	verified := scene{phase: manifest.PhaseVerified, selector: "frozen", a: a5, b: staged(b5)}

@@ -111,8 +111,9 @@ func statesOfOwnershipProblems() []Row {
 	}
 }
 
-// statesOfMissingCommitsOrUnowned returns the states in which the authority answers, but may have
-// lost commits that this host saw, or is in PostgreSQL and not owned by this runtime root.
+// statesOfMissingCommitsOrUnowned returns two groups of states in which the authority answers. In the
+// first, it may have lost commits that this host saw. In the second, it is in PostgreSQL and this
+// runtime root is not the Goal's owner.
 func statesOfMissingCommitsOrUnowned() []Row {
 	idle := func(p Position) bool { return p.seemsWritable() && !p.inProgress() }
 	return []Row{

@@ -125,10 +125,10 @@ const (
 // Selected is the state of LoopX's selector: which store it names, or why it names none.
 type Selected string
 
-// The states of a selector. SelectsA and SelectsB name the source and the target; an absent
-// selector counts as SelectsA if the source was the authority without one. SelectorFrozen means
-// that the migration in the manifest froze it, and SelectorForeign that a migration whose manifest
-// is not here did.
+// The states of a selector. SelectsA and SelectsB name the source and the target. An absent selector
+// counts as SelectsA if the source was the authority without one. SelectorFrozen means that the
+// manifest's migration froze the selector. SelectorForeign means that it was frozen by a migration
+// whose manifest is not here.
 const (
 	SelectsA           Selected = "as A wants it"
 	SelectsB           Selected = "as B wants it"

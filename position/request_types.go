@@ -73,8 +73,8 @@ type Request struct {
 	// Principal is the user to whom grant gives, or from whom revoke takes, the permission to run
 	// commands.
 	Principal string
-	// Store is a store identity: for upgrade-head, that of the authority which the operator
-	// verified; for export, that of the store to read.
+	// Store is a store identity. For upgrade-head it names the authority that the operator has
+	// verified. For export it names the store to read.
 	Store authority.Identity
 	// Detach makes adopt turn a copied runtime root into an independent one. TakeLead makes adopt
 	// take ownership of the Goal from another runtime root.
@@ -86,8 +86,9 @@ type Request struct {
 	// export also retires the Goal on this machine.
 	Backup   string
 	HandOver bool
-	// Take chooses between the versions of the parts that a restore finds on both sides. Each value is
-	// "backup", "host" or the id of an earlier restore, for every such part or followed by ":PART".
+	// Take chooses which version a restore keeps of a part that exists both in the backup and on this
+	// host. Each value is "backup", "host" or the id of an earlier restore. A value applies to all
+	// such parts, or to a single part if it is followed by ":PART".
 	Take []string
 	// Free names the leftovers, such as retired and quarantined stores, that prune removes.
 	Free []string

@@ -2,9 +2,9 @@ package position
 
 import "github.com/loopx-project/loopx-migrate/manifest"
 
-// Mend is the repair that resume makes if no command was interrupted, but the selector was lost, a
-// fence was left behind, or an older manifest was restored. It makes the manifest and the selector
-// agree with the stores.
+// Mend is a repair by which resume makes the manifest and the selector agree with the stores. Resume
+// makes one when no command was interrupted, but the selector was lost, a fence was left behind, or
+// an older manifest was restored.
 type Mend string
 
 // The repairs.

@@ -7,9 +7,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// isCandidateOfUndoneRollback reports whether the retired source in a server is as a rollback left it whose
-// undo could not reach the server. It is then a candidate, to which only that rollback can have
-// added commits, and the next rollback continues with them.
+// isCandidateOfUndoneRollback reports whether the retired source in a server is still the candidate
+// of an earlier rollback. That happens when the rollback was undone while the server was unreachable.
+// Only that rollback can have added commits to the candidate, so the next rollback keeps them and
+// continues.
 func isCandidateOfUndoneRollback(m *manifest.Manifest, source authority.Glance) bool {
 	return m.Phase == manifest.PhasePromoted && source.Identity == m.Source.Identity && source.Candidate == "loopx-migrate:"+m.MigrationID &&
 		source.End.Cursor >= m.Source.Cursor &&

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-// appendCommitsToDatabase appends commits to the database that a rollback is rebuilding, which
-// assigns its own revisions. It continues where an interrupted run stopped.
+// appendCommitsToDatabase appends commits to the database that a rollback is rebuilding. The database
+// assigns its own revisions to them. Copying continues where an interrupted run stopped.
 func (g *Goal) appendCommitsToDatabase(ctx context.Context, to Ref, rows Rows) (err error) {
 	candidate, err := g.Stores.Candidate(ctx, to)
 	if err != nil {

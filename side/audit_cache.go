@@ -10,17 +10,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// auditCache is a store that can recognize, by reading all its bytes, that this process has already
-// verified them.
+// auditCache is a store that remembers a verification by this process. Recall reads all bytes of the
+// store to check that they have not changed since.
 type auditCache interface {
 	Recall(context.Context) (authority.View, bool)
 }
 
 var errNotCached = errors.New("the store needs an audit")
 
-// withVerifiedSnapshot calls ask with a snapshot of the store, if this process has already verified the
-// store and it ends at cursor. It returns false on any failure; the caller then audits the store,
-// which reports the cause.
+// withVerifiedSnapshot passes a snapshot of the store to the given function, provided that this
+// process has already verified the store and the store ends at the given cursor. It returns false on
+// any failure. The caller then audits the store, and the audit reports the cause.
 func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authority.Cursor, use func(authority.View) error) bool {
 	return g.With(ctx, ref, func(store History) (err error) {
 		known, ok := store.(auditCache)
@@ -39,8 +39,8 @@ func (g *Goal) withVerifiedSnapshot(ctx context.Context, ref Ref, cursor authori
 	}) == nil
 }
 
-// cachedHistorySummary returns the lineage from an earlier audit by this process, if the store is
-// unchanged and ends at cursor.
+// cachedHistorySummary returns the lineage (the summary of the history) from an earlier audit by this
+// process. It succeeds only if the store is unchanged and ends at the given cursor.
 func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authority.Cursor) (l authority.Lineage, ok bool) {
 	ok = g.withVerifiedSnapshot(ctx, ref, cursor, func(view authority.View) error {
 		l = view.Lineage()
@@ -49,8 +49,8 @@ func (g *Goal) cachedHistorySummary(ctx context.Context, ref Ref, cursor authori
 	return l, ok
 }
 
-// cachedVerification is like cachedHistorySummary, but also returns the head, and requires the
-// history to contain the last commit of source.
+// cachedVerification is like cachedHistorySummary, but also returns the head. In addition, the
+// history must contain the last commit that the manifest records for the source.
 func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority.Cursor, source manifest.Binding) (p Proof, ok bool) {
 	ok = g.withVerifiedSnapshot(ctx, ref, cursor, func(view authority.View) error {
 		page, err := view.Scan(ctx, source.Cursor-1, 1)
@@ -64,7 +64,8 @@ func (g *Goal) cachedVerification(ctx context.Context, ref Ref, cursor authority
 	return p, ok
 }
 
-// Revisions verifies that a store matches pinned, and calls show once for each commit, in order.
+// Revisions verifies that a store matches its entry in the manifest (pinned). It calls the visit
+// function once for each commit, in order, with the commit's cursor and revision.
 func (g *Goal) Revisions(ctx context.Context, ref Ref, pinned manifest.Binding, visit func(authority.Cursor, authority.Revision) error) error {
 	var shown authority.Cursor
 	next := func(row authority.Transaction) error {

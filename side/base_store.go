@@ -34,9 +34,9 @@ func (s baseStore) defaultLocationRef(access Access) Ref {
 	return ref
 }
 
-// lastVerifiedCursor returns the last cursor known to be verified. That is the one in the
-// manifest's binding or, for the store that the running command takes out of use, the one that its
-// plan verified, if later.
+// lastVerifiedCursor returns the last cursor known to be verified, which is normally the one in the
+// manifest's entry for the store. If the running command is taking this store out of use, its plan
+// may have verified a later cursor, which is returned instead.
 func (s baseStore) lastVerifiedCursor() authority.Cursor {
 	leaves := s.end == Source && s.m.Promotion == nil || s.end == Target && s.m.Rollback != nil
 	if !leaves || s.m.Intent == nil {
@@ -119,8 +119,9 @@ func (s baseStore) Taken(context.Context) (string, error) {
 	return s.g.Place.Rel(inPlace), err
 }
 
-// Close only syncs the journal's folder, because a plain file has no fence of its own. The file's
-// content is final from now on, and the last writer may have died between its rename and its sync.
+// Close only syncs the journal's folder, because a plain file has no fence of its own. The sync is
+// needed because the file's content is final from now on, and the last writer may have died after
+// renaming the file but before syncing the folder.
 func (s baseStore) Close(context.Context, string, func() error) error {
 	if err := faultio.SyncDir(s.g.Place.FileDir()); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -146,8 +147,8 @@ type batchingCandidate interface {
 	WatchPublishes(func(done, total uint64))
 }
 
-// CopyInto copies into a candidate the commits of rows.From that it lacks, and returns the lineage
-// of rows.From. It reports "copy" progress as soon as the candidate may have changed.
+// CopyInto brings a candidate up to date with the store rows.From, and returns that store's lineage.
+// It reports "copy" progress as soon as the candidate may have changed.
 func (g *Goal) CopyInto(ctx context.Context, rows Rows, to Ref) (lineage authority.Lineage, err error) {
 	if to.Path != "" {
 		if err := g.Stores.Suits(Nearest(filepath.Dir(to.Path))); err != nil {
@@ -206,7 +207,7 @@ func (s baseStore) Enter(context.Context) error {
 // Leave moves the store out of staging, or out of the default location if it was installed there.
 func (s baseStore) Leave(ctx context.Context, to Place) error {
 	if s.binding.Elsewhere {
-		return nil // the operator chose its path, and it never was at the default location
+		return nil // a store at a path that the operator chose is left there
 	}
 	return s.moveTo(to, func() (bool, error) { return s.isInstalled(ctx) })
 }
@@ -249,9 +250,10 @@ func (s baseStore) moveTo(to Place, installed func() (bool, error)) error {
 	return nil
 }
 
-// chooseUnusedPath returns path, or another name in the quarantine if path is taken. That happens
-// when a manifest from before a rollback was restored over the runtime root. Only a staged copy is
-// diverted from Quarantine to Discarded, because it has no commits of its own.
+// chooseUnusedPath returns the destination for a store that is being moved: the given path, or
+// another name in the quarantine if a file is already there. That happens when a manifest from before
+// a rollback was restored over the runtime root. Only a staged copy may go to Discarded instead of
+// Quarantine, because such a copy has no commits of its own.
 func (s baseStore) chooseUnusedPath(from, path string, to Place) (string, error) {
 	staged, errStaged := Exists(from)
 	taken, errTaken := Exists(path)
@@ -264,7 +266,7 @@ func (s baseStore) chooseUnusedPath(from, path string, to Place) (string, error)
 	return path, errors.Join(errStaged, errTaken)
 }
 
-// List records the digest of the whole file in the manifest.
+// List adds a quarantined or discarded file to the manifest, with the digest of its content.
 func (s baseStore) List(_ context.Context, place Place) error {
 	if s.binding.Elsewhere || place == Staged || place == Retired {
 		return nil
@@ -351,8 +353,8 @@ func (s baseStore) addQuarantineToManifest(q manifest.Quarantined) {
 	s.m.Quarantine = append(s.m.Quarantine, q)
 }
 
-// moveWithoutOverwrite renames a file without overwriting another. It does nothing if from does not
-// exist, so it can be repeated after a crash.
+// moveWithoutOverwrite renames a file without overwriting another. It does nothing if the file to
+// move does not exist, so it can be repeated after a crash.
 func moveWithoutOverwrite(from, to string) error {
 	there, err := Exists(to)
 	if err != nil {
@@ -374,13 +376,14 @@ func moveWithoutOverwrite(from, to string) error {
 	return atomicfile.Move(from, to)
 }
 
-// Rebuilds reports whether the operator accepted, for this rollback, that the retired source was
-// written to. The source is then rebuilt from the target's whole history, which gives a journal the
-// same revisions as before.
+// Rebuilds reports whether this rollback must rebuild the source from the target's whole history.
+// That is the case if the retired source was written to, and the operator accepted the hold for that.
+// A rebuilt journal has the same revisions as before.
 func Rebuilds(m *manifest.Manifest) bool { return acceptsWriteToRetiredStore(m, "") }
 
-// acceptsWriteToRetiredStore reports whether the operator accepted a write to the retired source
-// for this rollback. If record is not empty, the acceptance must name it.
+// acceptsWriteToRetiredStore reports whether the operator accepted, for this rollback, the hold for a
+// write to the retired source. A non-empty record argument limits the check to the hold for that
+// path.
 func acceptsWriteToRetiredStore(m *manifest.Manifest, record string) bool {
 	var operation string
 	switch {

@@ -15,13 +15,14 @@ import (
 // commit therefore reserves the operation id, and refuses it from then on. Journals and SQLite
 // cannot do that.
 
-// maxRememberedOperations is how many of a server's newest operation ids a host keeps, in case the
-// server loses them.
+// maxRememberedOperations is how many of a server's newest operation ids a host saves. If the server
+// loses commits, these ids tell which operations were lost.
 const maxRememberedOperations = 100
 
-// Remember saves the newest commit that this host has seen in the authority, so that a later loss
-// of commits is noticed. If the authority is a database, it adds the lease epochs, unless newest
-// has them, and a server's newest operation ids.
+// Remember saves the newest commit that this host has seen in the authority, so that a later loss of
+// commits is noticed. For SQLite and PostgreSQL it also saves the lease epochs, which it reads from
+// the store if lastSeen.Epochs is nil. For PostgreSQL it saves the ids of the most recent operations
+// as well.
 func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(lastSeen) {
@@ -64,9 +65,10 @@ func Reserve(ctx context.Context, g *Goal, survivor Ref, operations []string) (n
 	return n, err
 }
 
-// ReserveRest is called when a store that took commits after it was opened is abandoned. It makes
-// the surviving store, if that is a server, refuse the operations of those commits. Operations that
-// cannot be read from the abandoned store are not reserved.
+// ReserveRest makes the surviving store refuse the operations of commits that are being given up.
+// These are the commits that the abandoned store took after it was opened for writes. ReserveRest
+// does nothing unless the surviving store is a server, and it skips operations that cannot be read
+// from the abandoned store.
 func ReserveRest(ctx context.Context, g *Goal, m *manifest.Manifest) (int, error) {
 	surviving, abandoned, pinned := Source, Target, m.Target.Cursor
 	if m.Rollback != nil {

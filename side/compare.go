@@ -24,8 +24,8 @@ func (g *Goal) Compare(ctx context.Context, options parity.Options, names []stri
 	return g.compareStores(ctx, options, names, refs, nil)
 }
 
-// compareStores implements Compare. If last is not nil, it receives the verification result of the
-// last store.
+// compareStores implements Compare. It also stores the verification result of the final store of refs
+// in *last, unless that pointer is nil.
 func (g *Goal) compareStores(ctx context.Context, options parity.Options, names []string, refs []Ref, last *Proof) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup
@@ -97,9 +97,9 @@ type Arm struct {
 	store  History
 }
 
-// Open opens the store and takes a verified snapshot. The parity checks ask, without writing,
-// whether a commit would be refused. The snapshot answers that if it can, because the store would
-// verify its whole history again for each question.
+// Open opens the store and takes a verified snapshot. The parity checks later ask whether a commit
+// would be refused, without writing it. Open directs those questions to the snapshot if it supports
+// them, because the store would verify its whole history again for each one.
 func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	if a.store, err = g.Stores.Open(ctx, ref); err != nil {
 		return err

@@ -45,9 +45,9 @@ func ConsumersIn(ctx context.Context, g *Goal, m *manifest.Manifest) []manifest.
 	return Consumers(g, m, head)
 }
 
-// Displayed returns the last commit that the state file shows. LoopX renders the file after each
-// change of a Todo and writes the revision into it. A file that is unchanged since its import shows
-// that import. m may be nil.
+// Displayed returns the cursor of the last commit that the state file shows. LoopX renders the file
+// after each change of a Todo, and writes the commit's revision into it. For a file that is unchanged
+// since it was imported, the result is the cursor of the import. m may be nil.
 func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cursor, bool) {
 	state, err := legacy.ReadState(g.Registration.StateFile)
 	if err != nil {

@@ -52,8 +52,8 @@ func describeProcess(pid int) string {
 	return fmt.Sprintf("%s[%d]", system.Name(pid), pid)
 }
 
-// explainOpenDatabase names the processes that have a database open, if err says that they
-// prevented its checkpoint. It returns other errors unchanged.
+// explainOpenDatabase rewrites the error of a checkpoint that failed because the database is in use,
+// so that it names the processes that have the database open. It returns other errors unchanged.
 func explainOpenDatabase(database string, err error) error {
 	var names []string
 	for _, pid := range system.DatabaseUsers(database) {

@@ -10,17 +10,18 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// LoopX's own migration leaves its source at the default location, so a later target of the same
-// kind may find an old store there. If the old store is empty or a prefix of the source's history,
-// the target displaces it: the old store is kept next to the retired source, and is put back when
-// the target is taken out of use.
+// LoopX's own migration leaves its source at the default location. A later migration to the same kind
+// of store may therefore find an old store where its target belongs. The target may displace that
+// store if it is empty or its history is a prefix of the source's. The old store is then kept next to
+// the retired source, and is put back when the target is taken out of use.
 
 func (s baseStore) displacedStorePath() string {
 	return filepath.Join(s.g.Folder.Retired(s.m.MigrationID), "displaced-"+filepath.Base(s.defaultLocationRef(AccessUntouched).Path))
 }
 
-// findStoreBlockingInstall returns the path of a store at the default location that the target may
-// not displace, because it is not a prefix of the source's history. It returns "" if there is none.
+// findStoreBlockingInstall returns the path of a store that occupies the target's default location
+// and may not be displaced, or "" if there is none. A store may be displaced only if its history is a
+// prefix of the source's.
 func (s baseStore) findStoreBlockingInstall(ctx context.Context, inPlace Ref) (string, error) {
 	where, err := s.Taken(ctx)
 	if where == "" || err != nil {
@@ -68,9 +69,9 @@ func (s baseStore) installFromQuarantine(ctx context.Context) error {
 	return s.installFrom(ctx, aside)
 }
 
-// targetMayDisplaceOldStore reports whether a file at the target's default location can only be an old store, which
-// the target may displace. It returns false if there is no selector or the selector names the target,
-// because LoopX then takes that file for the authority.
+// targetMayDisplaceOldStore reports whether the file at the target's default location is an old store
+// that the target may displace. It returns false if there is no selector or the selector names the
+// target, because LoopX then uses that file as the authority.
 func targetMayDisplaceOldStore(ctx context.Context, g *Goal, m *manifest.Manifest) bool {
 	v := fence.ReadSelector(g.Place)
 	if v.State != fence.SelectorFrozen && (v.State != fence.SelectorSelection || v.Selection.StoreIdentity == m.Target.Identity) {
@@ -85,8 +86,8 @@ func (s baseStore) restoreDisplacedStore() error {
 	return moveWithoutOverwrite(s.displacedStorePath(), s.defaultLocationRef(AccessUntouched).Path)
 }
 
-// Begins reports whether the history of first is a prefix of the history of whole, or equal to it.
-// An empty history is a prefix of any.
+// Begins reports whether the history of the first store is a prefix of the second store's history, or
+// equal to it. An empty history is a prefix of every history.
 func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
 	beginning, err := g.Prove(ctx, prefix, nil, authority.Bookmark{})
 	if class, _ := authority.ReasonOf(err); !damage.Unread(err) && (class == authority.ClassFailed || class == authority.ClassUnavailable) {
@@ -103,7 +104,8 @@ func Begins(ctx context.Context, g *Goal, prefix, full Ref) (bool, error) {
 	return err == nil && through == beginning.Logical, err
 }
 
-// Taken names a database at the default location, unless the target may displace it.
+// Taken returns the path of a database that occupies the default location, or "" if there is none or
+// the target may displace it.
 func (s sqliteStore) Taken(ctx context.Context) (string, error) {
 	inPlace := s.defaultLocationRef(AccessUntouched)
 	inPlace.Identity = ""

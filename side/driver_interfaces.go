@@ -28,12 +28,12 @@ const (
 type Ref struct {
 	Kind     authority.Kind
 	Goal     string
-	Path     string             // of a journal, a SQLite database or a saved copy of Markdown files
+	Path     string             // the file: a journal, a SQLite database or a saved copy of Markdown files
 	Identity authority.Identity // the expected identity, if known
 	// IdentityFile holds a journal's identity. All journals in a folder share the file, so it stays
 	// when a journal is moved.
 	IdentityFile string
-	Format       authority.Format // of a store that AccessCreate creates
+	Format       authority.Format // the format in which AccessCreate creates the store
 	// Tenant is the Goal's namespace in a server. CandidateID is the id under which the importer
 	// may write to the Goal there while it is a candidate.
 	Tenant      string
@@ -79,7 +79,7 @@ type History interface {
 type Stores interface {
 	Open(ctx context.Context, ref Ref) (History, error)
 	// Begin opens the store of a new Goal for writing, and creates it if needed. An existing store
-	// must have the identity in ref; a database reports a mismatch on first use. In PostgreSQL,
+	// must have the identity in ref; a database reports a mismatch only on first use. In PostgreSQL,
 	// LoopX's schema must already be installed.
 	Begin(ctx context.Context, ref Ref) (History, error)
 	// Glance reads a store's identity, last commit and fence cheaply, even while the store is
@@ -99,8 +99,9 @@ type Stores interface {
 	AdoptIdentity(ref Ref) error
 	// JournalLimit is the length of the longest journal that LoopX can read, in UTF-16 units.
 	JournalLimit() int64
-	// Measure starts to compute how a journal in ref's format would grow. The journal has size
-	// bytes, the last commit end and the head newest; zero values mean a new journal.
+	// Measure returns a [Measure] that computes how a journal in ref's format would grow. The other
+	// arguments describe the journal as it is now: its size in bytes, its last commit and its head.
+	// Zero values mean a new journal.
 	Measure(ref Ref, size int64, end authority.Applied, newest authority.Canonical) (Measure, error)
 	// Suits returns an error if the file system of dir cannot provide durable writes.
 	Suits(dir string) error
@@ -136,8 +137,9 @@ type Standing interface {
 	// candidate, to which only the importer can write. A released Goal must have the expected head;
 	// otherwise the call fails and the Goal stays open.
 	RecallCandidate(ctx context.Context, candidateID string, expected authority.Applied) error
-	// FenceCandidateOf fences a candidate under candidateID. It also fences a released candidate,
-	// if that still ends at the cursor released.
+	// FenceCandidateOf turns the candidate with the given id into a fenced Goal. It also works on a
+	// candidate that was already opened to all writers, provided that its last commit is still at the
+	// given cursor.
 	FenceCandidateOf(ctx context.Context, candidateID string, released authority.Cursor) error
 	// SetAside moves the Goal into the database's quarantine, and BringBack moves it out again.
 	SetAside(ctx context.Context, fenceID string) (string, error)
@@ -152,17 +154,17 @@ type Led interface {
 	Leads(ctx context.Context) error
 	// Had reports whether id is a former identity of the database.
 	Had(ctx context.Context, id authority.Identity) (bool, error)
-	// Claim makes the runtime root in Ref.Lead the owner of a Goal that has none, or renews the
-	// ownership if that root's manifest is outdated. With take it takes ownership from another
-	// runtime root.
+	// Claim makes the runtime root in Ref.Lead the owner of a Goal that has none. If that root is
+	// already the owner but its manifest is outdated, Claim renews the ownership. Set the take
+	// argument to take ownership from another runtime root.
 	Claim(ctx context.Context, take bool) error
 	// Confirm tells the server that the manifest has recorded the last change of the fence. From
 	// then on the server treats older copies of the manifest as outdated.
 	Confirm(ctx context.Context) error
 	// Aside returns the id of the quarantine that was made under the current fence, or "".
 	Aside(ctx context.Context) (string, error)
-	// Use adds the runtime root in Ref.Lead to the Goal's users, or removes it. Users lists them,
-	// without the owner.
+	// Use adds the runtime root in Ref.Lead to the list of hosts that use the Goal, or removes it if
+	// the argument is false. Users returns that list, without the owner.
 	Use(ctx context.Context, uses bool) error
 	Users(ctx context.Context) ([]string, error)
 	// Tenants names the other tenants that have a writable Goal with the same id.

@@ -13,10 +13,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Followed returns what the manifest records of a live source and the candidate that follows it:
-// both were read in full, and agree up to the candidate's last commit. The results are nil if no
-// candidate follows the source or the last comparison failed. Followed reads neither store, so its
-// results are not enough to promote the candidate.
+// Followed returns the verification results that the manifest records for a live source and for the
+// candidate that follows it. They say that both stores were read in full, and agreed up to the
+// candidate's last commit. Both are nil if no candidate follows the source or the last comparison
+// failed. Followed reads neither store, so its results are not enough to promote the candidate.
 func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 	if m == nil || m.Phase != manifest.PhasePlanned || m.Following == nil || m.Copied == nil {
 		return nil, nil
@@ -31,8 +31,8 @@ func Followed(m *manifest.Manifest) (source, candidate *Proof) {
 }
 
 // FollowedCandidate returns the candidate's result from [Followed], or nil if [Changed] shows that
-// the candidate was edited. That saves a follower from reading the candidate again, but is no
-// verification.
+// the candidate was edited. A command that follows the source uses it to avoid reading the whole
+// candidate again. The result is no substitute for a verification.
 func FollowedCandidate(ctx context.Context, g *Goal, m *manifest.Manifest) *Proof {
 	if _, candidate := Followed(m); candidate != nil && candidateUnchanged(ctx, g, m) {
 		return candidate
@@ -71,7 +71,7 @@ func Changed(ctx context.Context, g *Goal, m *manifest.Manifest) string {
 	}
 	mark := fmt.Sprintf("%d bytes, %d ns", info.Size(), info.ModTime().UnixNano())
 	if log, err := os.Stat(staged.Path + "-wal"); err == nil && log.Size() > 0 {
-		mark += ", with a log" // a finished copy never has one
+		mark += ", with a log" // a finished copy never has a write-ahead log
 	}
 	return mark
 }
@@ -124,25 +124,28 @@ func CannotFollow(follow bool) error {
 	return hold.Refuse(hold.KindRefused, "source_frozen", "the source is frozen, so there are no new commits to follow")
 }
 
-// ProveOn is ProveLive for the source of a migration. If a candidate follows the source, the plan
-// records the cursor that the candidate had reached at the preview, instead of the source's last.
+// ProveOn verifies the live source of a migration, like [ProveLive]. The two differ if a candidate
+// follows the source. The plan then records the cursor that the candidate had reached at the preview,
+// instead of the source's last cursor.
 func ProveOn(ctx context.Context, g *Goal, m *manifest.Manifest, inPlace Ref, onto manifest.Binding, through authority.Cursor) (LiveProof, error) {
 	earlier, _ := Followed(m)
 	if earlier == nil || inPlace.Kind != m.Source.Kind {
 		return ProveLive(ctx, g, inPlace, onto, through)
 	}
 	found, err := ProveLive(ctx, g, inPlace, onto, cmp.Or(through, earlier.End.Cursor))
-	if found.End.Cursor > 0 && found.End.Cursor < earlier.End.Cursor { // an older source was restored, which the import reports
+	if found.End.Cursor > 0 && found.End.Cursor < earlier.End.Cursor { // the source was rewound; import reports that
 		return ProveLive(ctx, g, inPlace, onto, through)
 	}
 	found.Copied = found.At.Cursor
 	return found, err
 }
 
-// Parity compares the source and the candidate of a migration. A live source is compared only as
-// far as it was copied. If options require operations or kinds of event, only those count that were
-// committed after the candidate began to follow the source or, if it does not follow, after its
-// recorded last commit.
+// Parity compares the source and the candidate of a migration. A live source is compared only as far
+// as it was copied.
+//
+// The options may require a number of operations or certain kinds of event. Only commits made after
+// the candidate began to follow the source count towards them. If the candidate does not follow the
+// source, only commits after the candidate's recorded last commit count.
 func Parity(ctx context.Context, g *Goal, m *manifest.Manifest, options parity.Options) (parity.Report, error) {
 	return compareSourceAndTarget(ctx, g, m, options, nil)
 }
@@ -181,8 +184,8 @@ func compareSourceAndTarget(ctx context.Context, g *Goal, m *manifest.Manifest, 
 	return report, explainDamagedCandidate(target.Kind, err)
 }
 
-// Found returns what a plan records of a comparison: the digest of the report, or only the verdict
-// while the source is live, because new commits change the report.
+// Found returns the facts that a plan records about a comparison, normally the digest of the report.
+// While the source is live it returns only the verdict, because each new commit changes the report.
 func Found(m *manifest.Manifest, report parity.Report) (map[string]string, error) {
 	if m.Phase == manifest.PhasePlanned {
 		return map[string]string{"verdict": string(report.Verdict)}, nil

@@ -87,8 +87,8 @@ func (g *Goal) Observe(ctx context.Context) (fence.Observation, error) {
 	return o, err
 }
 
-// Ask opens a store, calls question and closes the store. The store is question's first parameter
-// so that a method expression such as History.Load can be passed.
+// Ask opens a store, passes it to the given function, and closes it. The function takes the store as
+// its first parameter, so that a method expression such as History.Load can be used.
 func Ask[T any](ctx context.Context, stores Stores, ref Ref,
 	question func(History, context.Context) (T, error)) (answer T, err error) {
 	store, err := stores.Open(ctx, ref)
@@ -99,7 +99,7 @@ func Ask[T any](ctx context.Context, stores Stores, ref Ref,
 	return question(store, ctx)
 }
 
-// With opens a store, calls do and closes the store.
+// With opens a store, passes it to the given function, and closes it.
 func (g *Goal) With(ctx context.Context, ref Ref, do func(History) error) error {
 	_, err := Ask(ctx, g.Stores, ref, func(store History, _ context.Context) (struct{}, error) {
 		return struct{}{}, do(store)
@@ -122,9 +122,9 @@ func Closing(c io.Closer, err *error) { *err = errors.Join(*err, c.Close()) }
 // connection has locked.
 const firstTryWait = time.Second
 
-// Patiently calls read, and calls it again with AccessLive if a SQLite database was too busy for
-// AccessUntouched. The driver falls back like this for a single call, but cannot for a snapshot
-// whose database is written while it is in use.
+// Patiently runs a read of a store, and repeats it with AccessLive if a SQLite database was too busy
+// for AccessUntouched. The driver has the same fallback for single calls. It cannot apply the
+// fallback to a snapshot whose database is written while the snapshot is in use.
 func Patiently[T any](ctx context.Context, ref Ref, read func(Ref) (T, error)) (T, error) {
 	firstTry := ref
 	if ref.Kind == authority.KindSQLite && ref.Access == AccessUntouched {

@@ -13,8 +13,8 @@ import (
 // store open, stores on another file system, and work that is only in the Markdown files.
 //
 // A state file that lags behind the store is a hold only for a move to PostgreSQL. With any other
-// store LoopX renders the file again at its next change of a Todo, but its command line does not
-// render a Goal in PostgreSQL.
+// store, LoopX renders the file again the next time a Todo changes. For a Goal in PostgreSQL, LoopX's
+// command line never renders it.
 func Leaving(ctx context.Context, g *Goal, m *manifest.Manifest, live End, head authority.Head) []hold.Hold {
 	holds, to := append(KeptOpen(ctx, g, m, live), OtherMount(g, m)...), m.Target.Kind
 	if live == Target {

@@ -8,8 +8,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// importRulesCacheEntry caches whether the first release's import rules produced a recorded head from a saved
-// copy of Markdown files. Both are identified by their digests.
+// importRulesCacheEntry is a cached result of importedByFirstRelease. Its key is two digests: that of
+// the saved copy of the Markdown files, and that of the head which the manifest records.
 type importRulesCacheEntry struct {
 	kept, head authority.Digest
 	first      bool
@@ -19,8 +19,9 @@ type importRulesCacheEntry struct {
 var lastImportRules atomic.Pointer[importRulesCacheEntry]
 
 // importedByFirstRelease reports whether the Markdown files were imported by the rules of the first
-// release. That release recorded no version of its rules, so this applies them to the saved copy
-// and compares the digest of the head.
+// release of loopx-migrate. That release did not record which rules it used. The function therefore
+// imports the saved copy by those rules, and compares the resulting head with the digest in the
+// manifest.
 func (s markdownStore) importedByFirstRelease() bool {
 	if s.m.Kept == nil || s.m.Mode != nil || s.m.Source.HeadDigest.IsZero() {
 		return false

@@ -57,8 +57,9 @@ func siblingNamedLike(path, other string) string {
 	return filepath.Join(filepath.Dir(path), filepath.Base(other))
 }
 
-// Taken names the folder's identity file if it has another identity, or an existing journal unless
-// that is a prefix of the source's history.
+// Taken returns the path of the file that keeps the journal from being installed, or "". That is the
+// folder's identity file if it holds another identity, or an existing journal whose history is not a
+// prefix of the source's.
 func (s journalStore) Taken(ctx context.Context) (string, error) {
 	inPlace, err := s.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -84,9 +85,9 @@ func (g *Goal) journalFolderIdentity(ctx context.Context, ref Ref) (authority.Id
 	return Ask(ctx, g.Stores, ref, History.Identity)
 }
 
-// GivenIdentity returns the identity that a new store must take from its surroundings: that of the
-// PostgreSQL database, or of a folder of journals. It returns "" if the store gets an identity of
-// its own. path is the location of a journal outside the default location, or "".
+// GivenIdentity returns the identity that a new store must inherit from its PostgreSQL database or
+// its folder of journals. It returns "" if the store gets an identity of its own. The path argument
+// is set only for a journal outside the default location.
 func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path string) (authority.Identity, error) {
 	switch b.Kind {
 	case authority.KindFile:
@@ -248,10 +249,10 @@ func LongestPrint(row authority.Row) int64 {
 	return int64(2*len(row.Projection) + len(row.Events) + len(row.Receipts) + escaped*len(row.OperationID) + keys)
 }
 
-// TooLong returns a hold if onto is a journal that would grow beyond what LoopX can read, once it
-// has received the newer commits of the store that rows names. Other kinds of store have no such
-// limit. longest is an upper bound on the size of those commits; the exact size is measured only if
-// the bound exceeds the limit.
+// TooLong returns a hold if copying the newer commits of one store (from) into a journal (onto) would
+// make the journal longer than LoopX can read. Other kinds of store have no such limit. sizeBound is
+// an upper bound on the size of those commits. Their exact size is measured only if the bound exceeds
+// the limit.
 func (g *Goal) TooLong(ctx context.Context, from Ref, onto manifest.Binding, sizeBound int64) ([]hold.Hold, error) {
 	if onto.Kind != authority.KindFile || onto.Bytes+sizeBound <= g.Stores.JournalLimit() {
 		return nil, nil

@@ -25,8 +25,9 @@ func journalFormatAfterConversion(m *manifest.Manifest) authority.Format {
 
 func rollbackConvertsJournal(m *manifest.Manifest) bool { return journalFormatAfterConversion(m) != "" }
 
-// Returning returns the source as a rollback's plan must measure it. A journal whose format is
-// upgraded counts as empty, because it receives every commit and not only the new ones.
+// Returning returns the source's manifest entry for use in a rollback's size check. If the rollback
+// upgrades the journal's format, the entry describes an empty journal, because the journal then
+// receives every commit and not only the new ones.
 func Returning(m *manifest.Manifest, upgrade bool) (manifest.Binding, error) {
 	b := m.Source
 	switch {
@@ -69,9 +70,10 @@ func BackRoom(ctx context.Context, g *Goal, m *manifest.Manifest) (room Room, er
 	return room, err
 }
 
-// Beside returns a reference for a quick read of the authority while agents use it. A database with
-// a non-empty log is read with AccessLive, because AccessUntouched would copy all of it first.
-// SQLite's check for gaps skips the commits that this host has already seen.
+// Beside returns a reference for a quick read of the authority while agents use it. A SQLite database
+// with a non-empty write-ahead log is read with AccessLive, because AccessUntouched would first copy
+// the whole database. The reference also lets SQLite's check for gaps skip the commits that this host
+// has already seen.
 func Beside(g *Goal, live manifest.Binding) Ref {
 	ref := g.Live(live, AccessUntouched)
 	if log, err := os.Stat(ref.Path + "-wal"); ref.Path != "" && err == nil && log.Size() != 0 {

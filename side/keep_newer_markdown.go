@@ -16,9 +16,10 @@ import (
 // because they contain newer work.
 const NewerFilesKept = "newer_files_kept"
 
-// FilesAreNewer reports whether a rollback would leave the Markdown files unchanged. It would if
-// the store's head, whose digest is stored, is still the imported one, and the files contain all of
-// its Todos and leases as well as newer work.
+// FilesAreNewer reports whether the Markdown files are newer than the store, so that a rollback would
+// leave them unchanged. Two conditions must hold. The store's head, identified by headDigest, is
+// still the imported one. The files contain all Todos and leases of that head, and newer work as
+// well.
 func FilesAreNewer(g *Goal, m *manifest.Manifest, headDigest authority.Digest) bool {
 	if m == nil || m.Kept == nil || headDigest != m.Source.HeadDigest {
 		return false
@@ -63,9 +64,9 @@ func (s markdownStore) keepsNewerFiles(staged legacy.Kept) bool {
 		slices.ContainsFunc(s.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == NewerFilesKept })
 }
 
-// revertLeasesInMemory replaces the lease files in base by those of the saved copy. It returns the names
-// that differ, and a hold for them. The hold cannot be accepted if one is a link or a folder,
-// because only regular files can be saved and replaced.
+// revertLeasesInMemory replaces the lease files in *base by those of the saved copy. It returns the
+// names of the files that differed, and a hold for them. The hold cannot be accepted if one of them
+// is a link or a folder, because only regular files can be saved and replaced.
 func revertLeasesInMemory(base *legacy.Files, kept legacy.Files) ([]string, hold.Hold) {
 	h := hold.Hold{Code: "lease_files_written", Record: "task-leases", Acceptable: true,
 		Detail: "lease files were written since the freeze; if accepted, the store's leases replace them, and a copy is saved in the migration folder"}

@@ -36,9 +36,9 @@ type Stand struct {
 	Superseded bool             // this runtime root took ownership from the one that Lead names
 }
 
-// Stands locates the source or the target of a migration and queries its status. Once the manifest
-// says that a rollback has rebuilt the source, it looks for the source in staging instead of among
-// the retired stores.
+// Stands locates the source or the target of a migration and queries its status. After a rollback has
+// rebuilt the source, according to the manifest, Stands looks for the source in staging instead of
+// among the retired stores.
 func (g *Goal) Stands(ctx context.Context, m *manifest.Manifest, end End) Stand {
 	store := g.Store(m, end)
 	inPlace, err := store.Ref(OwnPlace, AccessUntouched)
@@ -103,8 +103,9 @@ func possibleStoreLocations(m *manifest.Manifest, end End) []Place {
 	return []Place{Retired, OwnPlace}
 }
 
-// queryStoreStatus fills in result from one cheap query of the store. For a server it also checks
-// whether m records the last change that this runtime root made to the Goal's fence or owner.
+// queryStoreStatus completes the given Stand from one cheap query of the store. For a server it also
+// checks whether the manifest records the last change that this runtime root made to the Goal's fence
+// or owner.
 func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *manifest.Manifest) Stand {
 	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
@@ -129,17 +130,20 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
 	older := own && m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch
 	result.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
-	result.Rewound = older && glance.LeadStep != "" // the step id is empty after a claim, when earlier releases kept the lost server's epoch
+	// An empty step id means that the last change was a claim of ownership. After a claim, earlier
+	// releases kept the lost server's higher epoch in the manifest, so a lower epoch does not show a
+	// restore then.
+	result.Rewound = older && glance.LeadStep != ""
 	result.Superseded = !own && g.Folder.Supersedes(root, glance.Lead)
-	if glance.Standby && (result.Missing > 0 || result.Ahead) { // it may only be behind
+	if glance.Standby && (result.Missing > 0 || result.Ahead) { // a standby may just be lagging, which is no loss
 		result.Err, result.Missing, result.Ahead, result.Rewound = diagnosis.ErrStandby, 0, false, false
 	}
 	return result
 }
 
 // queryStatus reports the status of the Markdown files. They have no commits, so it reports the last
-// commit that the manifest records, or one cursor more if frozen files no longer match their saved
-// copy.
+// commit that the manifest records. If frozen files no longer match their saved copy, it adds one to
+// that cursor, so that the change looks like a commit after the freeze.
 func (s markdownStore) queryStatus(result Stand) Stand {
 	result.At, result.Name = []Place{OwnPlace}, "legacy files"
 	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Missing returns a lower bound on the number of commits that this host saw in a store and that the
-// store now lacks, with their operation ids if known. now must come from Stores.Glance with
-// Ref.Marked set to seen.Cursor.
+// Missing counts the commits that this host saw in a store and that the store now lacks. The count is
+// a lower bound. Missing also returns the operation ids of those commits, if they are known. The
+// glance argument must come from Stores.Glance with Ref.Marked set to seen.Cursor.
 func Missing(ctx context.Context, g *Goal, ref Ref, glance authority.Glance, seen manifest.Seen) (n authority.Cursor, operations []string, err error) {
 	if seen.Identity != glance.Identity || glance.End.Cursor == 0 && !glance.Open { // quarantined rows are not missing
 		return 0, nil, nil
@@ -39,9 +39,9 @@ func Missing(ctx context.Context, g *Goal, ref Ref, glance authority.Glance, see
 	return 1, nil, nil
 }
 
-// missingOperations returns those of the operations that the server lacks. They were once its
-// newest, and since is the number of commits made after them, so only the end of the history is
-// searched.
+// missingOperations returns the given operation ids that the server no longer has. They were once the
+// server's newest, so only the end of the history is searched. laterCommits is the number of commits
+// made after them.
 func missingOperations(ctx context.Context, g *Goal, ref Ref, operations []string, laterCommits authority.Cursor) (lost []string, err error) {
 	const meanwhile = 1000 // commits that agents may add before the query runs
 	ref.Identity = ""
@@ -79,10 +79,10 @@ func journalHasRevision(path string, revision []byte) (found bool, err error) {
 	return found, err
 }
 
-// InServer returns the Goal's location in PostgreSQL according to the selector or else the
-// manifest, which may be nil. Failing both, it uses the configured tenant or that of an earlier
-// migration, and leaves Identity empty. Tenant is empty if none is known, or if that server was given
-// up.
+// InServer returns the Goal's location in PostgreSQL. It consults the selector first, and then the
+// manifest, which may be nil. If neither names a server, it uses the configured tenant or that of an
+// earlier migration, and leaves Identity empty. Tenant is empty if no tenant is known, or if the
+// server was given up as lost.
 func InServer(g *Goal, m *manifest.Manifest) manifest.Binding {
 	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.TenantID != "" {
 		return manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID}

@@ -18,8 +18,8 @@ import (
 )
 
 // markdownStore is a Goal's Markdown files, which never move. A freeze saves a copy of them in one
-// file, which serves as the source from then on, and engages the writer fence. A rollback rewrites
-// them in place.
+// file and engages the writer fence. From then on the saved copy serves as the source. A rollback
+// rewrites the files in place.
 type markdownStore struct{ baseStore }
 
 // Traits reports that Markdown files have no history.
@@ -39,9 +39,9 @@ func (s markdownStore) preRollbackCopyPath() string {
 	return filepath.Join(s.g.Folder.Frozen(s.m.MigrationID), "before-rollback-"+operation+".json")
 }
 
-// Ref returns the live files before the freeze and their saved copy after it, because prose in the
-// live files may still be edited. For Staged it returns the files that a rollback has rendered.
-// That reference names no archive, because only their head is compared.
+// Ref refers to the live files before the freeze. Afterwards it refers to their saved copy, because
+// prose in the live files may still be edited. For Staged it refers to the files that a rollback has
+// rendered, and leaves Ref.Retained empty because only their head is compared.
 func (s markdownStore) Ref(place Place, _ Access) (Ref, error) {
 	ref := Ref{Kind: s.binding.Kind, Goal: s.g.Place.GoalID(), Identity: s.binding.Identity}
 	ref.Live.FirstRules = s.importedByFirstRelease()
@@ -93,9 +93,9 @@ func (s markdownStore) recordedWriterFence() (fence.ColdImport, bool) {
 }
 
 // Close saves a copy of the files, engages the writer fence, and checks that the files still match
-// the copy. The caller holds all of LoopX's locks and has frozen the selector: the writer fence
-// alone would send LoopX to an empty store. If an earlier run died before engaging the fence,
-// writers may have changed the files since, so the copy is refreshed.
+// the copy. The caller holds all of LoopX's locks. It must also have frozen the selector, because the
+// writer fence alone would send LoopX to an empty store. If an earlier run died before engaging the
+// fence, writers may have changed the files since, so Close refreshes the copy.
 func (s markdownStore) Close(_ context.Context, _ string, save func() error) error {
 	writerFence, _ := s.recordedWriterFence()
 	engaged, err := writerFence.Standing(s.g.Place)
@@ -179,7 +179,9 @@ func (s markdownStore) saveCopyIfChanged(writerFence fence.ColdImport, save func
 
 func (s markdownStore) writeFrozenCopy(kept legacy.Kept) (err error) {
 	s.m.Kept, err = s.g.WriteKept(s.frozenCopyPath(), kept)
-	if err == nil { // this release made the copy; cache that, so that importedByFirstRelease need not read it during the downtime
+	// Cache that the current import rules apply to this copy, so that importedByFirstRelease need not
+	// read the copy during the downtime.
+	if err == nil {
 		lastImportRules.Store(&importRulesCacheEntry{kept: s.m.Kept.SHA256})
 	}
 	return err
@@ -236,8 +238,8 @@ func SuggestMode(g *Goal) string {
 	return hold.SuggestMode(live)
 }
 
-// LoadFiles reads the live Markdown files, whatever their size. It does not report loopx-migrate
-// itself as the holder of their lock.
+// LoadFiles reads the live Markdown files, whatever their size. The result's LockHolder is set only
+// if a program other than loopx-migrate holds their lock.
 func (g *Goal) LoadFiles() (legacy.Files, error) { return g.loadMarkdownFiles(legacy.LoadUnlimited) }
 
 // AdmitFiles is LoadFiles for a migration that has not begun: it refuses files that exceed the size

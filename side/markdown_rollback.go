@@ -33,9 +33,9 @@ type rollbackFiles struct {
 	restoredLeases []string
 }
 
-// renderFilesForRollback renders head into the Markdown files, in memory. The holds report what
-// Markdown cannot express and what the operator must accept. If head cannot be rendered at all, the
-// result has no files.
+// renderFilesForRollback renders the target's head into the Markdown files, in memory. The result's
+// holds report what Markdown cannot express and what the operator must accept. If the head cannot be
+// rendered at all, the result has no files.
 func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollbackFiles, err error) {
 	kept, err := readSavedCopy(s.frozenCopyPath(), s.m.Kept.SHA256)
 	if damage.Unread(err) {
@@ -91,9 +91,12 @@ func holdCoversEditedStateFile(h hold.Hold) bool {
 }
 
 // chooseStateFileToRenderInto chooses the state file into which a rollback renders the head. It
-// prefers the live file, without the Todo sections rendered since the promotion, because its prose
-// may have been edited. It falls back to the saved copy if the live file has lost Todo lines that
-// were never imported, or cannot take the head. The fallback is a hold if the prose differs.
+// prefers the live file, whose prose may have been edited, and strips the Todo sections that were
+// rendered into it since the promotion.
+//
+// It falls back to the saved copy in two cases: the live file has lost Todo lines that were never
+// imported, or the head cannot be rendered into it. If the prose of the two files differs, the
+// fallback also returns a hold.
 func (s markdownStore) chooseStateFileToRenderInto(kept, live legacy.Files, head authority.Canonical, known []legacy.Validation) (state []byte, missing bool, holds []hold.Hold) {
 	kept.State = legacy.WithLineEndsOf(live.State, kept.State)
 	if string(live.State) == string(kept.State) {
@@ -121,8 +124,9 @@ func sameLeases(kept, live legacy.Files) bool {
 	return bare(kept) == bare(live)
 }
 
-// HoldsBack returns the holds against a rollback: those of [Leaving] and, if the source is Markdown
-// files, what they cannot express of head or would lose.
+// HoldsBack returns the holds against a rollback. They always include those of [Leaving]. A rollback
+// to Markdown files also has holds for the parts of the head that Markdown cannot express, and for
+// anything that would be lost.
 func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authority.Head) ([]hold.Hold, error) {
 	found := Leaving(ctx, g, m, Target, head)
 	s, isMarkdown := g.Store(m, Source).(markdownStore)
@@ -146,7 +150,9 @@ func (g *Goal) HoldsBack(ctx context.Context, m *manifest.Manifest, head authori
 	found = append(found, hold.OpenWork(head.Projection, g.now())...)
 	holds := append(append(found, rollback.holds...), hold.Hold{Code: "legacy_read_only_in_loopx_2_1", Record: g.Place.GoalID(), Acceptable: true,
 		Detail: "LoopX 2.0 and 2.1 only read a Goal in the Markdown files, and later releases refuse it; LoopX 1.4.2 or earlier can write to it"})
-	if head.Cursor > m.Target.Cursor { // an earlier rollback has already asked about receipts from before the import
+	// Only commits made after the import raise this hold. Older receipts come from the archive of an
+	// earlier rollback, which has already raised it for them.
+	if head.Cursor > m.Target.Cursor {
 		holds = append(holds, hold.Hold{Code: "receipts_not_replayable", Record: g.Place.GoalID(), Acceptable: true,
 			Detail: "Markdown holds no receipts: they go to an archive that LoopX does not use for retries; a later migration restores them"})
 	}
@@ -248,7 +254,9 @@ func (s markdownStore) Enter(context.Context) error {
 	if _, err := s.writeLeases(staged.Files, staged.Changed); err != nil {
 		return err
 	}
-	if len(staged.Changed) > 0 { // also if they were all written by a run that died before this sync
+	// Sync even if this run wrote no lease file: an earlier run may have written them all and died
+	// before this sync.
+	if len(staged.Changed) > 0 {
 		if err := faultio.SyncDir(s.g.Place.LeaseDir()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -267,9 +275,10 @@ func (s markdownStore) Enter(context.Context) error {
 	return nil
 }
 
-// writeLeases saves a copy of an edited state file, then writes the named lease files from files and
-// removes those that files lacks. It reports whether any had to change. The caller syncs their folder
-// once for all of them.
+// writeLeases makes the named lease files on disk match the given set of files: it writes those that
+// are in the set, and removes the others. Before that, it saves a copy of the state file if that was
+// edited. It reports whether any lease file changed. The caller syncs their folder once for all of
+// them.
 func (s markdownStore) writeLeases(files legacy.Files, leases []string) (changed bool, err error) {
 	if err := s.saveEditedStateFile(); err != nil {
 		return false, err
@@ -318,15 +327,15 @@ func (s markdownStore) Leave(_ context.Context, to Place) error {
 	if err != nil {
 		return err
 	}
-	// The sync may fail if nothing changed: an undo must not depend on a folder that the rollback
-	// could not write.
+	// Ignore a failed sync if no lease file changed. The rollback may have failed because it could
+	// not write to this folder, and the undo must succeed anyway.
 	if len(staged.Changed) > 0 {
 		if err := faultio.SyncDir(s.g.Place.LeaseDir()); err != nil && changed {
 			return err
 		}
 	}
-	// Keep a state file that was edited since, because the edit exists nowhere else. Agents may
-	// have worked after an earlier undo failed before this point.
+	// Keep a state file that was edited after the rollback wrote it, because the edit exists nowhere
+	// else. Agents may have worked on the file if an earlier undo failed before this point.
 	if live, err := system.ReadFile(s.g.Registration.StateFile); err == nil && !bytes.Equal(live, staged.Files.State) {
 		return nil
 	}

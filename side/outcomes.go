@@ -35,9 +35,9 @@ type Trail interface {
 	Reserve(ctx context.Context, operations []string) (int, error)
 }
 
-// commandsSentToServer lists the commands whose outcomes are sent to the server. The value is true
-// if another host may replay the outcome. It is false for adopt, which also changes its own host
-// and so must run on each.
+// commandsSentToServer lists the commands whose outcomes are sent to the server. The value is true if
+// a retry on another host may return that stored outcome instead of running the command. It is false
+// for adopt, which also changes the host that runs it, and so must run on every host.
 var commandsSentToServer = map[string]bool{"freeze": true, "import": true, "compare": true, "promote": true, "abort": true, "cutover": true,
 	"rollback": true, "resume": true, "upgrade-head": true, "rebind": true, "adopt": false}
 
@@ -122,8 +122,8 @@ func (g Outcomes) sendOutcomesToServer(ctx context.Context, m *manifest.Manifest
 	})
 }
 
-// withServerCommandLog opens the Goal in its server, whatever the server's identity, and calls do with its
-// command log. It does nothing if no server or tenant is known.
+// withServerCommandLog opens the Goal in its server, and passes the server's command log to the given
+// function. It does not check the server's identity. It does nothing if no server or tenant is known.
 func (g Outcomes) withServerCommandLog(ctx context.Context, tenant string, lead authority.Lead, access Access, do func(context.Context, Trail) error) error {
 	url, err := g.serverURL()
 	if err != nil || url == "" || tenant == "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// runtimeRootIdentity returns how this runtime root identifies itself to a server: its id and name, the
-// last change there that the manifest knows, and the running command.
+// runtimeRootIdentity returns what this runtime root tells a server about itself: its id and name,
+// the running command, and the last change in the server that the manifest records.
 func runtimeRootIdentity(f *manifest.Folder, m *manifest.Manifest) (lead authority.Lead) {
 	host, err := f.LoadHost()
 	if err != nil || host.Place == nil {
@@ -34,7 +34,8 @@ type Moves int
 
 // Leaves moves the Goal out of the server that the selector names, and Enters moves it into the
 // manifest's target. Stays is for all other commands, such as those that repair or finish a
-// migration. The selected server stops those only if another runtime root owns the Goal.
+// migration. If the selector names a server, a Stays command is refused only when another runtime
+// root owns the Goal there.
 const (
 	Stays Moves = iota
 	Leaves
@@ -73,10 +74,10 @@ func Leads(ctx context.Context, g *Goal, moves Moves) error {
 	return err
 }
 
-// checkManifestAgainstServer refuses every command if the manifest is older than this runtime root's last
-// change in the server. The runtime root was then restored from a backup, and the Goal may be live
-// in the server. The same danger exists if another runtime root took ownership while this one was
-// moving the Goal out of the server.
+// checkManifestAgainstServer returns a refusal if the Goal may be live in the server without the
+// manifest saying so. There are two such cases. The manifest may be older than this runtime root's
+// last change in the server, which means that the root was restored from a backup. Or another runtime
+// root may have taken ownership while this one was moving the Goal out of the server.
 func checkManifestAgainstServer(ctx context.Context, g *Goal, snap manifest.Snapshot) error {
 	if !snap.Manifest.Served() {
 		return nil
@@ -104,9 +105,9 @@ func isMovingOutOfServer(m *manifest.Manifest) bool {
 	return m.Source.Tenant != "" && m.Fence != nil && m.Promotion == nil && m.Phase != manifest.PhaseAborted
 }
 
-// TakeUp records in m a change that an interrupted run made in the server but did not save in the
-// manifest. The next change then gets a new step id, so that the server can recognize a backup from
-// before it as outdated.
+// TakeUp updates the manifest in memory if an interrupted run changed the Goal in the server but did
+// not save that change. The next change then gets a new step id. The server needs the new id to
+// recognize a backup from before that next change as outdated.
 func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	for _, end := range []End{Source, Target} {
 		s, is := g.Store(m, end).(postgresStore)
@@ -121,9 +122,9 @@ func TakeUp(ctx context.Context, g *Goal, m *manifest.Manifest) {
 	}
 }
 
-// Bystanders returns notes for a plan about others in the server whom a move concerns: hosts that
-// use the Goal there, and other tenants that have a Goal with the same id. from or to has no tenant
-// if it is not in a server.
+// Bystanders returns the notes of a plan about others whom a move concerns: hosts that use the Goal
+// in the server that it leaves, and other tenants of the destination server that have a Goal with the
+// same id. A store that is not in a server is passed with an empty tenant.
 func Bystanders(ctx context.Context, g *Goal, from, to manifest.Binding) (notes []string, err error) {
 	if to.Tenant != "" {
 		if others := Misnamed(ctx, g, to); others != "" {

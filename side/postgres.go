@@ -17,7 +17,8 @@ import (
 // database.
 type postgresStore struct{ baseStore }
 
-// Traits reports that commits cannot be removed from a server again.
+// Traits reports that the store can be read while the Goal is live, and that commits appended to it
+// cannot be removed.
 func (s postgresStore) Traits() Traits { return Traits{Follows: true, Fixed: true} }
 
 func (s postgresStore) fenceID() string { return "loopx-migrate:" + s.m.MigrationID }
@@ -87,7 +88,8 @@ func (s postgresStore) withServer(ctx context.Context, do func(History, Standing
 	})
 }
 
-// Taken names the tenant if the server already has a Goal with this id there.
+// Taken returns the tenant's name if that tenant already has a Goal with this id, other than this
+// migration's candidate.
 func (s postgresStore) Taken(ctx context.Context) (string, error) {
 	_, err := Ask(ctx, s.g.Stores, s.defaultLocationRef(AccessUntouched), History.Load)
 	if errors.Is(err, authority.ErrMissing) {
@@ -172,8 +174,9 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 		end = s.m.Rollback.RolledBackFrom.Cursor
 	}
 	return s.withServer(ctx, func(_ History, server Standing) error {
-		// The revision of a copied commit follows from its cursor. If the last commit has another
-		// revision, the error names it for the second attempt.
+		// A copied commit's revision is the store's identity followed by the cursor, so try that
+		// first. If the last commit has another revision, the server's error contains it, and the
+		// second attempt uses it.
 		loaded := authority.Applied{Cursor: end, Revision: authority.Revision(string(s.binding.Identity) + ":" + end.String())}
 		err := server.ReleaseCandidate(ctx, s.fenceID(), loaded)
 		if found, is := errors.AsType[*authority.Error](err); is && found.Reason == authority.ReasonRevisionMismatch && found.Current.Cursor == end {
@@ -183,10 +186,12 @@ func (s postgresStore) Open(ctx context.Context, fence string) error {
 	})
 }
 
-// Leave takes the Goal out of use. For Retired the Goal stays in its tables, fenced, and for Staged
-// it becomes a candidate again. Otherwise the source of an aborted rollback is fenced again, and a
-// target is quarantined. Leave refuses a Goal that another migration has fenced, so that a copy of
-// the runtime root cannot take it away.
+// Leave takes the Goal out of use. For the location Retired, the Goal stays in its tables, fenced.
+// For Staged, it becomes a candidate again. For any other location, a target is quarantined, and the
+// source of an aborted rollback is fenced again.
+//
+// Leave refuses a Goal that another migration has fenced, so that a copy of the runtime root cannot
+// quarantine it.
 func (s postgresStore) Leave(ctx context.Context, to Place) error {
 	switch {
 	case to == Retired:
@@ -236,7 +241,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		if err != nil || engaged {
 			return err
 		}
-		return s.addQuarantinedGoalToManifest(ctx, kept) // record it now: no fence remains by which List could find it
+		return s.addQuarantinedGoalToManifest(ctx, kept) // List could not find this quarantine: it has no fence
 	})
 }
 
@@ -271,8 +276,9 @@ func (s postgresStore) demoteToCandidate(ctx context.Context) error {
 	})
 }
 
-// refenceSource fences the source again when a rollback is undone. The commits that it has received
-// from the target cannot be removed from its history, so the manifest records its new last commit.
+// refenceSource fences the source again when a rollback is undone. The commits that the source has
+// received from the target cannot be removed from its history, so the manifest records the source's
+// new last commit.
 func (s postgresStore) refenceSource(ctx context.Context) error {
 	if s.m.Phase == manifest.PhasePromoted {
 		return nil // nothing was copied yet, and the fence is unchanged

@@ -14,8 +14,8 @@ import (
 )
 
 // saveEditedStateFile saves a copy of the state file if it is neither the version that the rollback
-// found nor the one that it rendered. An editor can change the file between a kill and the resume
-// or abort that replaces it again.
+// found nor the one that the rollback rendered. Someone may have edited the file after the rollback
+// was killed, and resume or abort is about to overwrite it.
 func (s markdownStore) saveEditedStateFile() error {
 	live, err := system.ReadFile(s.g.Registration.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {

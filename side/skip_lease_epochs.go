@@ -13,14 +13,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// A lease epoch must never decrease, because a resource that has seen a higher epoch refuses a
-// holder with a lower one. A store that becomes the authority again without the other store's
-// commits would issue the same epochs a second time. It therefore skips the epochs known to be
-// issued, in a commit of its own, before it is opened for writes.
+// A lease epoch must never decrease, because a resource that has seen a higher epoch refuses a holder
+// with a lower one. Suppose that a store becomes the authority again without the commits that the
+// other store took meanwhile. It would then issue the epochs of those commits a second time. So
+// before the store is opened for writes, an extra commit raises its epochs above all that are known
+// to have been issued.
 
-// Return moves a store back to its default location, like [Store.Return]. If commits are being
-// given up, a journal first skips the lease epochs that they issued. It cannot do so after the
-// move, because the caller holds LoopX's lock on the default location.
+// Return moves a store back to its default location, like [Store.Return]. If commits are being given
+// up and the store is a journal, Return first skips the lease epochs that those commits issued. The
+// journal could not take that commit after the move, because the caller holds LoopX's lock on the
+// default location.
 func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinned manifest.Binding) error {
 	if resting, is := from.(journalStore); is && acceptsLossOfCommits(m) {
 		now, err := resting.Now(AccessWrite)
@@ -39,8 +41,9 @@ func Return(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, pinn
 	return from.Return(ctx)
 }
 
-// GoesOn prepares a store to be the authority again after an undo. It verifies the store against
-// pinned and, if commits are being given up, skips the lease epochs that they issued.
+// GoesOn prepares a store to be the authority again after an undo. It verifies the store against its
+// entry in the manifest (pinned). If commits are being given up, it also skips the lease epochs that
+// those commits issued.
 func GoesOn(ctx context.Context, g *Goal, m *manifest.Manifest, from Store, fence string, pinned manifest.Binding) error {
 	inPlace, err := from.Ref(OwnPlace, AccessUntouched)
 	if err != nil {
@@ -114,8 +117,8 @@ func epochSkipID(operation string) string {
 	return "loopx-migrate:lease-epochs:" + authority.DigestOf([]byte(operation)).String()[:32]
 }
 
-// PassOver raises the lease epochs of a live store that has lost commits above the given ones. It
-// retries if an agent commits at the same time.
+// PassOver raises the lease epochs in a live store above the given epochs, which were issued in
+// commits that the store has lost. It retries if an agent commits at the same time.
 func PassOver(ctx context.Context, g *Goal, live Ref, operation string, epochs map[string]int64) (err error) {
 	const tries = 10
 	live.Access = AccessWrite

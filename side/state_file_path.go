@@ -10,9 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// StateFileOf returns the state file with which a migration of Markdown files continues: the one
-// named for this command, or else the recorded one. They differ if the project was renamed. It
-// refuses another project's state file, and one whose folder is gone.
+// StateFileOf returns the path of the state file that a migration of Markdown files continues with.
+// That is the path given for this command, or else the one recorded for this host. The two differ if
+// the project was renamed. StateFileOf refuses another project's state file, and one whose folder is
+// gone.
 func StateFileOf(g *Goal, m *manifest.Manifest) (string, error) {
 	named := g.Registration.StateFile
 	host, err := g.Folder.LoadHost()
@@ -37,8 +38,8 @@ func OtherProject(g *Goal, m *manifest.Manifest) error {
 	if err != nil || named == "" || host.StateFile == "" || pathname.Same(named, pathname.Resolve(host.StateFile, "")) {
 		return err
 	}
-	// The paths also differ after the project was moved, or was copied together with the runtime
-	// root. Then the content decides.
+	// The paths differ, but the project may only have been moved, or copied together with the runtime
+	// root. In that case the state file's content decides whether it is the same project.
 	if moved := host.RuntimeRoot != g.Place.Root() || !pathname.Exists(host.StateFile); moved && g.stateFileMayStemFromImport(m) {
 		return nil
 	}

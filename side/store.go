@@ -21,10 +21,11 @@ type Store interface {
 	// store can be installed there.
 	Taken(ctx context.Context) (string, error)
 
-	// Load copies the commits of rows that the store lacks into its staging location.
+	// Load copies commits into the store's staging location. It skips those that the store already
+	// has.
 	Load(ctx context.Context, rows Rows) (authority.Lineage, error)
-	// Close fences the store: it engages the store's own fence, after the selector was frozen. It
-	// calls save if the manifest must be on disk before the fence is engaged.
+	// Close engages the store's own fence, after the selector was frozen. It calls the save function
+	// if the manifest must be on disk before the fence is engaged.
 	Close(ctx context.Context, fence string, save func() error) error
 	// Enter installs the store: it moves it from staging to its default location.
 	Enter(ctx context.Context) error
@@ -36,9 +37,9 @@ type Store interface {
 	// Return undoes Leave: it moves a retired source or a quarantined target back to its default
 	// location.
 	Return(ctx context.Context) error
-	// Open lifts the store's own fence, after the selector names the store. With an empty fence id
-	// it opens a newly built store for writes, which must end at the same commit as the store that
-	// it replaces.
+	// Open lifts the store's own fence, after the selector names the store. An empty fence id opens a
+	// newly built store for writes. That store must end at the same commit as the store that it
+	// replaces.
 	Open(ctx context.Context, fence string) error
 	// Settle cleans up after the store became the authority. After a rollback it quarantines the
 	// retired source, which a copy has replaced.
@@ -80,8 +81,8 @@ type Traits struct {
 	// Bare means that the store has no fence of its own, so it is checked for new commits after it
 	// was moved.
 	Bare bool
-	// Fixed means a store in a server. A rollback appends to the retired store itself, and an abort
-	// cannot remove those commits again.
+	// Fixed means a store in a server. A rollback appends commits to the retired store itself, not to
+	// a copy, and an abort cannot remove them.
 	Fixed bool
 }
 

@@ -38,8 +38,8 @@ func (g *Goal) findWorkOnlyInMarkdown(ctx context.Context, live manifest.Binding
 	if legacy.StrayWork(files, g.now(), head.Projection).None() {
 		return legacy.Stray{}
 	}
-	// LoopX commits before it renders. If the store has newer commits than head, the files may
-	// rightly show them.
+	// LoopX commits first and renders the state file afterwards. If the store took commits since the
+	// given head was read, the files may show them, and that is not work outside the store.
 	ref := Beside(g, live)
 	if now, err := g.Stores.Glance(ctx, ref); err != nil || now.End.Cursor > head.Cursor && lastRenderedCursor(files.State) > head.Cursor {
 		return legacy.Stray{}

@@ -57,9 +57,9 @@ func (g *Goal) checkDiskSpace(needed uint64, purpose string) ([]hold.Hold, error
 	return []hold.Hold{{Code: "no_space", Record: g.Place.Rel(g.Folder.Dir()), Detail: "the disk is too full for " + purpose + ": " + space.String()}}, nil
 }
 
-// commitCheckerForTarget returns a function that reports what the target cannot represent exactly
-// of a commit. The function must see all commits in order, because some stores limit the total
-// size.
+// commitCheckerForTarget returns a function that reports the parts of a commit which the target
+// cannot represent exactly. The function must see all commits in order, because some stores limit the
+// total size.
 func (g *Goal) commitCheckerForTarget(target manifest.Binding, goal string) func(authority.Row) []hold.Hold {
 	switch target.Kind {
 	case authority.KindSQLite:

@@ -27,8 +27,8 @@ func (p Proof) Newest() authority.Head {
 	return authority.Head{Cursor: p.End.Cursor, Revision: p.End.Revision, Projection: p.Head}
 }
 
-// Bound returns the manifest's entry for a store, pinned at the verified last commit. It takes the
-// store's kind and location from side.
+// Bound returns the manifest's entry for the verified store, with its last commit and digests. The
+// store's kind and location are copied from the given entry.
 func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 	l := p.Lineage
 	return manifest.Binding{
@@ -39,8 +39,8 @@ func (p Proof) Bound(entry manifest.Binding) manifest.Binding {
 	}
 }
 
-// Audit verifies a store's history and reports progress. It starts after the bookmark from, if that
-// is not nil, and passes each commit to visit.
+// Audit verifies a store's history, reports progress, and passes each commit to the visit function.
+// It starts after the given bookmark, or at the first commit if the bookmark is nil.
 func (g *Goal) Audit(ctx context.Context, store History, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	const everyRows = 256
@@ -67,10 +67,11 @@ func (g *Goal) AuditAgain(ctx context.Context, store History, from *authority.Bo
 	return lineage, err
 }
 
-// Prove opens a store and verifies it. If earlier is not nil, only the commits after it are read,
-// and without a new commit the result keeps its head. The bookmark through is the commit that a
-// plan recorded: the history must reach that commit and, if read from the start, be unchanged up to
-// there.
+// Prove opens a store and verifies it. Given the result of an earlier verification, it reads only the
+// commits made since. If there are none, the new result has the earlier result's head.
+//
+// The bookmark argument is the commit that a plan recorded. The history must reach that commit. If
+// the history is read from the start, it must also be unchanged up to that commit.
 func (g *Goal) Prove(ctx context.Context, ref Ref, earlier *Proof, through authority.Bookmark) (Proof, error) {
 	return Ask(ctx, g.Stores, ref, func(store History, ctx context.Context) (Proof, error) {
 		return g.ProveOpen(ctx, store, earlier, through)
@@ -109,8 +110,9 @@ func (g *Goal) ProveCandidate(ctx context.Context, staged Ref, earlier *Proof) (
 	return p, explainDamagedCandidate(staged.Kind, err)
 }
 
-// explainDamagedCandidate turns a verification error of the candidate, recognized by its kind of
-// store, into a refusal that tells the operator to begin again. It returns other errors unchanged.
+// explainDamagedCandidate turns a verification error of the candidate into a refusal that tells the
+// operator to begin again. An error is the candidate's if it names the candidate's kind of store.
+// Other errors are returned unchanged.
 func explainDamagedCandidate(candidate authority.Kind, err error) error {
 	refused, is := errors.AsType[*authority.Error](err)
 	if !is || refused.Kind != candidate || refused.Class != authority.ClassFailed || hold.AsRefusal(err).Kind != hold.KindRefused {
@@ -123,8 +125,9 @@ func explainDamagedCandidate(candidate authority.Kind, err error) error {
 		Sentence: "the copy was damaged or changed since it was made; abort and begin again"}
 }
 
-// isAnotherDatabase reports whether a server answered from a database that is not the one which the
-// manifest records, or that lacks this program's objects.
+// isAnotherDatabase reports whether an error means that the server answered from the wrong database:
+// one with another identity than the manifest records, or one in which loopx-migrate is not
+// installed.
 func isAnotherDatabase(err error) bool {
 	_, reason := authority.ReasonOf(err)
 	return reason == "store_identity_mismatch" || reason == "loopx_migrate_not_installed"
@@ -191,8 +194,8 @@ func (g *Goal) Through(ctx context.Context, ref Ref, cursor authority.Cursor) (d
 	return rows.Digest(), l, nil
 }
 
-// Holds verifies that a store has the identity and the history that the manifest recorded in
-// pinned. Later commits are allowed. It has nothing to do with package hold.
+// Holds verifies that a store has the identity and the history of its entry in the manifest (pinned).
+// Later commits are allowed. The name means "contains", and is unrelated to package hold.
 func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) error {
 	through, lineage, err := g.Through(ctx, ref, pinned.Cursor)
 	if err == nil && through == pinned.LogicalDigest && lineage.Identity == pinned.Identity {
@@ -207,8 +210,9 @@ func (g *Goal) Holds(ctx context.Context, ref Ref, pinned manifest.Binding) erro
 	return refusal
 }
 
-// EndsAsBound returns a refusal unless the store still ends at the commit recorded in pinned.
-// Another last commit means that a writer bypassed the fence, or that the store was restored.
+// EndsAsBound returns a refusal unless the store still ends at the commit that its entry in the
+// manifest (pinned) records. Another last commit means that a writer bypassed the fence, or that the
+// store was restored.
 func (g *Goal) EndsAsBound(ctx context.Context, ref Ref, pinned manifest.Binding) error {
 	if g.endsAtPinnedCommit(ctx, ref, pinned) {
 		return nil
@@ -227,8 +231,8 @@ func (g *Goal) endsAtPinnedCommit(ctx context.Context, ref Ref, pinned manifest.
 	return err == nil && now.Identity == pinned.Identity && now.End == authority.Applied{Cursor: pinned.Cursor, Revision: pinned.Revision}
 }
 
-// SameEnd returns a refusal unless found has the identity, last commit and digest recorded in
-// pinned.
+// SameEnd returns a refusal unless a verified store has the identity, last commit and digest of its
+// entry in the manifest.
 func SameEnd(pinned manifest.Binding, found authority.Lineage) error {
 	if pinned.Identity == found.Identity && pinned.Cursor == found.End.Cursor && pinned.Revision == found.End.Revision && pinned.LogicalDigest == found.Logical {
 		return nil
@@ -251,9 +255,9 @@ func DigestFile(path string) (d authority.Digest, size int64, err error) {
 	return d, size, err
 }
 
-// Carries verifies the whole source that a rollback has rebuilt. It must have the source's identity
-// and the original revision at the source's last commit, and the digest of its commits up to cursor
-// must equal logical.
+// Carries verifies the whole source that a rollback has rebuilt. The rebuilt store must have the
+// original source's identity, and the original revision at the original's last cursor. Its commits up
+// to the given cursor must also have the given digest, which is that of the target's history.
 func (g *Goal) Carries(ctx context.Context, ref Ref, source manifest.Binding, cursor authority.Cursor, logical authority.Digest) (p Proof, err error) {
 	g.Tell(Progress{Act: "verify", Arm: string(ref.Kind)})
 	if known, ok := g.cachedVerification(ctx, ref, cursor, source); ok && known.Identity == source.Identity && known.Logical == logical {

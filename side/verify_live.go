@@ -18,9 +18,9 @@ type LiveProof struct {
 	Longest   int64              // upper bound on the journal size of the commits that the receiving store lacks
 }
 
-// ProveLive verifies a live store, and checks that the receiving store, onto, can represent the
-// commits that it lacks. The result's At is the commit whose cursor equals through, or the last
-// commit if through is zero.
+// ProveLive verifies a live store. It also checks that the receiving store (onto) can represent the
+// commits that it has yet to receive. The result's At field is the commit at the given cursor, or the
+// last commit if that cursor is zero.
 func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding, through authority.Cursor) (found LiveProof, err error) {
 	checkRow := g.commitCheckerForTarget(onto, inPlace.Goal)
 	rows := authority.NewLogicalHash()

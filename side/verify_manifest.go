@@ -43,10 +43,10 @@ type SideProof struct {
 	Pruned bool
 }
 
-// ProveRecord verifies the manifest: the chain of its steps, and the source, the target and the
-// quarantined stores against what it recorded. Commits up to the recorded cursor must have the
-// recorded digest; later ones, which LoopX wrote after a promotion, are verified and counted. A
-// store with no recorded commit is skipped. ProveRecord changes nothing.
+// ProveRecord verifies the chain of the manifest's steps. It then checks the source, the target and
+// the quarantined stores against the manifest. A store's commits up to the recorded cursor must have
+// the recorded digest. Later commits, which LoopX wrote after a promotion, are verified and counted.
+// A store with no recorded commit is skipped. ProveRecord changes nothing.
 func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 	snap, err := g.Folder.Load()
 	if err != nil {
@@ -172,8 +172,8 @@ func verifyQuarantineInServer(ctx context.Context, g *Goal, ref Ref, q manifest.
 	return found, err
 }
 
-// verifyAgainstManifest verifies a store's whole history, and compares it with pinned up to the
-// recorded cursor. Damage is reported in Problem, not as an error.
+// verifyAgainstManifest verifies a store's whole history, and compares it with the store's entry in
+// the manifest up to the recorded cursor. Damage is reported in SideProof.Problem, not as an error.
 func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned manifest.Binding, ref Ref) (_ SideProof, err error) {
 	found := SideProof{Side: side, Kind: pinned.Kind, Where: g.Where(ref)}
 	if pinned.Elsewhere {

@@ -17,14 +17,14 @@ import (
 // Trip describes a change to a store that is fenced or retired, and therefore must not change.
 type Trip struct {
 	Where       string
-	Cursor      authority.Cursor // of the first unexpected commit
+	Cursor      authority.Cursor // the first unexpected commit
 	OperationID string
 	Detail      string
 }
 
 // Tripped checks whether the source has changed since a freeze fenced it or a promotion retired it.
 // It checks nothing during an unfinished command, when the source's location is uncertain. Edits
-// before the last commit are found only with whole, which reads the entire history.
+// before the last commit are found only if readAll is set, which reads the entire history.
 func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) ([]Trip, error) {
 	if m == nil || m.Intent != nil {
 		return nil, nil
@@ -97,9 +97,9 @@ func (s markdownStore) findChangesSinceFreeze() ([]Trip, error) {
 	return []Trip{{Where: "legacy files", Detail: "Todos or leases were written despite the fence"}}, nil
 }
 
-// TripAt checks the source at ref for changes since the manifest recorded it. With whole it reads
-// the entire history. Otherwise it checks only the last commit and, if that differs, reads the
-// newer commits to name the first.
+// TripAt checks the source at ref for changes since the manifest recorded it. If readAll is set, it
+// reads the entire history. Otherwise it checks only the last commit. If that differs, it reads the
+// newer commits in order to report the first unexpected one.
 func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAll bool) ([]Trip, error) {
 	if !readAll && g.endsAtPinnedCommit(ctx, ref, m.Source) {
 		return nil, nil
