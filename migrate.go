@@ -117,10 +117,10 @@ func Open(o Options) (*Goal, error) {
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, asAPIError(err)
 	}
-	set, home, err := o.locate()
+	set, home, err := o.locateGoal()
 	if project := o.enclosingRegistry(); err != nil && project != "" {
 		o.Registry = project
-		if inSet, inHome, inErr := o.locate(); inErr == nil || o.GoalID == "" {
+		if inSet, inHome, inErr := o.locateGoal(); inErr == nil || o.GoalID == "" {
 			set, home, err = inSet, inHome, inErr
 		}
 	}
@@ -136,7 +136,7 @@ func Open(o Options) (*Goal, error) {
 	return goal, nil
 }
 
-func (o Options) locate() (*goals.Set, goals.Home, error) {
+func (o Options) locateGoal() (*goals.Set, goals.Home, error) {
 	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.environment)
 	if err != nil {
 		return nil, goals.Home{}, err
@@ -183,7 +183,7 @@ func (g *Goal) Check(ctx context.Context) (Status, error) {
 }
 
 func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.Context) (Status, error)) (Status, error) {
-	flow, release := g.pooledFlow()
+	flow, release := g.flowWithConnectionPool()
 	defer release()
 	flow.Stores = store.Memoized(flow.Stores)
 	s, err := examine(flow, ctx)

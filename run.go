@@ -67,14 +67,14 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return Result{}, asAPIError(err)
 	}
-	flow, release := g.pooledFlow()
+	flow, release := g.flowWithConnectionPool()
 	defer release()
 	flow.Server = cmp.Or(r.To.Server, flow.Server)
 	var warnings []string
 	if r.Command == Cutover || r.Command == Rollback {
 		warnings = sharedgoal.Check(ctx, flow.Goal()).Warnings() // while the Goal is still in PostgreSQL
 	}
-	result, err := g.dispatch(ctx, flow, r)
+	result, err := g.dispatchRequest(ctx, flow, r)
 	flow.Stores = store.Memoized(flow.Stores)
 	result, err = flow.Conclude(ctx, r, result, err)
 	if r.Command == Restore && err != nil {
@@ -91,8 +91,8 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	return result, asAPIError(err)
 }
 
-// pooledFlow returns a copy of the flow for one command, with a connection pool that release closes.
-func (g *Goal) pooledFlow() (_ *cutover.Flow, release func()) {
+// flowWithConnectionPool returns a copy of the flow for one command, with a connection pool that release closes.
+func (g *Goal) flowWithConnectionPool() (_ *cutover.Flow, release func()) {
 	flow := *g.Flow
 	if g.OnProgress != nil {
 		flow.Watch = g.OnProgress
@@ -119,7 +119,7 @@ func destinationKind(result Result) authority.Kind {
 	return ""
 }
 
-func (g *Goal) dispatch(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
+func (g *Goal) dispatchRequest(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
 	if isTransferRequest(flow, r) {
 		return g.runTransfer(ctx, flow, r)
 	}

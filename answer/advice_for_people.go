@@ -28,7 +28,7 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	startsCutover := command == cutover.CommandCutover && !l.wasTyped(command)
 	confirming := l.wasTyped("--confirm") && (l.wasTyped(command) || slices.Contains(confirmableCommands, command))
 	if !attests && !startsCutover && !confirming {
-		return l.keepTypedStyle(command, argv)
+		return l.matchStyleOfTypedCommand(command, argv)
 	}
 	var kept, ownerAndReason []string
 	accepts := false
@@ -59,10 +59,10 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	return slices.Insert(kept, slices.Index(append(slices.Clone(kept), "--"), "--"), "--confirm")
 }
 
-// keepTypedStyle makes a next command resemble the one that the operator typed. A repeated command
+// matchStyleOfTypedCommand makes a next command resemble the one that the operator typed. A repeated command
 // keeps its --yes, unless it guesses a target or accepts a loss: the operator must read those in a
 // preview. "--to sqlite:" and "--to file:" lose the colon, as people type them.
-func (l Lines) keepTypedStyle(command string, argv []string) []string {
+func (l Lines) matchStyleOfTypedCommand(command string, argv []string) []string {
 	argv = slices.Clone(argv)
 	yes := l.wasTyped("--yes") && l.wasTyped(command) && (l.wasTyped("--to") || !slices.Contains(argv, "--to")) &&
 		!slices.ContainsFunc(argv, func(word string) bool {

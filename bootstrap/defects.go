@@ -33,9 +33,11 @@ const defectCursor = 7
 // rows that the import sees instead. It may hold a row back for a later call.
 var defects = map[string]func(b *defectState, row authority.Row) []authority.Row{
 	"drops_a_row": func(b *defectState, row authority.Row) []authority.Row {
-		return dropIf(row.Cursor == defectCursor, row)
+		return dropRowIf(row.Cursor == defectCursor, row)
 	},
-	"stops_early":    func(b *defectState, row authority.Row) []authority.Row { return dropIf(row.Cursor > defectCursor, row) },
+	"stops_early": func(b *defectState, row authority.Row) []authority.Row {
+		return dropRowIf(row.Cursor > defectCursor, row)
+	},
 	"swaps_two_rows": swapRows,
 	"repeats_a_row":  repeatRow,
 	"renames_an_operation": func(b *defectState, row authority.Row) []authority.Row {
@@ -59,7 +61,7 @@ var defects = map[string]func(b *defectState, row authority.Row) []authority.Row
 // defectState is what a defect remembers between rows.
 type defectState struct{ held, before *authority.Row }
 
-func dropIf(drop bool, row authority.Row) []authority.Row {
+func dropRowIf(drop bool, row authority.Row) []authority.Row {
 	if drop {
 		return nil
 	}

@@ -104,7 +104,7 @@ func (t *checker) readEntry(e Entry) {
 	t.agents[e.Agent] = true
 	switch e.Kind {
 	case Effect:
-		t.readEffect(e)
+		t.checkEffectAgainstLease(e)
 	case Operation, Replayed:
 		if e.Kind == Operation {
 			t.report.Operations++
@@ -123,7 +123,7 @@ func (t *checker) readEntry(e Entry) {
 	}
 }
 
-func (t *checker) readEffect(e Entry) {
+func (t *checker) checkEffectAgainstLease(e Entry) {
 	t.report.Effects++
 	key := leaseKey{e.TodoID, e.LeaseID, e.LeaseEpoch}
 	end, known := t.expiry[key]

@@ -157,17 +157,17 @@ func (v Verb) Takes(member string) bool {
 func ParseEnvelope(text []byte) (Envelope, error) {
 	spelled, err := canonical.Append(nil, text)
 	if err != nil {
-		return Envelope{}, rejected(ReasonInvalid, "", "no JSON document")
+		return Envelope{}, newRejection(ReasonInvalid, "", "no JSON document")
 	}
 	var e Envelope
 	f := newFieldReader("", spelled)
 	f.oneOf("schema_version", CommandSchema)
 	e.OperationID = f.text("operation_id", operationPattern.MatchString)
-	e.GoalID = f.text("goal_id", anyText)
+	e.GoalID = f.text("goal_id", acceptAnyText)
 	f.nested("actor", e.Actor.read)
 	f.nested("command", e.Command.read)
 	if fault := f.close(); fault != nil {
-		return Envelope{}, rejected(ReasonInvalid, fault.Path, fault.Detail)
+		return Envelope{}, newRejection(ReasonInvalid, fault.Path, fault.Detail)
 	}
 	return e, nil
 }

@@ -68,10 +68,10 @@ func ParseCoordinationHead(text authority.Canonical) (*CoordinationHead, error) 
 	f := newFieldReader("", text)
 	h := &CoordinationHead{}
 	h.Schema = f.oneOf("schema_version", SchemaV1, SchemaV0)
-	h.GoalID = f.text("goal_id", anyText)
+	h.GoalID = f.text("goal_id", acceptAnyText)
 	f.oneOf("handoff_mode", string(HardLease))
 	if h.Schema == SchemaV1 {
-		h.Binding = authority.Identity(f.text("store_binding", isBinding))
+		h.Binding = authority.Identity(f.text("store_binding", isStoreIdentity))
 	}
 	h.AuthorityRevision = f.integer("authority_revision", 0)
 	f.nested("receipt_retention", func(f *fieldReader) { f.oneOf("mode", retainAll) })
@@ -87,8 +87,8 @@ func ParseCoordinationHead(text authority.Canonical) (*CoordinationHead, error) 
 	return h, nil
 }
 
-// isBinding reports whether s is the identity of a store of any kind.
-func isBinding(s string) bool {
+// isStoreIdentity reports whether s is the identity of a store of any kind.
+func isStoreIdentity(s string) bool {
 	kind, _, found := strings.Cut(s, ":")
 	return found && codeWordPattern.MatchString(kind) && authority.Identity(s).Valid(authority.Kind(kind))
 }

@@ -62,10 +62,10 @@ func (h *CoordinationHead) claimedTodoIDs() []string {
 // applyPatch changes the head in place. That is safe because the caller parsed it for this command alone.
 func (h *CoordinationHead) applyPatch(p patch) (Step, error) {
 	if p.mode != "" || p.archive || p.supersededBy != "" || p.released != nil {
-		return Step{}, rejected(ReasonShape, "type", "a coordination head has no place for that")
+		return Step{}, newRejection(ReasonShape, "type", "a coordination head has no place for that")
 	}
 	if p.claim != nil && *p.claim != "" && p.lease == nil {
-		return Step{}, rejected(ReasonShape, "new_owner", "a coordination head knows no claim without a lease")
+		return Step{}, newRejection(ReasonShape, "new_owner", "a coordination head knows no claim without a lease")
 	}
 	todo := h.Todos[p.todo]
 	if p.create {
@@ -116,15 +116,15 @@ func (h *CoordinationHead) completeTodo(todo *CoordinationTodo, c completion) (c
 // because a caller who states that token would wrongly conclude that nothing changed.
 func (t *CoordinationTodo) update(p patch) *Refusal {
 	if len(p.clear) > 0 {
-		return rejected(ReasonInvalid, "clear", "a Todo of a coordination head has nothing that may be absent")
+		return newRejection(ReasonInvalid, "clear", "a Todo of a coordination head has nothing that may be absent")
 	}
 	f := &fieldReader{path: "set", members: p.set}
 	if p.create || f.has("eligibility") {
 		before, after := t.Eligibility, Eligibility{}
 		f.nested("eligibility", after.read)
 		if !p.create && f.fault == nil {
-			if reused := before.findReusedToken(after); reused != "" {
-				return rejected(ReasonTokenReused, "set/eligibility/"+reused, "content and tokens change together, and tokens only forwards")
+			if reused := before.findInconsistentToken(after); reused != "" {
+				return newRejection(ReasonTokenReused, "set/eligibility/"+reused, "content and tokens change together, and tokens only forwards")
 			}
 		}
 		t.Eligibility = after
@@ -136,14 +136,14 @@ func (t *CoordinationTodo) update(p patch) *Refusal {
 		t.CodeRevision = f.text("code_revision", isCodeRevision)
 	}
 	if fault := f.close(); fault != nil {
-		return rejected(ReasonInvalid, fault.Path, fault.Detail)
+		return newRejection(ReasonInvalid, fault.Path, fault.Detail)
 	}
 	return nil
 }
 
-// findReusedToken returns the name of a token that did not change together with its content, or that went
+// findInconsistentToken returns the name of a token that did not change together with its content, or that went
 // backwards. It returns "" if there is none.
-func (e Eligibility) findReusedToken(next Eligibility) string {
+func (e Eligibility) findInconsistentToken(next Eligibility) string {
 	sameAgents := slices.Equal(e.AllowedAgents, next.AllowedAgents)
 	sameDigest := e.AuthorizationDigest == next.AuthorizationDigest
 	switch {

@@ -18,13 +18,13 @@ import (
 func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 	switch {
 	case !operationPattern.MatchString(e.OperationID):
-		return Result{}.refuse(rejected(ReasonInvalid, "operation_id", "malformed"), nil)
+		return Result{}.refuse(newRejection(ReasonInvalid, "operation_id", "malformed"), nil)
 	case e.GoalID != a.Store.GoalID():
-		return Result{}.refuse(rejected(ReasonGoal, "goal_id", "the store belongs to another Goal"), nil)
+		return Result{}.refuse(newRejection(ReasonGoal, "goal_id", "the store belongs to another Goal"), nil)
 	}
 	_, invalid := ParseEnvelope(e.Canonical())
 	return a.run(ctx, operation{e.OperationID, e.Digest(), func(ctx context.Context, head authority.Head) (Step, error) {
-		v, err := a.openView(ctx, head)
+		v, err := a.parseHeadView(ctx, head)
 		if err != nil {
 			return Step{}, err
 		}
@@ -34,14 +34,14 @@ func (a *Authority) Apply(ctx context.Context, e Envelope) Result {
 			}
 		}
 		if v.goal() != e.GoalID {
-			return Step{}, rejected(ReasonGoal, "goal_id", "the head belongs to another Goal")
+			return Step{}, newRejection(ReasonGoal, "goal_id", "the head belongs to another Goal")
 		}
 		// Refuse an invalid command only now, so that an operation id that was already applied is
 		// answered from its receipt.
 		if invalid != nil {
 			return Step{}, invalid
 		}
-		return decide(v, e, decisionContext{Now: a.Clock(), Grace: a.Grace, Delegates: a.Delegates})
+		return decideNextStep(v, e, decisionContext{Now: a.Clock(), Grace: a.Grace, Delegates: a.Delegates})
 	}})
 }
 
@@ -67,14 +67,14 @@ var decisions = map[Verb]func(decision) (patch, *Refusal){
 	ArchiveTodo: decision.archive, OverrideClaim: decision.override, SetHandoffMode: decision.switchMode,
 }
 
-// decide computes the next Step, or a *Refusal, from the head, the command and the time. It does no I/O.
-func decide(v view, e Envelope, j decisionContext) (Step, error) {
+// decideNextStep computes the next Step, or a *Refusal, from the head, the command and the time. It does no I/O.
+func decideNextStep(v view, e Envelope, j decisionContext) (Step, error) {
 	d := decision{decisionContext: j, view: v, env: e, cmd: e.Command}
 	if d.cmd.Type != SetHandoffMode {
 		var known bool
 		d.todo, known = v.todo(d.cmd.TodoID)
 		if known == (d.cmd.Type == CreateTodo) {
-			return Step{}, existenceRefusal(known)
+			return Step{}, todoExistenceRefusal(known)
 		}
 		if refusal := d.checkPreconditions(); refusal != nil {
 			return Step{}, refusal
@@ -90,17 +90,17 @@ func decide(v view, e Envelope, j decisionContext) (Step, error) {
 	return v.applyPatch(p)
 }
 
-func existenceRefusal(known bool) *Refusal {
+func todoExistenceRefusal(known bool) *Refusal {
 	if known {
-		return rejected(ReasonTodoExists, "todo_id", "there is already a Todo with that id")
+		return newRejection(ReasonTodoExists, "todo_id", "there is already a Todo with that id")
 	}
-	return rejected(ReasonUnknownTodo, "todo_id", "there is no Todo with that id, and this operation does not create one")
+	return newRejection(ReasonUnknownTodo, "todo_id", "there is no Todo with that id, and this operation does not create one")
 }
 
 // checkPreconditions compares the revision and tokens that the caller expects with the Todo's current ones.
 func (d decision) checkPreconditions() *Refusal {
 	if want := d.cmd.ExpectedRevision; want != nil && *want != d.todo.Revision {
-		return conflict(ReasonStale, "expected_todo_revision", "the Todo is at revision "+strconv.FormatInt(d.todo.Revision, 10))
+		return newConflict(ReasonStale, "expected_todo_revision", "the Todo is at revision "+strconv.FormatInt(d.todo.Revision, 10))
 	}
 	for _, name := range tokenNames {
 		want, named := d.cmd.Preconditions[name]
@@ -109,10 +109,10 @@ func (d decision) checkPreconditions() *Refusal {
 		}
 		have, known := d.todo.Tokens[name]
 		if !known {
-			return rejected(ReasonInvalid, "expected_preconditions/"+name, "a head of this schema has no such token")
+			return newRejection(ReasonInvalid, "expected_preconditions/"+name, "a head of this schema has no such token")
 		}
 		if string(have) != string(want) {
-			return conflict(ReasonPrecondition, "expected_preconditions/"+name, "what it refers to has changed")
+			return newConflict(ReasonPrecondition, "expected_preconditions/"+name, "what it refers to has changed")
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (d decision) checkPreconditions() *Refusal {
 // requireOpen refuses a Todo that is done, archived, deferred or blocked.
 func (d decision) requireOpen() *Refusal {
 	if d.todo.Status != statusOpen {
-		return rejected(ReasonNotOpen, "todo_id", "the Todo is "+d.todo.Status)
+		return newRejection(ReasonNotOpen, "todo_id", "the Todo is "+d.todo.Status)
 	}
 	return nil
 }
@@ -133,11 +133,11 @@ func (d decision) checkEligible() *Refusal {
 	case d.todo.Status != statusOpen:
 		return d.requireOpen()
 	case !d.todo.permits(agent):
-		return rejected(ReasonIneligible, "actor", "the agent may not take this Todo")
+		return newRejection(ReasonIneligible, "actor", "the agent may not take this Todo")
 	case !d.todo.dependenciesMet:
-		return rejected(ReasonDependencies, "todo_id", "what the Todo waits for has not happened yet")
+		return newRejection(ReasonDependencies, "todo_id", "what the Todo waits for has not happened yet")
 	case d.todo.gated:
-		return rejected(ReasonGate, "todo_id", "an open gate holds the Todo back")
+		return newRejection(ReasonGate, "todo_id", "an open gate holds the Todo back")
 	}
 	return nil
 }
@@ -151,10 +151,10 @@ func (d decision) leaseScopes() ([]string, *Refusal) {
 	}
 	for _, required := range d.todo.Scopes {
 		if !slices.Contains(scopes, required) {
-			return nil, rejected(ReasonScopeMissing, "write_scopes", "the Todo requires a scope that was not asked for")
+			return nil, newRejection(ReasonScopeMissing, "write_scopes", "the Todo requires a scope that was not asked for")
 		}
 	}
-	refusal := rejected(ReasonScopeOverlap, "write_scopes", "another active lease may write to the same paths")
+	refusal := newRejection(ReasonScopeOverlap, "write_scopes", "another active lease may write to the same paths")
 	for _, other := range d.view.unreleasedLeases() {
 		if other.TodoID != d.todo.ID && other.isActive(d.Now) && (other.Repository == d.todo.Repository || other.Repository == "" || d.todo.Repository == "") && ScopesOverlap(scopes, other.Scopes) {
 			refusal.Offenders = append(refusal.Offenders, other.TodoID)
@@ -190,13 +190,13 @@ func (d decision) checkLeaseFence() *Refusal {
 	lease := d.todo.Lease
 	switch {
 	case d.cmd.LeaseID == "":
-		return rejected(ReasonModeNeedsLease, "lease_id", "the lease and its epoch must be given")
+		return newRejection(ReasonModeNeedsLease, "lease_id", "the lease and its epoch must be given")
 	case lease.ID != d.cmd.LeaseID || lease.Epoch != d.cmd.LeaseEpoch:
-		return conflict(ReasonStaleFence, "lease_id", "the Todo has another lease, or none")
+		return newConflict(ReasonStaleFence, "lease_id", "the Todo has another lease, or none")
 	case lease.Owner != d.env.Actor.AgentID:
-		return rejected(ReasonNotHolder, "actor", "another agent holds the lease")
+		return newRejection(ReasonNotHolder, "actor", "another agent holds the lease")
 	case !lease.isActive(d.Now):
-		return rejected(ReasonNotActive, "lease_id", "the lease has expired")
+		return newRejection(ReasonNotActive, "lease_id", "the lease has expired")
 	}
 	return nil
 }
@@ -205,11 +205,11 @@ func (d decision) checkLeaseFence() *Refusal {
 func (d decision) checkClaimHolder() *Refusal {
 	switch d.todo.ClaimedBy {
 	case "":
-		return rejected(ReasonNotClaimed, "todo_id", "nobody has the Todo")
+		return newRejection(ReasonNotClaimed, "todo_id", "nobody has the Todo")
 	case d.env.Actor.AgentID:
 		return nil
 	}
-	return rejected(ReasonNotHolder, "actor", "another agent has the Todo")
+	return newRejection(ReasonNotHolder, "actor", "another agent has the Todo")
 }
 
 // needsLease reports whether the command must present a lease: the Todo has one, the command names one,
@@ -218,7 +218,7 @@ func (d decision) needsLease() bool {
 	return d.view.mode() == HardLease || d.todo.Lease.ID != "" || d.cmd.LeaseID != ""
 }
 
-func (d decision) checkHolder() *Refusal {
+func (d decision) checkLeaseOrClaimHolder() *Refusal {
 	if d.needsLease() {
 		return d.checkLeaseFence()
 	}
@@ -231,7 +231,7 @@ func (d decision) claim() (patch, *Refusal) {
 	}
 	agent := d.env.Actor.AgentID
 	if d.todo.Lease.ID != "" || d.todo.ClaimedBy != "" && (d.todo.ClaimedBy != agent || d.view.mode() == SoftClaim) {
-		return patch{}, rejected(ReasonClaimed, "todo_id", "the Todo already has a holder")
+		return patch{}, newRejection(ReasonClaimed, "todo_id", "the Todo already has a holder")
 	}
 	if d.view.mode() == SoftClaim {
 		return patch{claim: &agent}, nil
@@ -261,13 +261,13 @@ func (d decision) renew() (patch, *Refusal) {
 
 func (d decision) checkLeasesAllowed() *Refusal {
 	if d.view.mode() == SoftClaim {
-		return rejected(ReasonModeForbids, "type", "in this Goal agents hand over work by claims only")
+		return newRejection(ReasonModeForbids, "type", "in this Goal agents hand over work by claims only")
 	}
 	return nil
 }
 
 func (d decision) release() (patch, *Refusal) {
-	if refusal := d.checkHolder(); refusal != nil {
+	if refusal := d.checkLeaseOrClaimHolder(); refusal != nil {
 		return patch{}, refusal
 	}
 	free, receipt := "", leaseReceipt(d.todo.Lease)
@@ -283,12 +283,12 @@ func (d decision) reclaim() (patch, *Refusal) {
 		return patch{}, refusal
 	}
 	if d.todo.holder() == "" {
-		return patch{}, rejected(ReasonNotClaimed, "todo_id", "nobody has the Todo; claim it")
+		return patch{}, newRejection(ReasonNotClaimed, "todo_id", "nobody has the Todo; claim it")
 	}
 	lease := d.todo.Lease
 	end, ok := lease.ExpiresAt.Time()
 	if lease.ID == "" || !ok || d.Now.Before(end.Add(max(0, d.Grace))) {
-		return patch{}, rejected(ReasonNotReclaimable, "todo_id", "the lease is active, or in its grace period")
+		return patch{}, newRejection(ReasonNotReclaimable, "todo_id", "the lease is active, or in its grace period")
 	}
 	scopes, refusal := d.leaseScopes()
 	if refusal != nil {

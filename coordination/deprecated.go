@@ -26,7 +26,7 @@ type Grace = time.Duration
 // Deprecated: Set Authority.Grace to a duration.
 func GraceSeconds(seconds float64) (Grace, error) {
 	if math.IsNaN(seconds) || math.IsInf(seconds, 0) || seconds < 0 || seconds > math.MaxInt64/float64(time.Second) {
-		return 0, rejected(ReasonInvalid, "grace_seconds", "not a finite number of seconds from 0")
+		return 0, newRejection(ReasonInvalid, "grace_seconds", "not a finite number of seconds from 0")
 	}
 	return time.Duration(seconds * float64(time.Second)), nil
 }
@@ -37,11 +37,11 @@ func GraceSeconds(seconds float64) (Grace, error) {
 func ParseGrace(text []byte) (Grace, error) {
 	var value any
 	if err := json.Unmarshal(text, &value); err != nil {
-		return 0, rejected(ReasonInvalid, "grace_seconds", "not a number")
+		return 0, newRejection(ReasonInvalid, "grace_seconds", "not a number")
 	}
 	seconds, number := value.(float64)
 	if !number {
-		return 0, rejected(ReasonInvalid, "grace_seconds", "not a number")
+		return 0, newRejection(ReasonInvalid, "grace_seconds", "not a number")
 	}
 	return GraceSeconds(seconds)
 }

@@ -76,7 +76,7 @@ func (a *Authority) Rebind(ctx context.Context, r RebindRequest) Result {
 func (a *Authority) checkStoreIdentity(ctx context.Context, named authority.Identity) error {
 	identity, err := a.Store.Identity(ctx)
 	if err == nil && identity != named {
-		return rejected(ReasonLineage, "store_binding", "the given store identity is not that of this store")
+		return newRejection(ReasonLineage, "store_binding", "the given store identity is not that of this store")
 	}
 	return err
 }
@@ -91,27 +91,27 @@ func (a *Authority) run(ctx context.Context, op operation) Result {
 	var result Result
 	for result.Attempts < budget {
 		result.Attempts++
-		if a.attempt(ctx, op, &result) {
+		if a.tryOnCurrentHead(ctx, op, &result) {
 			return result
 		}
 	}
-	return result.refuse(failed(ReasonBudget, "other agents committed first on every try; nothing was written"), nil)
+	return result.refuse(newFailure(ReasonBudget, "other agents committed first on every try; nothing was written"), nil)
 }
 
-// attempt tries the command on the current head. It reports whether the result is final.
-func (a *Authority) attempt(ctx context.Context, op operation, result *Result) bool {
+// tryOnCurrentHead tries the command on the current head. It reports whether the result is final.
+func (a *Authority) tryOnCurrentHead(ctx context.Context, op operation, result *Result) bool {
 	head, err := a.Store.Load(ctx)
 	if err != nil {
 		*result = result.refuse(readFailure(err), err)
 		return true
 	}
 	result.ObservedRevision = observedRevision(head)
-	if a.replay(ctx, op, head, AlreadyApplied, result) {
+	if a.replayStoredReceipt(ctx, op, head, AlreadyApplied, result) {
 		return true
 	}
 	step, err := op.decide(ctx, head)
 	if err != nil {
-		*result = result.refuse(asRefusal(err), storeCause(err))
+		*result = result.refuse(asRefusal(err), storeErrorOrNil(err))
 		return true
 	}
 	_, err = a.Store.Commit(ctx, authority.CommitRequest{Expected: head.Revision, OperationID: op.id,
@@ -127,9 +127,9 @@ func (a *Authority) verifyCommit(ctx context.Context, op operation, step Step, r
 	stored, err := a.Store.Receipt(ctx, op.id)
 	switch {
 	case errors.Is(err, authority.ErrMissing) || err == nil && string(stored.Receipts) != string(step.Receipts):
-		*result = result.refuse(failed(ReasonReadbackDiffers, "the commit was acknowledged, but its receipt is missing"), err)
+		*result = result.refuse(newFailure(ReasonReadbackDiffers, "the commit was acknowledged, but its receipt is missing"), err)
 	case err != nil:
-		*result = result.refuse(failed(ReasonUnproved, "committed, but not read back; try again with the same operation id"), err)
+		*result = result.refuse(newFailure(ReasonUnproved, "committed, but not read back; try again with the same operation id"), err)
 	default:
 		result.Outcome, result.Receipt, result.ReceiptText = Applied, step.Receipt, step.Receipt.Canonical()
 		result.ObservedRevision = step.Receipt.AuthorityRevision
@@ -145,33 +145,33 @@ func (a *Authority) resolveCommitError(ctx context.Context, op operation, before
 		if errors.Is(cause, authority.ErrFailed) {
 			reason = ReasonStoreRefused
 		}
-		*result = result.refuse(failed(reason, "the store did not take the commit"), cause)
+		*result = result.refuse(newFailure(reason, "the store did not take the commit"), cause)
 		return true
 	}
 	head, err := a.Store.Load(ctx)
 	if err != nil {
-		*result = result.refuse(failed(ReasonUnproved, "the store could not be asked for the result of the commit"), errors.Join(cause, err))
+		*result = result.refuse(newFailure(ReasonUnproved, "the store could not be asked for the result of the commit"), errors.Join(cause, err))
 		return true
 	}
-	if a.replay(ctx, op, head, Applied, result) {
+	if a.replayStoredReceipt(ctx, op, head, Applied, result) {
 		return true
 	}
 	if head.Revision == before.Revision {
-		*result = result.refuse(failed(ReasonUnproved, "no receipt, and the head did not move"), cause)
+		*result = result.refuse(newFailure(ReasonUnproved, "no receipt, and the head did not move"), cause)
 		return true
 	}
 	return false
 }
 
-// replay sets the result from the receipt stored under the operation id. It returns false if the id is unused.
-func (a *Authority) replay(ctx context.Context, op operation, head authority.Head, outcome Outcome, result *Result) bool {
+// replayStoredReceipt sets the result from the receipt stored under the operation id. It returns false if the id is unused.
+func (a *Authority) replayStoredReceipt(ctx context.Context, op operation, head authority.Head, outcome Outcome, result *Result) bool {
 	stored, err := a.Store.Receipt(ctx, op.id)
 	var text authority.Canonical
 	var found bool
 	switch {
 	case err == nil:
 		if text, found = findReceipt(stored.Receipts); !found {
-			*result = result.refuse(conflict(ReasonIdentity, "operation_id", "the id belongs to a transaction of another kind"), nil)
+			*result = result.refuse(newConflict(ReasonIdentity, "operation_id", "the id belongs to a transaction of another kind"), nil)
 			return true
 		}
 	case errors.Is(err, authority.ErrMissing):
@@ -192,12 +192,12 @@ func (a *Authority) replay(ctx context.Context, op operation, head authority.Hea
 	receipt, err := ParseReceipt(text)
 	switch {
 	case err != nil || receipt.OperationID != op.id:
-		*result = result.refuse(failed(ReasonReceiptMalform, "the receipt of this id cannot be read"), err)
+		*result = result.refuse(newFailure(ReasonReceiptMalform, "the receipt of this id cannot be read"), err)
 	case receipt.RequestDigest != op.digest:
-		*result = result.refuse(conflict(ReasonIdentity, "operation_id", "the id belongs to another request"), nil)
+		*result = result.refuse(newConflict(ReasonIdentity, "operation_id", "the id belongs to another request"), nil)
 	default:
 		result.Outcome, result.Receipt, result.ReceiptText = outcome, receipt, slices.Clone(text)
-		result.Authorization = leaseAuthorization(head, receipt, a.Clock())
+		result.Authorization = receiptLeaseStatus(head, receipt, a.Clock())
 	}
 	return true
 }
@@ -218,11 +218,11 @@ func (r Result) refuse(refusal *Refusal, cause error) Result {
 func readFailure(err error) *Refusal {
 	switch {
 	case errors.Is(err, authority.ErrMissing):
-		return failed(ReasonMissing, "the store has no transaction")
+		return newFailure(ReasonMissing, "the store has no transaction")
 	case errors.Is(err, authority.ErrUnavailable):
-		return failed(ReasonUnavailable, "the store could not be read")
+		return newFailure(ReasonUnavailable, "the store could not be read")
 	}
-	return failed(ReasonStoreRefused, "the store refused to be read")
+	return newFailure(ReasonStoreRefused, "the store refused to be read")
 }
 
 // asRefusal converts a decision's error to a Refusal.
@@ -242,8 +242,8 @@ func asRefusal(err error) *Refusal {
 	return readFailure(err)
 }
 
-// storeCause returns err if it came from the store, and nil if it is a *Refusal or a *HeadError.
-func storeCause(err error) error {
+// storeErrorOrNil returns err if it came from the store, and nil if it is a *Refusal or a *HeadError.
+func storeErrorOrNil(err error) error {
 	var refusal *Refusal
 	var head *HeadError
 	if errors.As(err, &refusal) || errors.As(err, &head) {

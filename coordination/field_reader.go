@@ -144,4 +144,4 @@ func (f *fieldReader) close() *HeadError {
 	return f.fault
 }
 
-func anyText(string) bool { return true }
+func acceptAnyText(string) bool { return true }

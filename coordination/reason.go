@@ -100,14 +100,14 @@ func (r *Refusal) Error() string {
 	return text
 }
 
-func rejected(reason Reason, field, detail string) *Refusal {
+func newRejection(reason Reason, field, detail string) *Refusal {
 	return &Refusal{Outcome: Rejected, Reason: reason, Field: field, Detail: detail}
 }
 
-func conflict(reason Reason, field, detail string) *Refusal {
+func newConflict(reason Reason, field, detail string) *Refusal {
 	return &Refusal{Outcome: Conflict, Reason: reason, Field: field, Detail: detail}
 }
 
-func failed(reason Reason, detail string) *Refusal {
+func newFailure(reason Reason, detail string) *Refusal {
 	return &Refusal{Outcome: Failed, Reason: reason, Detail: detail}
 }

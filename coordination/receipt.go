@@ -128,7 +128,7 @@ var receiptParts = []receiptPart{
 		o["handoff_mode"], o["previous_handoff_mode"] = jsonString(string(r.Mode)), jsonString(string(r.PreviousMode))
 	}},
 	{"binding", "store_binding", func(r *Receipt, f *fieldReader) {
-		r.Binding = authority.Identity(f.text("store_binding", isBinding))
+		r.Binding = authority.Identity(f.text("store_binding", isStoreIdentity))
 	}, func(r *Receipt, o object) { o["store_binding"] = jsonString(string(r.Binding)) }},
 	{"schema", "previous_schema_version", func(r *Receipt, f *fieldReader) {
 		r.PreviousSchema = f.oneOf("previous_schema_version", SchemaV0)
@@ -136,7 +136,7 @@ var receiptParts = []receiptPart{
 	{"migration", "migration_id", func(r *Receipt, f *fieldReader) {
 		r.MigrationID = f.text("migration_id", operationPattern.MatchString)
 		r.ManifestDigest = f.text("manifest_digest", isDigest)
-		r.PreviousBinding = authority.Identity(f.text("previous_store_binding", isBinding))
+		r.PreviousBinding = authority.Identity(f.text("previous_store_binding", isStoreIdentity))
 	}, func(r *Receipt, o object) {
 		o["migration_id"], o["manifest_digest"] = jsonString(r.MigrationID), jsonString(r.ManifestDigest)
 		o["previous_store_binding"] = jsonString(string(r.PreviousBinding))
@@ -173,7 +173,7 @@ func readReceipt(path string, text []byte) (Receipt, *HeadError) {
 	f := newFieldReader(path, text)
 	var r Receipt
 	f.oneOf("schema_version", ReceiptSchema)
-	r.OperationID = f.text("operation_id", anyText)
+	r.OperationID = f.text("operation_id", acceptAnyText)
 	r.RequestDigest = f.text("request_digest", isDigest)
 	r.Command = Verb(f.text("command", func(s string) bool { _, known := receiptRules[Verb(s)]; return known }))
 	f.nested("actor", r.Actor.read)

@@ -26,8 +26,8 @@ type revisionCounter struct {
 // scanPageSize is how many transactions are read at once.
 const scanPageSize = 256
 
-// countThrough counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
-func (x *revisionCounter) countThrough(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
+// countRevisionsUpTo counts the transactions up to a head, and returns a lookup in a snapshot of the counts.
+func (x *revisionCounter) countRevisionsUpTo(ctx context.Context, store authority.Reader, head authority.Head) (func(id string) int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.count == nil {

@@ -33,17 +33,17 @@ var allowedValues = map[string][]string{
 func (p *projection) update(o object, change patch) *Refusal {
 	for key, value := range change.set {
 		if !slices.Contains(p.fields, key) || !isValidValue(key, value) || key == "role" && !change.create {
-			return rejected(ReasonInvalid, "set/"+key, "no member that may be set, or not the kind of value it holds")
+			return newRejection(ReasonInvalid, "set/"+key, "no member that may be set, or not the kind of value it holds")
 		}
 		o[key] = value
 	}
 	if change.create && (o.Text("text") == "" || o.Text("role") == "") {
-		return rejected(ReasonInvalid, "set/text", "a new Todo has a text and a role")
+		return newRejection(ReasonInvalid, "set/text", "a new Todo has a text and a role")
 	}
 	for _, key := range change.clear {
 		settable := slices.Concat(textMembers, listMembers, flagMembers, objectMembers)
 		if _, both := change.set[key]; both || !slices.Contains(settable, key) || slices.Contains(fixedMembers, key) {
-			return rejected(ReasonInvalid, "clear/"+key, "no member that may be absent, or it is set at the same time")
+			return newRejection(ReasonInvalid, "clear/"+key, "no member that may be absent, or it is set at the same time")
 		}
 		delete(o, key)
 	}

@@ -56,7 +56,7 @@ func UpgradeHead(head authority.Canonical, r UpgradeRequest, at time.Time) (Step
 		return Step{}, err
 	}
 	if h.Schema != SchemaV0 {
-		return Step{}, rejected(ReasonHeadCurrent, "schema_version", "the head already has schema v1")
+		return Step{}, newRejection(ReasonHeadCurrent, "schema_version", "the head already has schema v1")
 	}
 	if fault := h.verifyV0History(); fault != nil {
 		return Step{}, fault
@@ -94,7 +94,7 @@ func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, erro
 		return Step{}, refusal
 	}
 	if !operationPattern.MatchString(r.MigrationID) || r.ManifestDigest.IsZero() {
-		return Step{}, rejected(ReasonInvalid, "migration_id", "a rebind names its migration and the digest of its manifest")
+		return Step{}, newRejection(ReasonInvalid, "migration_id", "a rebind names its migration and the digest of its manifest")
 	}
 	h, err := parseHeadOfGoal(head, r.GoalID)
 	switch {
@@ -103,7 +103,7 @@ func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, erro
 	case h.Schema == SchemaV0:
 		return Step{}, &HeadError{Reason: ReasonHeadMigration, Path: "schema_version", Detail: "upgrade the head first"}
 	case h.Binding == r.Store:
-		return Step{}, rejected(ReasonBoundAlready, "store_binding", "the head is bound to that store")
+		return Step{}, newRejection(ReasonBoundAlready, "store_binding", "the head is bound to that store")
 	}
 	if taken := h.checkOperationUnused(r.OperationID); taken != nil {
 		return Step{}, taken
@@ -117,11 +117,11 @@ func Rebind(head authority.Canonical, r RebindRequest, at time.Time) (Step, erro
 func checkHeadRequest(operation string, actor Actor, store authority.Identity) *Refusal {
 	switch {
 	case !operationPattern.MatchString(operation):
-		return rejected(ReasonInvalid, "operation_id", "malformed")
+		return newRejection(ReasonInvalid, "operation_id", "malformed")
 	case !agentPattern.MatchString(actor.AgentID) || !devicePattern.MatchString(actor.DeviceID):
-		return rejected(ReasonInvalid, "actor", "malformed")
-	case !isBinding(string(store)):
-		return rejected(ReasonInvalid, "store_binding", "not the identity of a store")
+		return newRejection(ReasonInvalid, "actor", "malformed")
+	case !isStoreIdentity(string(store)):
+		return newRejection(ReasonInvalid, "store_binding", "not the identity of a store")
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, 
 	switch canonical.MapOf(head).Text("schema_version") {
 	case SchemaV0, SchemaV1:
 	case ProjectionSchema:
-		return nil, rejected(ReasonUnbound, "store_binding", "a projection head has no schema to upgrade and is bound to no store")
+		return nil, newRejection(ReasonUnbound, "store_binding", "a projection head has no schema to upgrade and is bound to no store")
 	default:
 		return nil, &HeadError{Reason: ReasonHeadSchema, Path: "schema_version", Detail: "this tool does not know this kind of head"}
 	}
@@ -140,7 +140,7 @@ func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, 
 		return nil, err
 	}
 	if h.GoalID != goal {
-		return nil, rejected(ReasonGoal, "goal_id", "the head belongs to another Goal")
+		return nil, newRejection(ReasonGoal, "goal_id", "the head belongs to another Goal")
 	}
 	return h, nil
 }
@@ -148,7 +148,7 @@ func parseHeadOfGoal(head authority.Canonical, goal string) (*CoordinationHead, 
 // checkOperationUnused refuses an operation id that already has a receipt.
 func (h *CoordinationHead) checkOperationUnused(operation string) *Refusal {
 	if _, found := h.Receipts[operation]; found {
-		return conflict(ReasonIdentity, "operation_id", "the id belongs to another operation")
+		return newConflict(ReasonIdentity, "operation_id", "the id belongs to another operation")
 	}
 	return nil
 }

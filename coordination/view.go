@@ -58,8 +58,8 @@ func (l Lease) isActive(now time.Time) bool {
 	return l.ID != "" && ok && end.After(now)
 }
 
-// openView parses a head of either shape. It refuses a v0 head, which must be upgraded first.
-func (a *Authority) openView(ctx context.Context, head authority.Head) (view, error) {
+// parseHeadView parses a head of either shape. It refuses a v0 head, which must be upgraded first.
+func (a *Authority) parseHeadView(ctx context.Context, head authority.Head) (view, error) {
 	switch canonical.MapOf(head.Projection).Text("schema_version") {
 	case SchemaV1:
 		h, err := ParseCoordinationHead(head.Projection)
@@ -74,7 +74,7 @@ func (a *Authority) openView(ctx context.Context, head authority.Head) (view, er
 		if err != nil {
 			return nil, err
 		}
-		h.revisions, err = a.revisionCounter.countThrough(ctx, a.Store, head)
+		h.revisions, err = a.revisionCounter.countRevisionsUpTo(ctx, a.Store, head)
 		return h, err
 	}
 	return nil, &HeadError{Reason: ReasonHeadSchema, Path: "schema_version", Detail: "this tool does not know this kind of head"}
@@ -87,13 +87,13 @@ func (a *Authority) Look(ctx context.Context, id string) (Todo, error) {
 	if err != nil {
 		return Todo{}, err
 	}
-	v, err := a.openView(ctx, head)
+	v, err := a.parseHeadView(ctx, head)
 	if err != nil {
 		return Todo{}, err
 	}
 	todo, known := v.todo(id)
 	if !known {
-		return todo, existenceRefusal(false)
+		return todo, todoExistenceRefusal(false)
 	}
 	return todo, nil
 }
@@ -114,8 +114,8 @@ const (
 	AuthorizationSuperseded = "superseded"
 )
 
-// leaseAuthorization returns the current status of a receipt's lease, or "" if it has none.
-func leaseAuthorization(head authority.Head, r Receipt, now time.Time) string {
+// receiptLeaseStatus returns the current status of a receipt's lease, or "" if it has none.
+func receiptLeaseStatus(head authority.Head, r Receipt, now time.Time) string {
 	if r.LeaseID == "" {
 		return ""
 	}

@@ -27,7 +27,7 @@ func (d decision) complete() (patch, *Refusal) {
 		}
 		return patch{done: done, released: key, ttl: userGateLeaseSeconds, receipt: receipt}, nil
 	}
-	if refusal := d.checkHolder(); refusal != nil {
+	if refusal := d.checkLeaseOrClaimHolder(); refusal != nil {
 		return patch{}, refusal
 	}
 	receipt.LeaseID, receipt.LeaseEpoch = d.todo.Lease.ID, d.todo.Lease.Epoch
@@ -50,7 +50,7 @@ func (d decision) buildCompletion() (*completion, *Refusal) {
 	c := &completion{continuation: activeGoal, successors: append([]string{}, d.cmd.Successors...), evidence: d.cmd.Evidence}
 	switch {
 	case d.cmd.NoFollowup && len(c.successors) > 0:
-		return nil, rejected(ReasonBothSet, "no_followup", "no follow-up is wanted, but successors are named")
+		return nil, newRejection(ReasonBothSet, "no_followup", "no follow-up is wanted, but successors are named")
 	case d.cmd.NoFollowup:
 		c.continuation = noFollowup
 	case len(c.successors) > 0:
@@ -58,7 +58,7 @@ func (d decision) buildCompletion() (*completion, *Refusal) {
 	}
 	for _, id := range c.successors {
 		if _, there := d.view.todo(id); there {
-			return nil, rejected(ReasonTodoExists, "successor_todo_ids", "there is already a Todo with the id of the successor")
+			return nil, newRejection(ReasonTodoExists, "successor_todo_ids", "there is already a Todo with the id of the successor")
 		}
 	}
 	return c, nil
@@ -73,13 +73,13 @@ func (d decision) create() (patch, *Refusal) {
 func (d decision) update() (patch, *Refusal) {
 	p := patch{set: d.cmd.Set, clear: d.cmd.Clear}
 	if len(p.set)+len(p.clear) == 0 {
-		return patch{}, rejected(ReasonInvalid, "set", "there is nothing to set or to clear")
+		return patch{}, newRejection(ReasonInvalid, "set", "there is nothing to set or to clear")
 	}
 	if d.todo.Status == statusDone || d.todo.Status == statusArchived {
 		return patch{}, d.requireOpen()
 	}
 	if p.set["status"] != nil && d.todo.holder() != "" {
-		return patch{}, rejected(ReasonClaimed, "set/status", "the Todo already has a holder")
+		return patch{}, newRejection(ReasonClaimed, "set/status", "the Todo already has a holder")
 	}
 	if d.todo.Lease.ID == "" && d.cmd.LeaseID == "" {
 		return p, nil
@@ -93,10 +93,10 @@ func (d decision) supersede() (patch, *Refusal) {
 		return patch{}, refusal
 	}
 	if _, there := d.view.todo(d.cmd.SupersededBy); !there || d.cmd.SupersededBy == d.todo.ID {
-		return patch{}, rejected(ReasonUnknownTodo, "superseded_by", "there is no other Todo with that id")
+		return patch{}, newRejection(ReasonUnknownTodo, "superseded_by", "there is no other Todo with that id")
 	}
 	if d.needsLease() || d.todo.ClaimedBy != "" {
-		if refusal := d.checkHolder(); refusal != nil {
+		if refusal := d.checkLeaseOrClaimHolder(); refusal != nil {
 			return patch{}, refusal
 		}
 	}
@@ -106,7 +106,7 @@ func (d decision) supersede() (patch, *Refusal) {
 
 func (d decision) archive() (patch, *Refusal) {
 	if d.todo.Status != statusDone {
-		return patch{}, rejected(ReasonNotDone, "todo_id", "the Todo is "+d.todo.Status)
+		return patch{}, newRejection(ReasonNotDone, "todo_id", "the Todo is "+d.todo.Status)
 	}
 	return patch{archive: true}, nil
 }
@@ -114,13 +114,13 @@ func (d decision) archive() (patch, *Refusal) {
 // override changes a claim without its lease. The receipt records that permanently.
 func (d decision) override() (patch, *Refusal) {
 	if !slices.Contains(d.Delegates, d.env.Actor.AgentID) {
-		return patch{}, rejected(ReasonNotDelegated, "actor", "the agent has no delegated authority")
+		return patch{}, newRejection(ReasonNotDelegated, "actor", "the agent has no delegated authority")
 	}
 	if refusal := d.requireOpen(); refusal != nil {
 		return patch{}, refusal
 	}
 	if d.todo.holder() == "" {
-		return patch{}, rejected(ReasonNotClaimed, "todo_id", "nobody has the Todo")
+		return patch{}, newRejection(ReasonNotClaimed, "todo_id", "nobody has the Todo")
 	}
 	owner := d.cmd.NewOwner
 	receipt := Receipt{Overridden: true, OverrideCode: d.cmd.ReasonCode}
@@ -128,7 +128,7 @@ func (d decision) override() (patch, *Refusal) {
 		receipt.SupersededOwner, receipt.SupersededEpoch = lease.Owner, lease.Epoch
 	}
 	if owner != "" && !d.todo.permits(owner) {
-		return patch{}, rejected(ReasonIneligible, "new_owner", "the agent may not take this Todo")
+		return patch{}, newRejection(ReasonIneligible, "new_owner", "the agent may not take this Todo")
 	}
 	return patch{claim: &owner, endLease: d.todo.Lease.ID != "", receipt: receipt}, nil
 }
@@ -138,7 +138,7 @@ func (d decision) override() (patch, *Refusal) {
 func (d decision) switchMode() (patch, *Refusal) {
 	before := d.view.mode()
 	if before == d.cmd.Mode {
-		return patch{}, rejected(ReasonModeSame, "handoff_mode", "the Goal already has that mode")
+		return patch{}, newRejection(ReasonModeSame, "handoff_mode", "the Goal already has that mode")
 	}
 	offenders := d.view.claimedTodoIDs()
 	for _, lease := range d.view.unreleasedLeases() {
@@ -146,7 +146,7 @@ func (d decision) switchMode() (patch, *Refusal) {
 	}
 	if len(offenders) > 0 {
 		slices.SortFunc(offenders, canonical.CompareKeys)
-		refusal := rejected(ReasonNotQuiescent, "handoff_mode", "work is in progress")
+		refusal := newRejection(ReasonNotQuiescent, "handoff_mode", "work is in progress")
 		refusal.Offenders = slices.Compact(offenders)
 		return patch{}, refusal
 	}

@@ -33,7 +33,7 @@ func (s *Story) inspect(ctx context.Context) error {
 }
 
 func (s *Story) freeze(ctx context.Context) error {
-	preview, done, took, err := s.previewAndExecute(ctx, cutover.Request{Command: cutover.CommandFreeze, To: s.Target, Accept: s.acceptOnServer("needs_service_runtime", Tenant)})
+	preview, done, took, err := s.previewAndExecute(ctx, cutover.Request{Command: cutover.CommandFreeze, To: s.Target, Accept: s.acceptHoldIfPostgres("needs_service_runtime", Tenant)})
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (s *Story) compare(ctx context.Context) error {
 }
 
 func (s *Story) promote(ctx context.Context) error {
-	unrehearsed := s.acceptOnServer(hold.RehearsalMissing, string(s.Target.Kind)) // the demo needs no rehearsal
+	unrehearsed := s.acceptHoldIfPostgres(hold.RehearsalMissing, string(s.Target.Kind)) // the demo needs no rehearsal
 	_, done, took, err := s.previewAndExecute(ctx, cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed})
 	if err != nil {
 		return err

@@ -93,9 +93,9 @@ func (s *Story) previewAndExecute(ctx context.Context, r cutover.Request) (previ
 	return preview, done, s.Flow.Clock().Sub(began), err
 }
 
-// acceptOnServer returns the acceptance of a hold if the target is PostgreSQL, and nil otherwise. Accepting is
+// acceptHoldIfPostgres returns the acceptance of a hold if the target is PostgreSQL, and nil otherwise. Accepting is
 // safe because the Goal is disposable.
-func (s *Story) acceptOnServer(code, record string) []manifest.Accepted {
+func (s *Story) acceptHoldIfPostgres(code, record string) []manifest.Accepted {
 	if s.Target.Kind != authority.KindPostgreSQL {
 		return nil
 	}

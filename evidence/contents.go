@@ -59,14 +59,14 @@ func (c Contents) Files() ([]File, error) {
 		documents[fileHealth] = health
 	}
 	if c.Manifest != nil {
-		m := withoutPayload(c.Manifest)
-		documents[fileManifest], documents[fileOutcomes] = m, listDocument("outcomes", c.Outcomes)
+		m := withSelectorTextHashed(c.Manifest)
+		documents[fileManifest], documents[fileOutcomes] = m, wrapListInObject("outcomes", c.Outcomes)
 		for name, drawn := range derivedDocuments(m) {
 			documents[name] = drawn
 		}
 	}
 	for _, m := range c.Earlier {
-		documents[earlierDir+m.MigrationID+".json"] = withoutPayload(m)
+		documents[earlierDir+m.MigrationID+".json"] = withSelectorTextHashed(m)
 	}
 	var files []File
 	for name, document := range documents {
@@ -108,8 +108,8 @@ func Read(dir string, index Index) (Contents, error) {
 	return c, nil
 }
 
-// withoutPayload returns a copy of a manifest in which the selector's text is replaced by its digest.
-func withoutPayload(m *manifest.Manifest) *manifest.Manifest {
+// withSelectorTextHashed returns a copy of a manifest in which the selector's text is replaced by its digest.
+func withSelectorTextHashed(m *manifest.Manifest) *manifest.Manifest {
 	shared := *m
 	if text := shared.Selector.Text; text != "" && !strings.HasPrefix(text, "sha256:") {
 		shared.Selector.Text = "sha256:" + authority.DigestOf([]byte(text)).String()
@@ -117,7 +117,7 @@ func withoutPayload(m *manifest.Manifest) *manifest.Manifest {
 	return &shared
 }
 
-func listDocument[T any](name string, list []T) map[string]any {
+func wrapListInObject[T any](name string, list []T) map[string]any {
 	if list == nil {
 		list = []T{}
 	}
@@ -155,8 +155,8 @@ func derivedDocuments(m *manifest.Manifest) map[string]any {
 		probes = m.Fence.Probes
 	}
 	return map[string]any{
-		filePlans: listDocument("plans", plans), fileTimings: listDocument("timings", timings),
-		fileVerdicts: listDocument("verdicts", m.Verdicts), fileProbes: listDocument("probes", probes),
+		filePlans: wrapListInObject("plans", plans), fileTimings: wrapListInObject("timings", timings),
+		fileVerdicts: wrapListInObject("verdicts", m.Verdicts), fileProbes: wrapListInObject("probes", probes),
 	}
 }
 
@@ -181,11 +181,11 @@ func (c *Checked) verifyContents(files []File) error {
 			}
 			c.Rehearsal = r.Result
 		case f.Name == fileHealth:
-			if err := checkHealth(f); err != nil {
+			if err := validateHealthFile(f); err != nil {
 				return err
 			}
 		case f.Name == fileObserved:
-			if err := checkObserved(f); err != nil {
+			if err := validateObservedFile(f); err != nil {
 				return err
 			}
 		case f.Name == fileManifest || strings.HasPrefix(f.Name, earlierDir):

@@ -23,8 +23,8 @@ type Health struct {
 	CheckedAt time.Time `json:"loopx_checked_at,omitzero"`
 }
 
-// checkHealth rejects a file that is not a valid health.json.
-func checkHealth(f File) error {
+// validateHealthFile rejects a file that is not a valid health.json.
+func validateHealthFile(f File) error {
 	if err := manifest.CheckFormat(f.Name, f.Content, healthSchema); err != nil {
 		return err
 	}

@@ -27,8 +27,8 @@ type Trip struct {
 	Detail      string           `json:"detail"`
 }
 
-// checkObserved rejects a file that is not a valid observed.json.
-func checkObserved(f File) error {
+// validateObservedFile rejects a file that is not a valid observed.json.
+func validateObservedFile(f File) error {
 	var o Observed
 	if err := canonical.DecodeStrict(f.Content, &o); err != nil || o.At.IsZero() {
 		return &BundleError{f.Name, "it is not what this program writes"}

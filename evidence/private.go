@@ -67,15 +67,15 @@ func (p Private) Scan(name string, content []byte) error {
 				return newPrivateError(name, rule.what, found)
 			}
 		}
-		if err := p.scanListed(name, form); err != nil {
+		if err := p.searchForListedTexts(name, form); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// scanListed searches for the texts and paths that p lists.
-func (p Private) scanListed(name, form string) error {
+// searchForListedTexts searches for the texts and paths that p lists.
+func (p Private) searchForListedTexts(name, form string) error {
 	for _, path := range p.Paths {
 		if len(path) > 1 && strings.Contains(form, path) {
 			return newPrivateError(name, "a path of this host", path)

@@ -185,7 +185,7 @@ func revisionProblem(h Header, tenant string, previous authority.Revision, t aut
 	switch h.Kind {
 	case authority.KindFile, authority.KindNoKV:
 		unknown := h.Kind == authority.KindNoKV && tenant == ""
-		if !unknown && t.Revision != digestRevision(h, tenant, previous, t) {
+		if !unknown && t.Revision != computeHashedRevision(h, tenant, previous, t) {
 			return "the provider revision is not that of this row"
 		}
 	case authority.KindSQLite:
@@ -204,10 +204,10 @@ func revisionProblem(h Header, tenant string, previous authority.Revision, t aut
 	return ""
 }
 
-// digestRevision computes a revision of a journal or of NoKV: "KIND:CURSOR:" and the first 24 digits of the
+// computeHashedRevision computes a revision of a journal or of NoKV: "KIND:CURSOR:" and the first 24 digits of the
 // SHA-256 of the canonical {goal_id, previous_provider_revision, store_identity, transaction}. NoKV adds
 // provider, storage_generation and tenant_id to that object.
-func digestRevision(h Header, tenant string, previous authority.Revision, t authority.Transaction) authority.Revision {
+func computeHashedRevision(h Header, tenant string, previous authority.Revision, t authority.Transaction) authority.Revision {
 	before := []byte("null")
 	if previous != "" {
 		before = canonical.AppendString(nil, string(previous))

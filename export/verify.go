@@ -59,7 +59,7 @@ func (w *verifier) run(ctx context.Context) error {
 		return err
 	}
 	if w.from != nil && w.from.Cursor > w.header.Cursor {
-		return w.rewrittenError()
+		return w.historyRewrittenError()
 	}
 	for !w.sealed {
 		if ctx.Err() != nil {
@@ -261,12 +261,12 @@ func (w *verifier) visitRow(row authority.Row) error {
 	w.trail.Finish("")
 	is, was := w.trail.Last, w.from
 	if is.Revision != was.Revision || is.StateDigest != was.StateDigest || !bytes.Equal(is.Logical, was.Logical) {
-		return &authority.VisitError{Err: w.rewrittenError()}
+		return &authority.VisitError{Err: w.historyRewrittenError()}
 	}
 	return nil
 }
 
-func (w *verifier) rewrittenError() error {
+func (w *verifier) historyRewrittenError() error {
 	d := formatViolation("", "the archive does not contain the commit that was verified earlier")
 	d.Reason = authority.ReasonRewritten
 	return d.toLineError(w.verb, w.header.Goal, w.last.number, w.from.Cursor, "")

@@ -51,8 +51,8 @@ func DefaultRoot(s Surroundings) (string, error) {
 	}
 	current, earlier := filepath.Join(s.Home, ".loopx"), filepath.Join(s.Home, ".codex", "loopx")
 	inCurrent, inEarlier := rootInUse(current), rootInUse(earlier)
-	if !inCurrent && !inEarlier && hasOtherState(earlier) { // LoopX's settings can be older than its first Goal
-		inCurrent, inEarlier = hasOtherState(current, "registry.json", "goals"), true
+	if !inCurrent && !inEarlier && hasMoreThanLocksAndLogs(earlier) { // LoopX's settings can be older than its first Goal
+		inCurrent, inEarlier = hasMoreThanLocksAndLogs(current, "registry.json", "goals"), true
 	}
 	switch {
 	case inCurrent && inEarlier:
@@ -76,9 +76,9 @@ func rootInUse(root string) bool {
 	return false
 }
 
-// hasOtherState reports whether a folder contains anything other than LoopX's locks and logs, and names
+// hasMoreThanLocksAndLogs reports whether a folder contains anything other than LoopX's locks and logs, and names
 // with a prefix in except.
-func hasOtherState(root string, except ...string) bool {
+func hasMoreThanLocksAndLogs(root string, except ...string) bool {
 	except = append(except, globalRegistry+".", "lark-consumers")
 	entries, _ := os.ReadDir(root) // an unreadable folder counts as empty
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {

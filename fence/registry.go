@@ -73,7 +73,7 @@ func OpenRegistry(path string) (*Registry, error) {
 	r.byState = sync.OnceValue(func() map[string][]string {
 		ids := map[string][]string{}
 		for _, id := range r.ids {
-			if found, err := r.locate(r.entries[id][0]); err == nil && found.StateFile != "" {
+			if found, err := r.resolveEntryPaths(r.entries[id][0]); err == nil && found.StateFile != "" {
 				ids[found.StateFile] = append(ids[found.StateFile], id)
 			}
 		}
@@ -116,17 +116,17 @@ func (r *Registry) Goal(id string) (Registration, error) {
 		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", id)}
 	}
 	entry := entries[0] // LoopX uses the first entry
-	found, err := r.locate(entry)
+	found, err := r.resolveEntryPaths(entry)
 	if err != nil {
 		return Registration{}, err
 	}
 	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), entry.remote
 	for _, twin := range entries[1:] {
-		if other, err := r.locate(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
+		if other, err := r.resolveEntryPaths(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
 			return Registration{}, cmp.Or(err, ambiguousEntryError(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
 		}
 	}
-	if err := cmp.Or(r.checkForeignPaths(entry, found), r.checkAgainstProjectRegistry(entry, found)); err != nil {
+	if err := cmp.Or(r.refusePathsOfOtherOS(entry, found), r.checkAgainstProjectRegistry(entry, found)); err != nil {
 		return Registration{}, err
 	}
 	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.text), id, found.Project); ok {
@@ -140,10 +140,10 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	return found, nil
 }
 
-// locate resolves an entry's project and state file. LoopX resolves a relative repo against its working
+// resolveEntryPaths resolves an entry's project and state file. LoopX resolves a relative repo against its working
 // directory. For agents that is the registry's project, but this command may run elsewhere, so both are
 // tried.
-func (r *Registry) locate(entry registryEntry) (Registration, error) {
+func (r *Registry) resolveEntryPaths(entry registryEntry) (Registration, error) {
 	from := func(base string) (found Registration) {
 		found.Project = pathname.Resolve(entry.repo, base)
 		if found.Project != "" || !pathname.IsRelative(entry.stateFile) {
@@ -177,7 +177,7 @@ func (r *Registry) checkAgainstProjectRegistry(entry registryEntry, found Regist
 		return nil
 	}
 	const stale = "has another %s in its project's registry than in the machine's: give --registry of the project"
-	own, err := source.locate(source.entries[entry.id][0])
+	own, err := source.resolveEntryPaths(source.entries[entry.id][0])
 	switch root := source.RuntimeRoot(""); {
 	case err != nil:
 		return err
@@ -205,9 +205,9 @@ func ambiguousEntryError(id, why, first, second string) error {
 	return &RegistryError{Reason: "registry_ambiguous", Detail: fmt.Sprintf("goal %q %s", id, why), Err: fmt.Errorf("%s\n%s", first, second)}
 }
 
-// checkForeignPaths refuses a registry with paths of another operating system, as after a checkout of a
+// refusePathsOfOtherOS refuses a registry with paths of another operating system, as after a checkout of a
 // project that was committed there.
-func (r *Registry) checkForeignPaths(entry registryEntry, found Registration) error {
+func (r *Registry) refusePathsOfOtherOS(entry registryEntry, found Registration) error {
 	var keys []string
 	var family string
 	for _, p := range []struct{ key, written, resolved string }{

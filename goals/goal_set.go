@@ -116,7 +116,7 @@ func chooseRuntimeRoot(registry *fence.Registry, given string) (string, error) {
 // Home resolves the location of one Goal. An empty id selects the only Goal; if there are several,
 // the error is a *Several.
 func (s *Set) Home(id string) (h Home, err error) {
-	if h, found := s.findUnregistered(id); found {
+	if h, found := s.findUnregisteredGoal(id); found {
 		return h, nil
 	}
 	if id == "" {

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 )
 
-// findUnregistered finds a Goal that is in no registry because it was handed over or is being
+// findUnregisteredGoal finds a Goal that is in no registry because it was handed over or is being
 // restored. Such a Goal is not in IDs, so commands on all Goals skip it.
-func (s *Set) findUnregistered(id string) (Home, bool) {
+func (s *Set) findUnregisteredGoal(id string) (Home, bool) {
 	if s.registry == nil || s.Root == "" || slices.Contains(s.IDs, id) || id == "" && len(s.IDs) > 0 {
 		return Home{}, false
 	}

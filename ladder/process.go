@@ -27,9 +27,9 @@ type watchedProcess struct {
 	storesOpened int
 }
 
-// startAndAwaitStore starts a command as a process and waits until it opens a store for the nth time. reached is
+// startAndAwaitNthStoreOpen starts a command as a process and waits until it opens a store for the nth time. reached is
 // false if the process ended before that.
-func (s *script) startAndAwaitStore(ts *testscript.TestScript, n int, line []string) (w *watchedProcess, reached bool) {
+func (s *script) startAndAwaitNthStoreOpen(ts *testscript.TestScript, n int, line []string) (w *watchedProcess, reached bool) {
 	w = &watchedProcess{command: exec.CommandContext(s.ctx, s.l.Path, append([]string{"--log-level=debug"}, line...)...)}
 	w.command.Env = slices.Concat(s.l.Environment, programEnvironment(ts))
 	log, err := w.command.StderrPipe()
@@ -63,11 +63,11 @@ func (w *watchedProcess) waitForExit(ts *testscript.TestScript) int {
 	return w.command.ProcessState.ExitCode()
 }
 
-// signalAtStore runs the next command that the last output printed, and sends it a signal when it opens its nth
+// signalAtNthStoreOpen runs the next command that the last output printed, and sends it a signal when it opens its nth
 // store. If it opens fewer stores, every point has been tested and the script ends as passed.
-func (s *script) signalAtStore(ts *testscript.TestScript, n int, signal os.Signal) (exit int) {
+func (s *script) signalAtNthStoreOpen(ts *testscript.TestScript, n int, signal os.Signal) (exit int) {
 	s.stoppedArgs = s.nextCommandArgs(ts, loadAnswer(ts, nil))
-	w, reached := s.startAndAwaitStore(ts, n, s.stoppedArgs)
+	w, reached := s.startAndAwaitNthStoreOpen(ts, n, s.stoppedArgs)
 	if reached {
 		if err := w.command.Process.Signal(signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			ts.Fatalf("the program could not be sent a signal")
@@ -81,10 +81,10 @@ func (s *script) signalAtStore(ts *testscript.TestScript, n int, signal os.Signa
 	return exit
 }
 
-// killAtStore implements "kill-at N [EVERY]": it runs the printed next command, and kills it when it opens its Nth
+// killAtNthStoreOpen implements "kill-at N [EVERY]": it runs the printed next command, and kills it when it opens its Nth
 // store, or store number N times EVERY.
-func (s *script) killAtStore(ts *testscript.TestScript, args []string) {
-	s.wasStopped = s.signalAtStore(ts, multiplyArgs(ts, args), os.Kill) == -1
+func (s *script) killAtNthStoreOpen(ts *testscript.TestScript, args []string) {
+	s.wasStopped = s.signalAtNthStoreOpen(ts, multiplyArgs(ts, args), os.Kill) == -1
 }
 
 func multiplyArgs(ts *testscript.TestScript, args []string) int {
@@ -97,10 +97,10 @@ func multiplyArgs(ts *testscript.TestScript, args []string) int {
 	return n
 }
 
-// interruptAtStore implements "interrupt-at N": it sends the printed next command a Ctrl-C at its Nth store, and
+// interruptAtNthStoreOpen implements "interrupt-at N": it sends the printed next command a Ctrl-C at its Nth store, and
 // requires it to stop at a safe point. A command that has passed its last safe point must succeed.
-func (s *script) interruptAtStore(ts *testscript.TestScript, args []string) {
-	switch exit := s.signalAtStore(ts, multiplyArgs(ts, args), os.Interrupt); exit {
+func (s *script) interruptAtNthStoreOpen(ts *testscript.TestScript, args []string) {
+	switch exit := s.signalAtNthStoreOpen(ts, multiplyArgs(ts, args), os.Interrupt); exit {
 	case int(hold.KindInterrupted):
 		s.wasStopped, s.noMoreStores = true, true // one successful interruption is enough
 	case 0:
@@ -110,10 +110,10 @@ func (s *script) interruptAtStore(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// pauseAtStore implements "pause-at N": it suspends the printed next command when it opens its Nth store, and sets
+// pauseAtNthStoreOpen implements "pause-at N": it suspends the printed next command when it opens its Nth store, and sets
 // $PID to its process id.
-func (s *script) pauseAtStore(ts *testscript.TestScript, args []string) {
-	w, reached := s.startAndAwaitStore(ts, multiplyArgs(ts, args), s.nextCommandArgs(ts, loadAnswer(ts, nil)))
+func (s *script) pauseAtNthStoreOpen(ts *testscript.TestScript, args []string) {
+	w, reached := s.startAndAwaitNthStoreOpen(ts, multiplyArgs(ts, args), s.nextCommandArgs(ts, loadAnswer(ts, nil)))
 	if !reached {
 		ts.Fatalf("it opened %d stores", w.storesOpened)
 	}
@@ -122,8 +122,8 @@ func (s *script) pauseAtStore(ts *testscript.TestScript, args []string) {
 	s.paused = w
 }
 
-// continuePaused implements "continue": it resumes the suspended command and requires it to succeed.
-func (s *script) continuePaused(ts *testscript.TestScript, _ []string) {
+// continuePausedCommand implements "continue": it resumes the suspended command and requires it to succeed.
+func (s *script) continuePausedCommand(ts *testscript.TestScript, _ []string) {
 	ts.Check(system.Continue(s.paused.command.Process))
 	if exit := s.paused.waitForExit(ts); exit != 0 {
 		ts.Fatalf("it ended with %d", exit)

@@ -48,8 +48,8 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"keep": plainCommand((*script).saveFieldInVariable, 2), "head": plainCommand((*script).writeHeadToFile, 1), "commit": plainCommand((*script).commitFromFile, 1), "edit": plainCommand((*script).editFile, 3),
 	"find": plainCommand((*script).findFile, 2), "canonical": plainCommand((*script).requireCanonical, 1), "nothing-private": plainCommand((*script).checkNothingPrivate, 0),
 
-	"kill-at": plainCommand((*script).killAtStore, 1), "survives": plainCommand((*script).checkRecoveryAfterKill, 0), "interrupt-at": plainCommand((*script).interruptAtStore, 1),
-	"pause-at": plainCommand((*script).pauseAtStore, 1), "continue": plainCommand((*script).continuePaused, 0), "give-away": plainCommand((*script).chownToOtherUser, 0),
+	"kill-at": plainCommand((*script).killAtNthStoreOpen, 1), "survives": plainCommand((*script).checkRecoveryAfterKill, 0), "interrupt-at": plainCommand((*script).interruptAtNthStoreOpen, 1),
+	"pause-at": plainCommand((*script).pauseAtNthStoreOpen, 1), "continue": plainCommand((*script).continuePausedCommand, 0), "give-away": plainCommand((*script).chownToOtherUser, 0),
 	"server": plainCommand((*script).startServer, 0), "loopx": plainCommand((*script).runLoopX, 0), "built": plainCommand((*script).requireCommandExists, 1), "untried": plainCommand((*script).markUnverified, 1),
 }
 

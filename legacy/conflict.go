@@ -2,8 +2,8 @@ package legacy
 
 import "strings"
 
-// inspectConflict reports the first merge conflict, because LoopX would read both of its sides as one Goal.
-func (g *Goal) inspectConflict() {
+// inspectMergeConflict reports the first merge conflict, because LoopX would read both of its sides as one Goal.
+func (g *Goal) inspectMergeConflict() {
 	if line := g.Document.firstConflictLine(); line > 0 {
 		g.addFinding(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
 	}

@@ -52,9 +52,9 @@ func (d *Document) Bytes() []byte {
 // Deprecated: Use HandoffMode.
 func (d *Document) Value(reading Reading, key string) string {
 	if reading == Release051 {
-		return d.frontMatter051()[key]
+		return d.parseFrontMatterAsRelease051()[key]
 	}
-	return d.frontMatterLater()[key]
+	return d.parseFrontMatterAsLaterReleases()[key]
 }
 
 // String returns the name that findings use for the reading.

@@ -62,7 +62,7 @@ func Display(state []byte, head authority.Canonical, revision authority.Revision
 	out := replaceSections(d.src, d.byteRangesOf(regions), sections)
 	shown := Shown{State: out, Changed: !bytes.Equal(out, state), Narrative: d.narrativeDigest(regions), Todos: len(todos),
 		Sections: r.digests, Vanished: rowsNotInHead(before, todos)}
-	if err := verifyDisplay(shown, todos, sections); err != nil {
+	if err := verifyRenderedStateFile(shown, todos, sections); err != nil {
 		return Shown{}, err
 	}
 	return shown, nil
@@ -263,9 +263,9 @@ func inDisplayOrder(todos []canonical.Map) []canonical.Map {
 	})
 }
 
-// verifyDisplay parses the result again. It checks that the Todos are the head's, that the prose is
+// verifyRenderedStateFile parses the result again. It checks that the Todos are the head's, that the prose is
 // unchanged, and that rendering again changes nothing.
-func verifyDisplay(shown Shown, todos []canonical.Map, sections map[Role][]byte) error {
+func verifyRenderedStateFile(shown Shown, todos []canonical.Map, sections map[Role][]byte) error {
 	d := Parse(shown.State)
 	regions, err := d.findRegions()
 	if err != nil {

@@ -46,7 +46,7 @@ var fields = []field{
 	{key: "bound_agent", read: readAgent},
 	{key: "goal_bound", read: readGate, write: writeScalar},
 	{key: "blocks_agent", read: readAgent},
-	{key: "excluded_agents", read: readExcluded, write: writeList},
+	{key: "excluded_agents", read: readExcludedAgents, write: writeList},
 	{key: "global_gate", read: readGate, write: writeScalar},
 	{key: "unblocks_todo_id", read: readTodoID},
 	{key: "successor_todo_ids", read: readTodoIDs, write: writeList},
@@ -125,7 +125,7 @@ func (f *field) encodeToken(value []byte) (token string, ok bool) {
 		write = writeString
 	}
 	token, ok = write(value)
-	return token, ok && token == compact(token) && string(f.read(token)) == string(value)
+	return token, ok && token == collapseSpaces(token) && string(f.read(token)) == string(value)
 }
 
 func jsonString(s string) []byte { return canonical.AppendString(make([]byte, 0, len(s)+2), s) }
@@ -157,7 +157,7 @@ func readReplan(token string) []byte { return readText(matchOrEmpty(replanPatter
 var agentPattern = lazyRegexp(`^[a-z][a-z0-9_.:@-]{0,79}$`)
 
 func normalizeAgent(token string) string {
-	return matchOrEmpty(agentPattern, strings.ReplaceAll(lower(compact(token)), " ", "-"))
+	return matchOrEmpty(agentPattern, strings.ReplaceAll(lower(collapseSpaces(token)), " ", "-"))
 }
 
 // matchOrEmpty returns text if it matches the pattern, and "" otherwise.
@@ -170,7 +170,7 @@ func matchOrEmpty(shape func() *regexp.Regexp, text string) string {
 
 func readAgent(token string) []byte { return readText(normalizeAgent(token)) }
 
-func readExcluded(token string) []byte {
+func readExcludedAgents(token string) []byte {
 	names := normalizeItems(strings.Split(token, ","), normalizeAgent)
 	slices.Sort(names)
 	return distinctJSONList(names)
@@ -210,7 +210,7 @@ const maxScopeLength = 160 // code points
 
 func readWriteScopes(token string) []byte {
 	return distinctJSONList(normalizeItems(splitList(token), func(part string) string {
-		scope := compact(part)
+		scope := collapseSpaces(part)
 		if len([]rune(scope)) > maxScopeLength || hasPrefix(scope, "/") || hasPrefix(scope, "~") ||
 			slices.Contains(strings.Split(scope, "/"), "..") || strings.ContainsFunc(scope, isSpace) || strings.ContainsAny(scope, "<>") {
 			return ""
@@ -223,14 +223,14 @@ var capabilityPattern = lazyRegexp(`^[a-z][a-z0-9_:-]{0,63}$`)
 
 func readCapabilities(token string) []byte {
 	return distinctJSONList(normalizeItems(splitList(token), func(part string) string {
-		return matchOrEmpty(capabilityPattern, strings.NewReplacer("-", "_", " ", "_").Replace(lower(compact(part))))
+		return matchOrEmpty(capabilityPattern, strings.NewReplacer("-", "_", " ", "_").Replace(lower(collapseSpaces(part))))
 	}))
 }
 
 var nodePattern = lazyRegexp(`^[A-Za-z][A-Za-z0-9_.:-]{0,95}$`)
 
 func readNodeRefs(token string) []byte {
-	return distinctJSONList(normalizeItems(splitList(token), func(part string) string { return matchOrEmpty(nodePattern, compact(part)) }))
+	return distinctJSONList(normalizeItems(splitList(token), func(part string) string { return matchOrEmpty(nodePattern, collapseSpaces(part)) }))
 }
 
 // firstElements truncates a JSON list of strings to n elements.
@@ -240,7 +240,7 @@ func firstElements(value []byte, n int) []byte {
 }
 
 func readGate(token string) []byte {
-	return parseBool(lower(compact(token)), "global_gate", "global-gate")
+	return parseBool(lower(collapseSpaces(token)), "global_gate", "global-gate")
 }
 
 func readNoFollowup(token string) []byte {

@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
-// frontMatter051 parses the front matter as LoopX 0.5.1 does: it is the text between the first two "---",
+// parseFrontMatterAsRelease051 parses the front matter as LoopX 0.5.1 does: it is the text between the first two "---",
 // even if the second is inside a line. For a repeated key, the last value is used.
-func (d *Document) frontMatter051() map[string]string {
+func (d *Document) parseFrontMatterAsRelease051() map[string]string {
 	text := strings.ReplaceAll(strings.ReplaceAll(string(d.src), "\r\n", "\n"), "\r", "\n")
 	parts := strings.SplitN(text, "---", 3)
 	values := map[string]string{}
@@ -26,18 +26,18 @@ func (d *Document) frontMatter051() map[string]string {
 	return values
 }
 
-// frontMatterLater parses the front matter as later releases do: it is the lines between a first line
+// parseFrontMatterAsLaterReleases parses the front matter as later releases do: it is the lines between a first line
 // "---" and the next line "---", each of which may have trailing blanks. Only LF ends a line. A value
 // that is a JSON string literal is decoded.
-func (d *Document) frontMatterLater() map[string]string {
+func (d *Document) parseFrontMatterAsLaterReleases() map[string]string {
 	values := map[string]string{}
-	rest, found := afterDashes(string(d.src))
+	rest, found := cutDashesLine(string(d.src))
 	if !found {
 		return values
 	}
 	var pending []string
 	for {
-		if _, ends := afterDashes(rest); ends {
+		if _, ends := cutDashesLine(rest); ends {
 			break
 		}
 		text, after, more := strings.Cut(rest, "\n")
@@ -55,8 +55,8 @@ func (d *Document) frontMatterLater() map[string]string {
 	return values
 }
 
-// afterDashes returns the text after its first line, if that line is "---".
-func afterDashes(text string) (string, bool) {
+// cutDashesLine returns the text after its first line, if that line is "---".
+func cutDashesLine(text string) (string, bool) {
 	rest, found := strings.CutPrefix(text, "---")
 	if !found {
 		return "", false
@@ -86,9 +86,9 @@ func decodeFrontMatterValue(value string) string {
 // front matter, where the last value of a key is used.
 func InMode(state []byte, mode string) []byte {
 	line := "handoff_mode: " + mode + "\n"
-	rest, more := afterDashes(string(state))
+	rest, more := cutDashesLine(string(state))
 	for more {
-		if _, ends := afterDashes(rest); ends {
+		if _, ends := cutDashesLine(rest); ends {
 			at := len(state) - len(rest)
 			return slices.Concat(state[:at], []byte(line), state[at:])
 		}
@@ -107,9 +107,9 @@ func (f Files) handoffMode(d *Document) string {
 // that LoopX refuses (invalid_handoff_mode). LoopX 0.5.1 has two front matter parsers that disagree; this
 // follows the one that decides the mode.
 func (d *Document) HandoffMode(reading Reading) (mode string, ok bool) {
-	values := d.frontMatterLater
+	values := d.parseFrontMatterAsLaterReleases
 	if reading == Release051 {
-		values = d.frontMatter051
+		values = d.parseFrontMatterAsRelease051
 	}
 	switch mode = values()["handoff_mode"]; mode {
 	case "":

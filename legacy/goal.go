@@ -26,8 +26,8 @@ type Goal struct {
 // Inspect parses and checks the files. It never fails: anything unreadable becomes a finding.
 func Inspect(files Files, now time.Time) *Goal {
 	g := &Goal{Files: files, Clock: now}
-	g.inspectState()
-	g.Leases, g.Findings = appendLeases(g.Findings, files)
+	g.inspectStateFile()
+	g.Leases, g.Findings = parseAndCheckLeases(g.Findings, files)
 	active, claimants := g.activeIDs(), g.claimants()
 	for _, lease := range g.Leases {
 		if f := activeLeaseFinding(lease, now); f != nil {
@@ -66,7 +66,7 @@ func (g *Goal) claimants() map[string]string {
 	return claimants
 }
 
-func appendLeases(findings []Finding, files Files) ([]Lease, []Finding) {
+func parseAndCheckLeases(findings []Finding, files Files) ([]Lease, []Finding) {
 	leases, found := parseLeases(files.Goal, files.Leases)
 	findings = append(findings, found...)
 	for _, e := range files.LifecycleFences {

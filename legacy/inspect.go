@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// inspectState checks the state file as a whole, and then its Todos.
-func (g *Goal) inspectState() {
-	result := inspectText(g.Files.State)
+// inspectStateFile checks the state file as a whole, and then its Todos.
+func (g *Goal) inspectStateFile() {
+	result := inspectStateFileText(g.Files.State)
 	g.Document = result.Document
 	switch {
 	case g.Files.StateMissing:
@@ -54,13 +54,13 @@ func cachedTodoRecords(l *Listing) []byte {
 	return inspectionCache.todos
 }
 
-// inspectText makes the checks that depend only on the state file's text, and caches the result.
-func inspectText(state []byte) Goal {
+// inspectStateFileText makes the checks that depend only on the state file's text, and caches the result.
+func inspectStateFileText(state []byte) Goal {
 	inspectionCache.Lock()
 	defer inspectionCache.Unlock()
 	if g := &inspectionCache.result; g.Document == nil || !bytes.Equal(g.Document.src, state) {
 		*g, inspectionCache.todos = Goal{Document: Parse(state)}, nil
-		g.inspectConflict()
+		g.inspectMergeConflict()
 		g.inspectTodos()
 	}
 	return inspectionCache.result
@@ -77,15 +77,15 @@ func (g *Goal) inspectTodos() {
 		return
 	}
 	g.Listing = later
-	g.inspectFile()
-	g.inspectIdentities()
+	g.inspectEncodingAndHandoffMode()
+	g.inspectTodoIDs()
 	for _, row := range later.Rows {
 		g.inspectRow(row)
 	}
-	g.inspectUnlisted()
+	g.inspectRowsOutsideSections()
 	g.inspectSections()
 	if old != nil {
-		g.inspectReadings(old)
+		g.inspectGrammarDifferences(old)
 	}
 }
 
@@ -98,7 +98,7 @@ func isLockUnreleased(text []byte) bool {
 	return len(text) > 0 && json.Unmarshal(text, &holder) == nil && holder.PID != 0 && holder.Released == ""
 }
 
-func (g *Goal) inspectFile() {
+func (g *Goal) inspectEncodingAndHandoffMode() {
 	d := g.Document
 	if bytes.HasPrefix(d.src, []byte("\ufeff")) {
 		g.addFinding(Finding{Code: CodeByteOrderMark, Weight: Blocking, Line: 1, Detail: "a byte order mark hides the first line from LoopX; remove it"})
@@ -118,9 +118,9 @@ func (g *Goal) inspectFile() {
 	}
 }
 
-// inspectIdentities checks that ids are present and unique, that archived rows have a role, and that
+// inspectTodoIDs checks that ids are present and unique, that archived rows have a role, and that
 // awaited Todos exist.
-func (g *Goal) inspectIdentities() {
+func (g *Goal) inspectTodoIDs() {
 	places := map[string][]string{}
 	for _, row := range g.Listing.Rows {
 		if len(places[row.TodoID]) < 10 { // limit the list, because each duplicate's finding repeats it
@@ -180,7 +180,7 @@ func (g *Goal) inspectRow(row *Row) {
 			g.addFinding(f)
 		}
 	}
-	g.inspectBreaks(row)
+	g.inspectLineBreaks(row)
 }
 
 // checkToken returns a finding if LoopX drops or changes a token's value.
@@ -193,7 +193,7 @@ func checkToken(t Token) (Finding, bool) {
 	case "overridden":
 		return Finding{Code: CodeKeyRepeated, Detail: "a later value of this key is used"}, true
 	}
-	token := compact(unquote(t.Raw))
+	token := collapseSpaces(unquote(t.Raw))
 	key, value := readField(Later, t.Key, token)
 	written, _ := fieldOf(Later, key).encodeToken(value)
 	if written == token {
@@ -205,8 +205,8 @@ func checkToken(t Token) (Finding, bool) {
 	return Finding{Code: CodeValueAltered, Detail: "LoopX normalises this value"}, true
 }
 
-// inspectBreaks reports Todo text after a character that only Python treats as a line break.
-func (g *Goal) inspectBreaks(row *Row) {
+// inspectLineBreaks reports Todo text after a character that only Python treats as a line break.
+func (g *Goal) inspectLineBreaks(row *Row) {
 	d := g.Document
 	for _, p := range row.parts {
 		l := d.lines[p.line]
@@ -252,8 +252,9 @@ func (g *Goal) inspectSections() {
 	}
 }
 
-// inspectReadings compares the two grammars, and reports every line that looks like a Todo but is not read as one.
-func (g *Goal) inspectReadings(old *Listing) {
+// inspectGrammarDifferences compares the two grammars, and reports every line that looks like a Todo but is not read
+// as one.
+func (g *Goal) inspectGrammarDifferences(old *Listing) {
 	d := g.Document
 	byLine := map[int]*Row{}
 	for _, row := range old.Rows {
@@ -269,14 +270,14 @@ func (g *Goal) inspectReadings(old *Listing) {
 			continue
 		}
 		if t, is := parseTask(d.lineText(i)); is {
-			g.addFinding(d.lookAlikeFinding(i, t, byLine[i+1]))
+			g.addFinding(d.todoLookAlikeFinding(i, t, byLine[i+1]))
 		}
 	}
 }
 
-// lookAlikeFinding describes a line that looks like a Todo but is not one in the Later grammar. old is
+// todoLookAlikeFinding describes a line that looks like a Todo but is not one in the Later grammar. old is
 // the row that LoopX 0.5.1 reads there, or nil.
-func (d *Document) lookAlikeFinding(i int, t task, old *Row) Finding {
+func (d *Document) todoLookAlikeFinding(i int, t task, old *Row) Finding {
 	f := Finding{Code: CodeLookAlike, Line: i + 1, Offset: d.lines[i].start, Key: string(d.kinds[i]), Value: t.text,
 		Detail: "looks like a Todo but is read as text: it is in a fence, a comment, front matter or outside the Todo sections"}
 	if old == nil {

@@ -113,7 +113,7 @@ func (d *Document) appendSectionRows(l *Listing, index int) {
 	}
 	for _, row := range l.Rows[from:] {
 		if row.continued != nil { // join once; joining line by line would take quadratic time
-			row.Text, row.continued = compact(row.Text+" "+strings.Join(row.continued, " ")), nil
+			row.Text, row.continued = collapseSpaces(row.Text+" "+strings.Join(row.continued, " ")), nil
 		}
 	}
 }

@@ -125,7 +125,7 @@ func TestAssumedClassIsLoopXs(t *testing.T) {
 		Kind  string `json:"action_kind"`
 		Class string `json:"task_class"`
 	}](t, "class.jsonl") {
-		if got := assumedClass(a.Kind, a.Text); got != a.Class {
+		if got := inferTaskClass(a.Kind, a.Text); got != a.Class {
 			t.Errorf("%q %s: %s, LoopX says %s", a.Text, a.Kind, got, a.Class)
 		}
 	}

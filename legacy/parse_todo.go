@@ -28,7 +28,7 @@ func parseTask(text string) (task, bool) {
 	if len(body) == len(tail) || body == "" && len([]rune(tail)) < 2 {
 		return task{}, false
 	}
-	return task{marker: box[1], text: compact(body)}, true
+	return task{marker: box[1], text: collapseSpaces(body)}, true
 }
 
 func isTask(text string) bool {
@@ -114,7 +114,7 @@ func parseMetadata(reading Reading, text string) (values canonical.Map, seen []T
 	}
 	values = canonical.Map{}
 	for _, t := range splitTokens(body) {
-		key, value := readField(reading, t.key, compact(unquote(t.raw)))
+		key, value := readField(reading, t.key, collapseSpaces(unquote(t.raw)))
 		fate := "used"
 		switch {
 		case key == "":

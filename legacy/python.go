@@ -69,8 +69,8 @@ func strip(s string) string { return strings.TrimFunc(s, isSpace) }
 // stripLeft is Python's str.lstrip.
 func stripLeft(s string) string { return strings.TrimLeftFunc(s, isSpace) }
 
-// compact collapses white space, like Python's " ".join(s.split()).
-func compact(s string) string {
+// collapseSpaces collapses white space, like Python's " ".join(s.split()).
+func collapseSpaces(s string) string {
 	for i, r := range s {
 		if isSpace(r) && (r != ' ' || i == 0 || i == len(s)-1 || s[i-1] == ' ') {
 			return strings.Join(strings.FieldsFunc(s, isSpace), " ")

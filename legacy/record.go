@@ -34,7 +34,7 @@ func (r *Row) record() canonical.Map {
 		}
 	}
 	if m["task_class"] == nil && !r.firstRules {
-		m.SetText("task_class", assumedClass(r.Fields.Text("action_kind"), r.Text))
+		m.SetText("task_class", inferTaskClass(r.Fields.Text("action_kind"), r.Text))
 	}
 	if digest := r.Validation().Digest(); digest != "" {
 		m["completion_validation_required"] = jsonBool(true)

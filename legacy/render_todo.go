@@ -25,7 +25,7 @@ var fieldsNotInMarkdown = map[string]bool{"created_by": true, "completion_result
 // extra tokens are appended unchanged. A field that would not read back the same is a *RenderError.
 func renderTodoLines(m canonical.Map, private Validation, extra []Token) ([]string, error) {
 	id, body := m.Text("todo_id"), m.Text("text")
-	if body == "" || body != compact(body) {
+	if body == "" || body != collapseSpaces(body) {
 		return nil, &RenderError{Reason: "text_not_expressible", TodoID: id, Field: "text"}
 	}
 	metadata, err := renderMetadataLine(m, private, extra)
@@ -177,7 +177,7 @@ func markdownFields(record canonical.Map) canonical.Map {
 		setDefault(m, "title", title)
 	}
 	if text != "" && m["task_class"] == nil { // an earlier release of this tool stored no class
-		setDefault(m, "task_class", assumedClass(m.Text("action_kind"), text))
+		setDefault(m, "task_class", inferTaskClass(m.Text("action_kind"), text))
 	}
 	return m
 }

@@ -16,12 +16,12 @@ var (
 
 // parseScope splits and validates a decision scope, kind:granularity:key. The key may contain colons.
 func parseScope(token string) ([]string, bool) {
-	p := strings.SplitN(lower(compact(token)), ":", 3)
+	p := strings.SplitN(lower(collapseSpaces(token)), ":", 3)
 	if len(p) != 3 {
 		return nil, false
 	}
 	for i := range p {
-		p[i] = compact(p[i])
+		p[i] = collapseSpaces(p[i])
 	}
 	return p, slices.Contains(scopeKinds, p[0]) && slices.Contains(scopeGranularities, p[1]) && scopeKeyPattern().MatchString(p[2])
 }
@@ -47,7 +47,7 @@ func readScopes(token string) []byte {
 	return readDistinctItems(splitList(token), readScope, func(scope []byte) string { return string(scope) })
 }
 
-func writeScopes(value []byte) (string, bool) { return writeJoined(value, writeScope) }
+func writeScopes(value []byte) (string, bool) { return writeCommaList(value, writeScope) }
 
 // readDistinctItems reads each item, and returns the valid ones as a JSON list. An item replaces an
 // earlier one with the same identity.
@@ -71,7 +71,7 @@ func readDistinctItems(items []string, read func(string) []byte, identity func([
 	return canonical.List(values...)
 }
 
-func writeJoined(value []byte, write func([]byte) (string, bool)) (string, bool) {
+func writeCommaList(value []byte, write func([]byte) (string, bool)) (string, bool) {
 	var items []string
 	for element := range canonical.Elements(value) {
 		item, ok := write(element)
@@ -102,7 +102,7 @@ func readOutcomes(token string) []byte {
 }
 
 func writeOutcomes(value []byte) (string, bool) {
-	return writeJoined(value, func(outcome []byte) (string, bool) {
+	return writeCommaList(value, func(outcome []byte) (string, bool) {
 		m := canonical.MapOf(outcome)
 		scope, ok := writeScope(m["decision_scope"])
 		return m.Text("outcome") + "|" + scope + "|" + m.Text("source_todo_id"), ok && len(m) == 4
@@ -119,7 +119,7 @@ func readTodoIDs(token string) []byte {
 			before = r
 			continue
 		}
-		if id := idAt(token[i:]); id != "" && todoIDPattern().MatchString(lower(id)) {
+		if id := leadingID(token[i:]); id != "" && todoIDPattern().MatchString(lower(id)) {
 			ids = append(ids, lower(id))
 		}
 		before = r
@@ -130,9 +130,9 @@ func readTodoIDs(token string) []byte {
 	return distinctJSONList(ids)
 }
 
-// idAt is the longest run of id characters at the start of s that ends at a word
+// leadingID is the longest run of id characters at the start of s that ends at a word
 // boundary as Python sees one.
-func idAt(s string) string {
+func leadingID(s string) string {
 	n := 0
 	for n < len(s) && (isAlnum(s[n]) || s[n] == '_' || s[n] == '-') {
 		n++
@@ -159,7 +159,7 @@ var (
 
 // readResume reads a resume_when condition. It converts a time to UTC, and anything else to lower case.
 func readResume(token string) []byte {
-	token = compact(token)
+	token = collapseSpaces(token)
 	if m := resumeAtPattern().FindStringSubmatch(token); m != nil {
 		return readResumeAt(strings.ToUpper(m[1]), strings.ToUpper(m[2]))
 	}

@@ -32,14 +32,14 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 		h := head.Of(projection)
 		for _, todo := range h.Todos {
 			m := canonical.MapOf(todo.Text)
-			todos[todo.TodoID], texts[compact(m.Text("text"))] = append(todos[todo.TodoID], m), true
+			todos[todo.TodoID], texts[collapseSpaces(m.Text("text"))] = append(todos[todo.TodoID], m), true
 		}
 		for _, lease := range h.Leases {
-			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.grantKey()] = true
+			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.acquisitionKey()] = true
 		}
 	}
 	stray := map[string]bool{}
-	for _, row := range Parse(files.State).writtenRows() {
+	for _, row := range Parse(files.State).todoRowsOfAnyRelease() {
 		switch stored := todos[row.TodoID]; {
 		case stored == nil && !row.Archived && (!row.Derived || !texts[row.Text]):
 			s.Added, stray[row.TodoID] = append(s.Added, row.TodoID), true
@@ -50,21 +50,21 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 	written, _ := parseLeases(files.Goal, files.Leases)
 	for _, lease := range written {
 		ends, _ := lease.Expires()
-		if !leases[lease.grantKey()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
+		if !leases[lease.acquisitionKey()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
 			s.Leased = append(s.Leased, lease.TodoID)
 		}
 	}
 	return s
 }
 
-// grantKey identifies one acquisition or renewal of a lease.
-func (l Lease) grantKey() [3]string {
+// acquisitionKey identifies one acquisition or renewal of a lease.
+func (l Lease) acquisitionKey() [3]string {
 	return [3]string{l.TodoID, l.text("idempotency_key"), l.text("expires_at")}
 }
 
-// writtenRows returns the Todos that any LoopX release wrote. LoopX 0.5 appends after a display's end
+// todoRowsOfAnyRelease returns the Todos that any LoopX release wrote. LoopX 0.5 appends after a display's end
 // marker, where later releases do not look. Examples in code fences and comments are left out.
-func (d *Document) writtenRows() (rows []*Row) {
+func (d *Document) todoRowsOfAnyRelease() (rows []*Row) {
 	if later, err := d.Read(Later); err == nil {
 		rows = later.Rows
 	}
@@ -87,7 +87,7 @@ func (r *Row) differsFrom(stored []canonical.Map) bool {
 	return slices.ContainsFunc(workFields, func(key string) bool {
 		value := record.Text(key)
 		return value != "" && !slices.ContainsFunc(stored, func(m canonical.Map) bool {
-			known := compact(m.Text(key))
+			known := collapseSpaces(m.Text(key))
 			return known == value || isTruncationOf(known, value) || isTruncationOf(value, known)
 		})
 	})
@@ -103,8 +103,8 @@ func isTruncationOf(short, long string) bool {
 // that file, or that file had none.
 func Related(earlier, state []byte) bool {
 	ids := map[string]bool{}
-	for _, row := range Parse(earlier).writtenRows() {
+	for _, row := range Parse(earlier).todoRowsOfAnyRelease() {
 		ids[row.TodoID] = row.TodoID != ""
 	}
-	return len(ids) == 0 || slices.ContainsFunc(Parse(state).writtenRows(), func(row *Row) bool { return ids[row.TodoID] })
+	return len(ids) == 0 || slices.ContainsFunc(Parse(state).todoRowsOfAnyRelease(), func(row *Row) bool { return ids[row.TodoID] })
 }

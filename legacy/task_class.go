@@ -52,11 +52,11 @@ var (
 		"readiness scan", "source preflight", "setup-readiness scan"}
 )
 
-// assumedClass returns the task class that LoopX's import gives to a Todo without one: from its action
+// inferTaskClass returns the task class that LoopX's import gives to a Todo without one: from its action
 // kind, or else from its text. The head must store this class, because LoopX reads back the state file
 // that it renders, assumes the class again, and refuses a head that differs. TestAssumedClassIsLoopXs
 // compares the result with LoopX 2.1.1.
-func assumedClass(kind, text string) string {
+func inferTaskClass(kind, text string) string {
 	text = strings.ToLower(text)
 	waiting := func(order []wordSet) bool { return containsInOrder(text, order) }
 	switch {

@@ -9,9 +9,9 @@ type unlistedRow struct {
 	heading int // the line of the heading above it, 0 for none
 }
 
-// findUnlisted returns the rows with Todo ids outside the sections. It skips examples in code fences and
+// findRowsOutsideSections returns the rows with Todo ids outside the sections. It skips examples in code fences and
 // comments, and stale copies of listed Todos.
-func (d *Document) findUnlisted(l *Listing) (rows []unlistedRow) {
+func (d *Document) findRowsOutsideSections(l *Listing) (rows []unlistedRow) {
 	known := map[string]bool{"": true}
 	for _, row := range l.Rows {
 		known[row.TodoID] = true
@@ -46,19 +46,19 @@ func (l *Listing) hasLine(i int) bool {
 	return found
 }
 
-// inspectUnlisted reports the rows that a migration would otherwise leave behind unnoticed.
-func (g *Goal) inspectUnlisted() {
-	if g.unlisted = g.Document.findUnlisted(g.Listing); len(g.unlisted) > 0 {
-		f := g.describeUnlisted()
+// inspectRowsOutsideSections reports the rows that a migration would otherwise leave behind unnoticed.
+func (g *Goal) inspectRowsOutsideSections() {
+	if g.unlisted = g.Document.findRowsOutsideSections(g.Listing); len(g.unlisted) > 0 {
+		f := g.describeRowsOutsideSections()
 		f.Code, f.Line = CodeRowsUnlisted, g.unlisted[0].line
 		f.Detail += ". To migrate such rows, move them under `## " + HeadingAgent + "` or `## User Todo`"
 		g.addFinding(f)
 	}
 }
 
-// describeUnlisted returns a finding that says where the unlisted rows are. Their heading is the user's
+// describeRowsOutsideSections returns a finding that says where the unlisted rows are. Their heading is the user's
 // text, so it goes into Value.
-func (g *Goal) describeUnlisted() (f Finding) {
+func (g *Goal) describeRowsOutsideSections() (f Finding) {
 	f.Detail = decimal(len(g.unlisted)) + " rows with Todo ids stand"
 	if len(g.unlisted) == 1 {
 		f.Detail = "1 row with a Todo id stands"
@@ -77,7 +77,7 @@ func (g *Goal) describeUnlisted() (f Finding) {
 func (g *Goal) missingSectionFinding(weight Weight, what string) Finding {
 	f := Finding{Detail: "the file may be truncated"}
 	if len(g.unlisted) > 0 {
-		f = g.describeUnlisted()
+		f = g.describeRowsOutsideSections()
 	}
 	f.Code, f.Weight, f.Detail = CodeSectionMissing, weight, what+": "+f.Detail
 	return f

@@ -29,9 +29,9 @@ type Place struct {
 	At    time.Time `json:"at"`
 }
 
-// markerPath returns the path of the empty file whose inode identifies the runtime root. It is created
+// rootMarkerPath returns the path of the empty file whose inode identifies the runtime root. It is created
 // once.
-func (f *Folder) markerPath() string { return filepath.Join(f.dir, "place") }
+func (f *Folder) rootMarkerPath() string { return filepath.Join(f.dir, "place") }
 
 // Here reports whether the folder is the original that Bind identified, and not a copy. It returns true for
 // a folder that was never bound.
@@ -39,7 +39,7 @@ func (f *Folder) Here(h Host) (bool, error) {
 	if h.Place == nil {
 		return true, nil
 	}
-	inode, born, err := system.Born(f.markerPath())
+	inode, born, err := system.Born(f.rootMarkerPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -65,10 +65,10 @@ func (f *Folder) Bind(h *Host, at time.Time) error {
 	if err := atomicfile.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
-	if err := atomicfile.Create(f.markerPath(), 0o600, nil); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := atomicfile.Create(f.rootMarkerPath(), 0o600, nil); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	inode, born, err := system.Born(f.markerPath())
+	inode, born, err := system.Born(f.rootMarkerPath())
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func TestAFolderKnowsItsPlace(t *testing.T) {
 	is("on another machine", false)
 	t.Setenv(system.HostVariable, "host-a")
 	is("back again", true)
-	if err := os.Remove(f.markerPath()); err != nil {
+	if err := os.Remove(f.rootMarkerPath()); err != nil {
 		t.Fatal(err)
 	}
 	is("without the file beside it", false)

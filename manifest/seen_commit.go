@@ -64,7 +64,7 @@ func (f *Folder) Known() (k Known, err error) {
 
 const seenFile = "seen.json"
 
-func (f *Folder) seenPath() string { return filepath.Join(f.dir, seenFile) }
+func (f *Folder) lastSeenCommitPath() string { return filepath.Join(f.dir, seenFile) }
 
 // seenDocument is seen.json. Earlier releases wrote it without a version.
 type seenDocument struct {
@@ -75,7 +75,7 @@ type seenDocument struct {
 // Seen returns the commit that was last remembered, or the zero value if there is none.
 func (f *Folder) Seen() (Seen, error) {
 	var d seenDocument
-	err := seenFormat.read(f.seenPath(), &d)
+	err := seenFormat.read(f.lastSeenCommitPath(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return Seen{}, nil
@@ -100,14 +100,14 @@ func (f *Folder) Remember(s Seen) error {
 
 // Forget replaces the record of the last seen commit with s, even if a later commit was seen before.
 func (f *Folder) Forget(s Seen) error {
-	return seenFormat.write(f.seenPath(), seenDocument{seenSchema, s})
+	return seenFormat.write(f.lastSeenCommitPath(), seenDocument{seenSchema, s})
 }
 
 // clearSeenCommit forgets the commit that was seen in a store which a new migration is about to fill again.
 // That happens if the Goal was in Markdown files in between, for which no commit is remembered.
 func (f *Folder) clearSeenCommit(target authority.Identity) error {
 	if seen, err := f.Seen(); err == nil && seen.Cursor != 0 && seen.Identity == target {
-		return atomicfile.Remove(f.seenPath())
+		return atomicfile.Remove(f.lastSeenCommitPath())
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 		{filepath.Join(f.dir, "host.json"), "loopx_migrate_host", func() error { _, err := f.LoadHost(); return err }},
 		{f.grantsPath(), "loopx_migrate_grants", func() error { _, _, err := f.LoadGrants(); return err }},
 		{f.outcomePath(command), "loopx_migrate_outcome", func() error { _, err := f.Outcome(command); return err }},
-		{f.seenPath(), "loopx_migrate_seen", func() error { _, err := f.Seen(); return err }},
+		{f.lastSeenCommitPath(), "loopx_migrate_seen", func() error { _, err := f.Seen(); return err }},
 	} {
 		for schema, want := range map[string]bool{c.format + "_v3": true, c.format + "_v10": true, c.format + "_v1": false, "other_v2": false} {
 			_ = os.Remove(c.path) // a newer document is never replaced
@@ -37,7 +37,7 @@ func TestNewerFormatsAreNotCalledTampered(t *testing.T) {
 
 func TestSeenWithoutAVersionIsRead(t *testing.T) {
 	f := &Folder{dir: t.TempDir()}
-	if err := seenFormat.write(f.seenPath(), map[string]any{"store_identity": "sqlite:1", "cursor": 236, "mark": "ab"}); err != nil {
+	if err := seenFormat.write(f.lastSeenCommitPath(), map[string]any{"store_identity": "sqlite:1", "cursor": 236, "mark": "ab"}); err != nil {
 		t.Fatal(err)
 	}
 	if seen, err := f.Seen(); err != nil || seen.Cursor != 236 || seen.Mark != "ab" {

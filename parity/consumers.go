@@ -35,10 +35,10 @@ var (
 	modelFields   = []string{"contract_fields", "records_sha256", "schema_version", "todo_count"}
 )
 
-// compareConsumers compares what the readers of a Goal see at the head: Todo
+// compareConsumerViews compares what the readers of a Goal see at the head: Todo
 // lists by role and status in order of priority, claims, leases, archive, gates,
 // monitors, handoff mode, and the read model that goes with them.
-func (c *comparison) compareConsumers(context.Context) {
+func (c *comparison) compareConsumerViews(context.Context) {
 	if c.incomplete {
 		c.skip(CheckConsumers, "not every arm has a head that can be read")
 		return

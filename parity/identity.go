@@ -11,10 +11,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
-// checkReusedIDs checks that each store reports a conflict when its first, middle and last operation ids
+// checkReusedOperationIDs checks that each store reports a conflict when its first, middle and last operation ids
 // are reused with other content. It uses CheckCommit, which decides as a commit would but writes nothing.
 // For arms with a Digest, the check source_untouched verifies that nothing was written.
-func (c *comparison) checkReusedIDs(ctx context.Context) {
+func (c *comparison) checkReusedOperationIDs(ctx context.Context) {
 	asked := 0
 	for _, s := range c.withHistory {
 		if c.incomplete {
@@ -26,7 +26,7 @@ func (c *comparison) checkReusedIDs(ctx context.Context) {
 		}
 		asked++
 		for _, after := range slices.Compact([]authority.Cursor{0, s.end / 2, s.end - 1}) {
-			c.checkReusedID(ctx, s, after)
+			c.checkReusedOperationID(ctx, s, after)
 		}
 	}
 	if asked == 0 {
@@ -34,7 +34,7 @@ func (c *comparison) checkReusedIDs(ctx context.Context) {
 	}
 }
 
-func (c *comparison) checkReusedID(ctx context.Context, s *armState, after authority.Cursor) {
+func (c *comparison) checkReusedOperationID(ctx context.Context, s *armState, after authority.Cursor) {
 	id, err := s.operationAfter(ctx, after)
 	if c.recordReadError(CheckIdentity, s, err) || id == "" {
 		return
@@ -78,16 +78,16 @@ func (s *armState) isExpectedConflict(err error) bool {
 		refusal.Reason == authority.ReasonRevisionMismatch && refusal.Current.Cursor > s.end
 }
 
-// hashBefore hashes the arms that have a Digest, so that hashAfter can verify that the comparison did not
-// change them.
+// recordArmDigests hashes the arms that have a Digest, so that checkArmDigestsUnchanged can verify that the
+// comparison did not change them.
 
-func (c *comparison) hashBefore(ctx context.Context) {
+func (c *comparison) recordArmDigests(ctx context.Context) {
 	for s, digest := range c.hashArms(ctx, func(s *armState) bool { return s.digestBefore.IsZero() }) {
 		s.digestBefore = digest
 	}
 }
 
-func (c *comparison) hashAfter(ctx context.Context) {
+func (c *comparison) checkArmDigestsUnchanged(ctx context.Context) {
 	check := c.checks[CheckSourceUntouched]
 	for s, after := range c.hashArms(ctx, func(s *armState) bool { return !s.digestBefore.IsZero() }) {
 		check.Compared++

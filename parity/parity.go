@@ -69,8 +69,8 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 		return Report{}, err
 	}
 	for _, step := range []func(context.Context){
-		c.hashBefore, c.loadHeads, c.compareHeads, c.compareAllRows, c.checkUnknownIDs,
-		c.checkPageSizes, c.checkInvalidScans, c.checkReusedIDs, c.compareLineages, c.compareConsumers, c.hashAfter,
+		c.recordArmDigests, c.loadHeads, c.compareHeads, c.compareAllRows, c.checkUnknownOperationIDs,
+		c.checkPageSizes, c.checkInvalidScans, c.checkReusedOperationIDs, c.compareLineages, c.compareConsumerViews, c.checkArmDigestsUnchanged,
 	} {
 		if ctx.Err() != nil {
 			c.markInterrupted()
@@ -229,9 +229,9 @@ func (c *comparison) addDifferenceOnce(check *Check, d Difference) {
 	}
 }
 
-// listsMoreDifferences reports whether the check would list another difference, so that callers can skip
+// hasRoomForDifference reports whether the check would list another difference, so that callers can skip
 // computing its details otherwise.
-func (c *comparison) listsMoreDifferences(name CheckName) bool {
+func (c *comparison) hasRoomForDifference(name CheckName) bool {
 	return len(c.checks[name].Differences) < maxListedDifferences
 }
 

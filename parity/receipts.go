@@ -89,11 +89,11 @@ func (c *comparison) checkReceiptAgainstRow(s *armState, row *authority.Transact
 	c.recordDifference(CheckReceipts, d)
 }
 
-// unknownIDCount is how many random operation ids checkUnknownIDs looks up.
+// unknownIDCount is how many random operation ids checkUnknownOperationIDs looks up.
 const unknownIDCount = 3
 
-// checkUnknownIDs checks that no arm has a receipt for an operation id that was never committed.
-func (c *comparison) checkUnknownIDs(ctx context.Context) {
+// checkUnknownOperationIDs checks that no arm has a receipt for an operation id that was never committed.
+func (c *comparison) checkUnknownOperationIDs(ctx context.Context) {
 	if c.incomplete || len(c.withHistory) < 2 {
 		return
 	}

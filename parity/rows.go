@@ -148,7 +148,7 @@ func (c *comparison) readDifferingStates(ctx context.Context, m rowSet) bool {
 	for i, row := range m.rows {
 		switch {
 		case row == nil:
-		case c.listsMoreDifferences(CheckScans):
+		case c.hasRoomForDifference(CheckScans):
 			state, err := headAt(ctx, m.sides[i], m.cursor)
 			if c.recordReadError(CheckScans, m.sides[i], err) {
 				return false
@@ -204,7 +204,7 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 		return true
 	}
 	d := Difference{Code: code, Arm: findOutlier(m.sides, values), Cursor: m.cursor, OperationID: m.operationID()}
-	if c.listsMoreDifferences(check) {
+	if c.hasRoomForDifference(check) {
 		where := jsondiff.First(values[left], values[right])
 		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
 		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = digestOrAbsent(where.Left), digestOrAbsent(where.Right)

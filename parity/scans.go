@@ -81,15 +81,15 @@ func (c *comparison) comparePage(ctx context.Context, after authority.Cursor, li
 		if !found {
 			return
 		}
-		if c.rowsEqual && !m.missingBeyondEnd() {
+		if c.rowsEqual && !m.isPastEndOfAnyArm() {
 			c.compareRowFields(m)
 		}
 	}
 }
 
-// missingBeyondEnd reports whether an arm lacks this row because its history ends earlier. The full scan
+// isPastEndOfAnyArm reports whether an arm lacks this row because its history ends earlier. The full scan
 // has already reported that.
-func (m rowSet) missingBeyondEnd() bool {
+func (m rowSet) isPastEndOfAnyArm() bool {
 	for i, row := range m.rows {
 		if row == nil && m.sides[i].end < m.cursor {
 			return true

@@ -109,7 +109,7 @@ func (b *bench) runAgentOperations(ctx context.Context, crew *workload.Crew, age
 			return err
 		}
 		if result.Refusal != nil {
-			b.incrementValue(valueRefused)
+			b.incrementCounter(valueRefused)
 		}
 		for i := range readsPerWrite {
 			if i%2 == 0 {
@@ -125,8 +125,8 @@ func (b *bench) runAgentOperations(ctx context.Context, crew *workload.Crew, age
 	return nil
 }
 
-// incrementValue adds one to a named value. It is safe for concurrent use.
-func (b *bench) incrementValue(name string) {
+// incrementCounter adds one to a named value. It is safe for concurrent use.
+func (b *bench) incrementCounter(name string) {
 	b.watch.mu.Lock()
 	defer b.watch.mu.Unlock()
 	b.values[name]++
@@ -189,7 +189,7 @@ func (b *bench) updateTodoWithRetry(ctx context.Context, a *coordination.Authori
 		case result.Outcome != coordination.Conflict && result.Refusal.Reason != coordination.ReasonBudget:
 			return errors.Join(result.Refusal, result.Err)
 		}
-		b.incrementValue(valueConflicts)
+		b.incrementCounter(valueConflicts)
 	}
 }
 

@@ -104,7 +104,7 @@ func (r *run) createArms(ctx context.Context) error {
 
 func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 	r.reportActivity("copy_arms", a)
-	if a.goalCopy, err = r.cloneCopy(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
+	if a.goalCopy, err = r.duplicateGoalCopy(ctx, r.base, r.kind, filepath.Join(r.dir, a.name)); err != nil {
 		return err
 	}
 	if err := r.Guard.Copy(a.goalCopy.dir); err != nil {
@@ -195,7 +195,7 @@ func (r *run) migrateArms(ctx context.Context) error {
 		}
 		request := cutover.Request{Command: cutover.CommandCutover, To: to, MaxStall: r.MaxStall, WritersStopped: r.kind == authority.KindLegacy}
 		if a.kind == authority.KindPostgreSQL { // this run is the rehearsal that the hold asks for
-			request.Accept = []manifest.Accepted{acceptedOnCopy(hold.RehearsalMissing, string(a.kind))}
+			request.Accept = []manifest.Accepted{acceptHoldOnCopy(hold.RehearsalMissing, string(a.kind))}
 		}
 		if err := r.runPhase(ctx, a, "cutover", func() error { return r.cutOver(ctx, a, request) }); err != nil {
 			return err
@@ -231,7 +231,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
 		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch }) {
 		for _, h := range refusal.Holds {
-			request.Accept = append(request.Accept, acceptedOnCopy(h.Code, h.Record))
+			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
 			// The real migration's own check of LoopX clears this hold.
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
 			if !tried && !strings.HasPrefix(h.Record, syntheticTodoPrefix) && !slices.Contains(r.leasedTodos, h.Record) {
@@ -248,7 +248,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	return done, err
 }
 
-func acceptedOnCopy(hold, record string) manifest.Accepted {
+func acceptHoldOnCopy(hold, record string) manifest.Accepted {
 	return manifest.Accepted{Hold: hold, Record: record, Owner: "rehearsal", Reason: "on a disposable copy"}
 }
 

@@ -41,7 +41,7 @@ func BuiltIn(projection authority.Canonical, operations int, begins time.Time) W
 		}
 	}
 	for cycle := 1; len(b.w.Operations) < operations; cycle++ {
-		b.addCycle(fmt.Sprintf(syntheticTodoPrefix+"%04d", cycle), cycle)
+		b.addTodoLifecycle(fmt.Sprintf(syntheticTodoPrefix+"%04d", cycle), cycle)
 	}
 	return b.w
 }
@@ -96,8 +96,8 @@ func (b *workloadBuilder) addNote(agent, todo, text string) {
 	b.addCommand(agent, coordination.UpdateTodo, todo, `"set":{"note":"`+text+`"}`)
 }
 
-// addCycle adds the operations for the whole life of a Todo and its successor. They are one minute apart.
-func (b *workloadBuilder) addCycle(id string, n int) {
+// addTodoLifecycle adds the operations for the whole life of a Todo and its successor. They are one minute apart.
+func (b *workloadBuilder) addTodoLifecycle(id string, n int) {
 	next, gate, watch := id+"_next", id+"_gate", id+"_watch"
 	const work = `"role":"agent","task_class":"advancement_task"`
 	b.addCreate(id, work+`,"required_write_scopes":["rehearsal/`+id+`/**"]`)

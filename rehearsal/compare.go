@@ -271,8 +271,8 @@ func findOutlier(values map[string]string) (odd string, same bool) {
 	return odd, false
 }
 
-// runWitness has the witness read the arms in their current state.
-func (r *run) runWitness(ctx context.Context) error {
+// runIndependentReaders has the witness read the arms in their current state.
+func (r *run) runIndependentReaders(ctx context.Context) error {
 	defer r.closeViews()
 	if r.Witness == nil {
 		return nil

@@ -50,7 +50,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 		return notUsableError(r.program.Missing, nil)
 	}
 	r.report.Environment.LoopX = string(r.program.Release)
-	r.checkHookFits()
+	r.checkHookCompatible()
 	if reads, err := r.loopxCanRead(ctx, r.base, r.kind, "source"); !reads {
 		return err
 	}
@@ -65,7 +65,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	if err == nil && t.Refusal(list) == "" {
 		return t.compareTodoList(ctx, checkReads, list)
 	}
-	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeMisreads(ctx) {
+	if run, is := errors.AsType[*loopx.RunError](err); (err == nil || is && run.Unreadable) && t.storeCodeMisreadsCopy(ctx) {
 		return nil // the store check of the control arm reports this
 	}
 	if err != nil {
@@ -74,9 +74,9 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	return notUsableError("LoopX "+r.report.Environment.LoopX+" cannot read the Goal: todo list answered "+t.Refusal(list), nil)
 }
 
-// checkHookFits fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
+// checkHookCompatible fails a rehearsal with PostgreSQL if the hook does not fit the installed LoopX, which exec
 // would then refuse.
-func (r *run) checkHookFits() {
+func (r *run) checkHookCompatible() {
 	if r.Server == nil {
 		return
 	}
@@ -238,9 +238,9 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 // own.
 const modelTodo = syntheticTodoPrefix + "model"
 
-// runModelCommands runs the commands of check.Driver through package coordination, as a reference for
+// runReferenceCommands runs the commands of check.Driver through package coordination, as a reference for
 // LoopX's results.
-func (t *trial) runModelCommands(ctx context.Context) (err error) {
+func (t *trial) runReferenceCommands(ctx context.Context) (err error) {
 	if t.kind == authority.KindLegacy {
 		return nil
 	}

@@ -24,16 +24,16 @@ const (
 // byGateway marks a check that ran on the gateway instead of LoopX's PostgreSQL adapter.
 const byGateway = "gateway"
 
-// checkStores runs LoopX's store code on every arm. After a wrong answer LoopX's commands are skipped,
+// checkLoopXStoreCode runs LoopX's store code on every arm. After a wrong answer LoopX's commands are skipped,
 // because they all use that code and would only repeat the error.
-func (r *run) checkStores(ctx context.Context) error {
+func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	if r.LoopX == nil {
 		return nil
 	}
 	before := len(r.report.Verdicts)
 	arms := slices.DeleteFunc(r.healthyArms(), func(a *arm) bool { return a.role == copyOnly })
 	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
-		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkStore(ctx, a)) })
+		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a)) })
 	})
 	r.compareRetries()
 	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
@@ -42,13 +42,13 @@ func (r *run) checkStores(ctx context.Context) error {
 	return err
 }
 
-// checkStore has LoopX's store code read a copy of the arm from after the workload, and write the workload
+// checkLoopXStoreCodeOnArm has LoopX's store code read a copy of the arm from after the workload, and write the workload
 // to a copy from before it.
-func (r *run) checkStore(ctx context.Context, a *arm) (err error) {
+func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) {
 	if reads, err := r.loopxCanRead(ctx, a.goalCopy, a.kind, a.name); !reads {
 		return err
 	}
-	if a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, func(t *trial) error { return t.runModelCommands(ctx) }); err != nil || a.kind == authority.KindLegacy {
+	if a.afterWorkload, err = r.newTrial(ctx, a.goalCopy, a.kind, a.name, a.name, func(t *trial) error { return t.runReferenceCommands(ctx) }); err != nil || a.kind == authority.KindLegacy {
 		return err
 	}
 	var runner storecheck.Runner
@@ -85,7 +85,7 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 		result.Code += " of LoopX " + r.report.Environment.LoopX
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
-		r.noteUncheckedOnce(what, r.shareable(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
+		r.noteUncheckedOnce(what, r.shareableMessage(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
 		what, by = "the gateway on arm "+t.arm, byGateway
 		store.GatewayRoot = t.at.place.Root()
 		if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
@@ -94,7 +94,7 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 		result, err = check(store)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
-		r.noteUncheckedOnce(what, r.shareable(unavailable.Why, "it cannot be loaded"))
+		r.noteUncheckedOnce(what, r.shareableMessage(unavailable.Why, "it cannot be loaded"))
 		return storecheck.Result{}, nil
 	}
 	if err != nil {
@@ -168,8 +168,8 @@ func (r *run) withView(ctx context.Context, ref side.Ref, use func(authority.Vie
 	})
 }
 
-// storeMisreads reports whether LoopX's store code gives a wrong answer for a copy.
-func (t *trial) storeMisreads(ctx context.Context) bool {
+// storeCodeMisreadsCopy reports whether LoopX's store code gives a wrong answer for a copy.
+func (t *trial) storeCodeMisreadsCopy(ctx context.Context) bool {
 	if t.kind == authority.KindLegacy || t.kind == authority.KindPostgreSQL || t.storeCodeProblem() != "" {
 		return false
 	}

@@ -91,7 +91,7 @@ func TestMessagesWithPrivateContentStayOutOfTheResult(t *testing.T) {
 		"dial postgres://db/loopx: no route":   "code",
 		`cannot parse "Paint the fence" again`: "code",
 	} {
-		if got := r.shareable(message, "code"); got != want {
+		if got := r.shareableMessage(message, "code"); got != want {
 			t.Errorf("%s: %s", message, got)
 		}
 	}

@@ -28,7 +28,7 @@ func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) er
 	}
 	var group sync.WaitGroup
 	for i, a := range arms {
-		branches[i] = r.branch()
+		branches[i] = r.branchForGoroutine()
 		slots <- struct{}{}
 		update(func() { running = append(running, a) })
 		group.Go(func() {
@@ -39,21 +39,21 @@ func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) er
 	}
 	group.Wait()
 	for _, b := range branches {
-		r.merge(b)
+		r.mergeBranchReport(b)
 	}
 	return cmp.Or(errs...)
 }
 
-// branch returns a copy of the run for another goroutine, with an empty report and no progress callback.
-func (r *run) branch() *run {
+// branchForGoroutine returns a copy of the run for another goroutine, with an empty report and no progress callback.
+func (r *run) branchForGoroutine() *run {
 	b := *r
 	b.Watch = nil
 	b.report = &evidence.Rehearsal{StartedAt: r.report.StartedAt, Environment: r.report.Environment}
 	return &b
 }
 
-// merge adds the report of a branch that has ended.
-func (r *run) merge(b *run) {
+// mergeBranchReport adds the report of a branch that has ended.
+func (r *run) mergeBranchReport(b *run) {
 	r.report.Phases, r.report.Verdicts = append(r.report.Phases, b.report.Phases...), append(r.report.Verdicts, b.report.Verdicts...)
 	for _, n := range b.report.NotChecked {
 		r.noteUncheckedOnce(n.What, n.Why)
@@ -68,9 +68,9 @@ type backgroundStep struct {
 	err      error
 }
 
-// startInBackground starts a step in a goroutine. Its progress and results are reported only by await.
+// startInBackground starts a step in a goroutine. Its progress and results are reported only by awaitBackgroundStep.
 func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *backgroundStep {
-	b := &backgroundStep{branch: r.branch(), progress: make(chan side.Progress, 1)}
+	b := &backgroundStep{branch: r.branchForGoroutine(), progress: make(chan side.Progress, 1)}
 	ctx, b.cancel = context.WithCancel(ctx)
 	b.branch.Watch = func(p side.Progress) {
 		select {
@@ -86,14 +86,14 @@ func (r *run) startInBackground(ctx context.Context, step func(*run, context.Con
 	return b
 }
 
-// await shows the progress of a background step until it has ended, and adds its report.
-func (r *run) await(b *backgroundStep) error {
+// awaitBackgroundStep shows the progress of a background step until it has ended, and adds its report.
+func (r *run) awaitBackgroundStep(b *backgroundStep) error {
 	for p := range b.progress {
 		if r.Watch != nil {
 			r.Watch(p)
 		}
 	}
-	r.merge(b.branch)
+	r.mergeBranchReport(b.branch)
 	return b.err
 }
 

@@ -45,9 +45,9 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	return err
 }
 
-// cloneCopy duplicates a copy of the Goal whose authority has the given kind, including its rows in
+// duplicateGoalCopy duplicates a copy of the Goal whose authority has the given kind, including its rows in
 // PostgreSQL.
-func (r *run) cloneCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
+func (r *run) duplicateGoalCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
 	to, err := copyGoal(ctx, from.place, from.registration, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
 		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessUntouched), &to)

@@ -59,7 +59,7 @@ type trial struct {
 // duplicate first.
 func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, arm, folder string, prepare func(*trial) error) (_ *trial, err error) {
 	t := &trial{run: r, kind: kind, arm: arm}
-	if t.at, err = r.cloneCopy(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
+	if t.at, err = r.duplicateGoalCopy(ctx, from, kind, filepath.Join(r.dir, "loopx-"+folder)); err != nil {
 		return nil, err
 	}
 	if err := r.Guard.Copy(t.at.dir); err != nil {

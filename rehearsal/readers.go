@@ -30,25 +30,25 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 	return r.makeReaderCopies(ctx, &r.readerCopies)
 }
 
-// startReaders runs LoopX's read commands in the background while its store code is checked, because
+// startReadCommands runs LoopX's read commands in the background while its store code is checked, because
 // neither task alone keeps the processors busy.
-func (r *run) startReaders(ctx context.Context) error {
-	r.readers = r.startInBackground(ctx, (*run).askReaders)
+func (r *run) startReadCommands(ctx context.Context) error {
+	r.readers = r.startInBackground(ctx, (*run).compareReadCommands)
 	return nil
 }
 
-// awaitReaders waits for LoopX's read commands and reports their results. If the store code gave a wrong
+// awaitReadCommands waits for LoopX's read commands and reports their results. If the store code gave a wrong
 // answer, it stops them instead, because they would only repeat it.
-func (r *run) awaitReaders(context.Context) error {
+func (r *run) awaitReadCommands(context.Context) error {
 	if !r.runCommands {
 		r.readers.stop()
 		return nil
 	}
-	return r.await(r.readers)
+	return r.awaitBackgroundStep(r.readers)
 }
 
-// askReaders compares the output of LoopX's read commands on the source and on each arm.
-func (r *run) askReaders(ctx context.Context) error {
+// compareReadCommands compares the output of LoopX's read commands on the source and on each arm.
+func (r *run) compareReadCommands(ctx context.Context) error {
 	p, start := r.readerCopies, r.elapsedMillis()
 	if len(p.pairs) == 0 {
 		return nil

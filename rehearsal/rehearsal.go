@@ -129,7 +129,7 @@ type run struct {
 	program       loopx.Program
 	hookProblem   string // why exec would refuse this LoopX
 	readerCopies  readerCopies
-	readers       *backgroundStep // nil until startReaders has run
+	readers       *backgroundStep // nil until startReadCommands has run
 	// runCommands is set if LoopX's commands are to be checked: LoopX is installed, and its store code
 	// gave no wrong answer.
 	runCommands bool
@@ -158,8 +158,8 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads, r.compareAllArms, r.runWitness,
-		r.startReaders, r.checkStores, r.awaitReaders, r.checkLoopXCommands, r.rollBackArms} {
+	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads, r.compareAllArms, r.runIndependentReaders,
+		r.startReadCommands, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}
@@ -209,7 +209,7 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 		cause = ": " + refusal.Err.Error()
 	}
 	p.Error = why + cause
-	why = r.shareable(p.Error, r.shareable(why, refusal.Reason))
+	why = r.shareableMessage(p.Error, r.shareableMessage(why, refusal.Reason))
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record
 		p.Error += "; " + strings.TrimSuffix(strings.TrimSpace(h.Code+" "+h.Record)+": "+h.Detail, ": ")
@@ -219,9 +219,9 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 	return nil
 }
 
-// shareable returns a message for the result, or substitute if the message contains a path, an address or
+// shareableMessage returns a message for the result, or substitute if the message contains a path, an address or
 // text from the Goal.
-func (r *run) shareable(message, substitute string) string {
+func (r *run) shareableMessage(message, substitute string) string {
 	if message = strings.ReplaceAll(message, r.dir, "COPIES"); r.private.Scan("", []byte(message)) != nil {
 		return substitute
 	}

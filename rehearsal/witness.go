@@ -59,7 +59,7 @@ func (w Readers) Testify(ctx context.Context, standing []Standing) (t Testimony,
 			return t, fmt.Errorf("witness of arm %s: %w", files.Name, err)
 		}
 	}
-	return mergeTestimonies(ctx, readings, said)
+	return compareAndMergeReadings(ctx, readings, said)
 }
 
 // Compare compares two stores.
@@ -146,8 +146,8 @@ func (t Testimony) Refusal() error {
 	return nil
 }
 
-// mergeTestimonies compares each store with the first one, and merges the results for all arms.
-func mergeTestimonies(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
+// compareAndMergeReadings compares each store with the first one, and merges the results for all arms.
+func compareAndMergeReadings(ctx context.Context, readings []*witness.Reading, said []Testimony) (t Testimony, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
 			comparison, err := witness.Compare(ctx, readings[0], readings[i], 0)

@@ -163,7 +163,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 		if err := canonical.DecodeStrict(lines.Bytes(), &o); err != nil {
 			return w, &WorkloadError{n, "no operation: " + err.Error()}
 		}
-		if reason := o.problem(known); reason != "" {
+		if reason := o.invalidReason(known); reason != "" {
 			return w, &WorkloadError{n, reason}
 		}
 		known[o.ID] = true
@@ -180,14 +180,14 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	return w, nil
 }
 
-// problem explains why an operation is invalid, or returns "". before has the ids of the earlier
+// invalidReason explains why an operation is invalid, or returns "". before has the ids of the earlier
 // operations.
-func (o Operation) problem(before map[string]bool) string {
+func (o Operation) invalidReason(before map[string]bool) string {
 	if !canonical.ValidID(o.ID) || before[o.ID] {
 		return "operation_id is missing, or occurs twice"
 	}
 	if o.isV1() {
-		return o.problemV1()
+		return o.invalidReasonV1()
 	}
 	if o.Text != "" || o.Role != "" || o.Key != "" || o.TTL != 0 || o.Record != nil {
 		return "the arguments of " + string(o.Verb) + " belong in with"

@@ -85,7 +85,7 @@ func (h *workloadRunner) sampleStoreSize(ctx context.Context, i, of int) error {
 
 func (h *workloadRunner) runOperation(ctx context.Context, o Operation) (string, error) {
 	if o.isV1() {
-		return h.runV1(ctx, o)
+		return h.runV1Operation(ctx, o)
 	}
 	switch o.Verb {
 	case Replay, ContentConflict:

@@ -40,7 +40,7 @@ func (w Workload) schema() string {
 	return WorkloadSchema
 }
 
-func (o Operation) problemV1() string {
+func (o Operation) invalidReasonV1() string {
 	switch put := o.Verb == PutTodo || o.Verb == PutLease; {
 	case put && canonical.Kind(o.Record) != canonical.Object:
 		return "record must be an object"
@@ -52,8 +52,8 @@ func (o Operation) problemV1() string {
 	return ""
 }
 
-// runV1 translates a v1 operation to the command that has the same effect on the current head, and runs it.
-func (h *workloadRunner) runV1(ctx context.Context, o Operation) (string, error) {
+// runV1Operation translates a v1 operation to the command that has the same effect on the current head, and runs it.
+func (h *workloadRunner) runV1Operation(ctx context.Context, o Operation) (string, error) {
 	now, err := h.store.Load(ctx)
 	if err != nil {
 		return "", err

@@ -113,9 +113,9 @@ func simulateFullDisk(ctx context.Context, r *Runner, _ int) (eventResult, error
 	return eventResult{detail: "the store answered " + refused.Reason}, err
 }
 
-// readAsConsumer continues scanning the history up to the head of two days earlier, and checks that the cursors
+// scanAsLaggingReader continues scanning the history up to the head of two days earlier, and checks that the cursors
 // are contiguous.
-func readAsConsumer(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
+func scanAsLaggingReader(ctx context.Context, r *Runner, day int) (s eventResult, err error) {
 	store, err := r.openStore(ctx)
 	if err != nil {
 		return s, err

@@ -38,7 +38,7 @@ type eventResult struct {
 func Events() []Event {
 	return []Event{
 		{"lease_expiry", "a lease ends; another agent takes the Todo over, and the first one is refused", 2, everyNthDay(1, 7), expireLease},
-		{"consumer", "a consumer that is a day behind reads on, page by page", 4, everyNthDay(3, 1), readAsConsumer},
+		{"consumer", "a consumer that is a day behind reads on, page by page", 4, everyNthDay(3, 1), scanAsLaggingReader},
 		{"retry", "operations of the first day are asked for again, and get their old receipts", 6, onDays(2, 3, 5, 10, 20, 30), retryFirstDayOperations},
 		{"kill", "the worker is killed while it waits for an answer", 8, everyNthDay(1, 2), killWorker},
 		{"pause", "the worker stands still for longer than its leases last", 10, everyNthDay(2, 7), pauseWorker},

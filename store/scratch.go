@@ -115,11 +115,11 @@ func (s Scratch) Fill(ctx context.Context, goal string, rows iter.Seq[authority.
 	if err := errors.Join(candidate.Seal(ctx), candidate.Close()); err != nil {
 		return err
 	}
-	return s.releaseCandidate(ctx, ref)
+	return s.unfenceCandidate(ctx, ref)
 }
 
-// releaseCandidate makes a loaded candidate in a server accept writes.
-func (s Scratch) releaseCandidate(ctx context.Context, ref side.Ref) error {
+// unfenceCandidate makes a loaded candidate in a server accept writes.
+func (s Scratch) unfenceCandidate(ctx context.Context, ref side.Ref) error {
 	if ref.CandidateID == "" {
 		return nil
 	}

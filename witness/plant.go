@@ -83,7 +83,7 @@ func Prove(ctx context.Context, r *Reading) (Proof, error) {
 	}
 	proof.Clean = len(found) == 0
 	for _, p := range corruptions {
-		if err := r.testCorruption(ctx, p, rows, &proof); err != nil {
+		if err := r.checkDetectsCorruption(ctx, p, rows, &proof); err != nil {
 			return proof, fmt.Errorf("planting %s: %w", p.name, err)
 		}
 	}
@@ -102,7 +102,7 @@ func (r *Reading) firstRows(ctx context.Context) ([]*row, error) {
 	return rows, err
 }
 
-func (r *Reading) testCorruption(ctx context.Context, p corruption, rows []*row, proof *Proof) error {
+func (r *Reading) checkDetectsCorruption(ctx context.Context, p corruption, rows []*row, proof *Proof) error {
 	found, at, err := r.checkCorruptedCopy(ctx, p, rows)
 	switch {
 	case errors.Is(err, errNoDigest):

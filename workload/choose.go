@@ -65,7 +65,7 @@ func (s *agentView) chooseOperation(ctx context.Context) (coordination.Envelope,
 	e := coordination.Envelope{OperationID: s.operation, GoalID: s.Goal, Actor: coordination.Actor{AgentID: s.agent, DeviceID: "workload"}}
 	command, due := s.requiredCommand()
 	if !due {
-		act := s.pickRandomAct()
+		act := s.pickRandomAction()
 		switch act {
 		case Repeat:
 			return *s.last, nil
@@ -82,8 +82,8 @@ func (s *agentView) chooseOperation(ctx context.Context) (coordination.Envelope,
 	return e, s.setExpectedRevision(ctx, &e.Command)
 }
 
-// pickRandomAct picks one of the possible acts by its weight. If none is possible, it returns Create.
-func (s *agentView) pickRandomAct() Act {
+// pickRandomAction picks one of the possible acts by its weight. If none is possible, it returns Create.
+func (s *agentView) pickRandomAction() Act {
 	mix := s.Mix
 	if mix == nil {
 		mix = Usual()

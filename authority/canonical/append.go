@@ -266,7 +266,7 @@ func (b *builder) unquotedKey(m member) []byte { return b.dst[m.key+1 : m.colon-
 // sortMembers sorts the members of the object at the end of dst into canonical order. Of members with the same
 // key, it keeps only the last.
 func (b *builder) sortMembers(members []member) {
-	compare := func(x, y member) int { return comparePrinted(b.unquotedKey(x), b.unquotedKey(y)) }
+	compare := func(x, y member) int { return compareKeyLiterals(b.unquotedKey(x), b.unquotedKey(y)) }
 	ascending := true
 	for i := 1; i < len(members) && ascending; i++ {
 		ascending = compare(members[i-1], members[i]) < 0

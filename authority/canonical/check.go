@@ -93,11 +93,11 @@ const (
 
 // scanDocument scans from the start of a value to the end of the document.
 func (s *scanner) scanDocument() bool {
-	return s.resume(s.scanValue())
+	return s.scanFromState(s.scanValue())
 }
 
-// resume scans from the given state to the end of the document.
-func (s *scanner) resume(what scanState) bool {
+// scanFromState scans from the given state to the end of the document.
+func (s *scanner) scanFromState(what scanState) bool {
 	for {
 		switch what {
 		case scanAfterValue:
@@ -216,7 +216,7 @@ func keysAscending(before, after []byte, plain bool) bool {
 	if plain && !startsWithDigit(before) && !startsWithDigit(after) {
 		return string(before) < string(after)
 	}
-	return comparePrinted(before, after) < 0
+	return compareKeyLiterals(before, after) < 0
 }
 
 func startsWithDigit(key []byte) bool { return len(key) > 0 && isDigit(key[0]) }
@@ -246,7 +246,7 @@ func (s *scanner) scanValueEnd() scanState {
 
 func (s *scanner) scanComma() scanState {
 	s.pos++
-	if (s.pos >= s.notifyAt || len(s.frames) == 1) && s.tracker != nil && s.tracker.atComma(s) {
+	if (s.pos >= s.notifyAt || len(s.frames) == 1) && s.tracker != nil && s.tracker.handleComma(s) {
 		return scanDone
 	}
 	return s.scanAfterComma()

@@ -143,7 +143,7 @@ func parseAnyLayout(text []byte) (Delta, error) {
 	if Kind(canonical) != Object {
 		return Delta{}, newDeltaError("must be an object")
 	}
-	fields, exact := exactFields(canonical, `"operations"`, `"schema_version"`)
+	fields, exact := valuesOfExactKeys(canonical, `"operations"`, `"schema_version"`)
 	if !exact {
 		return Delta{}, newDeltaError("has unexpected fields")
 	}
@@ -169,9 +169,9 @@ func newDeltaError(reason string) error {
 	return &DeltaError{Operation: -1, Reason: "authority state delta " + reason}
 }
 
-// exactFields returns the values of a canonical object that has exactly these keys. The keys are JSON literals in
+// valuesOfExactKeys returns the values of a canonical object that has exactly these keys. The keys are JSON literals in
 // canonical order.
-func exactFields(obj []byte, keys ...string) (values [][]byte, exact bool) {
+func valuesOfExactKeys(obj []byte, keys ...string) (values [][]byte, exact bool) {
 	for m := range rawMembers(obj) {
 		if len(values) == len(keys) || string(m.key) != keys[len(values)] {
 			return nil, false
@@ -189,19 +189,19 @@ func parseOperation(element []byte) (op operation, fault string) {
 	var path []byte
 	switch name := operationName(element); name {
 	case operationNames[opSet]:
-		fields, exact := exactFields(element, `"op"`, `"path"`, `"value"`)
+		fields, exact := valuesOfExactKeys(element, `"op"`, `"path"`, `"value"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}
 		op.kind, path, op.value = opSet, fields[1], fields[2]
 	case operationNames[opRemove]:
-		fields, exact := exactFields(element, `"op"`, `"path"`)
+		fields, exact := valuesOfExactKeys(element, `"op"`, `"path"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}
 		op.kind, path = opRemove, fields[1]
 	case operationNames[opSplice]:
-		fields, exact := exactFields(element, `"index"`, `"insert"`, `"op"`, `"path"`, `"remove"`)
+		fields, exact := valuesOfExactKeys(element, `"index"`, `"insert"`, `"op"`, `"path"`, `"remove"`)
 		if !exact {
 			return op, "has unexpected fields"
 		}

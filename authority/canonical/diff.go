@@ -197,7 +197,7 @@ func skipComma(text []byte, i int) int {
 }
 
 // compareLiterals orders two canonical string literals by code point.
-func compareLiterals(a, b []byte) int { return compareRaw(a[1:len(a)-1], b[1:len(b)-1]) }
+func compareLiterals(a, b []byte) int { return compareStringLiterals(a[1:len(a)-1], b[1:len(b)-1]) }
 
 // diffArray adds the splice between two different arrays. p and n are at the element with the given index, and all
 // earlier elements are equal.

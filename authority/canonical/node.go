@@ -49,9 +49,9 @@ func (n *node) apply(op *operation) (fault string) {
 
 // findMember returns an object's member, or nil. at is its index, or the index at which to insert it.
 func (n *node) findMember(key []byte) (m *memberNode, at int) {
-	n.expand()
+	n.parseChildren()
 	at, found := slices.BinarySearchFunc(n.members, key, func(m *memberNode, key []byte) int {
-		return comparePrinted(m.key[1:len(m.key)-1], key[1:len(key)-1])
+		return compareKeyLiterals(m.key[1:len(m.key)-1], key[1:len(key)-1])
 	})
 	if !found {
 		return nil, at
@@ -59,8 +59,8 @@ func (n *node) findMember(key []byte) (m *memberNode, at int) {
 	return n.members[at], at
 }
 
-// expand parses one level of an object or array.
-func (n *node) expand() {
+// parseChildren parses one level of an object or array.
+func (n *node) parseChildren() {
 	if n.raw == nil {
 		return
 	}
@@ -83,13 +83,13 @@ func (n *node) expand() {
 }
 
 func (n *node) splice(op *operation) (fault string) {
-	n.expand()
+	n.parseChildren()
 	if n.kind != Array {
 		return faultPath
 	}
 	end := op.index + op.remove
 	for len(n.elements) < end && len(n.rest) > 0 {
-		n.expandNextElement()
+		n.parseNextElement()
 	}
 	if end > len(n.elements) {
 		return faultRange
@@ -98,7 +98,7 @@ func (n *node) splice(op *operation) (fault string) {
 	return ""
 }
 
-func (n *node) expandNextElement() {
+func (n *node) parseNextElement() {
 	if n.rest[0] == ',' {
 		n.rest = n.rest[1:]
 	}

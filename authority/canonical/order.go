@@ -52,18 +52,18 @@ func parseIndexKey(key []byte) (uint64, bool) {
 // isDigit reports whether c is an ASCII digit.
 func isDigit(c byte) bool { return c-'0' < 10 }
 
-// comparePrinted compares two canonical key literals, given without quotes, in the order of keys in an object.
-func comparePrinted(a, b []byte) int {
+// compareKeyLiterals compares two canonical key literals, given without quotes, in the order of keys in an object.
+func compareKeyLiterals(a, b []byte) int {
 	if len(a) > 0 && isDigit(a[0]) || len(b) > 0 && isDigit(b[0]) {
 		if order := compareIndices(a, b); order != 0 {
 			return order
 		}
 	}
-	return compareRaw(a, b)
+	return compareStringLiterals(a, b)
 }
 
-// compareRaw compares two canonical string literals, given without quotes, by their decoded code points.
-func compareRaw(a, b []byte) int {
+// compareStringLiterals compares two canonical string literals, given without quotes, by their decoded code points.
+func compareStringLiterals(a, b []byte) int {
 	n := commonPrefix(a, b)
 	if n == len(a) || n == len(b) {
 		// One literal is a prefix of the other. A literal never ends inside an escape sequence, so the same holds

@@ -123,7 +123,7 @@ func (b *Rebuilder) appendList(text []byte, odd *Oddities) (length int, ok bool)
 
 // appendValue appends the canonical form of the value at the start of text to parts, and caches it.
 func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool) {
-	length, at := b.lookUp(text)
+	length, at := b.findCachedValue(text)
 	if length == 0 {
 		return 0, false
 	}
@@ -149,9 +149,9 @@ func (b *Rebuilder) appendValue(text []byte, odd *Oddities) (length int, ok bool
 	return length, true
 }
 
-// lookUp searches the previous object's cache for the value at the start of text, trying the expected index first.
+// findCachedValue searches the previous object's cache for the value at the start of text, trying the expected index first.
 // It returns the value's length, or 0 if text ends too early, and its index, or -1 if it is not cached.
-func (b *Rebuilder) lookUp(text []byte) (length, at int) {
+func (b *Rebuilder) findCachedValue(text []byte) (length, at int) {
 	if b.next < len(b.previous.values) && isSelfDelimiting(text) {
 		// An object, array or string has its own closing delimiter, so a matching prefix is the whole value.
 		raw := b.previous.rawText(b.next)

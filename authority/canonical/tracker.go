@@ -23,11 +23,11 @@ const (
 	// defaultStride balances the cost of rescanning half a stride around each change against the cost of copying
 	// marks.
 	defaultStride = 512
-	// maxRoots limits how many top-level members get a mark and are tried by guessShift. LoopX's projections have
-	// eight.
+	// maxRoots limits how many top-level members get a mark and are tried by guessOffsetFromOldText. LoopX's
+	// projections have eight.
 	maxRoots = 32
-	// minAlignmentBytes is how many bytes must match at two top-level members for guessShift to assume that they
-	// correspond. A wrong guess only costs time, because every skipped range is compared.
+	// minAlignmentBytes is how many bytes must match at two top-level members for guessOffsetFromOldText to assume
+	// that they correspond. A wrong guess only costs time, because every skipped range is compared.
 	minAlignmentBytes = 32
 )
 
@@ -71,7 +71,7 @@ func (t *Tracker) Check(next []byte) error {
 	if prefix > 0 && prefix == len(next) && prefix == len(t.text) {
 		return nil
 	}
-	if !t.scan(next, prefix) {
+	if !t.scanChangedText(next, prefix) {
 		// Keep the old text and its marks, and let the plain Check produce the error message.
 		return Check(next)
 	}
@@ -80,7 +80,7 @@ func (t *Tracker) Check(next []byte) error {
 	return nil
 }
 
-func (t *Tracker) scan(next []byte, prefix int) bool {
+func (t *Tracker) scanChangedText(next []byte, prefix int) bool {
 	if t.stride == 0 {
 		t.stride = defaultStride
 	}
@@ -96,18 +96,18 @@ func (t *Tracker) scan(next []byte, prefix int) bool {
 	}
 	s.frames = append(s.frames, t.old.framesOf(0)...)
 	t.reuseMarks(s, 0, known, 0)
-	return s.resume(s.scanAfterComma())
+	return s.scanFromState(s.scanAfterComma())
 }
 
-// atComma is called by the scanner after a comma. It may advance the scanner to just after a later comma. It
+// handleComma is called by the scanner after a comma. It may advance the scanner to just after a later comma. It
 // returns true if the rest of the text is known to be canonical.
-func (t *Tracker) atComma(s *scanner) bool {
+func (t *Tracker) handleComma(s *scanner) bool {
 	root := len(s.frames) == 1 && len(t.fresh.roots) < maxRoots
 	if s.pos < s.notifyAt && !root {
 		return false
 	}
 	if root {
-		t.guessShift(s)
+		t.guessOffsetFromOldText(s)
 	}
 	for _, shift := range t.shifts {
 		i := t.old.indexAtOrAfter(s.pos - shift)
@@ -122,12 +122,12 @@ func (t *Tracker) atComma(s *scanner) bool {
 		t.fresh.add(s.pos, s.frames)
 		t.nextMarkAt = s.pos + t.stride
 	}
-	t.scheduleNotify(s)
+	t.scheduleNextCallback(s)
 	return false
 }
 
-// scheduleNotify tells the scanner the next offset at which a new mark is due or an old mark may apply.
-func (t *Tracker) scheduleNotify(s *scanner) {
+// scheduleNextCallback tells the scanner the next offset at which a new mark is due or an old mark may apply.
+func (t *Tracker) scheduleNextCallback(s *scanner) {
 	s.notifyAt = t.nextMarkAt
 	for _, shift := range t.shifts {
 		if i := t.old.indexAtOrAfter(s.pos - shift + 1); i < len(t.old.list) {
@@ -136,9 +136,9 @@ func (t *Tracker) scheduleNotify(s *scanner) {
 	}
 }
 
-// guessShift looks for the top-level member of the old text that starts like the one at the scanner's position,
+// guessOffsetFromOldText looks for the top-level member of the old text that starts like the one at the scanner's position,
 // and records the distance between them in t.shifts.
-func (t *Tracker) guessShift(s *scanner) {
+func (t *Tracker) guessOffsetFromOldText(s *scanner) {
 	rest := s.src[s.pos:]
 	for _, i := range t.old.roots {
 		old := t.text[t.old.list[i].offset:]
@@ -214,5 +214,5 @@ func (t *Tracker) reuseMarks(s *scanner, i, end, shift int) {
 	s.pos = t.fresh.list[last].offset
 	s.frames = append(s.frames[:0], t.fresh.framesOf(last)...)
 	t.nextMarkAt = s.pos + t.stride
-	t.scheduleNotify(s)
+	t.scheduleNextCallback(s)
 }

@@ -146,7 +146,7 @@ func skipNested(src []byte) int {
 	for i := 0; i < len(src); i++ {
 		switch src[i] {
 		case '"':
-			i = stringsEnd(src, i) - 1
+			i = skipAdjacentStrings(src, i) - 1
 		case '{', '[':
 			depth++
 		case '}', ']':
@@ -159,9 +159,9 @@ func skipNested(src []byte) int {
 	return len(src)
 }
 
-// stringsEnd returns the offset after the string literal at i. To save time, it also skips further literals that
+// skipAdjacentStrings returns the offset after the string literal at i. To save time, it also skips further literals that
 // are separated by a single byte, which in canonical text is a comma or a colon.
-func stringsEnd(src []byte, i int) int {
+func skipAdjacentStrings(src []byte, i int) int {
 	for {
 		i = stringEnd(src, i+1)
 		if i+1 >= len(src) || src[i+1] != '"' {

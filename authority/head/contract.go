@@ -64,11 +64,11 @@ var (
 	fieldsSinceValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
 )
 
-// contractGap returns the fields in which a head's contract_fields differ from the nearest list of any LoopX
+// differingContractFields returns the fields in which a head's contract_fields differ from the nearest list of any LoopX
 // release: first the missing fields, then the unknown ones. It returns nil for a released list, and "order" if
 // only the order differs. readRecord is the read model's schema_version; any value but DomainReadRecord counts as
 // ReadRecord.
-func contractGap(declared []string, readRecord string) []string {
+func differingContractFields(declared []string, readRecord string) []string {
 	full := contractFields
 	if readRecord == DomainReadRecord {
 		full = NativeContract().Fields

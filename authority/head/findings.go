@@ -89,14 +89,14 @@ func (h Head) contractFindings() []Finding {
 		return []Finding{{Code: "read_model_missing", Record: "todo_read_model", Detail: "the head declares no record contract"}}
 	}
 	model := canonical.MapOf(h.Members["todo_read_model"])
-	gap := contractGap(canonical.Texts(model["contract_fields"]), model.Text("schema_version"))
+	gap := differingContractFields(canonical.Texts(model["contract_fields"]), model.Text("schema_version"))
 	if len(gap) == 0 {
 		return nil
 	}
 	// A released list plus extra fields comes from a newer LoopX. The stores preserve such fields.
 	declared := canonical.Texts(model["contract_fields"])
 	added := without(declared, contractFields)
-	if len(contractGap(without(declared, added), model.Text("schema_version"))) == 0 {
+	if len(differingContractFields(without(declared, added), model.Text("schema_version"))) == 0 {
 		return []Finding{{Code: "contract_unknown", Record: strings.Join(added, ","), Acceptable: true,
 			Detail: "a newer LoopX declared these Todo fields; they are copied unchanged, and only that release or a later one can read the Goal"}}
 	}

@@ -71,7 +71,7 @@ func Disposable(ctx context.Context, kind authority.Kind, telling Telling) (arm 
 	arm.Dir, err = demo.Unpack()
 	arm.Close = cleanupFunc(arm.Dir, cluster)
 	if err == nil {
-		arm.Ref, err = promote(ctx, arm.Dir, kind, cluster, telling)
+		arm.Ref, err = migrateDisposableCopy(ctx, arm.Dir, kind, cluster, telling)
 	}
 	if err != nil {
 		err = errors.Join(err, arm.Close())
@@ -79,8 +79,8 @@ func Disposable(ctx context.Context, kind authority.Kind, telling Telling) (arm 
 	return arm, err
 }
 
-// promote marks the copy as disposable, migrates it to the given kind of store, and returns that store.
-func promote(ctx context.Context, dir string, kind authority.Kind, cluster *pgserver.Cluster, telling Telling) (side.Ref, error) {
+// migrateDisposableCopy marks the copy as disposable, migrates it to the given kind of store, and returns that store.
+func migrateDisposableCopy(ctx context.Context, dir string, kind authority.Kind, cluster *pgserver.Cluster, telling Telling) (side.Ref, error) {
 	s, err := telling(dir)
 	if err != nil {
 		return side.Ref{}, err

@@ -33,7 +33,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 	plan := c.Args().First()
 	switch {
 	case !c.Bool("watch"):
-		return e.statusOnce(ctx, l, plan)
+		return e.showStatusOnce(ctx, l, plan)
 	case c.String("output") == "json":
 		return hold.Refuse(hold.KindUsage, "watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
 	}
@@ -43,7 +43,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 // watchStatus keeps the status screen up to date until Ctrl-C, and returns the result of the last check.
 func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) error {
 	follower := screen.Follow(e.stdout)
-	err := e.statusOnce(ctx, l, plan)
+	err := e.showStatusOnce(ctx, l, plan)
 	for ticks := time.Tick(2 * time.Second); len(e.answer.headlines) > 0; {
 		var text bytes.Buffer
 		if failed := e.writeText(&text, &text, nil); failed != nil {
@@ -63,7 +63,7 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 		}
 		last := *e.answer
 		*e.answer = answer{command: "status"}
-		if next := e.statusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
+		if next := e.showStatusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
 			err = next
 		} else if *e.answer = last; ctx.Err() == nil { // keep the last screen: the database may become reachable again
 			e.answer.sentence = "The last refresh failed: " + hold.AsRefusal(next).Sentence + "."
@@ -72,8 +72,8 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 	return err
 }
 
-// statusOnce reads the state of the fleet and fills in the answer.
-func (e *env) statusOnce(ctx context.Context, l *ledger.Ledger, plan string) error {
+// showStatusOnce reads the state of the fleet and fills in the answer.
+func (e *env) showStatusOnce(ctx context.Context, l *ledger.Ledger, plan string) error {
 	s, err := l.Snapshot(ctx, plan)
 	if err != nil {
 		return err

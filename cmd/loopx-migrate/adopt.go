@@ -25,7 +25,7 @@ func (e *env) adoptCommand() *cli.Command {
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
 			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
 		}, holdFlags()...), executeFlags()...),
-		Action: e.newChangingAction(e.adopt),
+		Action: e.newMutatingAction(e.adopt),
 	}
 }
 
@@ -40,14 +40,14 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 		}
 	}
 	if r.To.Server != "" && r.To.Tenant == "" {
-		return nil, usage(string(pgstore.ReasonTenant), "under which tenant does that server have the goal? give --tenant")
+		return nil, usageError(string(pgstore.ReasonTenant), "under which tenant does that server have the goal? give --tenant")
 	}
 	if r.To.Kind != "" && (r.To.Tenant == "" || r.Detach || r.TakeLead || c.Bool("all")) {
-		return nil, usage("flags_exclude", "--to names a PostgreSQL server, and goes with none of --detach, --take-the-lead and --all")
+		return nil, usageError("flags_exclude", "--to names a PostgreSQL server, and goes with none of --detach, --take-the-lead and --all")
 	}
 	if c.Bool("all") {
 		if r.Detach || r.TakeLead {
-			return nil, usage("flags_exclude", "--all goes with neither --detach nor --take-the-lead")
+			return nil, usageError("flags_exclude", "--all goes with neither --detach nor --take-the-lead")
 		}
 		return e.adoptAll(ctx, g, r)
 	}

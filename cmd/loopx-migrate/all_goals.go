@@ -62,7 +62,7 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	typed := slices.Concat(e.typedGlobals, e.words)
 	for _, name := range []string{"goal-id", "state-file", "operation-id", "rehearsal", "watch", "every", "details"} {
 		if len(withoutFlags(typed, name)) < len(typed) {
-			return nil, usage("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
+			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
 		}
 	}
 	g.GoalID, g.StateFile = "", "" // a configured default Goal does not limit --all

@@ -33,11 +33,11 @@ func (e *env) newApp() *cli.App {
 		Commands:    e.commands(),
 		HideVersion: true, HideHelp: true,
 		Writer:    e.stdout,
-		ErrWriter: io.Discard, // errors are printed once, by deliverAnswer
+		ErrWriter: io.Discard, // errors are printed once, by printAnswerAndExitStatus
 		Action:    e.newAction(e.overview),
 		// The library would call os.Exit here, before deferred unlocks have run.
 		ExitErrHandler: func(*cli.Context, error) {},
-		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) },
+		OnUsageError:   func(_ *cli.Context, err error, _ bool) error { return usageError("usage", "%s", err) },
 
 		DisableSliceFlagSeparator: true, // record ids, paths and roles may contain commas
 	}
@@ -58,7 +58,7 @@ func (e *env) commands() []*cli.Command {
 		for _, sub := range command.Subcommands {
 			sub.HideHelp = true
 		}
-		command.OnUsageError = func(_ *cli.Context, err error, _ bool) error { return usage("usage", "%s", err) }
+		command.OnUsageError = func(_ *cli.Context, err error, _ bool) error { return usageError("usage", "%s", err) }
 	}
 	return all
 }
@@ -99,7 +99,7 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
 		e.stores = store.Logged(e.stores, log)
 		log.Info("begins", "command", commandPath(c), "goal", g.GoalID)
-		a, err := e.dispatch(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
+		a, err := e.dispatchByFlags(ctx, c, g, func(g globals) (*answer.Answer, error) { return run(ctx, c, g) })
 		log.Info("ends", "command", commandPath(c), "milliseconds", e.now().Sub(began).Milliseconds(), "error", err)
 		if a != nil {
 			a.Command, a.Color = commandPath(c), g.color
@@ -109,14 +109,14 @@ func (e *env) newAction(run func(ctx context.Context, c *cli.Context, g globals)
 	}
 }
 
-// dispatch runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling
+// dispatchByFlags runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling
 // plain.
-func (e *env) dispatch(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
+func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, plain func(globals) (*answer.Answer, error)) (*answer.Answer, error) {
 	switch {
 	case c.Bool("all") && slices.Contains(commandsWithAll, commandPath(c)):
 		return e.runForAllGoals(ctx, c, g)
 	case c.IsSet("since") && commandPath(c) == cutover.CommandRollback:
-		return nil, usage("flag_without_effect", "--since goes with --all only")
+		return nil, usageError("flag_without_effect", "--since goes with --all only")
 	// Scripts rely on prune --yes alone, which only lists.
 	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
 		return e.pruneOne(ctx, c, g)
@@ -183,7 +183,7 @@ func globalFlags() []cli.Flag {
 	}
 }
 
-// usage returns the error for an invalid command line.
-func usage(reason, format string, args ...any) error {
+// usageError returns the error for an invalid command line.
+func usageError(reason, format string, args ...any) error {
 	return hold.Refuse(hold.KindUsage, reason, format, args...)
 }

@@ -57,7 +57,7 @@ func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 	case id == "" && len(ids) == 1:
 		i = 0
 	case id == "":
-		return "", usage(goals.GoalOpen, "the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s", len(ids), strings.Join(ids, ", "))
+		return "", usageError(goals.GoalOpen, "the folder has backups of %d Goals; give --all, or choose one with --goal-id: %.2000s", len(ids), strings.Join(ids, ", "))
 	case i < 0:
 		return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the folder has no backup of a Goal %q, only of %.2000s", id, strings.Join(ids, ", "))
 	}

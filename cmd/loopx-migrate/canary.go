@@ -34,7 +34,7 @@ func (e *env) canaryCommand() *cli.Command {
 
 func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if c.Int("todos") < 2 || c.Int("todos") > 64 {
-		return nil, usage("flag_value", "--todos must be from 2 to 64")
+		return nil, usageError("flag_value", "--todos must be from 2 to 64")
 	}
 	prepare := e.canarySetups(c.String("store"), g)
 	a := &answer.Answer{Status: answer.Done}
@@ -124,7 +124,7 @@ func (e *env) canaryAgentCommand() *cli.Command {
 func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 	var errand arms.Errand
 	if err := json.NewDecoder(c.App.Reader).Decode(&errand); err != nil {
-		return nil, usage("errand_unreadable", "the agent's work is not on standard input: %s", err)
+		return nil, usageError("errand_unreadable", "the agent's work is not on standard input: %s", err)
 	}
 	store, err := e.stores.Open(ctx, errand.Ref)
 	if err != nil {

@@ -25,7 +25,7 @@ func (e *env) compareCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "require-event-kind", Usage: "qualify only if an event of this `KIND` is among them (repeatable)"},
 			detailsFlag(),
 		}, executeFlags()...),
-		Action: e.newChangingAction(e.compare),
+		Action: e.newMutatingAction(e.compare),
 	}
 }
 
@@ -33,15 +33,15 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	left, right := c.String("left"), c.String("right")
 	switch {
 	case c.Bool("witness") && (left == "" || r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0 || c.IsSet("page")):
-		return nil, usage("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
+		return nil, usageError("flag_without_effect", "--witness goes with --left and --right, and not with --page or a coverage gate")
 	case left == "" && right == "":
 		return e.runMigrationCommand(ctx, c, g, r)
 	case r.Parity.Gated():
-		return nil, usage("flag_without_effect", "--minimum-operations and --require-event-kind count commits since import --follow began, and do not go with --left and --right")
+		return nil, usageError("flag_without_effect", "--minimum-operations and --require-event-kind count commits since import --follow began, and do not go with --left and --right")
 	case left == "" || right == "":
-		return nil, usage("arm_required", "--left and --right go together")
+		return nil, usageError("arm_required", "--left and --right go together")
 	case r.Execute || c.IsSet("operation-id"):
-		return nil, usage("flag_without_effect", "comparing two stores by URL records nothing: --execute and --operation-id have no place")
+		return nil, usageError("flag_without_effect", "comparing two stores by URL records nothing: --execute and --operation-id have no place")
 	}
 	return e.compareStores(ctx, c, g, r.Parity)
 }
@@ -58,13 +58,13 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 		return nil, err
 	}
 	if c.Bool("witness") {
-		return e.compareByWitness(ctx, left, right)
+		return e.compareWithIndependentReaders(ctx, left, right)
 	}
-	return e.compareStandalone(ctx, options, left, right)
+	return e.compareWithoutMigration(ctx, options, left, right)
 }
 
-func (e *env) compareStandalone(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
-	flow := e.standaloneFlow()
+func (e *env) compareWithoutMigration(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
+	flow := e.flowWithoutMigration()
 	report, err := flow.CompareAlone(ctx, options, left, right)
 	if err != nil {
 		return nil, err

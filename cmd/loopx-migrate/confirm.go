@@ -42,17 +42,17 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	accepting := len(c.StringSlice("accept")) > 0
 	switch {
 	case c.Bool("confirm") && c.Bool("yes"):
-		return nil, usage("flags_exclude", "--confirm asks and --yes does not; give one of them")
+		return nil, usageError("flags_exclude", "--confirm asks and --yes does not; give one of them")
 	case c.Bool("execute") || c.IsSet("plan-digest") || c.IsSet("through"):
-		return nil, usage("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
+		return nil, usageError("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
 	case accepting && c.String("reason") == "":
-		return nil, usage(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
+		return nil, usageError(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
 	case c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill:
 		return nil, unfilledPlaceholdersError()
 	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
-		return nil, usage("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
+		return nil, usageError("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
 	case c.Bool("confirm") && e.terminal == nil:
-		return nil, usage("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
+		return nil, usageError("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
 	}
 	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shownRows: map[string]bool{}, ownerAndReasonFlags: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
@@ -77,13 +77,13 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	if c.IsSet("accept") {
 		s.addFlags(d.ownerAndReasonFlags...)
 	}
-	d.postponeWait(s)
+	d.postponeLeaseWait(s)
 	preview, err := d.prepareServer(ctx, s, s.run(ctx))
 	if err == nil {
 		preview, err = d.confirmAndExecute(ctx, s, preview)
 	}
 	if e.globals.Choice = s.choice; err != nil {
-		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.effectIfRefused()}, err
+		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}, err
 	}
 	if g.Choice = s.choice; d.prompt != nil && preview.Refusal == nil {
 		d.offerHookAfterCommand(ctx, c, g, s, preview)
@@ -94,11 +94,13 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	return preview, nil
 }
 
-func (d *dialog) noteEffect(sentence string) { d.effect = strings.TrimSpace(d.effect + " " + sentence) }
+func (d *dialog) recordChangeMade(sentence string) {
+	d.effect = strings.TrimSpace(d.effect + " " + sentence)
+}
 
-// effectIfRefused describes what the dialog has changed, for when it ends before its main command is
+// describeChangesMade describes what the dialog has changed, for when it ends before its main command is
 // executed.
-func (d *dialog) effectIfRefused() string {
+func (d *dialog) describeChangesMade() string {
 	if d.effect == "" {
 		return ""
 	}
@@ -149,7 +151,7 @@ func (d *dialog) resolveHolds(ctx context.Context, s *subcommand, preview *answe
 		}
 		d.printNewRows(preview.Tables[:min(1, len(preview.Tables))]...)
 		if s.suggestedMode != "" {
-			if err := d.chooseMode(ctx, s); err != nil {
+			if err := d.chooseHandoffMode(ctx, s); err != nil {
 				return nil, err
 			}
 			if !slices.Equal(before, s.words) {
@@ -199,7 +201,7 @@ func (d *dialog) askForConfirmation(ctx context.Context, question string) error 
 }
 
 func unfilledPlaceholdersError() error {
-	return usage(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
+	return usageError(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
 		answer.OwnerToFill, answer.ReasonToFill)
 }
 

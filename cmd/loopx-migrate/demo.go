@@ -40,13 +40,13 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	for _, flag := range e.typedGlobals {
 		for _, name := range []string{"--runtime-root", "--goal-id", "--registry", "--state-file", "--loopx"} {
 			if strings.HasPrefix(flag, name+"=") {
-				return nil, usage("flag_without_effect", "demo works on a copy of its own; %s has no effect there", name)
+				return nil, usageError("flag_without_effect", "demo works on a copy of its own; %s has no effect there", name)
 			}
 		}
 	}
 	kind, _ := storename.Parse(c.String("to"))
 	if kind != authority.KindSQLite && kind != authority.KindPostgreSQL {
-		return nil, usage("flag_value", "--to is %q and must be sqlite or postgres", c.String("to"))
+		return nil, usageError("flag_value", "--to is %q and must be sqlite or postgres", c.String("to"))
 	}
 	open, run := demogoal.Markdown, e.runDemoForPeople
 	if g.output == outputJSON {

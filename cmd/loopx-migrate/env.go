@@ -146,7 +146,7 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 	if len(withoutFlags(e.words, "execute", "confirm", "yes")) < len(e.words) {
 		kind = hold.KindUnproved // it may have changed something
 	}
-	return late.deliverAnswer(late.failureAnswer(nil, args, hold.Refuse(kind, "timeout",
+	return late.printAnswerAndExitStatus(late.failureAnswer(nil, args, hold.Refuse(kind, "timeout",
 		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.outputMode)
 }
 
@@ -160,14 +160,14 @@ func (e *env) run(ctx context.Context, args []string) int {
 	if !e.finishedBy.CompareAndSwap(0, finishedByCommand) && e.finishedBy.Load() == finishedByTimeout {
 		select {} // the timeout was already reported, and the process is exiting
 	}
-	return e.deliverAnswer(a, e.outputMode)
+	return e.printAnswerAndExitStatus(a, e.outputMode)
 }
 
 // parseAndRun parses the arguments, runs the command, and returns its answer, which may describe a failure.
 func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	app := e.newApp()
 	program := describeProgram(app)
-	if opener, is := e.stores.(store.Opener); is && !e.asSubcommand.examinesOneOfMany() {
+	if opener, is := e.stores.(store.Opener); is && !e.asSubcommand.isReadOfOneGoalInBatch() {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		e.stores = pooled
@@ -205,9 +205,9 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	return e.answer
 }
 
-// deliverAnswer prints an answer and returns its exit status. If a successful answer cannot be printed, the
+// printAnswerAndExitStatus prints an answer and returns its exit status. If a successful answer cannot be printed, the
 // status is 1. A closed pipe does not count as a failure.
-func (e *env) deliverAnswer(a *answer.Answer, mode string) int {
+func (e *env) printAnswerAndExitStatus(a *answer.Answer, mode string) int {
 	err := e.printAnswer(a, mode)
 	if err == nil || answer.IsBrokenPipe(err) {
 		return a.Exit()

@@ -45,7 +45,7 @@ func (e *env) evidenceCommand() *cli.Command {
 func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	dir := c.String("to")
 	if dir == "" {
-		return nil, usage("target_required", "report needs --to DIR, a folder that is empty or not there")
+		return nil, usageError("target_required", "report needs --to DIR, a folder that is empty or not there")
 	}
 	flow, err := e.openFlow(g)
 	if err != nil {

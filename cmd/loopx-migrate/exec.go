@@ -38,17 +38,17 @@ func (e *env) execCommand() *cli.Command {
 
 func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if e.isGlobalFlagTyped("timeout") {
-		return nil, usage("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
+		return nil, usageError("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
 	launch := gateway.Launch{Argv: c.Args().Slice(), Env: os.Environ(), Config: gateway.Config{Stores: e.stores, Server: g.postgres}, Explicit: e.isGlobalFlagTyped("postgres"),
 		Gateway: slices.Concat([]string{e.executablePath}, e.typedGlobals, []string{"--timeout=0s", "exec-gateway"})}
 	var err error
 	if launch.Path, err = exec.LookPath(launch.Argv[0]); err != nil {
-		return nil, usage("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
+		return nil, usageError("command_not_executable", "cannot run %q: %s", launch.Argv[0], errors.Unwrap(err))
 	}
 	if socket := c.String("socket"); socket != "" {
 		if launch.Explicit {
-			return nil, usage("flags_exclude", "--socket and --postgres exclude each other: the service chooses the server")
+			return nil, usageError("flags_exclude", "--socket and --postgres exclude each other: the service chooses the server")
 		}
 		if launch.Socket, err = filepath.Abs(socket); err != nil {
 			return nil, err
@@ -131,14 +131,14 @@ func (e *env) execGatewayCommand() *cli.Command {
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
 			case plain.ConnectWord:
-				return reportLogin(ctx, g.postgres)
+				return tryLoginAndReport(ctx, g.postgres)
 			case "serve":
 				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
 			}
 			parent, err := strconv.Atoi(c.Args().First())
 			if err != nil {
-				return nil, usage("argument_invalid", "%q is not a process id", c.Args().First())
+				return nil, usageError("argument_invalid", "%q is not a process id", c.Args().First())
 			}
 			config.Follow = e.defaultRoot(g)
 			return done, gateway.ServeParent(ctx, parent, config)

@@ -28,7 +28,7 @@ func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Ans
 		if code != "" && len(similar) > 0 {
 			hint = "similar codes: " + strings.Join(similar[:min(len(similar), 8)], ", ")
 		}
-		return nil, usage("argument_invalid", "%q is not a reason code; %s", c.Args().First(), hint)
+		return nil, usageError("argument_invalid", "%q is not a reason code; %s", c.Args().First(), hint)
 	}
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("reason", entry)

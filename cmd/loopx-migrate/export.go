@@ -40,23 +40,23 @@ func (e *env) exportCommand() *cli.Command {
 			&cli.StringFlag{Name: "from", Usage: "the `STORE`; by default the authority"},
 			&cli.StringFlag{Name: "through", Usage: "the `CURSOR` that the preview recorded"},
 		}, executeFlags()...),
-		Action: e.newChangingAction(e.export),
+		Action: e.newMutatingAction(e.export),
 	}
 }
 
 func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	to := c.String("to")
 	if to == "" {
-		return nil, usage("target_required", "export needs --to: backup:FILE, archive:FILE, a folder or a store's URL")
+		return nil, usageError("target_required", "export needs --to: backup:FILE, archive:FILE, a folder or a store's URL")
 	}
 	if file, is := strings.CutPrefix(to, backupScheme); is {
 		return e.exportBackup(ctx, c, g, r, file)
 	}
 	if r.HandOver {
-		return nil, usage("flag_without_effect", "--hand-over needs --to backup:FILE; an archive lacks the prose, agents and run history")
+		return nil, usageError("flag_without_effect", "--hand-over needs --to backup:FILE; an archive lacks the prose, agents and run history")
 	}
 	if to == backup.Stdio || to == archiveScheme+backup.Stdio {
-		return nil, usage("flag_value", "only a backup can be written to standard output: give --to backup:-")
+		return nil, usageError("flag_value", "only a backup can be written to standard output: give --to backup:-")
 	}
 	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {
@@ -64,9 +64,9 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	}
 	if isStoreURL(to) {
 		g.tenant = cmp.Or(from.Tenant, g.tenant)
-		return e.copyStandalone(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
+		return e.copyWithoutMigration(ctx, g, r, cmp.Or(c.String("from"), from.Server, string(from.Kind)+":"+from.Path), to)
 	}
-	flow := e.standaloneFlow()
+	flow := e.flowWithoutMigration()
 	path, err := archivePath(ctx, flow, from, to)
 	if err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ import (
 // exportAll writes one backup for each Goal into a folder. A Goal that fails does not stop the others.
 func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	folder, isBackup := strings.CutPrefix(c.String("to"), backupScheme)
-	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || namesStdout(folder) {
-		return nil, usage("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
+	if !isBackup || c.Bool("hand-over") || c.IsSet("from") || isStdoutPath(folder) {
+		return nil, usageError("flags_exclude", "export --all needs --to backup:FOLDER, and takes neither --hand-over nor --from")
 	}
 	if info, err := os.Stat(pathname.Expand(folder)); err != nil || !info.IsDir() {
 		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "export --all writes one file for each Goal, and %s is not an existing folder", folder)

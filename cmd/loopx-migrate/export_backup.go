@@ -18,9 +18,9 @@ import (
 
 func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cutover.Request, file string) (*answer.Answer, error) {
 	if c.IsSet("from") || c.IsSet("through") {
-		return nil, usage("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
+		return nil, usageError("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
 	}
-	if r.Backup = pathname.Expand(file); namesStdout(file) {
+	if r.Backup = pathname.Expand(file); isStdoutPath(file) {
 		r.Backup = backup.Stdio
 	}
 	// Do not create the folder: if a drive is not mounted, the backup would go to the disk below its mount
@@ -48,15 +48,15 @@ func (e *env) withStdio(ctx context.Context, c *cli.Context) (context.Context, e
 		return ctx, nil
 	}
 	stdout := e.stdout
-	if file, is := strings.CutPrefix(c.String("to"), backupScheme); is && namesStdout(file) && commandPath(c) == migrate.Export {
+	if file, is := strings.CutPrefix(c.String("to"), backupScheme); is && isStdoutPath(file) && commandPath(c) == migrate.Export {
 		if screen.Terminal(stdout) {
-			return ctx, usage("flag_value", "backup:%s writes the backup to standard output, which is a terminal; pipe or redirect it", file)
+			return ctx, usageError("flag_value", "backup:%s writes the backup to standard output, which is a terminal; pipe or redirect it", file)
 		}
 		e.stdout = e.stderr
 	}
 	return backup.WithStdio(ctx, os.Stdin, stdout), nil
 }
 
-func namesStdout(path string) bool {
+func isStdoutPath(path string) bool {
 	return path == backup.Stdio || path == "/dev/stdout" || path == "/dev/fd/1"
 }

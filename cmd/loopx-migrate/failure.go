@@ -15,7 +15,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a = &answer.Answer{Command: findCommandName(e, args)}
 	}
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
-		err = usage(mistaken.Reason, "%s", mistaken.Sentence)
+		err = usageError(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	a.Refuse(err)

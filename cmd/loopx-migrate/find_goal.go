@@ -59,7 +59,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	if len(several.IDs) > len(found) {
 		sentence += ", from the list that loopx-migrate goals prints"
 	}
-	return a, usage(goals.GoalOpen, "%s", sentence)
+	return a, usageError(goals.GoalOpen, "%s", sentence)
 }
 
 // suggestSimilarGoal returns the typed command with the unknown Goal id replaced by the most similar existing

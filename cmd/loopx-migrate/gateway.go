@@ -50,17 +50,17 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	}
 	switch {
 	case c.Bool("print-env") && (c.Bool("print-unit") || c.IsSet("allow-user")):
-		return nil, usage("flags_exclude", "--print-env goes with neither --print-unit nor --allow-user")
+		return nil, usageError("flags_exclude", "--print-env goes with neither --print-unit nor --allow-user")
 	case c.IsSet("listen") && (c.Bool("print-env") || !isListenAddress(c.String("listen"))):
-		return nil, usage("flag_value", "--listen takes HOST:PORT or :PORT, and does not go with --print-env")
+		return nil, usageError("flag_value", "--listen takes HOST:PORT or :PORT, and does not go with --print-env")
 	case (c.String("tls-cert") == "") != (c.String("tls-key") == "") || c.IsSet("tls-cert") && !c.IsSet("listen"):
-		return nil, usage("flag_without_effect", "--tls-cert and --tls-key go together, and with --listen")
+		return nil, usageError("flag_without_effect", "--tls-cert and --tls-key go together, and with --listen")
 	case c.IsSet("run-as") && !c.Bool("print-unit"):
-		return nil, usage("flag_without_effect", "--run-as goes with --print-unit only")
+		return nil, usageError("flag_without_effect", "--run-as goes with --print-unit only")
 	case c.IsSet("allow-user") && !c.IsSet("socket") && !c.IsSet("run-as"):
-		return nil, usage("flag_without_effect", "other users cannot reach the default socket; give --socket with --allow-user")
+		return nil, usageError("flag_without_effect", "other users cannot reach the default socket; give --socket with --allow-user")
 	case e.isGlobalFlagTyped("goal-id") || e.isGlobalFlagTyped("tenant"):
-		return nil, usage("flag_without_effect", "--goal-id and --tenant do not restrict the gateway: it serves all Goals of its runtime root")
+		return nil, usageError("flag_without_effect", "--goal-id and --tenant do not restrict the gateway: it serves all Goals of its runtime root")
 	case c.Bool("print-env"):
 		return e.gatewayEnvironment(c, g)
 	}
@@ -223,7 +223,7 @@ func lookUpUserIDs(names []string) (ids []int, err error) {
 			}
 		}
 		if err != nil || id < 0 {
-			return nil, usage("flag_value", "--allow-user %q is not a local user; give the numeric user id", name)
+			return nil, usageError("flag_value", "--allow-user %q is not a local user; give the numeric user id", name)
 		}
 		ids = append(ids, id)
 	}

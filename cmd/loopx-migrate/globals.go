@@ -73,24 +73,24 @@ func readGlobals(c *cli.Context) (globals, error) {
 		g.LoopX = false
 	}
 	if g.installation.Timeout <= 0 {
-		return g, usage("flag_value", "--loopx-timeout must be greater than zero")
+		return g, usageError("flag_value", "--loopx-timeout must be greater than zero")
 	}
 	if g.GoalID != "" {
 		if err := authority.CheckGoalID(g.GoalID); err != nil {
-			return g, usage("goal_id_not_one_segment", "the goal id %q is not one path segment", g.GoalID)
+			return g, usageError("goal_id_not_one_segment", "the goal id %q is not one path segment", g.GoalID)
 		}
 	}
 	if g.timeout < 0 || g.lockTimeout <= 0 {
-		return g, usage("flag_value", "--timeout must not be negative and --lock-timeout must be greater than zero")
+		return g, usageError("flag_value", "--timeout must not be negative and --lock-timeout must be greater than zero")
 	}
 	if g.principal == principalRole && g.postgres == "" {
-		return g, usage("server_required", "--principal role is the role that a server authenticates: give --postgres")
+		return g, usageError("server_required", "--principal role is the role that a server authenticates: give --postgres")
 	}
 	if g.postgres != "" {
 		if at, err := store.Parse(g.postgres); err != nil {
 			return g, err
 		} else if at.Server == "" {
-			return g, usage("flag_value", "--postgres names a server: postgres://HOST/DATABASE")
+			return g, usageError("flag_value", "--postgres names a server: postgres://HOST/DATABASE")
 		}
 	}
 	return g, g.logLevel.UnmarshalText([]byte(c.String("log-level")))
@@ -106,14 +106,14 @@ func (e *env) resolvePrincipal(ctx context.Context, g globals) (string, error) {
 	return manifest.RolePrincipal(role), err
 }
 
-// standaloneFlow returns an engine for commands on stores that are given by URL, outside any migration.
-func (e *env) standaloneFlow() *cutover.Flow {
+// flowWithoutMigration returns an engine for commands on stores that are given by URL, outside any migration.
+func (e *env) flowWithoutMigration() *cutover.Flow {
 	return &cutover.Flow{Stores: e.stores, Clock: e.now, Watch: e.progressCallback()}
 }
 
-// testWriters returns the writers that a freeze must refuse: LoopX itself if --loopx names it, and otherwise
+// writerProbes returns the writers that a freeze must refuse: LoopX itself if --loopx names it, and otherwise
 // this program's simulation of a LoopX writer, in a child process.
-func (e *env) testWriters(g globals, h goals.Home) cutover.Probes {
+func (e *env) writerProbes(g globals, h goals.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
 		probe := fence.CommandProbe{By: "model", Arm: string(arm), Clock: e.now, Environment: gateway.WithoutHook(childEnvironment()), Run: e.probe, Command: []string{
 			e.executablePath, "--output=json", "--runtime-root=" + h.Place.Root(), "--goal-id=" + g.GoalID, "--postgres=" + g.postgres, "probe-writer"}, Wait: "--on-input"}

@@ -24,7 +24,7 @@ func (e *env) grantCommand() *cli.Command {
 		Name: "grant", Usage: "let another principal run the commands that change this Goal", ArgsUsage: "PRINCIPAL",
 		Description: "PRINCIPAL is os:NAME, os:#UID or role:NAME (a role of the database server).\n" +
 			"The owner of the runtime root holds the first grant; whoever holds one gives others.",
-		Flags: executeFlags(), Action: e.newChangingAction(e.changeGrants),
+		Flags: executeFlags(), Action: e.newMutatingAction(e.changeGrants),
 	}
 }
 
@@ -34,7 +34,7 @@ func (e *env) revokeCommand() *cli.Command {
 		Description: "NAME is a principal or an invited host. A principal then gets permission_denied,\n" +
 			"also for operations that had succeeded; a host is refused at its next call.\n" +
 			"The grant of the runtime root's owner cannot be withdrawn.",
-		Flags: executeFlags(), Action: e.newChangingAction(e.changeGrants),
+		Flags: executeFlags(), Action: e.newMutatingAction(e.changeGrants),
 	}
 }
 
@@ -54,7 +54,7 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 			return e.resultAnswer(r, result), err
 		}
 		return &answer.Answer{Next: append(e.words[:len(e.words)-1:len(e.words)-1], "os:"+name)},
-			usage("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
+			usageError("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
 	}
 	if r.Principal, err = resolveGrantPrincipal(r.Command, c.Args().First(), flow); err != nil {
 		return nil, err

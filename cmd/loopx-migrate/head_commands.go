@@ -19,7 +19,7 @@ func (e *env) upgradeHeadCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "store-identity", Usage: "the `IDENTITY` of the authority, as inspect shows it"},
 		}, executeFlags()...),
-		Action: e.newChangingAction(e.changeHead),
+		Action: e.newMutatingAction(e.runUpgradeHeadOrRebind),
 	}
 }
 
@@ -28,14 +28,14 @@ func (e *env) rebindCommand() *cli.Command {
 		Name: "rebind", Usage: "bind a coordination head to the store it was migrated to",
 		Description: "The receipt names the migration and the digest of its manifest. Until then every\n" +
 			"command on the head answers store_lineage_mismatch.",
-		Flags: executeFlags(), Action: e.newChangingAction(e.changeHead),
+		Flags: executeFlags(), Action: e.newMutatingAction(e.runUpgradeHeadOrRebind),
 	}
 }
 
-func (e *env) changeHead(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runUpgradeHeadOrRebind(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	if r.Command == cutover.CommandUpgradeHead {
 		if !isValidIdentity(r.Store) {
-			return nil, usage("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
+			return nil, usageError("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}
 	}
 	a, err := e.runRequest(ctx, g, r)
@@ -60,11 +60,11 @@ func (e *env) projectCommand() *cli.Command {
 			"On a shared Goal it shows the validation commands that other hosts offer, and\n" +
 			"installs those that you accept.",
 		Flags:  append(executeFlags(), holdFlags()...),
-		Action: e.newChangingAction(e.project),
+		Action: e.newMutatingAction(e.runProjectCommand),
 	}
 }
 
-func (e *env) project(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	a, err := e.runRequest(ctx, g, r)
 	if a == nil {
 		return nil, err

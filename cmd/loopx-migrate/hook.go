@@ -19,7 +19,7 @@ func (e *env) hookCommand() *cli.Command {
 			"passwords come from ~/.pgpass, and --postgres sets the URL for all Goals.\n" +
 			"LoopX does not support this hook.",
 		Flags:  append([]cli.Flag{&cli.BoolFlag{Name: "remove", Usage: "remove the hook from every LoopX that has it"}}, executeFlags()...),
-		Action: e.newChangingAction(e.hook),
+		Action: e.newMutatingAction(e.hook),
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.Plan, title string, err error) {
 	home, err := os.UserHomeDir()
 	if err != nil || !filepath.IsAbs(home) {
-		return plan, "", usage("usage", "HOME must name your home folder, where the hook is kept")
+		return plan, "", usageError("usage", "HOME must name your home folder, where the hook is kept")
 	}
 	p, err := g.installation.Find(ctx)
 	switch {

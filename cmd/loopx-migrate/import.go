@@ -28,25 +28,25 @@ func (e *env) importCommand() *cli.Command {
 			&cli.BoolFlag{Name: "follow", Usage: "keep copying the commits of a live source, until Ctrl-C"},
 			&cli.DurationFlag{Name: "for", Usage: "with --follow: stop after this `TIME`"},
 		}, executeFlags()...), throughAndHoldFlags()...),
-		Action: e.newChangingAction(e.runImport),
+		Action: e.newMutatingAction(e.runImport),
 	}
 }
 
 func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	from := c.String("from")
 	if r.Follow && from != "" {
-		return nil, usage("flag_without_effect", "--follow cannot be used with --from")
+		return nil, usageError("flag_without_effect", "--follow cannot be used with --from")
 	}
 	if from != "" {
-		return e.copyStandalone(ctx, g, r, from, c.String("to"))
+		return e.copyWithoutMigration(ctx, g, r, from, c.String("to"))
 	}
 	return e.runMigrationCommand(ctx, c, g, r)
 }
 
-// copyStandalone copies one store into another, without a migration.
-func (e *env) copyStandalone(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
+// copyWithoutMigration copies one store into another, without a migration.
+func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
 	if to == "" {
-		return nil, usage("target_required", "--from needs --to: where does the copy go?")
+		return nil, usageError("target_required", "--from needs --to: where does the copy go?")
 	}
 	source, err := e.resolveStoreURL(g, from)
 	if err != nil {
@@ -67,7 +67,7 @@ func (e *env) copyStandalone(ctx context.Context, g globals, r cutover.Request, 
 	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
-	flow := e.standaloneFlow()
+	flow := e.flowWithoutMigration()
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
 	if a.Status == answer.Preview && a.Next != nil { // repeat --from as typed, so that no resolved path is printed
@@ -104,7 +104,7 @@ func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to stri
 func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
-		return side.Ref{}, usage("store_url_invalid", "no PostgreSQL server is configured: name it as postgres://HOST/DATABASE, or set --postgres")
+		return side.Ref{}, usageError("store_url_invalid", "no PostgreSQL server is configured: name it as postgres://HOST/DATABASE, or set --postgres")
 	}
 	at, err := store.Parse(url)
 	if err != nil {

@@ -127,7 +127,7 @@ func (r chunkReader) Read(p []byte) (int, error) {
 func rejectInvitationArgument(args []string) ([]string, error) {
 	for i, arg := range args {
 		if gateway.MentionsInvitation(arg) {
-			return args[:i], usage("stray_argument", "an invitation is a secret, and no argument; run loopx-migrate join alone and paste it "+
+			return args[:i], usageError("stray_argument", "an invitation is a secret, and no argument; run loopx-migrate join alone and paste it "+
 				"at the prompt, or pipe it in. This one may now be in the shell's history")
 		}
 	}

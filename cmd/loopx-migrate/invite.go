@@ -38,7 +38,7 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	word, expires, err := invite.Run(ctx, flow, g.ownLoopX())
+	word, expires, err := invite.Run(ctx, flow, g.localLoopX())
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/sharing"
 )
 
-func (g globals) ownLoopX() sharing.LoopX {
+func (g globals) localLoopX() sharing.LoopX {
 	return sharing.LoopX{Program: g.loopx, Timeout: g.installation.Timeout}
 }
 
@@ -73,7 +73,7 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 
 // prepareJoin reads the invitation. Without one, a host that has joined uses its token.
 func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, err error) {
-	join = sharing.Join{LoopX: g.ownLoopX(), Choice: g.Choice,
+	join = sharing.Join{LoopX: g.localLoopX(), Choice: g.Choice,
 		Open: func(home goals.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow }}
 	if join.Around, err = e.readSurroundings(); err != nil {
 		return join, err
@@ -85,7 +85,7 @@ func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, er
 	case join.Invitation.Secret == "":
 		err = join.UseToken(joined)
 	case g.GoalID != "" && g.GoalID != join.Invitation.GoalID:
-		err = usage("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", join.Invitation.GoalID, g.GoalID)
+		err = usageError("flag_value", "the invitation is for the Goal %q, and --goal-id names %q", join.Invitation.GoalID, g.GoalID)
 	}
 	if err == nil {
 		join.OperationID, err = e.newOperationID()

@@ -41,7 +41,7 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	case err != nil:
 		return nil, err
 	case unknown != "":
-		return nil, usage("unknown_claim", "no claim's id begins with %q; loopx-migrate ladder lists them all", unknown)
+		return nil, usageError("unknown_claim", "no claim's id begins with %q; loopx-migrate ladder lists them all", unknown)
 	}
 	loopx := programs.Program{Name: programs.LoopX, Path: c.String("with-loopx")}
 	if loopx.Path != "" {

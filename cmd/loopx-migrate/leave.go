@@ -19,7 +19,7 @@ func (e *env) leaveCommand() *cli.Command {
 		Name: "leave", Usage: "remove a joined Goal and its token from this host",
 		Description: "It also works when the service is gone. The state file and the run history\n" +
 			"stay, and the Goal goes on at the serving host.",
-		Flags: executeFlags(), Action: e.newChangingAction(e.leave),
+		Flags: executeFlags(), Action: e.newMutatingAction(e.leave),
 	}
 }
 

@@ -12,7 +12,7 @@ func (e *env) promoteCommand() *cli.Command {
 		Name:   "promote",
 		Usage:  "make the verified copy the authority",
 		Flags:  slices.Concat(rehearsalFlags(), []cli.Flag{writersStoppedFlag()}, executeFlags(), holdFlags()),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 
@@ -22,7 +22,7 @@ func (e *env) abortCommand() *cli.Command {
 		Usage: "cancel an unfinished move and unfreeze the Goal",
 		Flags: append(append(executeFlags(), holdFlags()...),
 			&cli.BoolFlag{Name: "without-record", Usage: "the manifest is lost: use the frozen selector"}),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 
@@ -31,7 +31,7 @@ func (e *env) resumeCommand() *cli.Command {
 		Name:   "resume",
 		Usage:  "finish an interrupted command",
 		Flags:  append(executeFlags(), detailsFlag()),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 
@@ -45,7 +45,7 @@ func (e *env) freezeCommand() *cli.Command {
 			writersStoppedFlag(),
 			handoffModeFlag(),
 		}, executeFlags()...), throughAndHoldFlags()...),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 
@@ -75,7 +75,7 @@ func (e *env) rollbackCommand() *cli.Command {
 			waitFlag(), writersStoppedFlag(), allFlag(),
 			&cli.StringFlag{Name: "since", Usage: "with --all: only migrations since this `DATE` or age (2026-03-01, 2h, 3d)"},
 		}, append(throughAndHoldFlags(), executeFlags()...)...),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 
@@ -92,7 +92,7 @@ func (e *env) cutoverCommand() *cli.Command {
 			&cli.DurationFlag{Name: "max-stall", Value: time.Second, Usage: "undo the move if the downtime exceeds this `TIME`"},
 			waitFlag(), allFlag(),
 		}, append(append(rehearsalFlags(), throughAndHoldFlags()...), executeFlags()...)...),
-		Action: e.newChangingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.runMigrationCommand),
 	}
 }
 

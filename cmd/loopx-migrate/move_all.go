@@ -85,11 +85,11 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 		return a, b.summarize(a)
 	}
 	if err := b.showOverviewAndAsk(ctx); err != nil {
-		return &answer.Answer{Effect: b.effectIfRefused()}, err
+		return &answer.Answer{Effect: b.describeChangesMade()}, err
 	}
 	ready, waiting := b.rowsWithStatus(goalReady), b.rowsWaitingForLeases()
 	if err := b.confirmBatch(ctx, b.movableRows()); err != nil {
-		a.Effect = b.effectIfRefused()
+		a.Effect = b.describeChangesMade()
 		return a, err
 	}
 	b.executeMoves(ctx, ready)
@@ -113,7 +113,7 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 func (b *batch) previewAll(ctx context.Context) error {
 	for _, row := range b.rows {
 		if b.needsPreview(ctx, row) {
-			b.postponeWait(row.command)
+			b.postponeLeaseWait(row.command)
 			b.previewRow(ctx, row)
 		}
 		if ctx.Err() != nil {
@@ -134,10 +134,10 @@ func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
 	}
 	for _, a := range b.request.Accept {
 		if _, listed := reason.Lookup(a.Hold); !listed {
-			return nil, usage("acceptance_without_hold", "--accept names %s, and there is no such hold", a.Hold)
+			return nil, usageError("acceptance_without_hold", "--accept names %s, and there is no such hold", a.Hold)
 		}
 		if hold.ByRecord(a.Hold) {
-			return nil, usage("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
+			return nil, usageError("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
 		}
 	}
 	if b.request.Command == cutover.CommandCutover {
@@ -145,7 +145,7 @@ func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
 			return nil, err
 		}
 		if b.request.To.Kind == "" || b.request.To.Elsewhere() {
-			return nil, usage("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")
+			return nil, usageError("target_required", "cutover --all needs --to sqlite, --to file or a PostgreSQL server")
 		}
 	}
 	if c.IsSet("since") {
@@ -170,7 +170,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, usage("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
+	return time.Time{}, usageError("flag_value", "--since is %q and must be a date such as 2026-03-01 or \"2026-03-01 14:30\", or an age such as 2h or 3d", text)
 }
 
 // needsPreview reports whether a Goal needs a preview, and otherwise marks its row as skipped. If the same

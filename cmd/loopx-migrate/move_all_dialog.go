@@ -18,7 +18,7 @@ import (
 // prepareServerForAll asks for the tenant and offers pg install, once for all Goals. If the installation
 // fails, it returns that command's answer.
 func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer, err error) {
-	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.answer != nil && needsSetup(r.answer.Refusal) })
+	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.answer != nil && needsServerSetup(r.answer.Refusal) })
 	if i < 0 || b.prompt == nil || b.server == "" {
 		return nil, nil
 	}
@@ -39,20 +39,20 @@ func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer,
 // have changed.
 func (b *batch) showOverviewAndAsk(ctx context.Context) error {
 	b.printNewRows(b.overviewTables()...)
-	err := b.askHolds(ctx)
+	err := b.askToResolveHolds(ctx)
 	if err == nil {
 		b.printNewRows(b.overviewTables()...)
 	}
 	return err
 }
 
-// askHolds asks once for the handoff mode and once for each kind of hold. If the operator declines a hold,
+// askToResolveHolds asks once for the handoff mode and once for each kind of hold. If the operator declines a hold,
 // the Goals that have it stay blocked.
-func (b *batch) askHolds(ctx context.Context) error {
+func (b *batch) askToResolveHolds(ctx context.Context) error {
 	if b.prompt == nil {
 		return nil
 	}
-	if err := b.askMode(ctx); err != nil {
+	if err := b.askHandoffMode(ctx); err != nil {
 		return err
 	}
 	for asked := map[string]bool{}; ; {
@@ -74,12 +74,12 @@ func (b *batch) askHolds(ctx context.Context) error {
 	}
 }
 
-func (b *batch) askMode(ctx context.Context) error {
+func (b *batch) askHandoffMode(ctx context.Context) error {
 	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool { return r.command.suggestedMode == "" })
 	if len(rows) == 0 {
 		return nil
 	}
-	if err := b.chooseMode(ctx, commandsOf(rows)...); err != nil {
+	if err := b.chooseHandoffMode(ctx, commandsOf(rows)...); err != nil {
 		return err
 	}
 	for _, row := range rows {

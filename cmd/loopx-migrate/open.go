@@ -34,7 +34,7 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 	o := e.optionsWithLocation(g)
 	goal, err = migrate.Open(o)
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
-		return nil, usage(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
+		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	if err != nil {
 		return nil, translateMissingGoalError(g.Choice, err)
@@ -129,7 +129,7 @@ func (e *env) configureGoal(g globals, goal *migrate.Goal) *migrate.Goal {
 	flow := goal.Flow
 	h := goals.Home{Place: flow.Place, Registration: flow.Registration}
 	g.GoalID = h.Place.GoalID()
-	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesForGoal(h.Place), e.testWriters(g, h), e.now, e.goalProgressCallback(h.Place)
+	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesForGoal(h.Place), e.writerProbes(g, h), e.now, e.goalProgressCallback(h.Place)
 	flow.Principal, flow.LoopX = g.principalName, g.installation.In(h.Registration.Project)
 	if e.getenv(coprocess.FleetVariable) != "" {
 		flow.LoopX = flow.LoopX.With(loopx.NoDryRun)

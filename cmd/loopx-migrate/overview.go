@@ -16,7 +16,7 @@ import (
 // machine.
 func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
 	if g.output == outputJSON { // in a script, a missing command is a mistake
-		return nil, usage("command_required", "no command was given; see loopx-migrate --help")
+		return nil, usageError("command_required", "no command was given; see loopx-migrate --help")
 	}
 	g.GoalID, g.StateFile = "", ""
 	set, err := goals.Open(e.defaultToEnclosingProject(g.Choice), e.readSurroundings)

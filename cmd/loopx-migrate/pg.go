@@ -24,7 +24,7 @@ func (e *env) pgCommand() *cli.Command {
 		Name: "pg", Usage: "prepare, check and inspect a PostgreSQL database", ArgsUsage: "install|doctor|goals|trail|rotate-identity|uninstall",
 		Description: "Name the server with LOOPX_MIGRATE_POSTGRES or --postgres. A password may be part of\nthe URL in the environment or the configuration file, but not on the command line.",
 		Subcommands: []*cli.Command{
-			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newChangingAction(e.pgInstall),
+			{Name: "install", Usage: "make a database ready for Goals: schema, fence, roles, privileges", Action: e.newMutatingAction(e.pgInstall),
 				Flags: append([]cli.Flag{
 					&cli.StringSliceFlag{Name: "runtime-role", Usage: "a `ROLE` LoopX connects as (repeatable)"},
 					&cli.StringSliceFlag{Name: "operator-role", Usage: "a `ROLE` this tool connects as (repeatable)"},
@@ -40,7 +40,7 @@ func (e *env) pgCommand() *cli.Command {
 					&cli.BoolFlag{Name: "details", Usage: "show the checks that passed too"}}},
 			e.pgGoalsCommand(),
 			e.pgTrailCommand(),
-			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.newChangingAction(e.pgRotate),
+			{Name: "rotate-identity", Usage: "give a restored database an identity of its own", Action: e.newMutatingAction(e.pgRotate),
 				Flags: append([]cli.Flag{&cli.StringFlag{Name: "identity", Usage: "with --execute: the new store `IDENTITY` of the preview"}, sqlFlag()}, executeFlags()...)},
 			e.pgUninstallCommand(),
 		},
@@ -62,7 +62,7 @@ func (b *bindings) Set(text string) error {
 // String returns "", so that the help shows no default.
 func (b *bindings) String() string { return "" }
 
-func bindingsOf(c *cli.Context, name string) []pgstore.Binding {
+func tenantBindingsFromFlag(c *cli.Context, name string) []pgstore.Binding {
 	given, _ := c.Generic(name).(*bindings)
 	if given == nil {
 		return nil
@@ -73,7 +73,7 @@ func bindingsOf(c *cli.Context, name string) []pgstore.Binding {
 // pgServer returns the server that --postgres names, or a usage error.
 func pgServer(g globals) (pgstore.Server, error) {
 	if g.postgres == "" {
-		return pgstore.Server{}, usage("server_required", "which server? give --postgres postgres://HOST/DATABASE, without a password")
+		return pgstore.Server{}, usageError("server_required", "which server? give --postgres postgres://HOST/DATABASE, without a password")
 	}
 	return pgstore.Server{DSN: g.postgres, LockWait: g.lockTimeout}, nil
 }
@@ -87,7 +87,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 		return nil, err
 	}
 	options := pgstore.InstallOptions{Identity: authority.Identity(c.String("identity")), Runtime: c.StringSlice("runtime-role"), Operators: c.StringSlice("operator-role"),
-		Bind: bindingsOf(c, "bind"), Unbind: bindingsOf(c, "unbind"), SameDatabase: c.Bool("same-database")}
+		Bind: tenantBindingsFromFlag(c, "bind"), Unbind: tenantBindingsFromFlag(c, "unbind"), SameDatabase: c.Bool("same-database")}
 	if options.Identity == "" {
 		if options.Identity, err = pgstore.InstalledIdentity(ctx, server); err != nil {
 			return nil, err

@@ -23,7 +23,7 @@ func (e *env) pgGoalsCommand() *cli.Command {
 
 func (e *env) pgUninstallCommand() *cli.Command {
 	return &cli.Command{
-		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.newChangingAction(e.pgUninstall),
+		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.newMutatingAction(e.pgUninstall),
 		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was quarantined,\n" +
 			"and while a Goal is in the quarantine. pg goals lists them. Checksums and ownership are removed too.",
 		Flags: append(executeFlags(), sqlFlag()),

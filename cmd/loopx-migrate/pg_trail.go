@@ -25,7 +25,7 @@ func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 		return nil, err
 	}
 	if g.tenant == "" {
-		return nil, usage("tenant_required", "pg trail needs --tenant; pg goals lists the tenants")
+		return nil, usageError("tenant_required", "pg trail needs --tenant; pg goals lists the tenants")
 	}
 	entries, err := pgstore.Log(ctx, server, g.tenant, g.GoalID)
 	if err != nil {

@@ -24,7 +24,7 @@ func (e *env) pruneCommand() *cli.Command {
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringSliceFlag{Name: "free", Usage: "remove only this `NAME` of the list (repeatable)"}, allFlag(),
 		}, executeFlags(), holdFlags()),
-		Action: e.newChangingAction(e.prune),
+		Action: e.newMutatingAction(e.prune),
 	}
 }
 
@@ -34,10 +34,10 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 		return nil, err
 	}
 	if len(r.Free) > 0 {
-		return e.pruneNamed(ctx, g, r)
+		return e.pruneNamedLeftovers(ctx, g, r)
 	}
 	if r.Execute || len(r.Accept) > 0 {
-		return nil, usage("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
+		return nil, usageError("argument_missing", "prune --execute and --accept need --free; prune alone lists the names")
 	}
 	all, err := beside.Leftovers(ctx, flow)
 	if err != nil {
@@ -51,12 +51,12 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if e.outputMode != outputJSON && len(found.free)+len(found.rollback) > 0 {
 		a.Next = []string{beside.CommandPrune, "--confirm"}
 	} else if len(found.free) > 0 { // a script that follows "next" is never led to give up a rollback
-		a.Next = append([]string{beside.CommandPrune}, found.free.freeFlags()...)
+		a.Next = append([]string{beside.CommandPrune}, found.free.flagsToFreeAll()...)
 	}
 	return a, nil
 }
 
-func (e *env) pruneNamed(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
 	a, err := e.runRequest(ctx, g, r)
 	if err != nil || a.Status != answer.Done {
 		return a, err
@@ -81,7 +81,7 @@ func (ls leftoverList) totalBytes() (total int64) {
 	return total
 }
 
-func (ls leftoverList) freeFlags() (flags []string) {
+func (ls leftoverList) flagsToFreeAll() (flags []string) {
 	for _, l := range ls {
 		flags = append(flags, "--free", l.Name)
 	}

@@ -68,14 +68,14 @@ func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, rows []*g
 func (e *env) newPruneBatch(c *cli.Context, g globals, rows []*goalRow) (s *pruneBatch, err error) {
 	s = &pruneBatch{rows: rows, found: map[*goalRow]leftoverGroups{}, accepted: c.IsSet("accept")}
 	if c.IsSet("free") {
-		return nil, usage("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
+		return nil, usageError("flags_exclude", "--free applies to one Goal and cannot be combined with --all")
 	}
 	if c.IsSet("operation-id") {
-		return nil, usage("flag_without_effect", "--operation-id goes with --free only")
+		return nil, usageError("flag_without_effect", "--operation-id goes with --free only")
 	}
 	for _, code := range c.StringSlice("accept") {
 		if code != rollbackGivenUp {
-			return nil, usage("acceptance_without_hold", "--accept names %s, and prune without --free takes only %s", code, rollbackGivenUp)
+			return nil, usageError("acceptance_without_hold", "--accept names %s, and prune without --free takes only %s", code, rollbackGivenUp)
 		}
 	}
 	s.dialog, err = e.newDialog(c, g)
@@ -162,7 +162,7 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 		if len(chosen) == 0 || ctx.Err() != nil {
 			continue
 		}
-		command := row.command.withWords(append([]string{beside.CommandPrune}, chosen.freeFlags()...)...)
+		command := row.command.withWords(append([]string{beside.CommandPrune}, chosen.flagsToFreeAll()...)...)
 		finishes := len(chosen) > len(s.found[row].free)
 		if finishes {
 			command.addFlags(append([]string{"--accept=" + rollbackGivenUp}, s.ownerAndReasonFlags...)...)

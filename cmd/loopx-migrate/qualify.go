@@ -30,7 +30,7 @@ func (e *env) qualifyCommand() *cli.Command {
 
 func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
 	if c.Int("history") < 1 {
-		return nil, usage("flag_value", "--history must be at least 1")
+		return nil, usageError("flag_value", "--history must be at least 1")
 	}
 	scratch := store.Scratch{Dir: filepath.Join(c.String("dir"), qualify.StoresDir), Server: c.String("server")}
 	version, stop, err := scratch.Choose(ctx, c.String("store"), postgresServers.Start)

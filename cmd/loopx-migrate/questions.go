@@ -74,8 +74,8 @@ func (d *dialog) previewWithAssumedAnswers(ctx context.Context, s *subcommand, p
 	return s.run(ctx)
 }
 
-// chooseMode asks one question for all commands that have a suggested handoff mode.
-func (d *dialog) chooseMode(ctx context.Context, commands ...*subcommand) error {
+// chooseHandoffMode asks one question for all commands that have a suggested handoff mode.
+func (d *dialog) chooseHandoffMode(ctx context.Context, commands ...*subcommand) error {
 	suggested := commands[0].suggestedMode
 	if slices.ContainsFunc(commands, func(s *subcommand) bool { return s.suggestedMode != suggested }) {
 		suggested = "as listed"
@@ -159,8 +159,8 @@ func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold
 	return d.askForConfirmation(ctx, question)
 }
 
-// postponeWait keeps a command from waiting for leases before the questions have been answered.
-func (d *dialog) postponeWait(s *subcommand) {
+// postponeLeaseWait keeps a command from waiting for leases before the questions have been answered.
+func (d *dialog) postponeLeaseWait(s *subcommand) {
 	if d.prompt != nil && d.wait > 0 {
 		s.words, s.wait = withoutFlags(s.words, "wait"), d.wait
 	}

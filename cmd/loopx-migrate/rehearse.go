@@ -88,7 +88,7 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	paths := screen.Pairs("", "Result", out, "Copies", kept) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	if report.Result == evidence.Passed {
-		a.Follow(cutoverAfterRehearsal(report, out, server))
+		a.Follow(rehearsedCutoverCommand(report, out, server))
 		return a, nil
 	}
 	again := answer.Way{Argv: e.words, Need: "correct the cause above"}
@@ -103,9 +103,9 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
 }
 
-// cutoverAfterRehearsal returns the cutover command that a passed rehearsal has tested. Of several targets it
+// rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it
 // chooses the last: PostgreSQL, or else SQLite.
-func cutoverAfterRehearsal(report *evidence.Rehearsal, out, server string) answer.Way {
+func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) answer.Way {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
 	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
 	if target == authority.KindPostgreSQL {
@@ -162,7 +162,7 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 		return config, stop, err
 	}
 	config.ID = "reh-" + strings.TrimPrefix(operation, "op-")
-	if err := protectProduction(ctx, c, g, h, config.Guard); err != nil {
+	if err := addProductionLocations(ctx, c, g, h, config.Guard); err != nil {
 		return config, stop, err
 	}
 	if stop, err = chooseRehearsalServer(ctx, c.String("server"), &config); err != nil {
@@ -218,7 +218,7 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 	for name := range strings.SplitSeq(text, ",") {
 		if at, err := store.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
 			if nokvConfig == "" {
-				return nil, nil, usage("server_required", "an arm of NoKV needs --nokv-config FILE, which says how NoKV is reached")
+				return nil, nil, usageError("server_required", "an arm of NoKV needs --nokv-config FILE, which says how NoKV is reached")
 			}
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
@@ -228,7 +228,7 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 			kind, known = authority.KindLegacy, true
 		}
 		if !known {
-			return nil, nil, usage("flag_value", "--arms names %q and may name legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
+			return nil, nil, usageError("flag_value", "--arms names %q and may name legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
 		}
 		arms = append(arms, kind)
 	}
@@ -240,13 +240,13 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 func chooseWorkload(c *cli.Context, now func() time.Time) (rehearsal.Source, error) {
 	named, n := c.String("workload"), c.Int("operations")
 	if n < 1 {
-		return nil, usage("flag_value", "--operations must be at least 1")
+		return nil, usageError("flag_value", "--operations must be at least 1")
 	}
 	switch {
 	case named == "recorded":
 		return rehearsal.FromHistory(n, now), nil
 	case named != "" && c.IsSet("operations"):
-		return nil, usage("flag_without_effect", "--operations goes with the built-in and the recorded workload only")
+		return nil, usageError("flag_without_effect", "--operations goes with the built-in and the recorded workload only")
 	case named != "":
 		return rehearsal.FromFile(named)
 	}

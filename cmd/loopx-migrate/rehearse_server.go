@@ -32,10 +32,10 @@ var postgresServers = rehearsal.Servers{
 	},
 }
 
-// protectProduction tells the guard which locations no copy may use: the Goal's registry, those that
+// addProductionLocations tells the guard which locations no copy may use: the Goal's registry, those that
 // --production names, the server of --postgres, and the server that an earlier migration of this Goal
 // recorded.
-func protectProduction(ctx context.Context, c *cli.Context, g globals, h goals.Home, guard *rehearsal.Guard) error {
+func addProductionLocations(ctx context.Context, c *cli.Context, g globals, h goals.Home, guard *rehearsal.Guard) error {
 	if h.Registration.Path != "" {
 		guard.Paths = append(guard.Paths, h.Registration.Path)
 	}
@@ -68,7 +68,7 @@ func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.
 	wanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
 	case !wanted && given != "":
-		return stop, usage("flag_without_effect", "--server goes with --arms postgresql only")
+		return stop, usageError("flag_without_effect", "--server goes with --arms postgresql only")
 	case !wanted:
 		return stop, nil
 	}
@@ -76,7 +76,7 @@ func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.
 		if at, err := store.Parse(given); err != nil {
 			return stop, err
 		} else if at.Server == "" {
-			return stop, usage("flag_value", "--server names a server: postgres://HOST/DATABASE")
+			return stop, usageError("flag_value", "--server names a server: postgres://HOST/DATABASE")
 		}
 	}
 	config.Server, stop, err = postgresServers.Choose(ctx, given, config.ID)

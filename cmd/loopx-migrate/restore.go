@@ -27,7 +27,7 @@ func (e *env) restoreCommand() *cli.Command {
 		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
 			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),
-		Action: e.newChangingAction(e.restore),
+		Action: e.newMutatingAction(e.restore),
 	}
 }
 
@@ -48,7 +48,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
 	if e.showConsequences(a, e.goal.Flow, result); len(others) > 0 {
-		a.Fact(factTakeOthers, e.takeOtherVersionsCommand(r.Backup, id, others))
+		a.Fact(factTakeOthers, e.restoreCommandWithTakeFlags(r.Backup, id, others))
 	}
 	switch {
 	case a.Status != answer.Done:
@@ -68,7 +68,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 // did not choose.
 const factTakeOthers = "take_other_versions"
 
-func (e *env) takeOtherVersionsCommand(file, id string, take []string) []string {
+func (e *env) restoreCommandWithTakeFlags(file, id string, take []string) []string {
 	file, _ = backup.Abs(file) // cannot fail: the restore has resolved the same path
 	lines := e.commandFormatter()
 	lines.Globals = append(withoutFlags(lines.Globals, "goal-id"), "--goal-id="+id)

@@ -51,11 +51,11 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 	if !c.Bool("confirm") && !c.Bool("yes") {
 		a.Status = answer.Preview
 		if len(r.rowsWithStatus(goalReady))+len(r.rowsShownAs(goalUnconfirmed)) > 0 {
-			a.Next = withConfirm(e.words)
+			a.Next = withConfirmFlag(e.words)
 		}
 		return a, r.summarize(a)
 	}
-	if err := r.askHolds(ctx); err != nil {
+	if err := r.askToResolveHolds(ctx); err != nil {
 		return nil, err
 	}
 	r.printNewRows(r.previewTables()...) // prints only the rows that the replies have changed
@@ -70,10 +70,10 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 
 func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*restoreBatch, error) {
 	if len(withoutFlags(e.typedGlobals, "registry")) < len(e.typedGlobals) {
-		return nil, usage("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
+		return nil, usageError("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
 	}
 	if slices.ContainsFunc(c.StringSlice("take"), func(source string) bool { return source != "backup" && source != "host" }) {
-		return nil, usage("flag_value", "with --all, --take is backup or host, for every part that differs")
+		return nil, usageError("flag_value", "with --all, --take is backup or host, for every part that differs")
 	}
 	b, err := e.newBatch(c, g)
 	if err != nil {
@@ -84,7 +84,7 @@ func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*
 		return nil, err
 	}
 	if around.Home == "" {
-		return nil, usage(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
+		return nil, usageError(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
 	}
 	path, err := backup.Abs(backupArgument(c))
 	if err != nil {
@@ -149,17 +149,19 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
 		return
 	}
 	if why := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}[a.Next[0]]; why != "" {
-		r.followUpLines = append(r.followUpLines, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirm(a.Next))))
+		r.followUpLines = append(r.followUpLines, "# "+why+screen.Clean(row.Goal), screen.Shell(slices.Concat(r.program, row.command.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirmFlag(a.Next))))
 	}
 }
 
 // singleRestoreCommand returns the command that restores only this Goal, with --confirm.
 func (r *restoreBatch) singleRestoreCommand(row *goalRow) []string {
 	s := row.command
-	return slices.Concat(r.program, s.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirm(withoutFlags(s.words, "accept", "owner", "reason")))
+	return slices.Concat(r.program, s.typedGlobals, []string{"--goal-id=" + row.Goal}, withConfirmFlag(withoutFlags(s.words, "accept", "owner", "reason")))
 }
 
-func withConfirm(words []string) []string { return slices.Insert(slices.Clone(words), 1, "--confirm") }
+func withConfirmFlag(words []string) []string {
+	return slices.Insert(slices.Clone(words), 1, "--confirm")
+}
 
 // previewTables returns the first table of each Goal's preview. It has the validation commands and
 // differences that the operator must see.

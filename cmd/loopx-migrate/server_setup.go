@@ -83,9 +83,9 @@ type hookLogin struct {
 	otherDatabase   bool   // it reached another database
 }
 
-// reportLogin connects to a server and prints the result as JSON. It runs in the child process that
+// tryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
 // tryHookLogin starts.
-func reportLogin(ctx context.Context, url string) (*answer.Answer, error) {
+func tryLoginAndReport(ctx context.Context, url string) (*answer.Answer, error) {
 	var report plain.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
@@ -173,8 +173,8 @@ func hookIsInstalled(ctx context.Context, installation *loopx.Installation) bool
 	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
 }
 
-// needsSetup reports whether a preview failed because no tenant was given or pg install has not been run.
-func needsSetup(r *hold.Refusal) bool {
+// needsServerSetup reports whether a preview failed because no tenant was given or pg install has not been run.
+func needsServerSetup(r *hold.Refusal) bool {
 	return r != nil && (r.Reason == reasonNoTenant || r.Reason == reasonNotInstalled || diagnosis.Of(r.Err).Condition == diagnosis.NoSchema)
 }
 

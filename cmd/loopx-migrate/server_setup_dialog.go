@@ -24,7 +24,7 @@ const suggestedTenant = "default"
 // prepareServer asks for the tenant and offers pg install, if the preview of a move to d.server failed
 // because either was missing. It returns the preview to continue with.
 func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answer.Answer) (*answer.Answer, error) {
-	if d.prompt == nil || d.server == "" || !needsSetup(preview.Refusal) {
+	if d.prompt == nil || d.server == "" || !needsServerSetup(preview.Refusal) {
 		return preview, nil
 	}
 	if err := s.parent.examineServer(ctx, d.server).err; err != nil {
@@ -36,7 +36,7 @@ func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answ
 			return nil, err
 		}
 		s.typedGlobals = append(slices.Clone(s.typedGlobals), "--tenant="+d.tenant)
-		if preview = s.run(ctx); !needsSetup(preview.Refusal) {
+		if preview = s.run(ctx); !needsServerSetup(preview.Refusal) {
 			return preview, nil
 		}
 	}
@@ -54,7 +54,7 @@ func (d *dialog) prepareServer(ctx context.Context, s *subcommand, preview *answ
 	if done := install.executePreview(ctx, sql); done.Refusal != nil {
 		return done, nil
 	}
-	d.noteEffect("The database was prepared.")
+	d.recordChangeMade("The database was prepared.")
 	s.parent.cache.server = nil
 	return s.run(ctx), nil
 }
@@ -130,7 +130,7 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 		if err := (plain.User{Home: home}).StorePassword(prefix, secret); err != nil {
 			return false, err
 		}
-		d.noteEffect("The password was added to ~/.pgpass.")
+		d.recordChangeMade("The password was added to ~/.pgpass.")
 		login, e.cache.server = e.tryHookLogin(ctx, url), nil
 	}
 	if canExecute(files) {
@@ -138,7 +138,7 @@ func (d *dialog) offerHookWithPassword(ctx context.Context, s *subcommand, url s
 			d.printLine(view.Sentence(done.Refusal.Sentence) + " " + done.Effect)
 			return false, nil
 		}
-		d.noteEffect("The hook was installed.")
+		d.recordChangeMade("The hook was installed.")
 	}
 	for _, note := range login.notes() {
 		d.printLine(note.Label + ": " + note.Text)

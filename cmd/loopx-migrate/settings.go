@@ -46,7 +46,7 @@ func (e *env) configuredFlags(program cmdline.Command, given []string) (words []
 	}
 	set, err := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), typed)
 	if err != nil {
-		return nil, usage("config_refused", "the configuration is not used: %s", err)
+		return nil, usageError("config_refused", "the configuration is not used: %s", err)
 	}
 	// Register a configured password even if --postgres was typed: it also applies to a typed URL with the
 	// same server and role.
@@ -70,7 +70,7 @@ func (e *env) configuredFlags(program cmdline.Command, given []string) (words []
 		}
 		i := slices.IndexFunc(program.Flags, func(f cmdline.Flag) bool { return f.Name == s.Flag })
 		if wrong, _ := program.Flags[i].Check(s.Value); wrong != "" {
-			return nil, usage("flag_value", "%s is %q and %s", s.From, s.Value, wrong)
+			return nil, usageError("flag_value", "%s is %q and %s", s.From, s.Value, wrong)
 		}
 		words = append(words, cmdline.Flagged(s.Flag, s.Value))
 	}

@@ -32,6 +32,6 @@ func watchSignals(busy func() bool, warn func(string)) (context.Context, context
 			warn("stopping at the next safe point; a second Ctrl-C kills")
 		}
 	}()
-	guardSuspension(busy, warn)
+	ignoreSuspendWhileBusy(busy, warn)
 	return ctx, cancel
 }

@@ -2,5 +2,5 @@
 
 package main
 
-// guardSuspension does nothing: a Windows console has no job control.
-func guardSuspension(func() bool, func(string)) {}
+// ignoreSuspendWhileBusy does nothing: a Windows console has no job control.
+func ignoreSuspendWhileBusy(func() bool, func(string)) {}

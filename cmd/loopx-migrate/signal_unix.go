@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// guardSuspension ignores Ctrl-Z while busy reports true, because a suspended process could not enforce its
+// ignoreSuspendWhileBusy ignores Ctrl-Z while busy reports true, because a suspended process could not enforce its
 // stall limit.
-func guardSuspension(busy func() bool, warn func(string)) {
+func ignoreSuspendWhileBusy(busy func() bool, warn func(string)) {
 	asked := make(chan os.Signal, 1)
 	signal.Notify(asked, syscall.SIGTSTP)
 	go func() {

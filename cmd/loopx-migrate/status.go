@@ -32,28 +32,28 @@ func (e *env) statusCommand() *cli.Command {
 func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	if !c.Bool("watch") {
 		if c.IsSet("every") {
-			return nil, usage("flag_without_effect", "--every goes with --watch only")
+			return nil, usageError("flag_without_effect", "--every goes with --watch only")
 		}
 		if g.set == nil { // skip LoopX's dry run when listing many Goals, to stay fast
 			g.installation = g.installation.With(loopx.DryRunEachGoal)
 		}
-		return e.statusOnce(ctx, g)
+		return e.showStatusOnce(ctx, g)
 	}
 	if g.output == outputJSON {
-		return nil, usage("watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
+		return nil, usageError("watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
 	}
 	if e.details {
-		return nil, usage("flag_without_effect", "--watch shows one screen, and --details is longer than that; run status --details beside it")
+		return nil, usageError("flag_without_effect", "--watch shows one screen, and --details is longer than that; run status --details beside it")
 	}
 	if c.Duration("every") <= 0 {
-		return nil, usage("flag_value", "--every must be greater than zero")
+		return nil, usageError("flag_value", "--every must be greater than zero")
 	}
 	return e.watchStatus(ctx, g, c.Duration("every"))
 }
 
-// statusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
+// showStatusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
 // any.
-func (e *env) statusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
+func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 	e.progress.Mute() // Ctrl-C is the normal way to stop, so print no warning
 	follower, clock := screen.Follow(e.stdout), time.NewTicker(time.Second)
 	defer clock.Stop()
-	a, err := e.statusOnce(ctx, g)
+	a, err := e.showStatusOnce(ctx, g)
 	for looked := e.now(); a != nil && a.Night != nil; {
 		now := e.now()
 		if !follower.Clock() {
@@ -124,7 +124,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 		if e.now().Sub(looked) < every {
 			continue
 		}
-		if next, found := e.statusOnce(ctx, g); next != nil && next.Night != nil {
+		if next, found := e.showStatusOnce(ctx, g); next != nil && next.Night != nil {
 			a, err = next, found
 		} else if ctx.Err() == nil {
 			a.Night.Notes = []string{"The last refresh failed: " + view.Refusal(found).Sentence + "."}

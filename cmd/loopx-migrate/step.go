@@ -47,9 +47,9 @@ func holdFlags() []cli.Flag {
 	}
 }
 
-// newChangingAction is newAction for a command that can change something. It first parses the flags into a
+// newMutatingAction is newAction for a command that can change something. It first parses the flags into a
 // request.
-func (e *env) newChangingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
+func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
 	return e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 		r, err := e.parseRequest(c)
 		if err != nil {
@@ -72,7 +72,7 @@ func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
 func checkFlagCombinations(c *cli.Context) error {
 	for _, name := range []string{"plan-digest", "through"} {
 		if c.String(name) != "" && !c.Bool("execute") {
-			return usage("flag_without_effect", "--%s goes with --execute only", name)
+			return usageError("flag_without_effect", "--%s goes with --execute only", name)
 		}
 	}
 	if c.Bool("all") && slices.Contains(commandsWithAll, c.Command.Name) {
@@ -80,13 +80,13 @@ func checkFlagCombinations(c *cli.Context) error {
 	}
 	accepting := len(c.StringSlice("accept")) > 0
 	if owned := c.String("owner") != "" && c.String("reason") != ""; accepting && !owned {
-		return usage(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
+		return usageError(answer.Unowned, "--accept needs --owner and --reason: both are stored in the manifest")
 	}
 	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
 		return unfilledPlaceholdersError()
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
-		return usage("flag_without_effect", "--owner and --reason go with --accept only")
+		return usageError("flag_without_effect", "--owner and --reason go with --accept only")
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
 	// A plain preview without a tenant is a usage error, which contacts no server.
-	if entersServer && result.Plan == nil && err != nil && needsSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.asSubcommand != nil) {
+	if entersServer && result.Plan == nil && err != nil && needsServerSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.asSubcommand != nil) {
 		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}
 	return a, err

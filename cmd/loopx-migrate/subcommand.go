@@ -67,7 +67,7 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	e := newEnv(p.executablePath, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
 	e.progress, e.cache, e.asSubcommand, e.displayRoot = p.progress, p.cache, s, p.displayRoot
-	if e.stores, e.opener = p.opener, p.opener; s.examinesOneOfMany() {
+	if e.stores, e.opener = p.opener, p.opener; s.isReadOfOneGoalInBatch() {
 		e.stores = p.stores
 	}
 	a := e.parseAndRun(ctx, slices.Concat(s.typedGlobals, s.words))
@@ -76,9 +76,9 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	return a
 }
 
-// examinesOneOfMany reports whether the command is status or inspect for one of several Goals. Such commands
+// isReadOfOneGoalInBatch reports whether the command is status or inspect for one of several Goals. Such commands
 // share their parent's connections, so that an unresponsive server delays the list only once.
-func (s *subcommand) examinesOneOfMany() bool {
+func (s *subcommand) isReadOfOneGoalInBatch() bool {
 	return s != nil && s.set != nil && (s.words[0] == "status" || s.words[0] == "inspect")
 }
 

@@ -48,7 +48,7 @@ type backupRow struct {
 // verifyBackup checks every member and every Goal of a backup, and lists the Goals.
 func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer, error) {
 	if c.IsSet("anchor") {
-		return nil, usage("flag_without_effect", "--anchor applies to a store, and not to a backup")
+		return nil, usageError("flag_without_effect", "--anchor applies to a store, and not to a backup")
 	}
 	path := pathname.Expand(strings.TrimPrefix(c.Args().First(), backupScheme))
 	choices, warnings, err := findBackups(ctx, path)

@@ -16,9 +16,9 @@ func (e *env) independentReaders() rehearsal.Readers {
 	return rehearsal.Readers{Stores: e.stores, History: store.Opener{}.Witness}
 }
 
-// compareByWitness compares two stores with the independent readers. It also checks that the readers detect
+// compareWithIndependentReaders compares two stores with the independent readers. It also checks that the readers detect
 // differences planted in copies of both stores.
-func (e *env) compareByWitness(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
+func (e *env) compareWithIndependentReaders(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
 	said, err := e.independentReaders().Compare(ctx, left, right)
 	if err != nil {
 		return nil, err

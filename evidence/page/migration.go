@@ -43,16 +43,16 @@ type migrationData struct {
 	health   *evidence.Health
 }
 
-func migrationPart(c evidence.Contents) part {
+func buildMigrationSection(c evidence.Contents) part {
 	r := migrationData{c.Manifest, currentOutcomes(c), c.Observed, c.MadeAt, c.Health}
-	p := r.buildPart()
+	p := r.buildSection()
 	p.Title = "Migration of " + c.GoalID
 	p.Migration = &migrationDetails{Manifest: c.Manifest, From: storeName(r.Source.Kind), To: storeName(r.Target.Kind)}
 	p.Migration.Retired = r.retiredStoreNote()
 	before := slices.Clone(c.Earlier)
 	slices.SortStableFunc(before, func(a, b *manifest.Manifest) int { return lastStepTime(b).Compare(lastStepTime(a)) })
 	for _, m := range before {
-		old := migrationData{Manifest: m, at: c.MadeAt}.buildPart()
+		old := migrationData{Manifest: m, at: c.MadeAt}.buildSection()
 		line := earlierMigration{ID: m.MigrationID, Way: storeName(m.Source.Kind) + " to " + storeName(m.Target.Kind), Ended: old.Badge, Stall: old.Facts[0].Value, Problems: len(old.Problems)}
 		if last := lastStepTime(m); !last.IsZero() {
 			line.At = formatTime(last)
@@ -92,16 +92,16 @@ func currentOutcomes(c evidence.Contents) (outcomes []manifest.Outcome) {
 	return outcomes
 }
 
-func (r migrationData) buildPart() part {
+func (r migrationData) buildSection() part {
 	p := part{ID: "migration", Problems: r.problems()}
-	r.listUnchecked(&p)
+	r.addUncheckedItems(&p)
 	p.Badge, p.Kind, p.Summary = r.result()
 	p.About = r.MigrationID
 	if slices.ContainsFunc(p.Problems, func(p problem) bool { return p.Kind == bad }) {
 		p.Kind = bad
 	}
 	for _, a := range r.Manifest.Accepted {
-		p.addAccepted(accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}, a.Record)
+		p.addAcceptedHold(accepted{What: a.Hold, By: a.Owner, Why: a.Reason, Details: a.Detail}, a.Record)
 	}
 	stalls := r.stalls()
 	p.Pictures = r.timelines(stalls)
@@ -226,11 +226,11 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// listUnchecked adds to p what the manifest does not show to be verified on the real stores.
-func (r migrationData) listUnchecked(p *part) {
+// addUncheckedItems adds to p what the manifest does not show to be verified on the real stores.
+func (r migrationData) addUncheckedItems(p *part) {
 	leave := func(missing bool, what, why string) {
 		if missing {
-			p.addUnchecked(what, why)
+			p.addUncheckedItem(what, why)
 		}
 	}
 	var compared authority.Cursor

@@ -132,7 +132,7 @@ func TestRetiredStore(t *testing.T) {
 	} {
 		c := moved()
 		change(&c)
-		said := migrationPart(c).Migration.Retired
+		said := buildMigrationSection(c).Migration.Retired
 		if claims := want[0] < 'a'; claims != (said != "") || claims && !strings.HasPrefix(said, want) {
 			t.Errorf("%s: %q", want, said)
 		}

@@ -86,7 +86,7 @@ func TestIncompleteRehearsal(t *testing.T) {
 func TestAFailedPhaseSaysWhy(t *testing.T) {
 	r := &evidence.Rehearsal{Phases: []evidence.Phase{{Arm: "sqlite", Name: "cutover", Failed: true}},
 		NotChecked: []evidence.NotChecked{{What: "arm file from cutover on", Why: "another"}, {What: "arm sqlite from cutover on", Why: "lease_active: a hold stands"}}}
-	p, err := rehearsalPart(r)
+	p, err := buildRehearsalSection(r)
 	if err != nil || len(p.Problems) == 0 || p.Problems[0] != (problem{"Failed: cutover of arm sqlite", "", "lease_active: a hold stands", bad}) {
 		t.Errorf("%v %+v", err, p.Problems)
 	}
@@ -184,7 +184,7 @@ func TestLegible(t *testing.T) {
 
 // Every drawing is well-formed XML, has a text alternative and a table of its numbers.
 func TestPlots(t *testing.T) {
-	p, err := rehearsalPart(sample().Rehearsal)
+	p, err := buildRehearsalSection(sample().Rehearsal)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ type plantedCell struct {
 	Missed    bool
 }
 
-func rehearsalPart(r *evidence.Rehearsal) (part, error) {
+func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	result, _ := r.Judge()
 	p := part{ID: "rehearsal", Title: "Rehearsal for " + r.GoalID, Badge: string(result), Kind: needsReview}
 	switch result {
@@ -58,21 +58,21 @@ func rehearsalPart(r *evidence.Rehearsal) (part, error) {
 		p.Summary += " The real Goal was not touched."
 	}
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
-	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedTable(r)}
+	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })
 	p.Rehearsal = d
 	p.Problems = rehearsalProblems(r)
 	for _, a := range r.Accepted {
-		p.addAccepted(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
+		p.addAcceptedHold(accepted{What: a.ID, By: a.Owner}, pluralize(a.Used, "difference"))
 	}
 	for _, n := range r.NotChecked {
 		if held, is := strings.CutPrefix(n.What, "hold "); is {
 			code, about, _ := strings.Cut(held, ":")
-			p.addAccepted(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
+			p.addAcceptedHold(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
 			continue
 		}
 		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
-			p.addUnchecked(n.What, n.Why)
+			p.addUncheckedItem(n.What, n.Why)
 		}
 	}
 	p.Pictures = rehearsalTimelines(r)
@@ -179,7 +179,7 @@ func joinStoreNames(arms []string) string {
 	return strings.Join(names, ", ")
 }
 
-func buildPlantedTable(r *evidence.Rehearsal) (table plantedTable) {
+func buildPlantedDifferencesTable(r *evidence.Rehearsal) (table plantedTable) {
 	cells := map[string]map[string]plantedCell{}
 	var names []string
 	for _, p := range r.Planted {

@@ -76,13 +76,13 @@ func buildTimeline(spans []span, end int64, began time.Time) timeline {
 	}
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(lanes[a.Lane], lanes[b.Lane]) })
 	for _, s := range spans {
-		r := row{span: s, Began: "+" + formatMillis(s.Start), Bar: stripeOf(s, start, whole)}
+		r := row{span: s, Began: "+" + formatMillis(s.Start), Bar: timelineBarOf(s, start, whole)}
 		if !began.IsZero() {
 			r.Began = at(s.Start).UTC().Format("15:04:05")
 		}
 		for _, other := range spans {
 			if other.Frozen && other.Lane == s.Lane && !s.Frozen {
-				r.Bands = append(r.Bands, stripeOf(other, start, whole))
+				r.Bands = append(r.Bands, timelineBarOf(other, start, whole))
 			}
 		}
 		p.Rows = append(p.Rows, r)
@@ -90,7 +90,7 @@ func buildTimeline(spans []span, end int64, began time.Time) timeline {
 	return p
 }
 
-func stripeOf(s span, start, whole int64) stripe {
+func timelineBarOf(s span, start, whole int64) stripe {
 	const narrowest = 4 // in thousandths, so that an instantaneous step is still visible
 	width := max(narrowest, float64(s.Took)/float64(whole)*1000)
 	return stripe{X: fmt.Sprintf("%.1f", min(float64(s.Start-start)/float64(whole)*1000, 1000-width)), Width: fmt.Sprintf("%.1f", width)}

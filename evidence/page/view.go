@@ -71,8 +71,8 @@ type unchecked struct {
 	Why  string
 }
 
-// addAccepted adds a hold, grouping it with those that the same person accepted for the same reason.
-func (p *part) addAccepted(a accepted, about string) {
+// addAcceptedHold adds a hold, grouping it with those that the same person accepted for the same reason.
+func (p *part) addAcceptedHold(a accepted, about string) {
 	same := func(b accepted) bool {
 		return b.What == a.What && b.By == a.By && b.Why == a.Why && b.Details == a.Details
 	}
@@ -84,8 +84,8 @@ func (p *part) addAccepted(a accepted, about string) {
 	p.Accepted[i].About = append(p.Accepted[i].About, about)
 }
 
-// addUnchecked adds something that was not checked, grouping it by reason.
-func (p *part) addUnchecked(what, why string) {
+// addUncheckedItem adds something that was not checked, grouping it by reason.
+func (p *part) addUncheckedItem(what, why string) {
 	i := slices.IndexFunc(p.Unchecked, func(u unchecked) bool { return u.Why == why })
 	if i < 0 {
 		i = len(p.Unchecked)
@@ -113,10 +113,10 @@ func buildView(c evidence.Contents) (view, error) {
 	c = sanitize(c)
 	v := view{Contents: c, Style: style(pageStyle)}
 	if c.Manifest != nil {
-		v.Parts = append(v.Parts, migrationPart(c))
+		v.Parts = append(v.Parts, buildMigrationSection(c))
 	}
 	if r := c.Rehearsal; r != nil {
-		p, err := rehearsalPart(r)
+		p, err := buildRehearsalSection(r)
 		if err != nil {
 			return v, err
 		}
@@ -163,11 +163,11 @@ func (p *part) setKeyFigures(stall fact) {
 	for _, u := range p.Unchecked {
 		left += len(u.What)
 	}
-	p.Facts = []fact{stall, problems, countFigure("Holds accepted", "accepted", holds), countFigure("Not checked", "unchecked", left)}
+	p.Facts = []fact{stall, problems, keyFigureForCount("Holds accepted", "accepted", holds), keyFigureForCount("Not checked", "unchecked", left)}
 }
 
-// countFigure returns a key figure for n items that the reader must judge.
-func countFigure(name, href string, n int) fact {
+// keyFigureForCount returns a key figure for n items that the reader must judge.
+func keyFigureForCount(name, href string, n int) fact {
 	if n == 0 {
 		return fact{Name: name, Value: countOrNone(n), Kind: good, Note: "on record"}
 	}

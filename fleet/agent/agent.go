@@ -123,8 +123,8 @@ func (a *agent) run(ctx context.Context, open func(context.Context) (*ledger.Led
 	// Frozen Goals are recovered before any new work begins: once this agent holds the host's claim, or earlier if
 	// the database is unreachable.
 	look := sync.OnceFunc(func() {
-		others.Go(func() { a.guardOrphans(ctx, orphans) })
-		took := a.survey(a.commandCtx, true)
+		others.Go(func() { a.enforceStallLimitOnOrphans(ctx, orphans) })
+		took := a.surveyGoals(a.commandCtx, true)
 		others.Go(func() { a.surveyLoop(ctx, took) })
 	})
 	l, err := a.connect(ctx, open, look)

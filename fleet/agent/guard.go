@@ -57,7 +57,7 @@ func (a *agent) programWithStallLimit(g goal, request string, limit time.Duratio
 		}
 		ctx, stop := context.WithCancel(context.Background())
 		var guard sync.WaitGroup
-		guard.Go(func() { a.guard(ctx, c, place, func() bool { return ctx.Err() == nil }) })
+		guard.Go(func() { a.enforceStallLimit(ctx, c, place, func() bool { return ctx.Err() == nil }) })
 		return func() {
 			stop()
 			guard.Wait()
@@ -67,10 +67,10 @@ func (a *agent) programWithStallLimit(g goal, request string, limit time.Duratio
 	return g.Program
 }
 
-// guard measures how long a command keeps writers out, and kills it when it is overdue. It reads the selector and
-// the lock itself, because a command that hangs reports nothing. same reports whether the process id still belongs
-// to the command.
-func (a *agent) guard(ctx context.Context, c command, place authority.Place, same func() bool) {
+// enforceStallLimit measures how long a command keeps writers out, and kills it when it is overdue. It reads the
+// selector and the lock itself, because a command that hangs reports nothing. same reports whether the process id
+// still belongs to the command.
+func (a *agent) enforceStallLimit(ctx context.Context, c command, place authority.Place, same func() bool) {
 	var since time.Time
 	defer a.inventory.setFrozenSince(c.Goal, time.Time{})
 	for ; ctx.Err() == nil && same(); sleep(ctx, 100*time.Millisecond) {
@@ -99,7 +99,7 @@ func (a *agent) guard(ctx context.Context, c command, place authority.Place, sam
 				err = process.Kill()
 			}
 			a.Log.Warn("killed a command that exceeded the stall limit", "goal", c.Goal.Registry+"/"+c.Goal.Goal, "pid", c.PID, "limit", c.Limit, "error", err)
-			notify(a.inventory.moved)
+			signalWithoutBlocking(a.inventory.moved)
 			return
 		}
 	}
@@ -117,15 +117,15 @@ func (a *agent) findOrphanedCommands() (all []command) {
 	return all
 }
 
-// guardOrphans guards the previous agent's commands for as long as they hold their Goals' operator locks. The lock
-// shows that the process id has not been reused.
-func (a *agent) guardOrphans(ctx context.Context, orphans []command) {
+// enforceStallLimitOnOrphans guards the previous agent's commands for as long as they hold their Goals' operator
+// locks. The lock shows that the process id has not been reused.
+func (a *agent) enforceStallLimitOnOrphans(ctx context.Context, orphans []command) {
 	var guards sync.WaitGroup
 	defer guards.Wait()
 	for _, c := range orphans {
 		guards.Go(func() {
 			if place, err := a.locateGoal(c.Goal); err == nil {
-				a.guard(ctx, c, place, func() bool { return lockfile.Running(manifest.Open(place).OperatorLock()).PID == c.PID })
+				a.enforceStallLimit(ctx, c, place, func() bool { return lockfile.Running(manifest.Open(place).OperatorLock()).PID == c.PID })
 			}
 			if ctx.Err() == nil {
 				_ = atomicfile.Remove(a.commandFile(c)) // the next agent tries again

@@ -49,7 +49,7 @@ func (h hanging) preview(t *testing.T) {
 func (h hanging) frozen(ctx context.Context) <-chan *fleet.Progress {
 	done := make(chan *fleet.Progress, 1)
 	go func() {
-		p, _ := h.executeSaved(ctx, h.g, h.s)
+		p, _ := h.executeSavedCommand(ctx, h.g, h.s)
 		done <- p
 	}()
 	until(filepath.Join(h.gate, "frozen"))
@@ -80,7 +80,7 @@ func TestTheCommandOfADeadAgentIsKilled_Slow(t *testing.T) {
 	place, err := h.locateGoal(h.g.key)
 	must(t, errors.Join(err, os.Chtimes(place.Selector(), time.Time{}, time.Now().Add(-2*time.Hour))))
 	for _, pid := range []int{bystander.Process.Pid, orphan.Process.Pid} { // the first got the id of a command that has ended
-		h.guardOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: time.Hour}})
+		h.enforceStallLimitOnOrphans(t.Context(), []command{{PID: pid, Goal: h.g.key, Limit: time.Hour}})
 	}
 	if err := orphan.Wait(); orphan.ProcessState.ExitCode() != child.Killed {
 		t.Error(err)

@@ -24,7 +24,7 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 			return delayShort
 		}
 		defer g.busy.Unlock()
-		status, h.LoopX = a.healthStatus(ctx, g, item, plan)
+		status, h.LoopX = a.runStatusForHealthCheck(ctx, g, item, plan)
 	}
 	answer := status
 	if answer.Exit == 0 {
@@ -34,7 +34,7 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 	if answer.Exit != 0 {
 		h.Pending, h.Failed, h.Code, h.Sentence = isInconclusive(answer), !isInconclusive(answer), answer.Code, answer.Sentence
 	}
-	if a.outageExceeded(item.ID, h.Pending && storeIsDown(status)) {
+	if a.outageExceedsLimit(item.ID, h.Pending && storeIsDown(status)) {
 		h.Failed = !item.Health.Failed // the database keeps the failure until a check passes
 	}
 	if a.ledger.ReportHealth(ctx, item.ID, h) != nil || h.Pending {
@@ -43,22 +43,22 @@ func (a *agent) runHealthCheck(ctx context.Context, item fleet.Item, plan fleet.
 	return delayForever // the server makes a new job if the request has more to do
 }
 
-// healthStatus runs status for a health check, and also returns the LoopX release that was seen to read the Goal.
-// Starting LoopX is slow, so the server may ask to skip it. That is done only if the Goal is healthy and the
-// installed release is the one that passed the last check.
-func (a *agent) healthStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
+// runStatusForHealthCheck runs status for a health check, and also returns the LoopX release that was seen to read
+// the Goal. Starting LoopX is slow, so the server may ask to skip it. That is done only if the Goal is healthy and
+// the installed release is the one that passed the last check.
+func (a *agent) runStatusForHealthCheck(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan) (child.Answer, string) {
 	if item.SkipLoopX {
-		status := a.liveStatus(ctx, g, item, plan)
+		status := a.checkLiveInTarget(ctx, g, item, plan)
 		if f := status.Facts; status.Exit == 0 && f.Health.Answer == "yes" && f.LoopX.Version == item.Health.LoopX {
 			return status, item.Health.LoopX
 		}
 	}
-	status := a.liveStatus(ctx, g, item, plan, checkLoopX)
-	return status, checkedRelease(status)
+	status := a.checkLiveInTarget(ctx, g, item, plan, checkLoopX)
+	return status, verifiedLoopXRelease(status)
 }
 
-// checkedRelease returns the LoopX release whose "todo list" matched the store during a command, or "" if none did.
-func checkedRelease(answer child.Answer) string {
+// verifiedLoopXRelease returns the LoopX release whose "todo list" matched the store during a command, or "" if none did.
+func verifiedLoopXRelease(answer child.Answer) string {
 	if answer.Facts.LoopX.Status != "checked" {
 		return ""
 	}
@@ -74,8 +74,8 @@ func storeIsDown(status child.Answer) bool {
 	return status.Exit != 0 && (status.Facts.Health.Answer != "" || status.Exit == int(hold.KindUnreachable) && status.Code != "goal_running")
 }
 
-// outageExceeded records whether a request's store is down, and reports whether it has been for maxOutage or longer.
-func (a *agent) outageExceeded(request string, down bool) bool {
+// outageExceedsLimit records whether a request's store is down, and reports whether it has been for maxOutage or longer.
+func (a *agent) outageExceedsLimit(request string, down bool) bool {
 	if !down {
 		a.downSince.Delete(request)
 		return false
@@ -84,8 +84,8 @@ func (a *agent) outageExceeded(request string, down bool) bool {
 	return a.now().Sub(since.(time.Time)) >= maxOutage
 }
 
-// liveStatus runs status on a moved Goal. The exit status is 0 only if agents can work on it in the plan's target.
-func (a *agent) liveStatus(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
+// checkLiveInTarget runs status on a moved Goal. The exit status is 0 only if agents can work on it in the plan's target.
+func (a *agent) checkLiveInTarget(ctx context.Context, g goal, item fleet.Item, plan fleet.Plan, flags ...string) child.Answer {
 	status := g.With(timeoutFlag).Run(ctx, append([]string{"status"}, flags...)...)
 	a.inventory.update(g.key, status)
 	switch f := status.Facts; {
@@ -97,13 +97,13 @@ func (a *agent) liveStatus(ctx context.Context, g goal, item fleet.Item, plan fl
 	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
 		// This happens after a manual rollback, or one that a restored database has forgotten.
 		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
-	case f.Health.Answer == "no" && !isAccepted(item, f.Health.Code):
+	case f.Health.Answer == "no" && !isHoldAccepted(item, f.Health.Code):
 		return child.Answer{Exit: int(hold.KindUnproved), Code: f.Health.Code, Sentence: f.Health.Summary}
 	}
 	return status
 }
 
-func isAccepted(item fleet.Item, code string) bool {
+func isHoldAccepted(item fleet.Item, code string) bool {
 	return slices.ContainsFunc(item.Accepted, func(f fleet.Finding) bool { return f.Code == code })
 }
 

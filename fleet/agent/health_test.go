@@ -96,7 +96,7 @@ func TestAMovedGoalIsNoOrphan(t *testing.T) {
 	a.Registries["harbour"] = filepath.Join(folder, "registry.json")
 	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}, Authority: "legacy", Live: true}
 	a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{one.Key: one}, "")
-	if a.inspect(t.Context(), one); a.inventory.allGoals()[0].Orphan != "" {
+	if a.inspectGoal(t.Context(), one); a.inventory.allGoals()[0].Orphan != "" {
 		t.Errorf("%+v", a.inventory.allGoals())
 	}
 }
@@ -110,7 +110,7 @@ func TestVersionsOfTheStateFolder(t *testing.T) {
 		}
 	}
 	must(t, os.WriteFile(folder.path("turn"), []byte(`{"version": 2}`), 0o600))
-	if err := (&hostClaim{folder: string(folder)}).advanceTurn(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
+	if err := (&hostClaim{folder: string(folder)}).incrementTurnCounter(t.Context()); ledgertest.Reason(err) != "agent_state_newer" {
 		t.Error(err)
 	}
 }

@@ -87,7 +87,7 @@ func (v *hostClaim) tryClaim(ctx context.Context) (err error) {
 	if time.Since(v.lastTurnAt) < turnEvery {
 		return nil
 	}
-	err = v.advanceTurn(ctx)
+	err = v.incrementTurnCounter(ctx)
 	if err == nil && v.lastTurnAt.IsZero() {
 		err = v.ledger.Retake(ctx, v.host)
 	}
@@ -103,9 +103,9 @@ func (v *hostClaim) tryClaim(ctx context.Context) (err error) {
 	return nil
 }
 
-// advanceTurn increments the turn. It saves the increment's id before sending it to the database, so that an agent
+// incrementTurnCounter increments the turn. It saves the increment's id before sending it to the database, so that an agent
 // that dies in between is not mistaken for a clone.
-func (v *hostClaim) advanceTurn(ctx context.Context) error {
+func (v *hostClaim) incrementTurnCounter(ctx context.Context) error {
 	digest, err := machineDigest(v.folder, system.Host())
 	if err != nil {
 		return err

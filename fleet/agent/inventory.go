@@ -52,8 +52,8 @@ func newInventory(stalls map[string]int64) *inventory {
 		moved: make(chan struct{}, 1), news: make(chan struct{}, 1)}
 }
 
-// notify wakes the channel's receiver, now or when it next waits. It never blocks.
-func notify(to chan<- struct{}) {
+// signalWithoutBlocking wakes the channel's receiver, now or when it next waits. It never blocks.
+func signalWithoutBlocking(to chan<- struct{}) {
 	select {
 	case to <- struct{}{}:
 	default:
@@ -95,7 +95,7 @@ func (i *inventory) finishSurvey(goals map[fleet.Key]fleet.Goal, problem string)
 	defer i.Unlock()
 	maps.Copy(goals, i.updated)
 	i.goals, i.problem, i.surveyed = goals, problem, time.Now()
-	notify(i.news)
+	signalWithoutBlocking(i.news)
 }
 
 // update notes a Goal's status between surveys, so that the inventory is never older than a check.
@@ -109,7 +109,7 @@ func (i *inventory) update(key fleet.Key, status child.Answer) {
 	one := withStatus(fleet.Goal{Key: key, Elsewhere: old.Elsewhere}, status)
 	i.goals[key], i.updated[key] = one, one
 	if storeAndPhase(old) != storeAndPhase(one) || old.Live != one.Live || old.Problem != one.Problem {
-		notify(i.news)
+		signalWithoutBlocking(i.news)
 	}
 }
 
@@ -129,7 +129,7 @@ func (i *inventory) goalsOfRegistry(registry string) map[fleet.Key]fleet.Goal {
 	return all
 }
 
-func (i *inventory) setStrays(registry string, strays []fleet.Goal) {
+func (i *inventory) setUnregisteredStores(registry string, strays []fleet.Goal) {
 	i.Lock()
 	defer i.Unlock()
 	i.strays[registry] = strays
@@ -154,7 +154,7 @@ func (i *inventory) setFrozenSince(key fleet.Key, since time.Time) {
 	if i.frozen[key] = since; since.IsZero() {
 		delete(i.frozen, key)
 	}
-	notify(i.news)
+	signalWithoutBlocking(i.news)
 }
 
 // noLoopX is the reason code of a host on which loopx-migrate finds no LoopX.
@@ -293,14 +293,14 @@ func (a *agent) reportLoop(ctx context.Context) {
 func (a *agent) inspectLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if one, is := a.inventory.nextToInspect(); is {
-			a.inspect(ctx, one)
+			a.inspectGoal(ctx, one)
 			continue
 		}
 		sleep(ctx, time.Second)
 	}
 }
 
-func (a *agent) inspect(ctx context.Context, one fleet.Goal) {
+func (a *agent) inspectGoal(ctx context.Context, one fleet.Goal) {
 	g, _ := a.findGoal(one.Registry, one.Goal)
 	began := time.Now()
 	answer := g.With(timeoutFlag).Run(ctx, "inspect")

@@ -68,22 +68,22 @@ func (a *agent) buildCommand(g goal, item fleet.Item, plan fleet.Plan) (child.Pr
 
 const writersStopped = "--writers-stopped"
 
-// previewWithDeclarations previews a cutover with only those of the plan's --writers-stopped and --handoff-mode
+// previewWithNeededPlanFlags previews a cutover with only those of the plan's --writers-stopped and --handoff-mode
 // that the Goal needs: a Goal that is not in Markdown files refuses them, and one that chose a handoff mode keeps
 // it. For a Goal that the inventory shows in Markdown files, --writers-stopped is given at once, which saves a
 // preview.
-func (a *agent) previewWithDeclarations(ctx context.Context, program child.Program, words []string, item fleet.Item, limits fleet.Limits) (child.Answer, []string) {
+func (a *agent) previewWithNeededPlanFlags(ctx context.Context, program child.Program, words []string, item fleet.Item, limits fleet.Limits) (child.Answer, []string) {
 	if item.Verb == fleet.Rollback {
-		return previewAccepted(ctx, program, words, item)
+		return previewWithAcceptedHolds(ctx, program, words, item)
 	}
 	var flags []string
 	if limits.Stopped && a.inventory.authority(fleet.Key{Registry: item.Registry, Goal: item.Goal}) == "legacy" {
 		flags = []string{writersStopped}
 	}
-	answer, line := previewAccepted(ctx, program, slices.Concat(words, flags), item)
+	answer, line := previewWithAcceptedHolds(ctx, program, slices.Concat(words, flags), item)
 	if flags != nil && answer.Code == "flag_without_effect" { // it has moved since the survey
 		flags = nil
-		answer, line = previewAccepted(ctx, program, words, item)
+		answer, line = previewWithAcceptedHolds(ctx, program, words, item)
 	}
 	given := len(flags)
 	if limits.Stopped && hasOpenHold(answer, hold.WritersRunning) {
@@ -95,7 +95,7 @@ func (a *agent) previewWithDeclarations(ctx context.Context, program child.Progr
 	if len(flags) == given {
 		return answer, line
 	}
-	return previewAccepted(ctx, program, slices.Concat(words, flags), item)
+	return previewWithAcceptedHolds(ctx, program, slices.Concat(words, flags), item)
 }
 
 // hasOpenHold reports whether a preview has a hold with this code that was not accepted.
@@ -156,10 +156,10 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 		return child.Answer{Exit: int(refusal.Kind), Code: refusal.Reason, Sentence: refusal.Sentence}, nil
 	}
 	// The fleet raises this hold itself: loopx-migrate lets its operator decide whether to go on without LoopX.
-	withoutLoopX := item.Verb == fleet.Rollback || isAccepted(item, noLoopX)
+	withoutLoopX := item.Verb == fleet.Rollback || isHoldAccepted(item, noLoopX)
 	item.Accepted = slices.DeleteFunc(slices.Clone(item.Accepted), func(f fleet.Finding) bool { return f.Code == noLoopX })
 	preview := func(flags ...string) (child.Answer, []string) {
-		answer, line := a.previewWithDeclarations(ctx, program, slices.Concat(words, more, flags), item, plan.Limits)
+		answer, line := a.previewWithNeededPlanFlags(ctx, program, slices.Concat(words, more, flags), item, plan.Limits)
 		if answer.Exit == int(hold.KindUnreachable) && a.destination(item, plan) != "" {
 			answer.Sentence += "; check the target with loopx-migrate pg doctor: a new database needs loopx-migrate pg install"
 		}
@@ -178,9 +178,9 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 	return preview()
 }
 
-// previewAccepted previews a command with the request's acceptances. It drops those whose hold has gone, because
+// previewWithAcceptedHolds previews a command with the request's acceptances. It drops those whose hold has gone, because
 // loopx-migrate refuses them.
-func previewAccepted(ctx context.Context, program child.Program, words []string, item fleet.Item) (child.Answer, []string) {
+func previewWithAcceptedHolds(ctx context.Context, program child.Program, words []string, item fleet.Item) (child.Answer, []string) {
 	answer, line := program.Preview(ctx, slices.Concat(words, acceptFlags(item.Accepted))...)
 	if answer.Code != "acceptance_without_hold" {
 		return answer, line
@@ -274,15 +274,15 @@ func (a *agent) classifyRefusedPreview(ctx context.Context, g goal, s *savedRequ
 	return fleet.Held, heldRecheckDelay(answer)
 }
 
-// executeSaved runs the saved command until its outcome is known, and saves the outcome. It returns the progress
+// executeSavedCommand runs the saved command until its outcome is known, and saves the outcome. It returns the progress
 // and the delay before the request is processed again. It does not need the database.
-func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fleet.Progress, time.Duration) {
+func (a *agent) executeSavedCommand(ctx context.Context, g goal, s *savedRequest) (*fleet.Progress, time.Duration) {
 	s.Line[0] = g.Path // the agent may have been upgraded since
 	var answer child.Answer
 	for range maxTries {
 		answer = a.programWithStallLimit(g, s.Request, cmp.Or(s.Limit, defaultStallLimit)).Execute(ctx, s.Line)
 		a.Log.Info("a command ended", "goal", g.name(), "command", s.Verb, "operation", s.Operation, "exit", answer.Exit, "reason", answer.Code)
-		if answer.Exit == 0 && checkedRelease(answer) != "" {
+		if answer.Exit == 0 && verifiedLoopXRelease(answer) != "" {
 			a.listedByLoopX.Store(s.Request, true)
 		}
 		if answer.Exit == 0 || answer.Code == "loopx_check_failed" { // the Goal has moved; its first check runs LoopX again
@@ -295,11 +295,11 @@ func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fle
 		switch {
 		case ctx.Err() != nil: // the next agent continues; a partial copy outdates the plan, which must not count as a conflict
 			s.Conflicts = 0
-			return a.saveUnfinished(s, answer), delayShort
+			return a.saveUnfinishedRequest(s, answer), delayShort
 		case !status.Seen():
-			return a.saveUnfinished(s, answer), delayMedium
+			return a.saveUnfinishedRequest(s, answer), delayMedium
 		case status.Facts.Running != nil: // a command outlived its agent; repeating it later prints its outcome
-			return a.saveUnfinished(s, answer), delayShort
+			return a.saveUnfinishedRequest(s, answer), delayShort
 		case status.Frozen():
 			freed := a.unfreeze(ctx, g, s.Request)
 			if freed {
@@ -307,7 +307,7 @@ func (a *agent) executeSaved(ctx context.Context, g goal, s *savedRequest) (*fle
 			}
 			switch {
 			case ctx.Err() != nil || !status.Seen():
-				return a.saveUnfinished(s, answer), delayShort
+				return a.saveUnfinishedRequest(s, answer), delayShort
 			case !freed:
 				return a.saveOutcome(s, fleet.Incident, answer), delayMedium
 			case !s.hasMoved(status):
@@ -327,7 +327,7 @@ func (a *agent) classifyFailure(s *savedRequest, answer child.Answer) (*fleet.Pr
 	case hold.KindRefused:
 		if s.shouldRetry(answer) {
 			s.Line = nil // the refusal is stored under this operation id, so a retry needs a new one
-			p := a.saveUnfinished(s, answer)
+			p := a.saveUnfinishedRequest(s, answer)
 			p.State = fleet.Later
 			return p, delayBackoff
 		}
@@ -344,14 +344,14 @@ func (a *agent) classifyFailure(s *savedRequest, answer child.Answer) (*fleet.Pr
 			return a.saveOutcome(s, fleet.Incident, answer), delayForever
 		}
 		s.Line = nil // the next attempt makes a new preview
-		return a.saveUnfinished(s, answer), time.Millisecond
+		return a.saveUnfinishedRequest(s, answer), time.Millisecond
 	case hold.KindUnreachable:
-		p := a.saveUnfinished(s, answer)
+		p := a.saveUnfinishedRequest(s, answer)
 		p.State = fleet.Later
 		return p, delayBackoff
 	case hold.KindInterrupted, child.Killed:
 		if s.Tries++; s.Tries < maxTries {
-			return a.saveUnfinished(s, answer), delayShort
+			return a.saveUnfinishedRequest(s, answer), delayShort
 		}
 	}
 	return a.saveOutcome(s, fleet.Returned, answer), delayForever
@@ -371,24 +371,24 @@ func (a *agent) saveOutcome(s *savedRequest, state fleet.State, answer child.Ans
 			p.Findings = append(p.Findings, fleet.Finding{Code: "stall_over_limit", Record: took.String(),
 				Detail: fmt.Sprintf("agents could not write for %s, and the limit was %s", took, s.Limit)})
 		}
-		a.inventory.recordStall(s.route(), s.representativeStall(&p))
-		notify(a.inventory.moved)
+		a.inventory.recordStall(s.goalAndTargetKey(), s.representativeStall(&p))
+		signalWithoutBlocking(a.inventory.moved)
 	}
 	s.Outcome, s.Conflicts = &p, 0
-	a.saveOrLog(s)
+	a.saveRequestOrLogError(s)
 	return &p
 }
 
-// saveUnfinished saves a request whose command has no outcome yet, and returns its progress as running.
-func (a *agent) saveUnfinished(s *savedRequest, answer child.Answer) *fleet.Progress {
+// saveUnfinishedRequest saves a request whose command has no outcome yet, and returns its progress as running.
+func (a *agent) saveUnfinishedRequest(s *savedRequest, answer child.Answer) *fleet.Progress {
 	a.updateFreezes(s)
 	p := progressFromAnswer(s, fleet.Running, answer)
-	a.saveOrLog(s)
+	a.saveRequestOrLogError(s)
 	return &p
 }
 
-// saveOrLog saves a request's state. A failure is only logged, because the state can be determined again.
-func (a *agent) saveOrLog(s *savedRequest) {
+// saveRequestOrLogError saves a request's state. A failure is only logged, because the state can be determined again.
+func (a *agent) saveRequestOrLogError(s *savedRequest) {
 	if err := a.requests.save(s); err != nil {
 		a.Log.Error("the state folder cannot be written", "error", err)
 	}

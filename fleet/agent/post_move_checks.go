@@ -39,7 +39,7 @@ func (a *agent) runPostMoveChecks(ctx context.Context, g goal, item fleet.Item, 
 	if _, listed := a.listedByLoopX.LoadAndDelete(item.ID); !listed && slices.Contains(p.Missing, fleet.CheckRecord) {
 		flags = []string{checkLoopX}
 	}
-	status := a.liveStatus(ctx, g, item, plan, flags...)
+	status := a.checkLiveInTarget(ctx, g, item, plan, flags...)
 	if status.Exit != 0 {
 		return a.reportIncompleteCheck(ctx, item.Health.Round, &p, status)
 	}
@@ -98,7 +98,7 @@ func (a *agent) runNextCheck(ctx context.Context, g goal, p *fleet.Progress, pla
 	case fleet.CheckWayBack:
 		return g.checkRollback(ctx, p)
 	default:
-		return a.checkUse(ctx, g, *p, plan, status)
+		return a.checkGoalUsedSinceMove(ctx, g, *p, plan, status)
 	}
 }
 
@@ -137,10 +137,10 @@ func allowsRollback(h hold.Hold) bool {
 	return h.Code == "database_open" || h.Code == hold.LeaseActive || h.Acceptable && !hold.ByRecord(h.Code)
 }
 
-// checkUse passes if the Goal has commits after the move, or if its soak is over. For an idle Goal in PostgreSQL
-// it then still reports codeNotUsedYet, because its agents may be running plain LoopX, which cannot open that
-// store.
-func (a *agent) checkUse(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
+// checkGoalUsedSinceMove passes if the Goal has commits after the move, or if its soak is over. For an idle Goal in
+// PostgreSQL it then still reports codeNotUsedYet, because its agents may be running plain LoopX, which cannot open
+// that store.
+func (a *agent) checkGoalUsedSinceMove(ctx context.Context, g goal, p fleet.Progress, plan fleet.Plan, status child.Facts) child.Answer {
 	over := soakIsOver(p, plan, a.now())
 	if over && (p.Destination == "" || plan.Limits.Soak == 0) {
 		return child.Answer{}

@@ -51,16 +51,16 @@ func (a *agent) processRequest(ctx context.Context, id string, try int) time.Dur
 		s.Bytes = a.inventory.storeSize(g.key)
 		if item.Verb == fleet.Cutover {
 			s.Target = plan.Target
-			s.Expected = a.inventory.expectedStall(s.route())
+			s.Expected = a.inventory.expectedStall(s.goalAndTargetKey())
 		}
 		if !isImmediateRollback(item, plan) {
 			s.Limit = plan.Limits.Stall
 		}
 	}
 	if item.Released == nil {
-		return a.previewUnreleased(ctx, g, s, item, plan)
+		return a.previewUnreleasedRequest(ctx, g, s, item, plan)
 	}
-	return a.advanceReleased(ctx, g, s, item, plan)
+	return a.advanceReleasedRequest(ctx, g, s, item, plan)
 }
 
 var noRegistry = child.Answer{Exit: int(hold.KindRefused), Code: "registry_unknown", Sentence: "the agent of this host has no registry of this name"}
@@ -70,8 +70,8 @@ func outcomeWasReported(known, outcome fleet.Progress) bool {
 	return known.Operation == outcome.Operation && (known.State == fleet.Moved || known.State.Over())
 }
 
-// previewUnreleased previews a request that may not move yet, and reports the result.
-func (a *agent) previewUnreleased(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
+// previewUnreleasedRequest previews a request that may not move yet, and reports the result.
+func (a *agent) previewUnreleasedRequest(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
 	answer, line := a.preview(ctx, g, item, plan)
 	state, pause := fleet.Ready, delayForever
 	if line == nil {
@@ -81,8 +81,8 @@ func (a *agent) previewUnreleased(ctx context.Context, g goal, s *savedRequest, 
 	return a.reportProgress(ctx, &p, pause)
 }
 
-// advanceReleased moves the Goal of a released request, or continues the checks of one that has moved.
-func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
+// advanceReleasedRequest moves the Goal of a released request, or continues the checks of one that has moved.
+func (a *agent) advanceReleasedRequest(ctx context.Context, g goal, s *savedRequest, item fleet.Item, plan fleet.Plan) time.Duration {
 	switch item.Progress.State {
 	case fleet.Moved:
 		return a.runPostMoveChecks(ctx, g, item, plan)
@@ -108,7 +108,7 @@ func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, it
 	}
 	if s.Outcome != nil { // it was held, and is now being retried
 		s.Line, s.Outcome = nil, nil
-		a.saveOrLog(s)
+		a.saveRequestOrLogError(s)
 	}
 	if !s.inProgress() {
 		if p, pause := a.prepareCommand(ctx, g, s, item, plan); p != nil {
@@ -129,7 +129,7 @@ func (a *agent) advanceReleased(ctx context.Context, g goal, s *savedRequest, it
 			return delayShort // the next attempt reports why
 		}
 	}
-	p, pause := a.executeSaved(ctx, g, s)
+	p, pause := a.executeSavedCommand(ctx, g, s)
 	if p.State == fleet.Incident { // unlock, so that a survey can keep recovering it while the database is unreachable
 		g.busy.Unlock()
 		defer g.busy.Lock()
@@ -153,12 +153,12 @@ func (a *agent) recoverIncident(ctx context.Context, g goal, s *savedRequest, p 
 		return delayMedium
 	}
 	if len(s.Line) > 0 && s.hasMoved(status) {
-		done, pause := a.executeSaved(ctx, g, s)
+		done, pause := a.executeSavedCommand(ctx, g, s)
 		return a.reportProgress(ctx, done, pause)
 	}
 	a.updateFreezes(s)
 	p.State, p.Stalls, s.Outcome = fleet.Returned, s.stalls(), &p
-	a.saveOrLog(s)
+	a.saveRequestOrLogError(s)
 	return a.reportProgress(ctx, &p, delayForever)
 }
 

@@ -59,11 +59,15 @@ const stateVersion = 1
 var stateFormat = versioned.Format{Schema: "loopx_fleet_state_v1", Older: []string{""}, Numbered: true}
 
 // readState reads a file of the state folder, unless a newer release wrote it.
-func readState(path string, into any) error { return refuseNewer(stateFormat.Read(path, into)) }
+func readState(path string, into any) error {
+	return refuseNewerStateFormat(stateFormat.Read(path, into))
+}
 
-func writeState(path string, record any) error { return refuseNewer(stateFormat.Write(path, record)) }
+func writeState(path string, record any) error {
+	return refuseNewerStateFormat(stateFormat.Write(path, record))
+}
 
-func refuseNewer(err error) error {
+func refuseNewerStateFormat(err error) error {
 	if newer, is := errors.AsType[*versioned.NewerError](err); is {
 		return hold.Refuse(hold.KindRefused, "agent_state_newer", "%s in the state folder has the newer format %s; upgrade loopx-fleet", newer.File, newer.Schema)
 	}
@@ -79,8 +83,8 @@ func (s *savedRequest) shouldRetry(answer child.Answer) bool {
 	return !others && reason.Of(answer.Code).Transient && s.try <= maxTransientRetries
 }
 
-// route identifies a Goal and its target. Only earlier moves with the same route are used to predict a stall.
-func (s *savedRequest) route() string { return s.Target + " " + s.Registry + "/" + s.Goal }
+// goalAndTargetKey identifies a Goal and its target. Only earlier moves with the same route are used to predict a stall.
+func (s *savedRequest) goalAndTargetKey() string { return s.Target + " " + s.Registry + "/" + s.Goal }
 
 // requestFolder is the folder of the saved requests.
 type requestFolder string
@@ -154,7 +158,7 @@ func (s requestFolder) longestStalls() map[string]int64 {
 	for _, path := range s.files() {
 		if one, err := s.read(path); err == nil && one.Target != "" && one.Outcome != nil {
 			if ms := one.representativeStall(one.Outcome); ms != nil {
-				longest[one.route()] = max(longest[one.route()], *ms)
+				longest[one.goalAndTargetKey()] = max(longest[one.goalAndTargetKey()], *ms)
 			}
 		}
 	}

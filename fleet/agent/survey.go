@@ -34,14 +34,14 @@ func (a *agent) surveyLoop(ctx context.Context, took time.Duration) {
 	for n := 1; ctx.Err() == nil; n++ {
 		a.pause(ctx, min(max(delayShort, restFactor*took), longestRest))
 		if waitForSignal(ctx, surveyEvery, a.inventory.moved); ctx.Err() == nil {
-			took = a.survey(ctx, n%straysEvery == 0)
+			took = a.surveyGoals(ctx, n%straysEvery == 0)
 		}
 	}
 }
 
-// survey gets the state of every Goal in the registries, and unfreezes those that are stuck in a migration. It
+// surveyGoals gets the state of every Goal in the registries, and unfreezes those that are stuck in a migration. It
 // returns how long getting the states took.
-func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
+func (a *agent) surveyGoals(ctx context.Context, strays bool) time.Duration {
 	a.inventory.beginSurvey()
 	began, problem := time.Now(), ""
 	goals := map[fleet.Key]fleet.Goal{}
@@ -63,14 +63,14 @@ func (a *agent) survey(ctx context.Context, strays bool) time.Duration {
 		}
 		for _, found := range listed {
 			g, _ := a.findGoal(registry, found.ID)
-			one, frozen := g.describe(ctx, found)
+			one, frozen := g.toFleetGoal(ctx, found)
 			goals[g.key] = one
 			if frozen {
 				stuck = append(stuck, g)
 			}
 		}
 		if strays {
-			a.inventory.setStrays(registry, a.findStrays(ctx, registry, file.Root, listed))
+			a.inventory.setUnregisteredStores(registry, a.findUnregisteredStores(ctx, registry, file.Root, listed))
 		}
 	}
 	if ctx.Err() != nil {
@@ -99,8 +99,8 @@ func (a *agent) listGoals(ctx context.Context, registry string, ids []string) (a
 	return all, trouble
 }
 
-// describe converts a listed Goal to the fleet's form, and reports whether a migration keeps its agents out.
-func (g goal) describe(ctx context.Context, found child.Goal) (fleet.Goal, bool) {
+// toFleetGoal converts a listed Goal to the fleet's form, and reports whether a migration keeps its agents out.
+func (g goal) toFleetGoal(ctx context.Context, found child.Goal) (fleet.Goal, bool) {
 	one := fleet.Goal{Key: g.key, Authority: found.Authority, Phase: found.State, Live: found.Live}
 	switch {
 	case slices.Contains(ownedElsewhereStates, found.PositionID):
@@ -145,8 +145,8 @@ func withHealth(one fleet.Goal, h child.Health) fleet.Goal {
 // ownedElsewhereStates are the states of a Goal that another runtime root owns (docs/states.md).
 var ownedElsewhereStates = []string{"root_copied", "moved_by_owner", "host_left", "owned_elsewhere"}
 
-// findStrays returns the stores in a registry's runtime root that have no entry in the registry.
-func (a *agent) findStrays(ctx context.Context, registry, root string, registered []child.Goal) (strays []fleet.Goal) {
+// findUnregisteredStores returns the stores in a registry's runtime root that have no entry in the registry.
+func (a *agent) findUnregisteredStores(ctx context.Context, registry, root string, registered []child.Goal) (strays []fleet.Goal) {
 	if root == "" {
 		return nil
 	}

@@ -31,8 +31,8 @@ func TestSurvey_Slow(t *testing.T) {
 	}
 	for _, atMost := range []time.Duration{0, time.Hour, time.Nanosecond} {
 		a.FrozenAtMost = atMost
-		a.survey(t.Context(), true)
-		a.inspect(t.Context(), fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "ghost"}, Authority: "legacy", Phase: "none"})
+		a.surveyGoals(t.Context(), true)
+		a.inspectGoal(t.Context(), fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "ghost"}, Authority: "legacy", Phase: "none"})
 		seen := map[string]fleet.Goal{}
 		for _, g := range a.inventory.allGoals() {
 			seen[g.Registry+"/"+g.Key.Goal] = g
@@ -50,7 +50,7 @@ func TestSurvey_Slow(t *testing.T) {
 	}
 	// An entry that is new since the last search for strays: the database takes no list that names a Goal twice.
 	enter(t, a.Registries["harbour"], a.Registries["empty"], "other")
-	a.survey(t.Context(), false)
+	a.surveyGoals(t.Context(), false)
 	times := 0
 	for _, g := range a.inventory.allGoals() {
 		if g.Key == (fleet.Key{Registry: "empty", Goal: fixture.HistoryGoal}) {
@@ -74,7 +74,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 	enter(t, file, filepath.Join(folder, "copy.json"), "quay")
 	enter(t, file, file, "not/a/name")
 	for range 2 {
-		a.survey(t.Context(), false)
+		a.surveyGoals(t.Context(), false)
 		seen := a.inventory.goalsOfRegistry("harbour")
 		crane, odd := seen[fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}], seen[fleet.Key{Registry: "harbour", Goal: "not/a/name"}]
 		if !crane.Live || crane.Authority != "file" || crane.Phase != "none" || odd.Live || odd.Problem != "goal_id_not_one_segment" {
@@ -89,7 +89,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 	}
 	enter(t, filepath.Join(folder, "copy.json"), file, "quay")
 	a.program.Path = "/nowhere"
-	if a.survey(t.Context(), false); a.inventory.problem != "loopx-migrate cannot be run: no such file or directory" {
+	if a.surveyGoals(t.Context(), false); a.inventory.problem != "loopx-migrate cannot be run: no such file or directory" {
 		t.Error(a.inventory.problem)
 	}
 }
@@ -128,7 +128,7 @@ func TestADiskThatHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	hung, _ := a.inventory.nextToInspect()
-	a.inspect(ctx, hung)
+	a.inspectGoal(ctx, hung)
 	if ctx.Err() != nil {
 		t.Error("it waited for the disk")
 	}
@@ -145,7 +145,7 @@ func TestAnIdleJournal(t *testing.T) {
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
 	key := fleet.Key{Registry: "harbour", Goal: fixture.HistoryGoal}
-	a.inspect(t.Context(), fleet.Goal{Key: key, Authority: "file"})
+	a.inspectGoal(t.Context(), fleet.Goal{Key: key, Authority: "file"})
 	p, ended := a.ledger.(*fakeLedger), a.now().Add(-time.Minute)
 	p.kept, p.plan.Target, p.plan.Limits.Soak, p.item.Key = true, "file", time.Hour, key
 	p.item.Progress = fleet.Progress{Request: "r1", State: fleet.Moved, Cursor: "231", Ended: &ended, Missing: []fleet.Check{fleet.CheckUse}}
@@ -213,7 +213,7 @@ func TestTheFolderOfAnotherHost(t *testing.T) {
 	if err := (turnRecord{Host: "north", Turn: 7}).save(filepath.Join(folder, "turn.json")); err != nil {
 		t.Fatal(err)
 	}
-	err := (&hostClaim{host: "south", folder: folder}).advanceTurn(t.Context())
+	err := (&hostClaim{host: "south", folder: folder}).incrementTurnCounter(t.Context())
 	if refusal := hold.AsRefusal(err); refusal.Kind != hold.KindRefused || refusal.Reason != "state_folder" {
 		t.Error(err)
 	}

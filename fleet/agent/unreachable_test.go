@@ -58,7 +58,7 @@ func TestAReadingThatFailed(t *testing.T) {
 	a, _, _ := newFakeAgent(t, "inspect 9 killed")
 	one := fleet.Goal{Key: fleet.Key{Registry: "harbour", Goal: "crane"}, Authority: "legacy", Live: true}
 	a.inventory.finishSurvey(map[fleet.Key]fleet.Goal{one.Key: one}, "")
-	a.inspect(t.Context(), one)
+	a.inspectGoal(t.Context(), one)
 	a.inventory.postponeInspection(one.Key, -time.Second) // its pause is over
 	if _, again := a.inventory.nextToInspect(); !again || a.inventory.allGoals()[0].Orphan != "" {
 		t.Errorf("read again: %v; %+v", again, a.inventory.allGoals())

@@ -115,7 +115,7 @@ func TestTheRealProgramOnAHostWithoutLoopX(t *testing.T) {
 	for loopx, missing := range map[string]bool{"": true, "none": false} {
 		a.program.Env = []string{"PATH=" + t.TempDir(), "HOME=" + t.TempDir(), "LOOPX_MIGRATE_LOOPX=" + loopx}
 		g.Env = a.program.Env
-		a.survey(t.Context(), false)
+		a.surveyGoals(t.Context(), false)
 		answer, line := a.preview(t.Context(), g, p.item, p.plan)
 		if hasOpenHold(answer, "loopx_unreachable") != missing || (line == nil) != missing || strings.Contains(a.inventory.hostProblem(), "no LoopX") != missing {
 			t.Errorf("with LoopX %q: host problem %q, preview %+v", loopx, a.inventory.hostProblem(), answer)

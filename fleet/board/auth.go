@@ -237,12 +237,12 @@ type signInPage struct {
 }
 
 func (b *Board) serveSignInPage(w http.ResponseWriter, r *http.Request) {
-	b.render(w, http.StatusOK, "signin", signInPage{basePage: basePage{Title: "Sign in"}, To: localURL(r.URL.Query().Get("to"))})
+	b.render(w, http.StatusOK, "signin", signInPage{basePage: basePage{Title: "Sign in"}, To: safeRedirectTarget(r.URL.Query().Get("to"))})
 }
 
 func (b *Board) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, 10_000)
-	to := localURL(r.PostFormValue("to"))
+	to := safeRedirectTarget(r.PostFormValue("to"))
 	p, err := b.auth.authenticate(r.Context(), r.RemoteAddr, r.PostFormValue("name"), r.PostFormValue("password"))
 	if err != nil {
 		refusal := hold.AsRefusal(err)
@@ -260,8 +260,8 @@ func (b *Board) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
 }
 
-// localURL reduces a redirect target to a path on this server. "//host" and "/\host" would lead to another one.
-func localURL(to string) string {
+// safeRedirectTarget reduces a redirect target to a path on this server. "//host" and "/\host" would lead to another one.
+func safeRedirectTarget(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.Host != "" || u.Scheme != "" || u.Opaque != "" {
 		return "/"

@@ -52,9 +52,9 @@ func New(ctx context.Context, l *ledger.Ledger, log *slog.Logger, secure bool) (
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/plain", []byte("ok\n")) })
-	mux.HandleFunc("GET /page.css", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/css", pageStyle) })
-	mux.HandleFunc("GET /page.js", func(w http.ResponseWriter, _ *http.Request) { b.write(w, "text/javascript", pageScript) })
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { b.writeResponse(w, "text/plain", []byte("ok\n")) })
+	mux.HandleFunc("GET /page.css", func(w http.ResponseWriter, _ *http.Request) { b.writeResponse(w, "text/css", pageStyle) })
+	mux.HandleFunc("GET /page.js", func(w http.ResponseWriter, _ *http.Request) { b.writeResponse(w, "text/javascript", pageScript) })
 	mux.HandleFunc("GET /sign-in", b.serveSignInPage)
 	mux.HandleFunc("POST /sign-in", b.signIn)
 	mux.HandleFunc("POST /sign-out", b.signOut)
@@ -97,7 +97,7 @@ func withHeadersAndTimeout(next http.Handler, timeout time.Duration) http.Handle
 	})
 }
 
-func (b *Board) write(w http.ResponseWriter, kind string, text []byte) {
+func (b *Board) writeResponse(w http.ResponseWriter, kind string, text []byte) {
 	w.Header().Set("Content-Type", kind+"; charset=utf-8")
 	if _, err := w.Write(text); err != nil {
 		b.log.Debug("nobody waits for the answer any more", "error", err)

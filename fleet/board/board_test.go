@@ -417,7 +417,7 @@ func TestANewPasswordEndsASession(t *testing.T) {
 func TestSignInLeadsHere(t *testing.T) {
 	for to, want := range map[string]string{"/goal?host=a&goal=b": "/goal?host=a&goal=b", "": "/", "//evil.example/x": "/", "https://evil.example": "/",
 		`/\evil.example`: "/evil.example", "///evil.example": "/evil.example", "javascript:alert(1)": "/", "/%5Cevil.example": "/evil.example"} {
-		if got := localURL(to); got != want {
+		if got := safeRedirectTarget(to); got != want {
 			t.Errorf("%q leads to %q, want %q", to, got, want)
 		}
 	}

@@ -39,7 +39,7 @@ func (b *Board) serveEvidenceZip(w http.ResponseWriter, r *http.Request, p ledge
 		return
 	}
 	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=evidence-%s.zip", id))
-	b.write(w, "application/zip", bundle)
+	b.writeResponse(w, "application/zip", bundle)
 }
 
 // serveEvidencePage sends the page of a bundle, for display in a sandboxed frame.
@@ -55,7 +55,7 @@ func (b *Board) serveEvidencePage(w http.ResponseWriter, r *http.Request, p ledg
 		return
 	}
 	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'")
-	b.write(w, "text/html", text)
+	b.writeResponse(w, "text/html", text)
 }
 
 func extractPage(bundle []byte) ([]byte, error) {

@@ -35,7 +35,7 @@ func (b *Board) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	var text bytes.Buffer
 	writeMetrics(&text, s)
 	metrics.WriteProcessMetrics(&text)
-	b.write(w, "text/plain; version=0.0.4", text.Bytes())
+	b.writeResponse(w, "text/plain; version=0.0.4", text.Bytes())
 }
 
 // series writes the samples of one metric. Labels are given as alternating names and values.

@@ -93,7 +93,7 @@ type segment struct {
 // displayOrder lists the states in the order in which they are shown, finished ones first.
 var displayOrder = []fleet.State{fleet.Settled, fleet.Moved, fleet.Running, fleet.Later, fleet.Held, fleet.Returned, fleet.Differs, fleet.Incident, fleet.Unhealthy, fleet.Ready, fleet.Waiting, fleet.TakenBack, fleet.Skipped}
 
-func newTally(states map[fleet.State]int) tally {
+func newStateTally(states map[fleet.State]int) tally {
 	t := tally{Goals: fleet.Wave{States: states}.Goals(), Done: states[fleet.Settled] + states[fleet.Moved], Summary: Summary(states)}
 	const width = 1000
 	before := 0
@@ -141,13 +141,13 @@ func planViews(plans []fleet.PlanState, now time.Time) []planView {
 		views[i].PlanState, views[i].Folded = p, p.Phase == fleet.Done
 		for _, w := range p.Waves {
 			views[i].Held = views[i].Held || w.States[fleet.Held] > 0
-			t := newTally(w.States)
+			t := newStateTally(w.States)
 			views[i].Waves = append(views[i].Waves, waveView{WaveName(w), Gate(p, w, now), w.Number, w.Verb == fleet.Cutover && t.Done+w.States[fleet.Unhealthy] > 0, t})
 			if t.Done+w.States[fleet.TakenBack]+w.States[fleet.Skipped] < t.Goals {
 				views[i].Folded = false
 			}
 		}
-		views[i].tally = newTally(p.States())
+		views[i].tally = newStateTally(p.States())
 	}
 	return views
 }

@@ -112,16 +112,16 @@ func RetryHeld(ctx context.Context, l *ledger.Ledger, name string) (goals int, e
 // Skip takes a Goal out of its plan and leaves it as it is. It refuses a Goal that has moved and is still being
 // checked, and one whose agent stopped reporting during its move; use SkipAnyway for those.
 func Skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string) error {
-	return skip(ctx, l, name, goal, reason, false)
+	return skipGoal(ctx, l, name, goal, reason, false)
 }
 
 // SkipAnyway is like Skip, but also skips a Goal that is still being checked or whose agent is silent. The next
 // wave may then begin without it.
 func SkipAnyway(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string) error {
-	return skip(ctx, l, name, goal, reason, true)
+	return skipGoal(ctx, l, name, goal, reason, true)
 }
 
-func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string, anyway bool) error {
+func skipGoal(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, reason string, anyway bool) error {
 	if err := checkReason(reason); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func skip(ctx context.Context, l *ledger.Ledger, name string, goal fleet.Key, re
 // SkipRest takes all Goals that have not begun to move out of a plan, and returns their number. A plan with no
 // Goals left is done, and other plans can take them.
 func SkipRest(ctx context.Context, l *ledger.Ledger, name, reason string) (goals int, err error) {
-	return skipSome(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
+	return skipGoals(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
 		if c.Phase == fleet.Moving {
 			return 0, hold.Refuse(hold.KindRefused, "plan_phase", "plan %s is running; pause it first, nothing was changed", name)
 		}
@@ -168,7 +168,7 @@ func SkipRest(ctx context.Context, l *ledger.Ledger, name, reason string) (goals
 
 // SkipHeld takes all held Goals out of a plan, and returns their number.
 func SkipHeld(ctx context.Context, l *ledger.Ledger, name, reason string) (goals int, err error) {
-	return skipSome(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
+	return skipGoals(ctx, l, name, reason, func(c *ledger.Change) (int, error) {
 		ids, err := heldRequestIDs(ctx, c)
 		if err != nil {
 			return 0, err
@@ -177,7 +177,7 @@ func SkipHeld(ctx context.Context, l *ledger.Ledger, name, reason string) (goals
 	})
 }
 
-func skipSome(ctx context.Context, l *ledger.Ledger, name, reason string, skip func(*ledger.Change) (int, error)) (goals int, err error) {
+func skipGoals(ctx context.Context, l *ledger.Ledger, name, reason string, skip func(*ledger.Change) (int, error)) (goals int, err error) {
 	if err := checkReason(reason); err != nil {
 		return 0, err
 	}
@@ -210,7 +210,7 @@ func checkReason(reason string) error {
 	if strings.TrimSpace(reason) == "" {
 		return hold.Refuse(hold.KindUsage, "reason_missing", "--reason is needed: it goes on record")
 	}
-	return checkShareable(reason)
+	return checkLabelsShareable(reason)
 }
 
 func logSkipAndFinishIfEmpty(ctx context.Context, c *ledger.Change, what, reason string) error {

@@ -193,7 +193,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	if strings.TrimSpace(owner) == "" || strings.TrimSpace(reason) == "" {
 		return a, hold.Refuse(hold.KindUsage, "acceptance_incomplete", "--accept needs --owner and --reason: both go on record")
 	}
-	if err := checkShareable(owner, reason); err != nil {
+	if err := checkLabelsShareable(owner, reason); err != nil {
 		return a, err
 	}
 	for _, code := range codes {
@@ -206,7 +206,7 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 		if c.Phase != fleet.Draft && c.Limits.Second {
 			return hold.Refuse(hold.KindRefused, "plan_approved", "plan %s was approved as it is: skip the Goal and plan it again; for a held rollback, run rollback with --as", name)
 		}
-		if err := checkAcceptable(ctx, c, codes); err != nil {
+		if err := checkHoldsAcceptable(ctx, c, codes); err != nil {
 			return err
 		}
 		if a.Holds, a.Goals, err = c.Accept(ctx, codes, owner, reason); err != nil {
@@ -217,8 +217,8 @@ func Accept(ctx context.Context, l *ledger.Ledger, name string, codes []string, 
 	return a, err
 }
 
-// checkAcceptable refuses a code for which the agents listed no acceptable hold.
-func checkAcceptable(ctx context.Context, c *ledger.Change, codes []string) error {
+// checkHoldsAcceptable refuses a code for which the agents listed no acceptable hold.
+func checkHoldsAcceptable(ctx context.Context, c *ledger.Change, codes []string) error {
 	listed, err := c.Acceptable(ctx)
 	if err != nil {
 		return err
@@ -249,9 +249,9 @@ func isObsoleteHold(code string) bool {
 	return err == nil
 }
 
-// checkShareable refuses placeholders, and labels with data that evidence must not contain. Agents pass the labels
+// checkLabelsShareable refuses placeholders, and labels with data that evidence must not contain. Agents pass the labels
 // to loopx-migrate, which would refuse them only later.
-func checkShareable(labels ...string) error {
+func checkLabelsShareable(labels ...string) error {
 	for _, label := range labels {
 		if slices.Contains([]string{"YOUR NAME", "THE REASON"}, strings.ToUpper(strings.TrimSpace(label))) {
 			return hold.Refuse(hold.KindUsage, "placeholder_unfilled", "%q is a placeholder: replace it, because it goes on record; nothing was changed", label)

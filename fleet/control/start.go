@@ -26,7 +26,7 @@ func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start
 		if s.Digest, err = planDigest(ctx, v); err != nil {
 			return err
 		}
-		return s.checkAndLayOut(ctx, v, waves)
+		return s.checkPlanAndLayOutWaves(ctx, v, waves)
 	})
 	return s, err
 }
@@ -35,7 +35,7 @@ func Preview(ctx context.Context, l *ledger.Ledger, name, waves string) (s Start
 func Waves(ctx context.Context, l *ledger.Ledger, name string) (lots []fleet.Lot, err error) {
 	err = l.View(ctx, name, func(v *ledger.View) error {
 		var s Start
-		if _, err := s.computeSizes(ctx, v, ""); err != nil {
+		if _, err := s.computeWaveSizes(ctx, v, ""); err != nil {
 			return err
 		}
 		lots, err = v.Lots(ctx, s.sizes)
@@ -50,7 +50,7 @@ func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) 
 		if s.Digest, err = checkPlanDigest(ctx, c, digest); err != nil {
 			return err
 		}
-		if err := s.checkAndLayOut(ctx, &c.View, waves); err != nil {
+		if err := s.checkPlanAndLayOutWaves(ctx, &c.View, waves); err != nil {
 			return err
 		}
 		if err := c.Begin(ctx, s.sizes, s.Digest); err != nil {
@@ -61,8 +61,8 @@ func Execute(ctx context.Context, l *ledger.Ledger, name, waves, digest string) 
 	return s, err
 }
 
-// computeSizes works out how many Goals each wave of a draft has.
-func (s *Start) computeSizes(ctx context.Context, v *ledger.View, waves string) (found fleet.Forecast, err error) {
+// computeWaveSizes works out how many Goals each wave of a draft has.
+func (s *Start) computeWaveSizes(ctx context.Context, v *ledger.View, waves string) (found fleet.Forecast, err error) {
 	if err := requireDraft(v.Plan); err != nil {
 		return found, err
 	}
@@ -76,9 +76,9 @@ func (s *Start) computeSizes(ctx context.Context, v *ledger.View, waves string) 
 	return found, nil
 }
 
-// checkAndLayOut refuses a plan that cannot start, and otherwise lays out its waves.
-func (s *Start) checkAndLayOut(ctx context.Context, v *ledger.View, waves string) error {
-	found, err := s.computeSizes(ctx, v, waves)
+// checkPlanAndLayOutWaves refuses a plan that cannot start, and otherwise lays out its waves.
+func (s *Start) checkPlanAndLayOutWaves(ctx context.Context, v *ledger.View, waves string) error {
+	found, err := s.computeWaveSizes(ctx, v, waves)
 	if err != nil {
 		return err
 	}

@@ -35,10 +35,10 @@ func (l *Ledger) Change(ctx context.Context, name string, change func(*Change) e
 
 // Draft makes a plan for some Goals. Their agents preview each one.
 func (l *Ledger) Draft(ctx context.Context, plan fleet.Plan, goals []fleet.Key) error {
-	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.draft(ctx, tx, plan, goals) }))
+	return toRefusal(pgx.BeginFunc(ctx, l.Pool, func(tx pgx.Tx) error { return l.insertDraftPlan(ctx, tx, plan, goals) }))
 }
 
-func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []fleet.Key) error {
+func (l *Ledger) insertDraftPlan(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []fleet.Key) error {
 	limits, err := json.Marshal(plan.Limits)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []
 	if plan.Reverts != "" {
 		verb, what = fleet.Rollback, "roll back "+fleet.Goals(len(goals))+" of plan "+plan.Reverts
 	}
-	if err := c.enqueueReturned(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
+	if err := c.enqueueRequestsFromQuery(ctx, `INSERT INTO loopx_fleet.request AS r (plan, verb, host, registry, goal_id)
 			SELECT $1, $3, host, registry, goal_id FROM jsonb_to_recordset($2::jsonb) AS k(host text, registry text, goal_id text)
 			RETURNING to_jsonb(r)`, plan.Name, keys, verb); err != nil {
 		return err
@@ -68,8 +68,8 @@ func (l *Ledger) draft(ctx context.Context, tx pgx.Tx, plan fleet.Plan, goals []
 	return c.Note(ctx, "planned to %s", what)
 }
 
-// enqueueReturned runs a statement and enqueues a job for each request that it returns.
-func (c *Change) enqueueReturned(ctx context.Context, sql string, args ...any) error {
+// enqueueRequestsFromQuery runs a statement and enqueues a job for each request that it returns.
+func (c *Change) enqueueRequestsFromQuery(ctx context.Context, sql string, args ...any) error {
 	requests, err := queryJSON[task](ctx, c.tx, sql, args...)
 	if err != nil {
 		return err
@@ -115,12 +115,12 @@ func (c *Change) Approve(ctx context.Context, digest string) error {
 // Again closes requests and replaces them with new ones that keep their accepted holds. Agents get jobs for those
 // at once.
 func (c *Change) Again(ctx context.Context, why string, requests ...string) error {
-	return c.enqueueReturned(ctx, "SELECT to_jsonb(r) FROM loopx_fleet.ask_again($1::uuid[], $2) r", requests, why)
+	return c.enqueueRequestsFromQuery(ctx, "SELECT to_jsonb(r) FROM loopx_fleet.ask_again($1::uuid[], $2) r", requests, why)
 }
 
 // AgainAll calls Again for all open requests of the plan.
 func (c *Change) AgainAll(ctx context.Context, why string) error {
-	return c.enqueueReturned(ctx, `SELECT to_jsonb(r) FROM loopx_fleet.ask_again(
+	return c.enqueueRequestsFromQuery(ctx, `SELECT to_jsonb(r) FROM loopx_fleet.ask_again(
 		ARRAY (SELECT id FROM loopx_fleet.request WHERE plan = $1 AND closed_at IS NULL), $2) r`, c.Name, why)
 }
 

@@ -78,7 +78,7 @@ func (c *Change) CheckAll(ctx context.Context) error {
 	if _, err := c.tx.Exec(ctx, "UPDATE loopx_fleet.plan SET gate_at = now() WHERE name = $1", c.Name); err != nil {
 		return err
 	}
-	if err := c.enqueueReturned(ctx, requestHealthChecksSQL("AND r.plan = $1"), c.Name); err != nil {
+	if err := c.enqueueRequestsFromQuery(ctx, requestHealthChecksSQL("AND r.plan = $1"), c.Name); err != nil {
 		return err
 	}
 	_, err := c.tx.Exec(ctx, skipLoopXSQL, c.Name)
@@ -87,7 +87,7 @@ func (c *Change) CheckAll(ctx context.Context) error {
 
 // Check asks an agent to check the Goal of one request again.
 func (c *Change) Check(ctx context.Context, request string) error {
-	return c.enqueueReturned(ctx, requestHealthChecksSQL("AND r.id = $1"), request)
+	return c.enqueueRequestsFromQuery(ctx, requestHealthChecksSQL("AND r.id = $1"), request)
 }
 
 // Waive takes the Goal of a request out of all later gates.

@@ -118,9 +118,9 @@ func isTransientCode(code string) bool {
 
 var errSharedSession = hold.Refuse(hold.KindRefused, "fleet_needs_session", "a connection pooler shares sessions of the fleet's database between clients; set pool_mode = session")
 
-// isSessionSwapCode reports whether a SQLSTATE says that a prepared statement already exists or is missing, as
+// isPreparedStatementMismatch reports whether a SQLSTATE says that a prepared statement already exists or is missing, as
 // when a pooler swaps sessions.
-func isSessionSwapCode(code string) bool { return code == "42P05" || code == "26000" }
+func isPreparedStatementMismatch(code string) bool { return code == "42P05" || code == "26000" }
 
 // toRefusal converts a database error to a refusal with a reason code. The server's message is safe to include,
 // because it contains none of our secrets.
@@ -134,7 +134,7 @@ func toRefusal(err error) error {
 		return unreachableError(err)
 	case server.Code == "55P03":
 		return hold.Unreachable("lock_timeout", "somebody else changes the same in the database of the fleet", err)
-	case isSessionSwapCode(server.Code):
+	case isPreparedStatementMismatch(server.Code):
 		return errSharedSession
 	case isTransientCode(server.Code):
 		return unreachableError(err)

@@ -167,7 +167,7 @@ func schemaVersionError(found, oldest int, err error) error {
 		return hold.Refuse(hold.KindRefused, "permission_denied", "this role has no privileges in the fleet; grant it loopx_fleet_viewer or loopx_fleet_operator, or run: loopx-fleet host add")
 	case errors.As(err, &server) && server.Code[:2] == "28":
 		return hold.Refuse(hold.KindRefused, "sign_in_refused", "the database refused the login: %s", server.Message)
-	case errors.As(err, &server) && isSessionSwapCode(server.Code):
+	case errors.As(err, &server) && isPreparedStatementMismatch(server.Code):
 		return toRefusal(err)
 	case err != nil:
 		return unreachableError(err)

@@ -33,7 +33,7 @@ func (q quietHandler) Handle(ctx context.Context, r slog.Record) error {
 		text.WriteString(a.String())
 		return true
 	})
-	if q.isRepeat(text.String(), r.Time) || q.isDatabaseDown() {
+	if q.wasLoggedRecently(text.String(), r.Time) || q.isDatabaseDown() {
 		return nil
 	}
 	return q.Handler.Handle(ctx, r)
@@ -60,7 +60,7 @@ type outageTracker struct {
 	loggedAt map[string]time.Time
 }
 
-func (o *outageTracker) isRepeat(text string, now time.Time) bool {
+func (o *outageTracker) wasLoggedRecently(text string, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for old, at := range o.loggedAt {

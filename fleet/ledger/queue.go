@@ -34,13 +34,13 @@ type Client = river.Client[pgx.Tx]
 // listening, because any database role can send a notification, and one kind pauses the queues of all hosts.
 func (l *Ledger) Client(config river.Config) (*Client, error) {
 	config.Schema, config.PollOnly = riverSchema, true
-	config.Hooks = append(slices.Clone(config.Hooks), river.HookWorkEndFunc(l.correctSnooze))
+	config.Hooks = append(slices.Clone(config.Hooks), river.HookWorkEndFunc(l.adjustSnoozeForClockSkew))
 	return river.NewClient(riverpgxv5.New(l.Pool), &config)
 }
 
-// correctSnooze adjusts a snooze for clock skew, because River computes its end on the host and compares it in the
-// database.
-func (l *Ledger) correctSnooze(_ context.Context, _ *rivertype.JobRow, err error) error {
+// adjustSnoozeForClockSkew adjusts a snooze for clock skew, because River computes its end on the host and compares
+// it in the database.
+func (l *Ledger) adjustSnoozeForClockSkew(_ context.Context, _ *rivertype.JobRow, err error) error {
 	if snooze, is := errors.AsType[*rivertype.JobSnoozeError](err); is {
 		return &rivertype.JobSnoozeError{Duration: snooze.Duration - time.Duration(l.clockSkew.Load())}
 	}

@@ -140,7 +140,7 @@ func (c *Change) Return(ctx context.Context, requests []string) error {
 	if err := errors.Join(c.Skip(ctx, "moved back", requests...), c.closeHeldRollbacks(ctx, requests, "requested again")); err != nil {
 		return err
 	}
-	return c.enqueueReturned(ctx, `INSERT INTO loopx_fleet.request AS n (plan, verb, host, registry, goal_id, wave, released_at)
+	return c.enqueueRequestsFromQuery(ctx, `INSERT INTO loopx_fleet.request AS n (plan, verb, host, registry, goal_id, wave, released_at)
 		SELECT plan, 'rollback', host, registry, goal_id, wave, now() FROM loopx_fleet.request WHERE id = ANY ($1::uuid[]) RETURNING to_jsonb(n)`, requests)
 }
 
@@ -156,7 +156,7 @@ func (c *Change) DraftRollback(ctx context.Context, plan fleet.Plan, requests []
 	if err := c.closeHeldRollbacks(ctx, requests, "taken over by plan "+plan.Name); err != nil {
 		return err
 	}
-	return c.ledger.draft(ctx, c.tx, plan, goals)
+	return c.ledger.insertDraftPlan(ctx, c.tx, plan, goals)
 }
 
 // RollbackName returns an unused name for a plan that rolls back a part of this one.

@@ -46,7 +46,7 @@ func Check(dir string) (c Checked, altered []error, err error) {
 		return c, []error{err}, nil
 	}
 	for _, part := range c.Index.Parts {
-		if err := c.verifyPart(dir, part, items); err != nil {
+		if err := c.verifyListedFile(dir, part, items); err != nil {
 			altered = append(altered, err)
 		}
 	}
@@ -70,7 +70,7 @@ func loadRequests(dir string) (map[string]fleet.Item, error) {
 	return items, nil
 }
 
-func (c *Checked) verifyPart(dir string, part Part, items map[string]fleet.Item) error {
+func (c *Checked) verifyListedFile(dir string, part Part, items map[string]fleet.Item) error {
 	if !filepath.IsLocal(filepath.FromSlash(part.Name)) {
 		return &AlteredError{indexName, "it names a file outside of the report"}
 	}

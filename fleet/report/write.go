@@ -60,7 +60,7 @@ type Missing struct {
 	Why  string     `json:"why"`
 }
 
-func (w *Written) addMissing(item fleet.Item, why string) {
+func (w *Written) addMissingEvidence(item fleet.Item, why string) {
 	w.Missing = append(w.Missing, Missing{item.Key, item.Verb, why})
 }
 
@@ -82,18 +82,18 @@ func Write(ctx context.Context, from Source, plan, dir string) (w Written, err e
 		goals[item.Key] = true
 		if item.Seal == "" {
 			if item.Progress.State == fleet.Settled {
-				w.addMissing(item, "its agent has sent none")
+				w.addMissingEvidence(item, "its agent has sent none")
 			}
 			continue
 		}
 		if item.OnHost {
-			w.addMissing(item, "it is too large for the fleet's database, and is on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
+			w.addMissingEvidence(item, "it is too large for the fleet's database, and is on "+item.Host+", in the state folder of the agent: "+fleet.EvidenceFile(item.ID))
 			continue
 		}
 		folder := goalsDir + "/" + evidenceFolder(item)
 		part, err := unpackBundle(ctx, from, item, dir, folder)
 		if bad, is := errors.AsType[*AlteredError](err); is {
-			w.addMissing(item, bad.Detail)
+			w.addMissingEvidence(item, bad.Detail)
 			if err := faultio.RemoveAll(filepath.Join(dir, filepath.FromSlash(folder))); err != nil {
 				return w, err
 			}

@@ -62,7 +62,7 @@ type File struct {
 // Open recognizes a backup by its content and reads it. The path may be a folder, a pipe, or [Stdio].
 func Open(ctx context.Context, path string) (*File, error) {
 	if IsPipe(path) {
-		return pipesOf(ctx).open(ctx, path)
+		return pipesFromContext(ctx).open(ctx, path)
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return openFolder(ctx, path)
@@ -85,7 +85,7 @@ func openFile(ctx context.Context, path string) (*File, error) {
 	if first, _ := in.Peek(1); string(first) == "{" {
 		err = f.readHeader(in)
 	} else {
-		err = f.scan(func(visit memberVisitor) error { return f.eachInTar(ctx, in, visit) })
+		err = f.scanMembers(func(visit memberVisitor) error { return f.eachInTar(ctx, in, visit) })
 	}
 	if err != nil {
 		return nil, err

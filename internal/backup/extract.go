@@ -42,7 +42,7 @@ var errChanged = invalidBackupError("it changed while it was read")
 // nothing. The owner's execute bit is the only permission taken from the backup.
 func (f *File) Extract(ctx context.Context, g Goal, stage Stage) (Contents, error) {
 	if f.Portable {
-		return f.extractPortable(ctx, stage)
+		return f.extractHistoryArchive(ctx, stage)
 	}
 	s, err := f.selectMembers(g, stage)
 	if err == nil {
@@ -71,7 +71,7 @@ func (f *File) Check(id string) error {
 	return err
 }
 
-func (f *File) extractPortable(ctx context.Context, stage Stage) (Contents, error) {
+func (f *File) extractHistoryArchive(ctx context.Context, stage Stage) (Contents, error) {
 	if f.spool == nil {
 		return Contents{Archive: f.Path}, nil
 	}
@@ -157,7 +157,7 @@ func (s *selection) copyMembers(ctx context.Context) error {
 
 // stageFile writes one member to the stage, and returns the file's path.
 func (s *selection) stageFile(file stagedMember, content io.Reader, buffer []byte) (string, error) {
-	out, err := s.createStaged(file)
+	out, err := s.createStagedFile(file)
 	if err != nil {
 		return "", err
 	}
@@ -187,9 +187,9 @@ var (
 	notOnWindows = regexp.MustCompile(`[\\:*?"<>|\x00-\x1f]`)
 )
 
-// createStaged creates a staged file under its original name. If this file system cannot hold that name, or treats
+// createStagedFile creates a staged file under its original name. If this file system cannot hold that name, or treats
 // it as equal to another, a user's file is renamed, and a file that LoopX looks up by name is refused.
-func (s *selection) createStaged(file stagedMember) (*faultio.File, error) {
+func (s *selection) createStagedFile(file stagedMember) (*faultio.File, error) {
 	err, mode := error(syscall.EINVAL), privateMode(s.f.members[file.name].executable)
 	if rest := filepath.FromSlash(file.rest); filepath.IsLocal(rest) && (runtime.GOOS != "windows" || !notOnWindows.MatchString(file.rest)) {
 		var out *faultio.File

@@ -21,7 +21,7 @@ import (
 // openFolder reads a backup that was unpacked into dir, or into the only folder in it that has a manifest.
 func openFolder(ctx context.Context, dir string) (f *File, err error) {
 	f = &File{Path: dir}
-	if f.folder, err = findUnpacked(dir); err != nil {
+	if f.folder, err = findUnpackedBackup(dir); err != nil {
 		return nil, err
 	}
 	text, err := system.ReadAtMost(filepath.Join(f.folder, manifestName), maxManifest)
@@ -33,7 +33,7 @@ func openFolder(ctx context.Context, dir string) (f *File, err error) {
 		return nil, err
 	}
 	f.topEntries = m.topFolders() // the folder may contain unrelated files, as Downloads does
-	if err := f.scan(func(visit memberVisitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
+	if err := f.scanMembers(func(visit memberVisitor) error { return f.eachInFolder(ctx, visit) }); err != nil {
 		return nil, err
 	}
 	sum := sha256.New()
@@ -44,7 +44,7 @@ func openFolder(ctx context.Context, dir string) (f *File, err error) {
 	return f, nil
 }
 
-func findUnpacked(dir string) (string, error) {
+func findUnpackedBackup(dir string) (string, error) {
 	if pathname.Exists(filepath.Join(dir, manifestName)) {
 		return dir, nil
 	}

@@ -82,7 +82,7 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	if len(g.Entry.JSON())+len(g.ProjectRecord.Project)+len(registry.List(g.ProjectRecord.Bindings)) > system.MaxMarker {
 		return g, invalidBackupError("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
 	}
-	if tooLong(g.Entry.Text("repo")) || tooLong(g.Entry.Text("state_file")) {
+	if isNameTooLong(g.Entry.Text("repo")) || isNameTooLong(g.Entry.Text("state_file")) {
 		return g, invalidBackupError("a path in the Goal's registry entry is too long")
 	}
 	if g.Project = g.Entry.Text("repo"); !isAbsolute(g.Project) {
@@ -97,7 +97,7 @@ func (f *File) Goal(id string) (g Goal, err error) {
 
 // registryOf returns the most preferred registry that has a Goal's entry.
 func (f *File) registryOf(id string) (registry.Registry, error) {
-	for _, name := range append([]string{f.findIncluded("registry_source_registry:" + id).Member}, f.registries...) {
+	for _, name := range append([]string{f.findIncludedPath("registry_source_registry:" + id).Member}, f.registries...) {
 		m := f.members[name]
 		if m == nil || m.defect != "" {
 			continue
@@ -108,7 +108,7 @@ func (f *File) registryOf(id string) (registry.Registry, error) {
 			continue
 		}
 		// An entry of the machine's registry is abridged, and must not stand in for a damaged original.
-		for _, original := range f.membersFor(entry.Text("source_registry")) {
+		for _, original := range f.memberNamesForPath(entry.Text("source_registry")) {
 			if m := f.members[original]; m != nil && m.defect != "" {
 				return r, m.refusal(original)
 			}
@@ -145,8 +145,8 @@ func (f *File) homeFolder() string {
 	return ""
 }
 
-// membersFor returns the member names under which a path of the original machine would be stored.
-func (f *File) membersFor(source string) (members []string) {
+// memberNamesForPath returns the member names under which a path of the original machine would be stored.
+func (f *File) memberNamesForPath(source string) (members []string) {
 	const most = 16 // LoopX stores a path up to three times
 	for _, t := range f.manifest.Included {
 		if rest, inside := Below(t.Source, source); inside && source != "" && len(members) < most {
@@ -183,7 +183,7 @@ func (f *File) folderMembers(source string) (map[string]string, error) {
 			}
 		}
 	}
-	for _, folder := range f.membersFor(source) {
+	for _, folder := range f.memberNamesForPath(source) {
 		addAll("", folder)
 	}
 	for _, t := range f.manifest.Included { // the backup made by LoopX's import lists single files and subfolders

@@ -97,7 +97,7 @@ func TakeInventory(s Source) (*Inventory, error) {
 	if most := maxMembers - 3; len(inv.files) > most { // the entry, the history and the manifest are members too
 		return nil, hold.Refuse(hold.KindRefused, "file_too_large", "the Goal has %d files, and a backup takes %d", len(inv.files), most)
 	}
-	inv.noteHostParts()
+	inv.noteOmittedHostFiles()
 	inv.noteUnknownFiles()
 	return inv, nil
 }
@@ -110,7 +110,7 @@ func (inv *Inventory) Omitted() []string {
 // Unread is the error of the first file of the Goal that could not be read, or nil. Omitted names them all.
 func (inv *Inventory) Unread() error { return inv.unread }
 
-func (inv *Inventory) omitUnreadable(err error) {
+func (inv *Inventory) noteUnreadableFile(err error) {
 	inv.unread = cmp.Or(inv.unread, err)
 	inv.omitted = slices.Insert(inv.omitted, 0, hold.AsRefusal(err).Sentence)
 }
@@ -132,11 +132,11 @@ func (inv *Inventory) addStateFile() {
 	case errors.Is(err, fs.ErrNotExist):
 		inv.omitted.add("the backup has no prose, since the state file %q does not exist", file)
 	case err != nil:
-		inv.omitUnreadable(cannotReadError(file, err))
+		inv.noteUnreadableFile(cannotReadError(file, err))
 	case info.IsDir():
-		inv.omitUnreadable(cannotReadError(file, syscall.EISDIR))
+		inv.noteUnreadableFile(cannotReadError(file, syscall.EISDIR))
 	case info.Size() > system.MaxState:
-		inv.omitUnreadable(system.TooLarge(file, system.MiB(system.MaxState)))
+		inv.noteUnreadableFile(system.TooLarge(file, system.MiB(system.MaxState)))
 	default:
 		state := includedPath{stateKey + id, file, goalMember(id) + "/active-state/" + filepath.Base(file)}
 		log := includedPath{"event_log:" + id, filepath.Join(filepath.Dir(file), eventLog), goalMember(id) + "/event-log/" + eventLog}
@@ -158,7 +158,7 @@ func (inv *Inventory) addFolder(member, dir string) {
 		}
 		return
 	} else if err != nil {
-		inv.omitUnreadable(cannotReadError(dir, err))
+		inv.noteUnreadableFile(cannotReadError(dir, err))
 		return
 	}
 	inv.folders = append(inv.folders, resolved)
@@ -168,9 +168,9 @@ func (inv *Inventory) addFolder(member, dir string) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // an agent removed it meanwhile
 		case err != nil:
-			inv.omitUnreadable(cannotReadError(shown, err))
+			inv.noteUnreadableFile(cannotReadError(shown, err))
 		case entry.IsDir(), shown == inv.source.StateFile, file == inv.stateFile, name == inv.runIndex() && entry.Type().IsRegular(), Transient(file):
-		case tooLong(name):
+		case isNameTooLong(name):
 			inv.omitted.add("%s is left out, since its path is longer or deeper than a backup allows", quotePath(shown))
 		case entry.Type().IsRegular() && rest != "":
 			inv.addFile(name, file)
@@ -197,7 +197,7 @@ func (inv *Inventory) addFile(member, file string) (added bool) {
 	opened, err := system.Open(file)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
-			inv.omitUnreadable(cannotReadError(file, err))
+			inv.noteUnreadableFile(cannotReadError(file, err))
 		}
 		return false
 	}
@@ -216,7 +216,7 @@ func (inv *Inventory) addPreferences(instance string) {
 	dir := parts.Preferences.In(root, "", id)
 	scopes, err := PreferenceScopes(root)
 	if err != nil {
-		inv.omitUnreadable(cannotReadError(dir, err))
+		inv.noteUnreadableFile(cannotReadError(dir, err))
 	}
 	for _, folder := range slices.Sorted(maps.Keys(scopes)) {
 		switch scope := scopes[folder]; {

@@ -117,8 +117,8 @@ func parseManifest(text []byte) (m tarManifest, err error) {
 	if m.SchemaVersion != manifestSchema {
 		return m, hold.Refuse(hold.KindRefused, "backup_invalid", "the backup has the format %q, which this release does not know", truncateName(m.SchemaVersion))
 	}
-	if slices.ContainsFunc([]string{m.Project, m.RuntimeRoot, m.CodexHome, m.own.Home}, tooLong) ||
-		slices.ContainsFunc(m.Included, func(t includedPath) bool { return tooLong(t.Source) || tooLong(t.Member) }) {
+	if slices.ContainsFunc([]string{m.Project, m.RuntimeRoot, m.CodexHome, m.own.Home}, isNameTooLong) ||
+		slices.ContainsFunc(m.Included, func(t includedPath) bool { return isNameTooLong(t.Source) || isNameTooLong(t.Member) }) {
 		return m, invalidBackupError("a path in its manifest is too long")
 	}
 	return m, nil
@@ -180,8 +180,8 @@ func (f *File) compareChecksums() {
 	}
 }
 
-// findIncluded finds an included path by its key. The zero value means none.
-func (f *File) findIncluded(key string) includedPath {
+// findIncludedPath finds an included path by its key. The zero value means none.
+func (f *File) findIncludedPath(key string) includedPath {
 	for _, t := range f.manifest.Included {
 		if t.Key == key {
 			return t

@@ -53,10 +53,10 @@ func IsCollection(dir string) bool {
 		return false
 	}
 	entries, _ := os.ReadDir(dir) // Open reports the error
-	return slices.ContainsFunc(entries, isPacked)
+	return slices.ContainsFunc(entries, isTarGzFile)
 }
 
-func isPacked(entry os.DirEntry) bool {
+func isTarGzFile(entry os.DirEntry) bool {
 	return !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") && strings.HasSuffix(entry.Name(), ".tar.gz")
 }
 
@@ -68,7 +68,7 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 		return nil, nil, unreadableError(err)
 	}
 	byGoal := map[string][]listedBackup{}
-	for _, entry := range slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return !isPacked(entry) }) {
+	for _, entry := range slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return !isTarGzFile(entry) }) {
 		goals, err := listGoals(ctx, filepath.Join(dir, entry.Name()))
 		if err != nil {
 			ignored = append(ignored, quotePath(entry.Name())+" is passed over: "+hold.AsRefusal(err).Sentence)

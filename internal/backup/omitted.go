@@ -25,8 +25,8 @@ type omissions []string
 
 func (o *omissions) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
 
-// addHostPart adds a sentence about a part that stays on its host.
-func (o *omissions) addHostPart(part parts.File, where string) {
+// addHostOnlyFile adds a sentence about a part that stays on its host.
+func (o *omissions) addHostOnlyFile(part parts.File, where string) {
 	if part == parts.Automations {
 		o.add("the automation %s names this Goal, and stays on its machine, where it still fires", quotePath(where))
 	} else {
@@ -77,9 +77,9 @@ func belongsToGoal(part parts.File, goal *regexp.Regexp, rest string, text func(
 	return true
 }
 
-// noteHostParts adds an omission for each part on this host that no backup includes and that the user may miss.
+// noteOmittedHostFiles adds an omission for each part on this host that no backup includes and that the user may miss.
 // Unreadable files are skipped.
-func (inv *Inventory) noteHostParts() {
+func (inv *Inventory) noteOmittedHostFiles() {
 	s, id := inv.source, inv.source.Place.GoalID()
 	for _, part := range parts.Files() {
 		where := part.In(s.Place.Root(), s.Project, id)
@@ -91,14 +91,14 @@ func (inv *Inventory) noteHostParts() {
 			}
 		case part == parts.Automations:
 			for _, file := range filesOfGoal(part, id, filepath.Join(s.CodexHome, filepath.Base(where))) {
-				inv.omitted.addHostPart(part, filepath.Dir(file))
+				inv.omitted.addHostOnlyFile(part, filepath.Dir(file))
 			}
 		default:
 			base := map[parts.Base]string{parts.Root: s.Place.Root(), parts.Project: s.Project}[part.Base]
 			names, _ := fs.Glob(os.DirFS(base), part.Path(id)) // Glob fails only on a malformed pattern
 			for _, name := range names {
 				if found := filepath.Join(base, filepath.FromSlash(name)); len(filesOfGoal(part, id, found)) > 0 {
-					inv.omitted.addHostPart(part, found)
+					inv.omitted.addHostOnlyFile(part, found)
 				}
 			}
 		}
@@ -108,7 +108,7 @@ func (inv *Inventory) noteHostParts() {
 // projectFolder is LoopX's folder in a project.
 const projectFolder = ".loopx"
 
-func (o *omissions) addUnknown(where string) {
+func (o *omissions) addUnknownFile(where string) {
 	o.add("%s stays on its machine, since it is no part of a Goal that this release knows; copy it if you need it", quotePath(where))
 }
 
@@ -117,18 +117,18 @@ func (o *omissions) addUnknown(where string) {
 func (inv *Inventory) noteUnknownFiles() {
 	s, id := inv.source, inv.source.Place.GoalID()
 	goal, budget := goalPattern(id), 2000 // files whose text is searched; after that, only names are matched
-	inv.noteUnknownIn(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
+	inv.noteUnknownFilesIn(parts.Root, s.Place.Root(), ".", func(file, name string) bool {
 		budget--
 		return goal.MatchString(name) || budget > 0 && goal.Match(readBeginning(file, system.MaxMarker))
 	})
 	if s.Project != "" {
-		inv.noteUnknownIn(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
+		inv.noteUnknownFilesIn(parts.Project, s.Project, projectFolder, func(string, string) bool { return true })
 	}
 }
 
-// noteUnknownIn adds an omission for each unknown entry in a folder of base that contains a file for which counts
+// noteUnknownFilesIn adds an omission for each unknown entry in a folder of base that contains a file for which counts
 // returns true. Unreadable files are skipped.
-func (inv *Inventory) noteUnknownIn(kind parts.Base, base, folder string, counts func(file, name string) bool) {
+func (inv *Inventory) noteUnknownFilesIn(kind parts.Base, base, folder string, counts func(file, name string) bool) {
 	id, root, named := inv.source.Place.GoalID(), inv.source.Place.Root(), ""
 	_ = fs.WalkDir(os.DirFS(base), folder, func(name string, entry fs.DirEntry, err error) error {
 		file := filepath.Join(base, filepath.FromSlash(name))
@@ -145,7 +145,7 @@ func (inv *Inventory) noteUnknownIn(kind parts.Base, base, folder string, counts
 		default:
 			if top := parts.Unknown(id, kind, name); top != "" && top != named && counts(file, name) {
 				named = top
-				inv.omitted.addUnknown(filepath.Join(base, filepath.FromSlash(top)))
+				inv.omitted.addUnknownFile(filepath.Join(base, filepath.FromSlash(top)))
 			}
 		}
 		return nil
@@ -176,7 +176,7 @@ func (s *selection) noteUnknownFiles() error {
 		}
 	}
 	for _, where := range slices.Sorted(maps.Keys(named)) {
-		s.omitted.addUnknown(where)
+		s.omitted.addUnknownFile(where)
 	}
 	return nil
 }
@@ -219,9 +219,9 @@ func countOpenRequests(dir, id string) (open int) {
 	return open
 }
 
-// noteHostParts adds an omission for each part of the Goal in one of LoopX's own backups that a restore never
+// noteOmittedHostFiles adds an omission for each part of the Goal in one of LoopX's own backups that a restore never
 // installs.
-func (s *selection) noteHostParts() error {
+func (s *selection) noteOmittedHostFiles() error {
 	goal := goalPattern(s.goal.ID)
 	for _, part := range parts.Files() {
 		if !part.Named {
@@ -229,7 +229,7 @@ func (s *selection) noteHostParts() error {
 		}
 		where := s.originalPath(part)
 		if part == parts.Automations {
-			where = cleanSlashes(s.f.findIncluded("codex_automations").Source)
+			where = cleanSlashes(s.f.findIncludedPath("codex_automations").Source)
 		}
 		above := path.Dir(where)
 		beside, err := s.f.folderMembers(above)
@@ -249,7 +249,7 @@ func (s *selection) noteHostParts() error {
 			named[path.Join(above, first)] = true
 		}
 		for _, where := range slices.Sorted(maps.Keys(named)) {
-			s.omitted.addHostPart(part, where)
+			s.omitted.addHostOnlyFile(part, where)
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func WithStdio(ctx context.Context, stdin io.Reader, stdout io.Writer) context.C
 	return context.WithValue(ctx, pipesKey{}, &pipes{stdin: stdin, stdout: stdout, read: map[string]*File{}})
 }
 
-func pipesOf(ctx context.Context) *pipes {
+func pipesFromContext(ctx context.Context) *pipes {
 	if p, given := ctx.Value(pipesKey{}).(*pipes); given {
 		return p
 	}
@@ -146,7 +146,7 @@ func Send(ctx context.Context, file, pipe string) error {
 		}
 		defer from.Close()
 		if pipe == Stdio {
-			_, err = io.Copy(pipesOf(ctx).stdout, from)
+			_, err = io.Copy(pipesFromContext(ctx).stdout, from)
 			return err
 		}
 		to, err := faultio.OpenFile(pipe, os.O_WRONLY, 0)

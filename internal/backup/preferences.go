@@ -23,8 +23,8 @@ type Scope struct {
 	StateRef string `json:"goal_state_ref"`
 }
 
-// parseScope returns the scope of a journal, or nil if it has none that can be read.
-func parseScope(journal []byte) *Scope {
+// parsePreferencesScope returns the scope of a journal, or nil if it has none that can be read.
+func parsePreferencesScope(journal []byte) *Scope {
 	var document struct{ Head struct{ Scope Scope } }
 	scope := &document.Head.Scope
 	if json.Unmarshal(journal, &document) != nil || scope.GoalID == "" || len(scope.AgentID+scope.GoalID+scope.GoalInstanceID+scope.StateRef) > 2*maxName {
@@ -44,7 +44,7 @@ func PreferenceScopes(root string) (map[string]Scope, error) {
 	scopes := map[string]Scope{}
 	for _, folder := range folders {
 		journal, err := system.ReadAtMost(filepath.Join(dir, folder.Name(), preferenceJournal), maxRegistry)
-		if scope := parseScope(journal); scope != nil {
+		if scope := parsePreferencesScope(journal); scope != nil {
 			scopes[folder.Name()] = *scope
 		} else if folder.IsDir() && !errors.Is(err, fs.ErrNotExist) {
 			scopes[folder.Name()] = Scope{}

@@ -76,8 +76,8 @@ type scanner struct {
 	otherManifest string // another manifest at the same depth
 }
 
-// scan records every member, and compares them with the manifest, which usually comes last.
-func (f *File) scan(each func(memberVisitor) error) error {
+// scanMembers records every member, and compares them with the manifest, which usually comes last.
+func (f *File) scanMembers(each func(memberVisitor) error) error {
 	s := scanner{members: map[string]*member{}, in: bufio.NewReaderSize(nil, bufferSize)}
 	switch err := each(s.addMember); {
 	case err != nil:
@@ -148,13 +148,13 @@ func (s *scanner) addMember(h *tar.Header, content io.Reader) error {
 // normalizeName removes the empty and "." elements of a name, and so a leading slash, as tar does. An
 // unsafe name keeps its "..", so that it is never taken for the name that it would resolve to.
 func normalizeName(name string) (normal string, safe bool) {
-	safe = !tooLong(name) && !strings.Contains(name, "\x00")
+	safe = !isNameTooLong(name) && !strings.Contains(name, "\x00")
 	elements := strings.Split(name[:min(len(name), maxName)], "/")
 	elements = slices.DeleteFunc(elements, func(element string) bool { return element == "" || element == "." })
 	return strings.Clone(strings.Join(elements[:min(len(elements), maxDepth+1)], "/")), safe && !slices.Contains(elements, "..")
 }
 
-func tooLong(name string) bool {
+func isNameTooLong(name string) bool {
 	return len(name) > maxName || strings.Count(name, "/")+strings.Count(name, `\`) > maxDepth
 }
 
@@ -175,7 +175,7 @@ func (s *scanner) readMember(m *member, content io.Reader) error {
 		head, _ := s.in.Peek(parts.MaxLock) // a read error is returned again below
 		return head
 	})
-	manifest := path.Base(name) == manifestName && (s.manifestAt == "" || depth(name) <= depth(s.manifestAt))
+	manifest := path.Base(name) == manifestName && (s.manifestAt == "" || pathDepth(name) <= pathDepth(s.manifestAt))
 	preferences := endsWith(name, parts.Preferences.Path("")+"/*/"+preferenceJournal)
 	small := m.size <= inMemoryLimit(name) && s.small+m.size <= maxSmall
 	if name == manifestName && m.size > maxManifest {
@@ -192,19 +192,19 @@ func (s *scanner) readMember(m *member, content io.Reader) error {
 	sum.Sum(m.sha256[:0])
 	switch {
 	case manifest && (name == manifestName || bytes.Contains(text.Bytes(), []byte("loopx_state_backup_v"))):
-		if s.otherManifest = ""; s.manifestAt != "" && s.manifestAt != name && depth(s.manifestAt) == depth(name) {
+		if s.otherManifest = ""; s.manifestAt != "" && s.manifestAt != name && pathDepth(s.manifestAt) == pathDepth(name) {
 			s.otherManifest = s.manifestAt
 		}
 		s.manifestAt, s.manifest = name, text.Bytes()
 	case preferences:
-		m.scope = parseScope(text.Bytes())
+		m.scope = parsePreferencesScope(text.Bytes())
 	case small:
 		m.text, s.small = text.Bytes(), s.small+m.size
 	}
 	return nil
 }
 
-func depth(name string) int { return strings.Count(name, "/") }
+func pathDepth(name string) int { return strings.Count(name, "/") }
 
 // inMemoryLimit returns the size up to which a member's content is kept in memory, or -1 if it is never kept.
 func inMemoryLimit(name string) int64 {
@@ -221,7 +221,7 @@ func inMemoryLimit(name string) int64 {
 // endsWith matches the last elements of a name, since a top folder is known only at the end of the scan.
 func endsWith(name, pattern string) bool {
 	start := len(name)
-	for range depth(pattern) + 1 {
+	for range pathDepth(pattern) + 1 {
 		start = strings.LastIndexByte(name[:max(start, 0)], '/')
 	}
 	matches, _ := path.Match(pattern, name[start+1:])

@@ -45,11 +45,11 @@ type stagedMember struct {
 // other members.
 func (f *File) selectMembers(g Goal, stage Stage) (*selection, error) {
 	s := &selection{f: f, goal: g, stage: stage, omitted: slices.Clone(omissions(f.manifest.own.Omitted))}
-	s.stateFiles = []string{cleanSlashes(g.StateFile), cleanSlashes(f.findIncluded(stateKey + g.ID).Source)}
+	s.stateFiles = []string{cleanSlashes(g.StateFile), cleanSlashes(f.findIncludedPath(stateKey + g.ID).Source)}
 	if count := string(g.Entry.Get("authority_source_count")); count != "" && count != "0" {
 		s.omitted.add("the backup lacks the project's registry, and the machine's has only a summary of the Goal's authority sources")
 	}
-	for _, choose := range []func() error{s.selectHistory, s.selectRetainedArchive, s.selectStateFile, s.selectFolders, s.selectPreferences, s.selectOffers, s.noteHostParts, s.noteUnknownFiles, s.checkUnpackedSize} {
+	for _, choose := range []func() error{s.selectHistory, s.selectRetainedArchive, s.selectStateFile, s.selectFolders, s.selectPreferences, s.selectOfferedValidations, s.noteOmittedHostFiles, s.noteUnknownFiles, s.checkUnpackedSize} {
 		if err := choose(); err != nil {
 			return nil, err
 		}
@@ -69,9 +69,9 @@ func (s *selection) checkUnpackedSize() error {
 	return nil
 }
 
-// selectOffers selects the validation commands that joined hosts had offered.
-func (s *selection) selectOffers() error {
-	name, _, err := s.f.firstIntactFile(s.f.membersFor(s.originalPath(parts.Offers))...)
+// selectOfferedValidations selects the validation commands that joined hosts had offered.
+func (s *selection) selectOfferedValidations() error {
+	name, _, err := s.f.firstIntactFile(s.f.memberNamesForPath(s.originalPath(parts.Offers))...)
 	if name != "" {
 		s.add(name, s.stage.Path(parts.Offers))
 	}
@@ -99,9 +99,9 @@ func (s *selection) projectPath() string {
 	return s.goal.Project
 }
 
-// membersForStaged returns the member names under which a file of the staged runtime root would be stored.
-func (s *selection) membersForStaged(staged string) []string {
-	return s.f.membersFor(path.Join(cleanSlashes(s.goal.Root), s.stage.Place.Rel(staged)))
+// memberNamesForStagedFile returns the member names under which a file of the staged runtime root would be stored.
+func (s *selection) memberNamesForStagedFile(staged string) []string {
+	return s.f.memberNamesForPath(path.Join(cleanSlashes(s.goal.Root), s.stage.Place.Rel(staged)))
 }
 
 // selectHistory selects the members that hold the Goal's commits, by LoopX's rules for finding the authority.
@@ -125,7 +125,7 @@ func (s *selection) selectHistory() error {
 	if err != nil {
 		return err
 	}
-	fenced, err := s.f.requireIntactFile(s.membersForStaged(place.WriterFence())...)
+	fenced, err := s.f.requireIntactFile(s.memberNamesForStagedFile(place.WriterFence())...)
 	switch {
 	case err != nil:
 		return err
@@ -142,7 +142,7 @@ func (s *selection) selectHistory() error {
 
 // readSmallFile returns the backup's content for a small file of the runtime root, or nil.
 func (s *selection) readSmallFile(staged string) ([]byte, error) {
-	name, err := s.f.requireIntactFile(s.membersForStaged(staged)...)
+	name, err := s.f.requireIntactFile(s.memberNamesForStagedFile(staged)...)
 	if name == "" {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func (s *selection) selectStoreFiles(selected authority.Kind, migration string) 
 	place := s.stage.Place
 	if selected == "" {
 		selected = authority.KindFile
-		if migration == "" && slices.ContainsFunc(s.membersForStaged(place.Database()), func(name string) bool { return s.f.members[name] != nil }) {
+		if migration == "" && slices.ContainsFunc(s.memberNamesForStagedFile(place.Database()), func(name string) bool { return s.f.members[name] != nil }) {
 			selected = authority.KindSQLite
 		}
 	}
@@ -174,17 +174,17 @@ func (s *selection) selectStoreFiles(selected authority.Kind, migration string) 
 	if s.Kind = authority.KindSQLite; selected == authority.KindFile {
 		s.Kind, store, beside = selected, place.Journal(), place.StoreIdentity()
 	}
-	name, err := s.f.requireIntactFile(s.membersForStaged(store)...)
+	name, err := s.f.requireIntactFile(s.memberNamesForStagedFile(store)...)
 	for _, folder := range []string{manifest.Open(place).Retired(migration), manifest.Open(place).Quarantine(migration)} {
 		if name == "" && err == nil && migration != "" {
-			name, err = s.f.requireIntactFile(s.membersForStaged(filepath.Join(folder, filepath.Base(store)))...)
+			name, err = s.f.requireIntactFile(s.memberNamesForStagedFile(filepath.Join(folder, filepath.Base(store)))...)
 		}
 	}
 	if name == "" {
 		return cmp.Or(err, error(hold.Refuse(hold.KindRefused, "backup_lacks_history", "the backup has no store of Goal %s; use an earlier backup", s.goal.ID)))
 	}
 	s.add(name, store)
-	if name, err = s.f.requireIntactFile(s.membersForStaged(beside)...); name != "" {
+	if name, err = s.f.requireIntactFile(s.memberNamesForStagedFile(beside)...); name != "" {
 		s.add(name, beside)
 	}
 	return err
@@ -213,7 +213,7 @@ func (s *selection) selectRetainedArchive() error {
 		return invalidBackupError("it names %q as the archive of a rollback", truncateName(archive.Where))
 	}
 	to := filepath.Join(s.stage.Place.Root(), filepath.FromSlash(archive.Where))
-	name, _, err := s.f.firstIntactFile(s.membersForStaged(to)...)
+	name, _, err := s.f.firstIntactFile(s.memberNamesForStagedFile(to)...)
 	if name == "" {
 		s.omitted.add("the backup lacks %s, so the receipts from before the Goal's rollback are left out", quotePath(archive.Where))
 		return err
@@ -224,8 +224,8 @@ func (s *selection) selectRetainedArchive() error {
 }
 
 func (s *selection) selectStateFile() error {
-	copies := s.f.membersFor(s.goal.StateFile)
-	if t := s.f.findIncluded(stateKey + s.goal.ID); t.Member != "" {
+	copies := s.f.memberNamesForPath(s.goal.StateFile)
+	if t := s.f.findIncludedPath(stateKey + s.goal.ID); t.Member != "" {
 		copies = append([]string{t.Member}, copies...)
 	}
 	name, link, err := s.f.firstIntactFile(copies...)
@@ -245,7 +245,7 @@ func (s *selection) selectStateFile() error {
 		return nil
 	}
 	// An event log overrides the Markdown, and cutover has a hold for it.
-	log, err := s.f.requireIntactFile(s.f.membersFor(path.Join(path.Dir(cleanSlashes(s.goal.StateFile)), eventLog))...)
+	log, err := s.f.requireIntactFile(s.f.memberNamesForPath(path.Join(path.Dir(cleanSlashes(s.goal.StateFile)), eventLog))...)
 	if log != "" {
 		s.add(log, filepath.Join(filepath.Dir(s.stage.StateFile()), eventLog))
 	}
@@ -272,7 +272,7 @@ func (s *selection) selectFolder(part parts.File, source, to string) error {
 	if err != nil {
 		return err
 	}
-	if _, link, _ := s.f.firstIntactFile(s.f.membersFor(source)...); link != "" && len(tree) == 0 {
+	if _, link, _ := s.f.firstIntactFile(s.f.memberNamesForPath(source)...); link != "" && len(tree) == 0 {
 		tree["."] = link
 	}
 	for _, rest := range slices.Sorted(maps.Keys(tree)) {
@@ -303,7 +303,7 @@ func (s *selection) selectPreferences() error {
 	if err != nil {
 		return err
 	}
-	if _, link, _ := s.f.firstIntactFile(s.f.membersFor(source)...); link != "" {
+	if _, link, _ := s.f.firstIntactFile(s.f.memberNamesForPath(source)...); link != "" {
 		s.omitted.add("%s (%s) was a link, and the backup has nothing of what it led to", quotePath(source), parts.Preferences.Name)
 	}
 	for _, rest := range slices.Sorted(maps.Keys(tree)) {
@@ -311,7 +311,7 @@ func (s *selection) selectPreferences() error {
 		m := s.f.members[tree[rest]]
 		switch {
 		case file != preferenceJournal:
-		case m.scope != nil && s.wasInUse(*m.scope) && isHash(folder):
+		case m.scope != nil && s.scopeWasInUse(*m.scope) && isHash(folder):
 			if err := s.selectFolder(parts.Preferences, source+"/"+folder, filepath.Join(s.stage.Path(parts.Preferences), folder)); err != nil {
 				return err
 			}
@@ -327,9 +327,9 @@ func (s *selection) selectPreferences() error {
 	return nil
 }
 
-// wasInUse reports whether LoopX on the original machine used the instructions of a scope. An export contains no
+// scopeWasInUse reports whether LoopX on the original machine used the instructions of a scope. An export contains no
 // unused ones.
-func (s *selection) wasInUse(scope Scope) bool {
+func (s *selection) scopeWasInUse(scope Scope) bool {
 	return scope.GoalID == s.goal.ID && (s.f.manifest.OwnText != nil ||
 		scope.GoalInstanceID == s.goal.Entry.Text("goal_instance_id") && slices.Contains(s.stateFiles, cleanSlashes(scope.StateRef)))
 }

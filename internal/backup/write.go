@@ -89,7 +89,7 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	}
 	m := tarManifest{SchemaVersion: manifestSchema, CreatedAt: s.At.UTC().Format(time.RFC3339), Project: s.Project, RuntimeRoot: s.Place.Root(), Included: inv.targets}
 	m.Execution.Members = w.checksums
-	if m.OwnText, err = ownFormat.Encode(inv.ownSection()); err != nil {
+	if m.OwnText, err = ownFormat.Encode(inv.buildOwnManifestSection()); err != nil {
 		return err
 	}
 	text, err := json.MarshalIndent(m, "", "  ")
@@ -99,7 +99,7 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	return errors.Join(w.addText(manifestName, text, s.At), w.tar.Close(), zipped.Close(), buffered.Flush())
 }
 
-func (inv *Inventory) ownSection() ownSection {
+func (inv *Inventory) buildOwnManifestSection() ownSection {
 	s := inv.source
 	return ownSection{SchemaVersion: ownFormat.Schema, OperationID: s.OperationID, HandOver: s.HandOverID != "", HandOverID: s.HandOverID, Home: s.Home,
 		Retained: s.Retained, Omitted: inv.Omitted(), Store: s.Store.Kind, Tenant: s.Store.Tenant, ExecuteBits: runtime.GOOS != "windows"}

@@ -74,7 +74,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		}
 		_, again := parse(&program, meant, values)
 		if again == nil {
-			if refused.Meant = meant; setsAnySwitch(typed, "dry-run", "n", "preview") && setsAnySwitch(meant, "execute", "yes", "confirm") {
+			if refused.Meant = meant; enablesAnyBoolFlag(typed, "dry-run", "n", "preview") && enablesAnyBoolFlag(meant, "execute", "yes", "confirm") {
 				refused.Meant = nil // never suggest executing to a user who asked for a dry run
 			}
 			return line, refused
@@ -174,7 +174,7 @@ func (r *parser) parseFlag(at int) (used int, refused *Error) {
 	switch {
 	case !takes && attached && value != "true" && value != "false":
 		e := &Error{Reason: "flag_value", Sentence: fmt.Sprintf("--%s takes no value", name)}
-		if meant := suggestSwitch(name, value); meant != "" {
+		if meant := suggestBoolFlag(name, value); meant != "" {
 			e.Meant = r.replaceWord(at, meant)
 		}
 		return 0, e

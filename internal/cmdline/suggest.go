@@ -75,17 +75,17 @@ var unnecessaryFlags = map[string]string{
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
 }
 
-// setsAnySwitch reports whether the words turn on any of the named boolean flags.
-func setsAnySwitch(words []string, names ...string) bool {
+// enablesAnyBoolFlag reports whether the words turn on any of the named boolean flags.
+func enablesAnyBoolFlag(words []string, names ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool {
 		name, value, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		return strings.HasPrefix(word, "-") && value != "false" && slices.Contains(names, name)
 	})
 }
 
-// suggestSwitch corrects a boolean flag that was given a value such as "yes" or "off". It returns "" if the
+// suggestBoolFlag corrects a boolean flag that was given a value such as "yes" or "off". It returns "" if the
 // meaning of the value is unclear.
-func suggestSwitch(name, value string) string {
+func suggestBoolFlag(name, value string) string {
 	switch strings.ToLower(value) {
 	case "yes", "y", "on", "1", "true", "t":
 		return "--" + name

@@ -63,8 +63,8 @@ func withAgents(entry registry.Object, agents []string) registry.Object {
 	return entry
 }
 
-// withoutRegistrations returns policy without the changes that loopx register-agent has made to it since former.
-func withoutRegistrations(policy, former registry.Object) registry.Object {
+// withoutAgentRegistrations returns policy without the changes that loopx register-agent has made to it since former.
+func withoutAgentRegistrations(policy, former registry.Object) registry.Object {
 	coordination, err := registry.ParseObject(policy.Get(keyCoordination))
 	if err != nil || len(subtract(listedAgents(former), listedAgents(policy))) > 0 {
 		return policy
@@ -129,7 +129,7 @@ func (r *syncRound) reportRefusedAgents(local registry.Object) {
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
 		names := strings.Join(byReason[reason], ", ")
-		r.recordUndone(undoneAgents, "this host's registration of "+names+" ("+reason+")", "")
+		r.recordOverwrittenChange(undoneAgents, "this host's registration of "+names+" ("+reason+")", "")
 		r.notify("the registration of " + names + " on this host was undone, because " + reason + ". " +
 			AskOwnerToRegister(r.Place.GoalID(), r.update.ServingHost, byReason[reason]))
 	}

@@ -64,7 +64,7 @@ func readCadenceFile(place authority.Place) (cadenceFile, error) {
 
 func (s *Set) readCadence(place authority.Place) {
 	if file, err := readCadenceFile(place); err != nil {
-		s.withholdUnreadable(partCadence, err)
+		s.withholdUnreadablePart(partCadence, err)
 	} else {
 		s.Cadence = &file.Cadence
 	}
@@ -85,12 +85,12 @@ func (s *Set) filterCadence(cadence *Cadence) {
 		scope := digestOf([]*string{rule.Agent, rule.Automation})
 		if i == maxCadenceRules || scopes[scope] || rule.Minutes > maxMinutes || rule.Revision > cadence.Revision ||
 			rule.Agent == nil && rule.Automation != nil || slices.ContainsFunc([]*string{rule.Agent, rule.Automation, &rule.Reference}, invalid) {
-			s.withhold(partCadence, "it has too many rules, or one that LoopX refuses")
+			s.recordWithheld(partCadence, "it has too many rules, or one that LoopX refuses")
 			return
 		}
 		if scopes[scope] = true; parts.IsHostPath(rule.Reference) {
 			rules[i].Reference = "serving host"
-			s.withhold("the owner's reference in the cadence", reasonPrivate)
+			s.recordWithheld("the owner's reference in the cadence", reasonPrivate)
 		}
 	}
 	s.Cadence = &Cadence{Revision: cadence.Revision, Rules: rules}

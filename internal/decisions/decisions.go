@@ -58,7 +58,7 @@ const (
 	maxWithheldText = 200
 )
 
-func (s *Set) withhold(name, reason string) {
+func (s *Set) recordWithheld(name, reason string) {
 	cut := func(text string) string {
 		runes := []rune(text)
 		return string(runes[:min(len(runes), maxWithheldText)])
@@ -69,8 +69,8 @@ func (s *Set) withhold(name, reason string) {
 	}
 }
 
-func (s *Set) withholdUnreadable(part string, err error) {
-	s.withhold(part, "it cannot be read on the serving host: "+hold.AsRefusal(err).Reason)
+func (s *Set) withholdUnreadablePart(part string, err error) {
+	s.recordWithheld(part, "it cannot be read on the serving host: "+hold.AsRefusal(err).Reason)
 }
 
 var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root `)
@@ -80,39 +80,39 @@ var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root `
 func Read(place authority.Place, registration fence.Registration) Set {
 	var s Set
 	if r, err := registry.Read(registration.Path); err != nil {
-		s.withholdUnreadable(partPolicy, err)
+		s.withholdUnreadablePart(partPolicy, err)
 	} else if entry := r.Entry(place.GoalID()); entry != nil {
 		s.Policy = string(entry.JSON())
 		// Every host has a next_probe command. The default one from loopx bootstrap differs only in its paths, so it
 		// is not reported as withheld.
 		if probe := entry.Text("next_probe"); probe != "" && !defaultProbe.MatchString(probe) {
-			s.withhold("next_probe", reasonPrivate)
+			s.recordWithheld("next_probe", reasonPrivate)
 		}
 	}
 	if pathname.Exists(filepath.Join(place.Root(), "machine", "configuration.json")) {
-		s.withhold("LoopX's machine configuration", "it applies to all Goals of its host")
+		s.recordWithheld("LoopX's machine configuration", "it applies to all Goals of its host")
 	}
 	s.readHistory(place)
 	s.readCadence(place)
 	if registration.StateFile != "" {
 		state, err := system.ReadFile(registration.StateFile)
 		if err != nil {
-			s.withholdUnreadable(partProse, err)
+			s.withholdUnreadablePart(partProse, err)
 		}
 		s.Prose = string(state)
 	}
-	return s.filtered()
+	return s.withoutHostOnlyData()
 }
 
-// filtered returns the set without anything that must stay on the serving host.
-func (s Set) filtered() Set {
+// withoutHostOnlyData returns the set without anything that must stay on the serving host.
+func (s Set) withoutHostOnlyData() Set {
 	var f Set
 	f.filterPolicy(s.Policy)
 	f.filterHistory(s.History)
 	f.filterCadence(s.Cadence)
 	f.filterProse(s.Prose)
 	for _, w := range s.Withheld {
-		f.withhold(w.Name, w.Reason)
+		f.recordWithheld(w.Name, w.Reason)
 	}
 	return f
 }

@@ -51,7 +51,7 @@ var classifications = map[string]string{decisionApprove: "operator_gate_approved
 func (s *Set) readHistory(place authority.Place) {
 	runs, err := readRuns(place)
 	if err != nil {
-		s.withholdUnreadable(partGate, err)
+		s.withholdUnreadablePart(partGate, err)
 		return
 	}
 	newest := runs.newest
@@ -62,7 +62,7 @@ func (s *Set) readHistory(place authority.Place) {
 	gate.Action, gate.RunAt = newest.Action, newest.At
 	if newest.Gate.Command != "" {
 		gate.Action = "" // the action tells the agent to run the withheld command
-		s.withhold("the operator gate's command", reasonPrivate)
+		s.recordWithheld("the operator gate's command", reasonPrivate)
 	}
 	s.History.Gate = &gate
 }
@@ -74,16 +74,16 @@ func (s *Set) filterHistory(history *History) {
 	gate := *history.Gate
 	if classifications[gate.Decision] == "" {
 		s.History = nil
-		s.withhold(partGate, "this release does not know its decision")
+		s.recordWithheld(partGate, "this release does not know its decision")
 		return
 	}
 	// The decision is sent even if one of its texts is withheld.
 	for _, text := range []*string{&gate.RecordedAt, &gate.Name, &gate.Question, &gate.Reason, &gate.FollowUp, &gate.Action, &gate.RunAt} {
 		switch {
 		case len(*text) > maxGateText:
-			s.withhold("a text of the operator gate", reasonTooLarge)
+			s.recordWithheld("a text of the operator gate", reasonTooLarge)
 		case parts.IsHostPath(*text):
-			s.withhold("a text of the operator gate", reasonPrivate)
+			s.recordWithheld("a text of the operator gate", reasonPrivate)
 		default:
 			continue
 		}
@@ -92,8 +92,8 @@ func (s *Set) filterHistory(history *History) {
 	s.History = &History{HasRun: true, Gate: &gate}
 }
 
-// missingRun returns the run to append so that this host's run history has the same effect as the serving host's, or nil.
-func (h History) missingRun(local runSummary) *run {
+// runToAppend returns the run to append so that this host's run history has the same effect as the serving host's, or nil.
+func (h History) runToAppend(local runSummary) *run {
 	if h.Gate == nil {
 		if local.newest == nil && !h.HasRun || local.newest != nil && local.newest.Followed == "" {
 			return nil
@@ -111,12 +111,12 @@ func (h History) missingRun(local runSummary) *run {
 		Action: cmp.Or(h.Gate.Action, "follow the decision of the operator gate on the serving host: "+gate.Decision)}
 }
 
-func (r *syncRound) syncGate(ctx context.Context) (differs bool, err error) {
+func (r *syncRound) syncOperatorGate(ctx context.Context) (differs bool, err error) {
 	if r.Set.History == nil {
 		return false, nil
 	}
 	local, err := readRuns(r.Place)
-	if differs = err == nil && r.Set.History.missingRun(local) != nil; !differs || !r.write {
+	if differs = err == nil && r.Set.History.runToAppend(local) != nil; !differs || !r.write {
 		return differs, err
 	}
 	index := runIndexPath(r.Place)
@@ -137,12 +137,12 @@ func (r *syncRound) syncGate(ctx context.Context) (differs bool, err error) {
 	if local, err = readRuns(r.Place); err != nil {
 		return true, err
 	}
-	missing := r.Set.History.missingRun(local)
+	missing := r.Set.History.runToAppend(local)
 	if missing == nil {
 		return false, nil
 	}
 	if own := local.newest; own != nil && own.Gate != nil && own.Followed == "" {
-		r.reportUndone(partGate, "this host's operator gate", "")
+		r.reportOverwrittenChange(partGate, "this host's operator gate", "")
 	}
 	return true, r.addRun(*missing, local)
 }

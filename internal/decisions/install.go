@@ -179,7 +179,7 @@ func (h Host) newSyncRound(u Update, write bool) (*syncRound, error) {
 	case r.Digest != u.Known || u.Set == nil:
 		return nil, ErrSuperseded
 	default:
-		r.Digest, r.Set = u.Digest, u.Set.filtered()
+		r.Digest, r.Set = u.Digest, u.Set.withoutHostOnlyData()
 	}
 	return r, nil
 }
@@ -189,7 +189,7 @@ func (r *syncRound) syncParts(ctx context.Context) {
 	for _, part := range []struct {
 		name   string
 		follow func(context.Context) (differs bool, err error)
-	}{{partPolicy, r.syncPolicy}, {partGate, r.syncGate}, {partCadence, r.syncCadence}, {partProse, r.syncProse}} {
+	}{{partPolicy, r.syncPolicy}, {partGate, r.syncOperatorGate}, {partCadence, r.syncCadence}, {partProse, r.syncProse}} {
 		differs, err := part.follow(ctx)
 		if differs {
 			r.differingParts = append(r.differingParts, part.name)
@@ -231,7 +231,7 @@ func (r *syncRound) backUpIfChanged(part, digest, what, extension string, conten
 	if err := atomicfile.Replace(path, 0o600, content); err != nil {
 		return err
 	}
-	r.reportUndone(part, what, path)
+	r.reportOverwrittenChange(part, what, path)
 	return nil
 }
 
@@ -250,12 +250,12 @@ func (h Host) Install(ctx context.Context, u Update) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	turnDiffers := r.turnPartsDiffer()
+	turnDiffers := r.partsNeededForTurnDiffer()
 	if r, err = h.newSyncRound(u, true); err != nil {
 		return err
 	}
 	if turnDiffers {
-		end, unstamped := h.stampInstallation() // a stop is installed even if this fails
+		end, unstamped := h.markInstallInProgress() // a stop is installed even if this fails
 		defer func() { err = errors.Join(err, unstamped, end()) }()
 	}
 	r.syncParts(context.WithoutCancel(ctx)) // each wait is short, and an interruption would be recorded as a failure

@@ -70,12 +70,12 @@ func (r *syncRound) notify(text string) {
 	}
 }
 
-func (r *syncRound) recordUndone(part, what, copy string) {
+func (r *syncRound) recordOverwrittenChange(part, what, copy string) {
 	r.Undone[part] = undoneChange{What: what, Copy: copy, At: time.Now().UTC().Truncate(time.Second)}
 }
 
-// reportUndone reports a local change that is about to be replaced. copy is the path of its backup, or "".
-func (r *syncRound) reportUndone(part, what, copy string) {
+// reportOverwrittenChange reports a local change that is about to be replaced. copy is the path of its backup, or "".
+func (r *syncRound) reportOverwrittenChange(part, what, copy string) {
 	if r.initialProse != "" { // a joining host has only LoopX's defaults or a clone's files, so report nothing
 		return
 	}
@@ -83,7 +83,7 @@ func (r *syncRound) reportUndone(part, what, copy string) {
 	if copy != "" {
 		text, copy = text+" A copy is in "+copy+".", r.Place.Rel(copy)
 	}
-	r.recordUndone(part, what, copy)
+	r.recordOverwrittenChange(part, what, copy)
 	r.notify(text + " Make such changes on " + servingHostLabel(r.update.ServingHost) + ".")
 }
 

@@ -72,11 +72,11 @@ func FindOmissions(place authority.Place, registration fence.Registration) (o Om
 
 func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 	all := numberLines(state)
-	kept, dropped, err := reduceProse(all, false)
+	kept, dropped, err := separateSharedLines(all, false)
 	if err != nil {
 		return nil, err
 	}
-	kept, droppedByHost, err := reduceProse(kept, false)
+	kept, droppedByHost, err := separateSharedLines(kept, false)
 	if err == nil {
 		err = checkProseInstallable(joinLines(kept), joinLines(all))
 	}
@@ -112,14 +112,14 @@ func checkProseInstallable(prose, state string) error {
 	if err != nil {
 		return fmt.Errorf("the state file is malformed without the lines that are withheld: %w", err)
 	}
-	own, _ := splitStateFile(state)              // reduceProse has already parsed it
+	own, _ := splitStateFile(state)              // separateSharedLines has already parsed it
 	plain, _ := splitStateFile(minimalStateFile) // this constant is well-formed
 	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
 	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
 	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })
 	var local []piece
 	for _, p := range append(own, plain...) {
-		if !slices.ContainsFunc(local, p.sameSlot) {
+		if !slices.ContainsFunc(local, p.hasSameKindAndName) {
 			local = append(local, p)
 		}
 	}

@@ -38,7 +38,7 @@ func (s *Set) filterPolicy(text string) {
 	}
 	entry, err := registry.ParseObject([]byte(text))
 	if err != nil {
-		s.withhold(partPolicy, err.Error())
+		s.recordWithheld(partPolicy, err.Error())
 		return
 	}
 	policy, private := parts.PolicyOf(entry)
@@ -47,7 +47,7 @@ func (s *Set) filterPolicy(text string) {
 		activation = slices.DeleteFunc(activation, func(f registry.Field) bool {
 			unfit := len(f.Value) > maxActivationText || !safeForPython(registry.Object{f}.JSON())
 			if unfit {
-				s.withhold("activation."+f.Key, "it is too long for a stop, or LoopX could not read it")
+				s.recordWithheld("activation."+f.Key, "it is too long for a stop, or LoopX could not read it")
 			}
 			return unfit
 		})
@@ -65,16 +65,16 @@ func (s *Set) filterPolicy(text string) {
 	for i, field := range slices.SortedStableFunc(slices.Values(policy), func(a, b registry.Field) int { return cmp.Compare(rank(a), rank(b)) }) {
 		switch left -= size(field); {
 		case left < 0 || i >= maxPolicyKeys:
-			s.withhold(field.Key, reasonTooLarge)
+			s.recordWithheld(field.Key, reasonTooLarge)
 		case !safeForPython(registry.Object{field}.JSON()):
-			s.withhold(field.Key, "LoopX could not read the registry with it")
+			s.recordWithheld(field.Key, "LoopX could not read the registry with it")
 		default:
 			continue
 		}
 		policy.Delete(field.Key)
 	}
 	for _, name := range private {
-		s.withhold(name, reasonPrivate)
+		s.recordWithheld(name, reasonPrivate)
 	}
 	s.Policy = string(policy.JSON())
 }
@@ -91,8 +91,8 @@ func safeForPython(text json.RawMessage) bool {
 	return bytes.Count(again, []byte("\ufffd")) <= bytes.Count(text, []byte("\ufffd"))+bytes.Count(bytes.ToLower(text), []byte(`\ufffd`))
 }
 
-// stopDigest identifies the stop in a registry entry. It is empty if the Goal is not stopped.
-func stopDigest(entry registry.Object) string {
+// goalStopDigest identifies the stop in a registry entry. It is empty if the Goal is not stopped.
+func goalStopDigest(entry registry.Object) string {
 	activation, _ := registry.ParseObject(entry.Get("activation"))
 	if !strings.EqualFold(strings.TrimSpace(cmp.Or(entry.Text("activation_state"), activation.Text("state"))), "stopped") {
 		return ""
@@ -155,7 +155,7 @@ func (r *syncRound) syncPolicy(ctx context.Context) (differs bool, err error) {
 	}
 	// Record the owner's stop before installing it. After a crash it would otherwise be mistaken for this host's own.
 	var unsaved error
-	stop := stopDigest(owners)
+	stop := goalStopDigest(owners)
 	if stop != "" && !slices.Contains(r.OwnerStops, stop) {
 		r.OwnerStops = append(r.OwnerStops[max(0, len(r.OwnerStops)+1-maxOwnerStops):], stop)
 		unsaved = r.saveRecord() // the stop is installed even if this fails
@@ -166,8 +166,8 @@ func (r *syncRound) syncPolicy(ctx context.Context) (differs bool, err error) {
 		r.unregistered = slices.DeleteFunc(r.newAgents(local), func(agent string) bool { _, refused := r.update.Refused[agent]; return refused })
 		return withAgents(installed, r.unregistered)
 	}, func(local, changed registry.Object) error {
-		if stop != "" && stopDigest(local) == "" && r.Installed[installedStop] == stop {
-			r.reportUndone(installedStop, "this host's resume of the Goal", "")
+		if stop != "" && goalStopDigest(local) == "" && r.Installed[installedStop] == stop {
+			r.reportOverwrittenChange(installedStop, "this host's resume of the Goal", "")
 		}
 		r.reportRefusedAgents(local)
 		keys := r.replacedSettings(local, changed)
@@ -189,7 +189,7 @@ func (r *syncRound) replacedSettings(local, changed registry.Object) []string {
 		return slices.DeleteFunc(keys, func(key string) bool { return local.Get(key) == nil })
 	}
 	policy, _ := parts.PolicyOf(local)
-	own := changedKeys(r.formerPolicy, withoutRegistrations(policy, r.formerPolicy))
+	own := changedKeys(r.formerPolicy, withoutAgentRegistrations(policy, r.formerPolicy))
 	return slices.DeleteFunc(keys, func(key string) bool { return !slices.Contains(own, key) })
 }
 
@@ -197,7 +197,7 @@ func (r *syncRound) replacedSettings(local, changed registry.Object) []string {
 // to be sent.
 func (r *syncRound) wantedPolicy(owners, local registry.Object) registry.Object {
 	var kept []string
-	stop := stopDigest(local)
+	stop := goalStopDigest(local)
 	if r.ownStop = stop != "" && !slices.Contains(r.OwnerStops, stop); r.ownStop {
 		kept = slices.Clone(activationKeys)
 	}

@@ -37,7 +37,9 @@ type piece struct {
 	name, text string
 }
 
-func (p piece) sameSlot(other piece) bool { return p.kind == other.kind && p.name == other.name }
+func (p piece) hasSameKindAndName(other piece) bool {
+	return p.kind == other.kind && p.name == other.name
+}
 
 func splitStateFile(state string) (pieces []piece, err error) {
 	blocks, err := legacy.Parse([]byte(state)).Blocks()
@@ -90,15 +92,15 @@ func (s *Set) filterProse(state string) { s.Prose = s.extractSharedProse(state, 
 
 // extractSharedProse returns the part of a state file that is sent to joined hosts, and records the rest as withheld.
 func (s *Set) extractSharedProse(state string, withLocalSections bool) string {
-	kept, dropped, err := reduceProse(numberLines(state), withLocalSections)
+	kept, dropped, err := separateSharedLines(numberLines(state), withLocalSections)
 	if errors.Is(err, errProseTooLarge) {
-		s.withhold(partProse, reasonTooLarge)
+		s.recordWithheld(partProse, reasonTooLarge)
 	} else if err != nil {
-		s.withhold(partProse, "the state file is malformed, or has a merge conflict")
+		s.recordWithheld(partProse, "the state file is malformed, or has a merge conflict")
 	}
 	for _, line := range dropped {
 		if line.name != "" {
-			s.withhold(line.name, line.reason)
+			s.recordWithheld(line.name, line.reason)
 		}
 	}
 	return joinLines(kept)
@@ -142,9 +144,9 @@ func joinLines(lines []proseLine) string {
 
 var errProseTooLarge = errors.New("it is larger than 1 MiB")
 
-// reduceProse separates the lines that are sent to joined hosts from those that are not. Todo sections and local
+// separateSharedLines separates the lines that are sent to joined hosts from those that are not. Todo sections and local
 // pieces remain as empty slots, which mark their positions.
-func reduceProse(lines []proseLine, withLocalSections bool) (kept []proseLine, dropped []droppedLine, err error) {
+func separateSharedLines(lines []proseLine, withLocalSections bool) (kept []proseLine, dropped []droppedLine, err error) {
 	if i := slices.IndexFunc(lines, func(l proseLine) bool { return strings.HasPrefix(l.text, "<<<<<<< ") }); i >= 0 {
 		return nil, nil, fmt.Errorf("the state file has a merge conflict in line %d", lines[i].number)
 	}
@@ -237,11 +239,11 @@ func textDigest(pieces []piece, kinds ...pieceKind) string {
 // owner's pieces instead.
 func mergePieces(owners, local []piece, replaced []pieceKind) (merged []piece) {
 	local = slices.DeleteFunc(slices.Clone(local), func(p piece) bool {
-		return p.kind == ownersText || slices.Contains(replaced, p.kind) && slices.ContainsFunc(owners, p.sameSlot)
+		return p.kind == ownersText || slices.Contains(replaced, p.kind) && slices.ContainsFunc(owners, p.hasSameKindAndName)
 	})
 	afterTodos := 0
 	for _, slot := range owners {
-		i := slices.IndexFunc(local, slot.sameSlot)
+		i := slices.IndexFunc(local, slot.hasSameKindAndName)
 		switch {
 		case i >= 0:
 			merged, local = append(merged, local[i]), slices.Delete(local, i, i+1)

@@ -31,7 +31,7 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 		return report, err
 	}
 	r.syncParts(ctx)
-	report.Obstacle = r.findObstacle(r.failedBefore)
+	report.Obstacle = r.findInstallError(r.failedBefore)
 	warn := func(text string) { report.Warnings = append(report.Warnings, text) }
 
 	var waiting []string

@@ -38,9 +38,9 @@ type recordedGate struct {
 	Command string `json:"agent_command,omitempty"`
 }
 
-// isNeutral reports whether LoopX skips the run when it looks for the newest. It mirrors latest_status_run in LoopX's
-// history.py.
-func (r run) isNeutral() bool {
+// isIgnoredForStatus reports whether LoopX skips the run when it looks for the newest. It mirrors latest_status_run
+// in LoopX's history.py.
+func (r run) isIgnoredForStatus() bool {
 	return r.Scope == "agent_lane" ||
 		slices.Contains([]string{"quota_slot_spent", "quota_slot_voided", "quota_monitor_poll", "canary_promotion_readiness_smoke_group"}, r.Classification)
 }
@@ -112,7 +112,7 @@ func summarizeRuns(index io.Reader) (found runSummary, err error) {
 	}
 	for _, r := range all {
 		at, _ := time.Parse(time.RFC3339, r.At) // a run without a valid time is the oldest
-		if !r.isNeutral() && !at.Before(found.newestAt) {
+		if !r.isIgnoredForStatus() && !at.Before(found.newestAt) {
 			found.newest, found.newestAt = r, at
 		}
 		if r.Followed != "" {

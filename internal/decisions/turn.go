@@ -28,10 +28,10 @@ func (h Host) ConfirmInForce(ctx context.Context, u Update, readAt time.Time) er
 		return err
 	}
 	r.syncParts(ctx)
-	if err := r.findObstacle(nil); err != nil {
+	if err := r.findInstallError(nil); err != nil {
 		return err
 	}
-	if r.turnPartsDiffer() {
+	if r.partsNeededForTurnDiffer() {
 		return cmp.Or(h.Enforce(ctx, u), ErrArrivedLate)
 	}
 	if !h.InstalledAt().Before(readAt) {
@@ -48,19 +48,19 @@ func (h Host) Enforce(ctx context.Context, u Update) error {
 		return err
 	}
 	r.syncParts(ctx)
-	if err := r.findObstacle(nil); err != nil || !r.turnPartsDiffer() {
+	if err := r.findInstallError(nil); err != nil || !r.partsNeededForTurnDiffer() {
 		return err
 	}
 	return cmp.Or(failed, errors.New("another program keeps changing them"))
 }
 
-func (r *syncRound) turnPartsDiffer() bool {
+func (r *syncRound) partsNeededForTurnDiffer() bool {
 	return slices.ContainsFunc(r.differingParts, func(part string) bool { return slices.Contains(turnParts, part) })
 }
 
-// findObstacle returns why one of the turnParts cannot be installed, or nil. failures has an earlier installation's
+// findInstallError returns why one of the turnParts cannot be installed, or nil. failures has an earlier installation's
 // errors by part; they count only if the part still differs.
-func (r *syncRound) findObstacle(failures map[string]string) error {
+func (r *syncRound) findInstallError(failures map[string]string) error {
 	sent := map[string]bool{partPolicy: r.Set.Policy != "", partGate: r.Set.History != nil, partCadence: r.Set.Cadence != nil}
 	for _, part := range turnParts {
 		why := r.Failures[part]
@@ -90,9 +90,9 @@ func (h Host) InstalledAt() time.Time {
 	return info.ModTime()
 }
 
-// stampInstallation tells other processes, through the time of the Stamp file, that the turnParts are changing. end
+// markInstallInProgress tells other processes, through the time of the Stamp file, that the turnParts are changing. end
 // records that the change is complete. Setting a file's time works even on a full disk.
-func (h Host) stampInstallation() (end func() error, err error) {
+func (h Host) markInstallInProgress() (end func() error, err error) {
 	if h.Stamp == "" {
 		return func() error { return nil }, nil
 	}

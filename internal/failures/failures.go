@@ -85,7 +85,7 @@ func Causes(r *evidence.Rehearsal) (causes []Cause) {
 		groups[i] = append(groups[i], f)
 	}
 	for _, g := range groups {
-		causes = append(causes, describeGroup(r, g))
+		causes = append(causes, describeFindingGroup(r, g))
 	}
 	return causes
 }
@@ -120,7 +120,7 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 
 func lastPathSegment(field string) string { return field[strings.LastIndexAny(field, ". ")+1:] }
 
-func describeGroup(r *evidence.Rehearsal, group []finding) Cause {
+func describeFindingGroup(r *evidence.Rehearsal, group []finding) Cause {
 	f := group[0]
 	verdict := "arms " + strings.Join(f.check.Arms, " and ") + " disagree in"
 	if name := cmp.Or(f.Arm, strings.Join(f.check.Arms, "")); f.Arm != "" || len(f.check.Arms) == 1 {
@@ -145,7 +145,7 @@ func describeGroup(r *evidence.Rehearsal, group []finding) Cause {
 	for _, key := range slices.SortedFunc(maps.Keys(f.Values), compareExpectedFirst) {
 		add(f.valueLabel(key), cmp.Or(f.Readable[key], shortDigest(f.Values[key]), "none"))
 	}
-	add("also", summarizeRest(group))
+	add("also", summarizeOtherFindings(group))
 	return c
 }
 
@@ -178,8 +178,8 @@ func shortDigest(value string) string {
 	return value
 }
 
-// summarizeRest counts the findings after the first one in a group, and names their checks.
-func summarizeRest(group []finding) string {
+// summarizeOtherFindings counts the findings after the first one in a group, and names their checks.
+func summarizeOtherFindings(group []finding) string {
 	if len(group) < 2 {
 		return ""
 	}

@@ -52,7 +52,7 @@ func (f *File) Fd() uintptr { return f.file.Fd() }
 // Lease calls system.TakeLease, which changes nothing durable. It returns nil while a test uses Interpose, because
 // such a test reads files between effects, and its simulated kills would not end a lease.
 func (f *File) Lease() *system.Lease {
-	if interposing() {
+	if hasInterposer() {
 		return nil
 	}
 	return system.TakeLease(f.Fd())

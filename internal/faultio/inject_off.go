@@ -15,6 +15,6 @@ func performWrite(_ string, data []byte, write func([]byte) (int, error)) (int, 
 
 func extraFlushDelay() time.Duration { return 0 }
 
-func interposing() bool { return false }
+func hasInterposer() bool { return false }
 
 func fakeFSType() (uint64, bool) { return 0, false }

@@ -30,7 +30,7 @@ func beginEffect(kind op, label string) fault {
 		counter.plan = mustParsePlan(os.Getenv)
 	}
 	p := counter.plan
-	if !p.counts(kind, label) {
+	if !p.matchesEffect(kind, label) {
 		return fault{}
 	}
 	counter.n++
@@ -137,7 +137,7 @@ func pauseUntilExists(path string) {
 
 func extraFlushDelay() time.Duration { return mustParsePlan(os.Getenv).flushDelay }
 
-func interposing() bool { return interposed.Load() != nil }
+func hasInterposer() bool { return interposed.Load() != nil }
 
 func fakeFSType() (uint64, bool) {
 	text := os.Getenv("LM_TEST_FSTYPE")

@@ -41,7 +41,7 @@ type faultPlan struct {
 	flushDelay time.Duration // added to each counted sync, syncdir and commit
 }
 
-func (p *faultPlan) counts(kind op, label string) bool {
+func (p *faultPlan) matchesEffect(kind op, label string) bool {
 	return (len(p.only) == 0 || p.only[kind]) && strings.Contains(label, p.match)
 }
 

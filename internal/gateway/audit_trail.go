@@ -113,9 +113,9 @@ func Trail(place authority.Place) (events []Event, err error) {
 	return events, nil
 }
 
-// servedCommits returns the commits of the audit trail that were not refused afterwards, by cursor. A cursor that
+// commitsInAuditTrail returns the commits of the audit trail that were not refused afterwards, by cursor. A cursor that
 // recurs belongs to a later history, which replaces the earlier one from there on.
-func servedCommits(place authority.Place) (commits []Event, err error) {
+func commitsInAuditTrail(place authority.Place) (commits []Event, err error) {
 	events, err := Trail(place)
 	for _, e := range events {
 		last := len(commits) - 1
@@ -135,6 +135,6 @@ func servedCommits(place authority.Place) (commits []Event, err error) {
 
 // CommittedAfter returns the audit trail's commits after a cursor.
 func CommittedAfter(place authority.Place, cursor authority.Cursor) ([]Event, error) {
-	commits, err := servedCommits(place)
+	commits, err := commitsInAuditTrail(place)
 	return slices.DeleteFunc(commits, func(e Event) bool { return e.Cursor <= cursor }), err
 }

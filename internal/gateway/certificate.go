@@ -29,8 +29,9 @@ func certificatePath(root, name string) string {
 	return filepath.Join(root, "loopx-migrate-service", name)
 }
 
-// pinOf returns the digest of the certificate's public key, so that a certificate can be renewed without new invitations.
-func pinOf(c *x509.Certificate) authority.Digest {
+// publicKeyDigest returns the digest of the certificate's public key, so that a certificate can be renewed without
+// new invitations.
+func publicKeyDigest(c *x509.Certificate) authority.Digest {
 	return authority.DigestOf(c.RawSubjectPublicKeyInfo)
 }
 
@@ -121,7 +122,7 @@ func certificatePEM(der []byte) []byte {
 // Pin returns the digest of the public key of the runtime root's service. Before the service's first start, that is
 // the key of the self-signed certificate.
 func Pin(root string) (authority.Digest, error) {
-	pin, err := publishedPin(root)
+	pin, err := publishedKeyDigest(root)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return pin, err
 	}
@@ -129,12 +130,12 @@ func Pin(root string) (authority.Digest, error) {
 	if err != nil {
 		return authority.Digest{}, err
 	}
-	return pinOf(own.Leaf), nil
+	return publicKeyDigest(own.Leaf), nil
 }
 
-// publishedPin returns the key digest of the certificate that the service presented last. It fails with
+// publishedKeyDigest returns the key digest of the certificate that the service presented last. It fails with
 // fs.ErrNotExist before the service's first start.
-func publishedPin(root string) (authority.Digest, error) {
+func publishedKeyDigest(root string) (authority.Digest, error) {
 	text, err := system.ReadFile(certificatePath(root, publishedCertificateName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return authority.Digest{}, err
@@ -147,5 +148,5 @@ func publishedPin(root string) (authority.Digest, error) {
 	if err != nil {
 		return authority.Digest{}, certificateError(err)
 	}
-	return pinOf(published), nil
+	return publicKeyDigest(published), nil
 }

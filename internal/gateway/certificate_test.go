@@ -36,7 +36,7 @@ func TestCertificatesAsPeopleHaveThem(t *testing.T) {
 			}
 		}
 		got, err := Certificate(dir, filepath.Join(dir, "crt"), filepath.Join(dir, "key"))
-		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) || err == nil && pinOf(got.Leaf) != pinOf(own.Leaf) {
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) || err == nil && publicKeyDigest(got.Leaf) != publicKeyDigest(own.Leaf) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -105,10 +105,10 @@ func truncateText(text string) string {
 }
 
 func (c *client) describe(ctx context.Context, marked authority.Cursor) (Description, error) {
-	return c.askDescribe(ctx, c.newRequest("describe").cursor("marked", marked))
+	return c.sendDescribeRequest(ctx, c.newRequest("describe").cursor("marked", marked))
 }
 
-func (c *client) askDescribe(ctx context.Context, request object) (d Description, err error) {
+func (c *client) sendDescribeRequest(ctx context.Context, request object) (d Description, err error) {
 	answer, err := c.call(ctx, request.raw(argFollows, []byte("true")), "described")
 	if err != nil {
 		return d, err
@@ -162,7 +162,7 @@ func (c *client) Writability(ctx context.Context) (r writable.Report, err error)
 	return r, json.Unmarshal(answer["report"], &r)
 }
 
-func checkReply(r writable.Report, err error) (object, error) {
+func replyWithReport(r writable.Report, err error) (object, error) {
 	if err != nil {
 		return nil, err
 	}

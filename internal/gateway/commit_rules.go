@@ -15,24 +15,24 @@ const maxSkew = 30 * time.Second
 // checkClock refuses a clock skew beyond maxSkew. skew is the service's time minus the host's.
 func checkClock(skew time.Duration) error {
 	if skew > maxSkew || skew < -maxSkew {
-		return refuse("clock_skew", "this host's clock is %s from the service's, and the limit is %s; synchronize them", skew.Abs().Round(time.Second), maxSkew)
+		return failedCallError("clock_skew", "this host's clock is %s from the service's, and the limit is %s; synchronize them", skew.Abs().Round(time.Second), maxSkew)
 	}
 	return nil
 }
 
 const reasonAgentNotListed = "agent_not_listed"
 
-// checkChange refuses a commit that drops the list of Todos or leases, lowers a lease's epoch or version, or gives a
-// lease or claim to an unregistered agent. These checks need none of LoopX's logic. agents is called only if the
-// commit grants a lease or a claim.
-func checkChange(before, after authority.Canonical, agents func() ([]string, error)) error {
+// validateStateChange refuses a commit that drops the list of Todos or leases, lowers a lease's epoch or version, or
+// gives a lease or claim to an unregistered agent. These checks need none of LoopX's logic. agents is called only if
+// the commit grants a lease or a claim.
+func validateStateChange(before, after authority.Canonical, agents func() ([]string, error)) error {
 	if canonical.Kind(after) != canonical.Object {
-		return refuse(authority.ReasonInvalidCommit, "the next state is not an object")
+		return failedCallError(authority.ReasonInvalidCommit, "the next state is not an object")
 	}
 	oldTodos, oldLeases := recordsByTodoID(before, "todos"), recordsByTodoID(before, "leases")
 	todos, leases := recordsByTodoID(after, "todos"), recordsByTodoID(after, "leases")
 	if todos == nil && oldTodos != nil || leases == nil && oldLeases != nil {
-		return refuse(authority.ReasonInvalidCommit, "the next state lacks a list of Todos or leases with one record for each id")
+		return failedCallError(authority.ReasonInvalidCommit, "the next state lacks a list of Todos or leases with one record for each id")
 	}
 	for id, old := range oldLeases {
 		lease, kept := leases[id]
@@ -40,7 +40,7 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 			continue
 		}
 		if !kept || leaseCounter(lease, "lease_epoch") < leaseCounter(old, "lease_epoch") || leaseCounter(lease, "version") < leaseCounter(old, "version") {
-			return refuse("lease_epoch_fell", "the commit would lower the epoch or version of the lease on %.100s", id)
+			return failedCallError("lease_epoch_fell", "the commit would lower the epoch or version of the lease on %.100s", id)
 		}
 	}
 	var owners []string
@@ -63,7 +63,7 @@ func checkChange(before, after authority.Canonical, agents func() ([]string, err
 	}
 	for _, owner := range owners {
 		if !slices.Contains(listed, owner) {
-			return refuse(reasonAgentNotListed, "agent %.100s is not registered on the serving host", owner)
+			return failedCallError(reasonAgentNotListed, "agent %.100s is not registered on the serving host", owner)
 		}
 	}
 	return nil

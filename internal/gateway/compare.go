@@ -59,7 +59,7 @@ func (g *servedGoal) answerCompare(ctx context.Context, body io.Reader, out io.W
 		Work Work `json:"work"`
 	}
 	if json.NewDecoder(io.LimitReader(body, maxWork)).Decode(&asked) != nil || len(asked.Work.Commits) > maxWorkCommits {
-		return refuse("gateway_request_invalid", "the request is not a list of Todos and commits, or a list that is too long")
+		return failedCallError("gateway_request_invalid", "the request is not a list of Todos and commits, or a list that is too long")
 	}
 	lacked, err := asked.Work.missingFrom(ctx, g)
 	if err != nil {
@@ -69,7 +69,7 @@ func (g *servedGoal) answerCompare(ctx context.Context, body io.Reader, out io.W
 	if err != nil {
 		return err
 	}
-	return abortIfUnsent(send(out, newReply("compared").raw("lacked", text)))
+	return dropConnectionOnSendError(send(out, newReply("compared").raw("lacked", text)))
 }
 
 // Lacks returns the part of the work that the service's Goal does not have, and leaves the

@@ -87,7 +87,7 @@ func Members(place authority.Place) (members []Member, err error) {
 	if err != nil {
 		return nil, err
 	}
-	pin, err := publishedPin(place.Root())
+	pin, err := publishedKeyDigest(place.Root())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -112,9 +112,9 @@ func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lo
 	places := goalsWithRecord(root, hostsName)
 	if len(places) > 0 {
 		// If the previous key is unknown, there is no way to tell which hosts accept it.
-		if previous, err := Pin(root); err == nil && previous != pinOf(c.Leaf) {
+		if previous, err := Pin(root); err == nil && previous != publicKeyDigest(c.Leaf) {
 			for _, place := range places {
-				if err := recordPin(ctx, place, previous); err != nil {
+				if err := recordKeyForHosts(ctx, place, previous); err != nil {
 					return nil, err
 				}
 			}
@@ -141,8 +141,8 @@ func Publish(ctx context.Context, root string, c tls.Certificate) (lockouts []Lo
 	return lockouts, nil
 }
 
-// recordPin records the service's previous key for each host that has no recorded key yet.
-func recordPin(ctx context.Context, place authority.Place, pin authority.Digest) error {
+// recordKeyForHosts records the service's previous key for each host that has no recorded key yet.
+func recordKeyForHosts(ctx context.Context, place authority.Place, pin authority.Digest) error {
 	hosts, _ := LoadHosts(place) // if the file cannot be read, every host is refused anyway
 	return updateContacts(ctx, place, func(known map[string]contact) {
 		for _, host := range hosts.Hosts {

@@ -28,7 +28,7 @@ type joinedGoal struct {
 	host decisions.Host
 }
 
-func openJoined(place authority.Place) (joinedGoal, error) {
+func openJoinedGoal(place authority.Place) (joinedGoal, error) {
 	link, err := loadJoinedLink(place)
 	if err != nil {
 		return joinedGoal{}, err
@@ -58,7 +58,7 @@ func (j joinedGoal) fetchDecisions(ctx context.Context, joining bool) (Descripti
 	if joining {
 		request = request.raw(argJoining, []byte("true"))
 	}
-	d, err := j.askDescribe(ctx, request)
+	d, err := j.sendDescribeRequest(ctx, request)
 	return d, decisions.Update{Known: known, Digest: d.DecisionsDigest, Set: d.Decisions, InitialProse: d.InitialProse, ServingHost: d.Glance.LeadName}, err
 }
 
@@ -100,7 +100,7 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 			return Description{}, err
 		}
 		if f.update.Digest == "" {
-			return f.Description, j.followAgents(ctx, f.Description)
+			return f.Description, j.installAgentList(ctx, f.Description)
 		}
 		if err = j.host.Install(ctx, f.update); !errors.Is(err, decisions.ErrSuperseded) {
 			break
@@ -114,7 +114,7 @@ func (j joinedGoal) installDecisions(ctx context.Context, joining bool) (d Descr
 // starting LoopX.
 //
 // It returns warnings for the user: local changes that were undone, agents that are not registered, and Goals whose
-// decisions may be out of date, for which confirmTurn may refuse an agent's turn.
+// decisions may be out of date, for which confirmAgentTurn may refuse an agent's turn.
 func FollowDecisions(ctx context.Context, root string, goals ...string) (warnings []error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
@@ -127,7 +127,7 @@ func FollowDecisions(ctx context.Context, root string, goals ...string) (warning
 	var running sync.WaitGroup
 	for i, place := range places {
 		running.Go(func() {
-			j, err := openJoined(place)
+			j, err := openJoinedGoal(place)
 			if err == nil {
 				_, err = j.installDecisions(ctx, false)
 				awaitNextSecond(j.host)

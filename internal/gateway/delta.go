@@ -84,7 +84,7 @@ func nextState(head authority.Head, arguments canonical.Map) (authority.Canonica
 		state, err = canonical.Append(nil, state)
 	}
 	if err != nil {
-		return nil, refuse(authority.ReasonInvalidCommit, "the next state's patch is damaged or too large")
+		return nil, failedCallError(authority.ReasonInvalidCommit, "the next state's patch is damaged or too large")
 	}
 	return state, nil
 }
@@ -118,8 +118,8 @@ func loadLastHead(place authority.Place) (h lastHead) {
 	return h
 }
 
-// saveSuccessor caches state as the head that follows h, with the cursor and revision of the answer.
-func (h lastHead) saveSuccessor(place authority.Place, answer canonical.Map, state []byte, digest string) {
+// cacheNextHead caches state as the head that follows h, with the cursor and revision of the answer.
+func (h lastHead) cacheNextHead(place authority.Place, answer canonical.Map, state []byte, digest string) {
 	next := lastHead{header: header{lastHeadFormat.Schema, place.GoalID()}, State: state, digest: digest}
 	next.Cursor, next.Revision = cursorAndRevision(answer)
 	if now := loadLastHead(place); now.digest != h.digest && now.Cursor > next.Cursor {
@@ -207,7 +207,7 @@ func (h lastHead) expandPatches(place authority.Place, answer canonical.Map) err
 		if err != nil {
 			return err
 		}
-		h.saveSuccessor(place, answer, state, answer.Text(fieldDigest))
+		h.cacheNextHead(place, answer, state, answer.Text(fieldDigest))
 		answer["head"] = state
 		delete(answer, fieldPatch)
 		delete(answer, fieldDigest)
@@ -236,21 +236,21 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 		return l.call(ctx, request, commitTimeout)
 	}
 	digest := authority.DigestOf(state).String()
-	if text, sent, err = l.call(ctx, last.asPatch(request, digest), commitTimeout); err != nil {
+	if text, sent, err = l.call(ctx, last.encodeRequestAsPatch(request, digest), commitTimeout); err != nil {
 		return nil, sent, err
 	}
 	// Retrying is safe: neither of the refusals below wrote anything.
 	answer, expected := parseObject(text), request.Text("expected_provider_revision")
 	// LoopX has a later head than this process has cached.
 	if answer.Text("current_provider_revision") == expected && string(last.Revision) != expected {
-		if text, sent, err = l.call(ctx, lastHead{}.asPatch(request, digest), commitTimeout); err != nil {
+		if text, sent, err = l.call(ctx, lastHead{}.encodeRequestAsPatch(request, digest), commitTimeout); err != nil {
 			return nil, sent, err
 		}
 		answer = parseObject(text)
 	}
 	switch {
 	case answer.Text("status") == "applied":
-		last.saveSuccessor(place, answer, state, digest)
+		last.cacheNextHead(place, answer, state, digest)
 	case answer.Text("reason_code") == string(authority.ReasonInvalidCommit): // how a service of 0.4.0 answers a patch
 		_ = forgetLastHead(place) // if this fails, the next commit takes the same fallback
 		return l.call(ctx, request, commitTimeout)
@@ -258,8 +258,9 @@ func (l Link) commit(ctx context.Context, place authority.Place, request canonic
 	return text, true, nil
 }
 
-// asPatch returns a copy of a commit request whose state is encoded as a patch from h. digest is that state's digest.
-func (h lastHead) asPatch(request canonical.Map, digest string) canonical.Map {
+// encodeRequestAsPatch returns a copy of a commit request whose state is encoded as a patch from h. digest is that
+// state's digest.
+func (h lastHead) encodeRequestAsPatch(request canonical.Map, digest string) canonical.Map {
 	patched := maps.Clone(request)
 	patched["next_projection"] = []byte("null")
 	patched.SetText(argBase, h.digest)

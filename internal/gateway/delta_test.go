@@ -72,7 +72,7 @@ func (r *serviceRig) joinThroughProxy() (place authority.Place, wire *recordingP
 		call, err := parseRequest(line)
 		must(r.T, err)
 		var answer bytes.Buffer
-		must(r.T, newServer(Config{}).relay(r.Context(), &answer, place, call))
+		must(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call))
 		return parseObject(answer.Bytes())
 	}
 }
@@ -191,10 +191,10 @@ func TestALateAnswerDoesNotReplaceANewerHead(t *testing.T) {
 		return parseObject([]byte(`{"cursor":"` + cursor + `","provider_revision":"r` + cursor + `"}`))
 	}
 	var none lastHead
-	none.saveSuccessor(place, at("8"), []byte(`{}`), "eight")
-	none.saveSuccessor(place, at("7"), []byte(`{}`), "seven")
+	none.cacheNextHead(place, at("8"), []byte(`{}`), "eight")
+	none.cacheNextHead(place, at("7"), []byte(`{}`), "seven")
 	newer := loadLastHead(place)
-	newer.saveSuccessor(place, at("3"), []byte(`{}`), "three") // the service's store was put back
+	newer.cacheNextHead(place, at("3"), []byte(`{}`), "three") // the service's store was put back
 	if now := loadLastHead(place); newer.Cursor != 8 || now.Cursor != 3 {
 		t.Errorf("after a late answer the cursor is %s, and after a current one %s", newer.Cursor, now.Cursor)
 	}
@@ -253,7 +253,7 @@ func TestFewPatchesExpandToALargeStateAtOnce(t *testing.T) {
 		state := edited(t, rand.New(rand.NewPCG(1, 1)), head.Projection, added)
 		body, err := io.ReadAll(r.body("commit", fields{"expected_provider_revision": head.Revision, "next_projection": state}))
 		must(t, err)
-		_, err = s.servedGoalAt(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, sentAt: time.Now()}, lastHead{}.asPatch(parseObject(body), authority.DigestOf(state).String()))
+		_, err = s.servedGoalAt(r.place).commit(t.Context(), caller{name: "laptop", hosts: hosts, sentAt: time.Now()}, lastHead{}.encodeRequestAsPatch(parseObject(body), authority.DigestOf(state).String()))
 		return err
 	}
 	if err := commit(3000); !errors.Is(err, errBusy) {
@@ -331,7 +331,7 @@ func TestATransferGetsTimeWhileItProgresses(t *testing.T) {
 	var sent bytes.Buffer
 	deadlines, answer := &fakeDeadlines{}, bytes.Repeat([]byte("x"), 10*transferPiece+1)
 	w := timedWriter{&sent, deadlines, time.Hour}
-	if n, err := w.piecewise().Write(answer); err != nil || n != len(answer) || sent.Len() != n || deadlines.writes != 11 {
+	if n, err := w.newPiecewiseWriter().Write(answer); err != nil || n != len(answer) || sent.Len() != n || deadlines.writes != 11 {
 		t.Errorf("%d bytes with %d deadlines: %v", n, deadlines.writes, err)
 	}
 	if _, err := (piecewiseWriter{w, time.Now().Add(-time.Second)}).Write(answer); err == nil {

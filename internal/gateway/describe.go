@@ -58,7 +58,7 @@ func (g *servedGoal) describe(ctx context.Context, c caller, arguments canonical
 	if err != nil || string(arguments[argFollows]) != "true" || c.invited {
 		return d, err
 	}
-	d.CarriesValidations, d.WantedValidations = true, g.wantedValidations(registration.StateFile, head)
+	d.CarriesValidations, d.WantedValidations = true, g.missingValidationDigests(registration.StateFile, head)
 	if arguments[argKnown] == nil {
 		return d, nil
 	}

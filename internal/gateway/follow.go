@@ -142,8 +142,8 @@ func (s *server) notifyCommitted() {
 	}
 }
 
-// followServed keeps the serving host's state files current.
-func (s *server) followServed(ctx context.Context) {
+// keepServedStateFilesCurrent keeps the serving host's state files current.
+func (s *server) keepServedStateFilesCurrent(ctx context.Context) {
 	displays, warners := map[*servedGoal]*stateFileUpdater{}, map[*servedGoal]*warningLogger{}
 	for _, place := range goalsWithRecord(s.Root, hostsName) {
 		s.servedGoalAt(place).stateFileStale.Store(true) // an earlier run may have been killed after a commit
@@ -173,8 +173,9 @@ func (s *server) followServed(ctx context.Context) {
 	}
 }
 
-// followJoined keeps each joined Goal current in its own goroutine, so that one unresponsive service delays no other Goal.
-func (s *server) followJoined(ctx context.Context) {
+// keepJoinedGoalsCurrent keeps each joined Goal current in its own goroutine, so that one unresponsive service delays
+// no other Goal.
+func (s *server) keepJoinedGoalsCurrent(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	followed := map[authority.Place]bool{}
@@ -183,16 +184,16 @@ func (s *server) followJoined(ctx context.Context) {
 			for _, place := range JoinedGoals(root.(string)) {
 				if !followed[place] {
 					followed[place] = true
-					running.Go(func() { s.followGoal(ctx, place) })
+					running.Go(func() { s.keepJoinedGoalCurrent(ctx, place) })
 				}
 			}
 		}
 	})
 }
 
-// followGoal polls the service and installs the owner's decisions until ctx ends. A second goroutine updates the
+// keepJoinedGoalCurrent polls the service and installs the owner's decisions until ctx ends. A second goroutine updates the
 // Todos, so that their slow download cannot delay the owner's stop of the Goal.
-func (s *server) followGoal(ctx context.Context, place authority.Place) {
+func (s *server) keepJoinedGoalCurrent(ctx context.Context, place authority.Place) {
 	type news struct {
 		joinedGoal
 		Description
@@ -214,7 +215,7 @@ func (s *server) followGoal(ctx context.Context, place authority.Place) {
 		if !Joined(place) || isJoiningOrLeaving(place) { // keep polling: the Goal may be joined again
 			return
 		}
-		j, err := openJoined(place)
+		j, err := openJoinedGoal(place)
 		var d Description
 		if err == nil {
 			j.host.OnUndo = s.OnUndo
@@ -241,7 +242,7 @@ type todoFollower struct {
 func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) (err error) {
 	changed := d.Glance.End.Revision != f.revision
 	if changed {
-		rememberSeen(ctx, j.host.Place, j.client, d.Glance.End.Cursor)
+		recordSeenCursor(ctx, j.host.Place, j.client, d.Glance.End.Cursor)
 	}
 	if f.revision = d.Glance.End.Revision; changed || !f.validationsOffered {
 		err = j.offerValidations(ctx, d.WantedValidations)
@@ -253,7 +254,7 @@ func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) 
 // Follow installs the owner's decisions and the Todos on a host that has just joined. The first installation also
 // copies the state file's local sections, such as Next Action, which the host then maintains itself.
 func Follow(ctx context.Context, place authority.Place) error {
-	j, err := openJoined(place)
+	j, err := openJoinedGoal(place)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (f follower) has(path, text string) bool {
 }
 
 func (f follower) open() joinedGoal {
-	j, err := openJoined(f.place)
+	j, err := openJoinedGoal(f.place)
 	must(f.T, err)
 	return j
 }
@@ -90,7 +90,7 @@ func TestDecisionsFollowBeforeACommandAndBesideIt(t *testing.T) {
 
 	s := newServer(Config{})
 	s.roots.Store(f.place.Root(), true)
-	defer runInBackground(t.Context(), s.followJoined)()
+	defer runInBackground(t.Context(), s.keepJoinedGoalsCurrent)()
 	r.setState("active")
 	eventually(t, "a running gateway installs the resume", func() bool { return f.has(f.registry, "active") })
 
@@ -137,7 +137,7 @@ func TestTheServiceCarriesOnlyCommandsOfTheGoal(t *testing.T) {
 	if kept, unread := OfferedValidations(r.place, both); err != nil || unread != nil || len(kept) != 0 {
 		t.Errorf("the service keeps %v (%v, %v)", kept, err, unread)
 	}
-	newServer(Config{}).offerAfterCommit(t.Context(), request{root: author.place.Root(), goal: "shop", tenant: ServiceTenant, identity: r.alias()})
+	newServer(Config{}).offerValidationsAfterCommit(t.Context(), request{root: author.place.Root(), goal: "shop", tenant: ServiceTenant, identity: r.alias()})
 	if got, err := reader.open().Validations(t.Context(), both); err != nil || len(got) != 1 || got[command.Digest()].String() != `"make check"` {
 		t.Errorf("another host gets %v, %v", got, err)
 	}

@@ -179,18 +179,18 @@ func (h *Hosts) authenticate(secret string, invitation bool) (*Host, error) {
 		}
 		switch state := host.State(time.Now()); {
 		case !invitation && state != StateJoined:
-			return host, refuse("token_refused", "the access of host %s was revoked", host.Name)
+			return host, failedCallError("token_refused", "the access of host %s was revoked", host.Name)
 		case invitation && state == StateJoined:
-			return host, refuse("invitation_invalid", "the invitation was already used")
+			return host, failedCallError("invitation_invalid", "the invitation was already used")
 		case invitation && state != StateInvited:
-			return host, refuse("invitation_invalid", "the invitation is %s", state)
+			return host, failedCallError("invitation_invalid", "the invitation is %s", state)
 		}
 		return host, nil
 	}
 	if invitation {
-		return nil, refuse("invitation_invalid", "the service does not know this invitation; a newer one may have replaced it")
+		return nil, failedCallError("invitation_invalid", "the service does not know this invitation; a newer one may have replaced it")
 	}
-	return nil, refuse("token_refused", "the service does not know this token for this Goal")
+	return nil, failedCallError("token_refused", "the service does not know this token for this Goal")
 }
 
 // redeemInvitation uses up an invitation, and stores the digest of the host's token.

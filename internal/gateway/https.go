@@ -45,7 +45,7 @@ func ListenTCP(address string) (net.Listener, error) {
 // finishes the calls in progress.
 func ServeTLS(ctx context.Context, listener net.Listener, certificate tls.Certificate, c Config) error {
 	s := newServer(c)
-	defer runInBackground(ctx, s.followServed)()
+	defer runInBackground(ctx, s.keepServedStateFilesCurrent)()
 	defer runInBackground(ctx, s.holdRunningLock)()
 	web := &http.Server{
 		Handler:           s,
@@ -100,7 +100,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sent, untimed := strconv.ParseInt(r.Header.Get(timeHeader), 10, 64)
 	invited := endpoint == endpointPreview || endpoint == endpointCompare || endpoint == endpointJoin
 	if err != nil || untimed != nil || r.Method != http.MethodPost || !invited && endpoint != endpointCall && endpoint != endpointLeave {
-		s.rejectUnauthenticated(w, r, http.StatusBadRequest, refuse("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
+		s.rejectUnauthenticated(w, r, http.StatusBadRequest, failedCallError("gateway_request_invalid", "this is not a request of loopx-migrate, or one of a newer release"))
 		return
 	}
 	c := caller{invited: invited, sentAt: time.UnixMilli(sent), skew: s.Now().Sub(time.UnixMilli(sent))}
@@ -164,7 +164,7 @@ func (g *servedGoal) answerInvitedHost(r *http.Request, out io.Writer, c caller,
 	if err := checkClock(c.skew); err != nil {
 		return err
 	}
-	release, err := g.admitCall(r.Context(), g.place.GoalID()+"/"+c.name, 0) // these bodies are read up to maxWork
+	release, err := g.acquireSlotsForCall(r.Context(), g.place.GoalID()+"/"+c.name, 0) // these bodies are read up to maxWork
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (g *servedGoal) answerInvitedHost(r *http.Request, out io.Writer, c caller,
 		if err != nil {
 			return err
 		}
-		return abortIfUnsent(send(out, answer))
+		return dropConnectionOnSendError(send(out, answer))
 	}
 	if endpoint == endpointCompare {
 		return g.answerCompare(ctx, r.Body, out)
@@ -185,14 +185,14 @@ func (g *servedGoal) answerInvitedHost(r *http.Request, out io.Writer, c caller,
 		Token authority.Digest `json:"token_sha256"`
 	}
 	if json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&asked) != nil || asked.Token.IsZero() {
-		return refuse("gateway_request_invalid", "the request names no token")
+		return failedCallError("gateway_request_invalid", "the request names no token")
 	}
 	if err := redeemInvitation(ctx, g.place, secret, asked.Token); err != nil {
 		return err
 	}
 	g.recordEvent(Event{Host: c.name, Event: "joined"})
 	g.Log.Info("host joined", "goal", g.place.GoalID(), "host", c.name)
-	return abortIfUnsent(send(out, newReply("joined")))
+	return dropConnectionOnSendError(send(out, newReply("joined")))
 }
 
 // answerLeave revokes the access of the host that presented the token.
@@ -210,11 +210,12 @@ func (g *servedGoal) answerLeave(ctx context.Context, out io.Writer, token strin
 	}
 	g.recordEvent(Event{Host: name, Event: "left"})
 	g.Log.Info("host left", "goal", g.place.GoalID(), "host", name)
-	return abortIfUnsent(send(out, newReply("left")))
+	return dropConnectionOnSendError(send(out, newReply("left")))
 }
 
-// abortIfUnsent drops the connection if sending an answer failed, so that nothing is appended to the incomplete answer.
-func abortIfUnsent(err error) error {
+// dropConnectionOnSendError drops the connection if sending an answer failed, so that nothing is appended to the
+// incomplete answer.
+func dropConnectionOnSendError(err error) error {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
@@ -230,7 +231,7 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 	if r.ContentLength > maxRequest {
 		return asked, errTooLarge
 	}
-	release, err := g.admitCall(ctx, key, r.ContentLength)
+	release, err := g.acquireSlotsForCall(ctx, key, r.ContentLength)
 	if err != nil {
 		return asked, err
 	}
@@ -240,13 +241,13 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 	case len(body) > maxRequest:
 		return asked, errTooLarge
 	case err != nil:
-		return asked, refuse("gateway_request_invalid", "the request did not arrive completely: it paused for %s, or took over %s", g.Timeout, transferTimeouts*g.Timeout)
+		return asked, failedCallError("gateway_request_invalid", "the request did not arrive completely: it paused for %s, or took over %s", g.Timeout, transferTimeouts*g.Timeout)
 	}
 	if asked, err = parseRequest(body); err != nil {
 		return asked, err
 	}
 	if asked.goal != g.place.GoalID() || asked.tenant != ServiceTenant || asked.identity != c.hosts.Alias {
-		return asked, refuse("gateway_goal_not_served", "the request names another Goal or store than the token covers")
+		return asked, failedCallError("gateway_goal_not_served", "the request names another Goal or store than the token covers")
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
@@ -258,7 +259,7 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 		answer, err = answerLoad(ctx, g, asked.arguments)
 	case "receipt":
 		if asked.wantsPrefetch() {
-			answer, err = receiptWithHead(ctx, g, asked.arguments)
+			answer, err = answerReceiptWithHead(ctx, g, asked.arguments)
 		} else {
 			answer, err = answerReceipt(ctx, g, asked.arguments)
 		}
@@ -276,16 +277,16 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 	case "validations":
 		answer, err = g.exchangeValidations(ctx, c, asked.arguments)
 	case methodRegister:
-		answer, err = g.register(ctx, c, asked.arguments)
+		answer, err = g.registerHostAgents(ctx, c, asked.arguments)
 	case "check":
-		answer, err = checkReply(g.checkWritable(ctx, c))
+		answer, err = replyWithReport(g.checkWritable(ctx, c))
 	case "scan":
-		return asked, abortIfUnsent(sendCompressed(header, r, out, func(out io.Writer) error { return g.answerScan(ctx, out, g, asked) }))
+		return asked, dropConnectionOnSendError(sendCompressed(header, r, out, func(out io.Writer) error { return g.answerScan(ctx, out, g, asked) }))
 	}
 	if err != nil {
 		return asked, err
 	}
-	return asked, abortIfUnsent(sendCompressed(header, r, out.piecewise(), func(out io.Writer) error { return send(out, answer) }))
+	return asked, dropConnectionOnSendError(sendCompressed(header, r, out.newPiecewiseWriter(), func(out io.Writer) error { return send(out, answer) }))
 }
 
 // answerError answers an authenticated host with an error, and records it in the audit trail. Conflicts, missing

@@ -66,7 +66,7 @@ func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 	must(t, err)
 	listener, err := ListenTCP("127.0.0.1:0")
 	must(t, err)
-	r.Endpoint = Endpoint{listener.Addr().String(), pinOf(certificate.Leaf)}
+	r.Endpoint = Endpoint{listener.Addr().String(), publicKeyDigest(certificate.Leaf)}
 	r.log, err = os.Create(filepath.Join(r.root, "log"))
 	must(t, err)
 	t.Cleanup(r.expectNoStoredSecret)

@@ -22,10 +22,10 @@ func CanWrite(dir string) bool { return canWrite(dir) }
 // ServeWhileOpen runs the gateway that an installed hook starts. It prints the path of its socket, and serves until
 // its input is closed.
 func ServeWhileOpen(ctx context.Context, in io.Reader, out io.Writer, c Config) error {
-	if err := ensurePrivateDir(execDir()); err != nil {
+	if err := ensurePrivateDir(execCommandsDir()); err != nil {
 		return err
 	}
-	path := filepath.Join(execDir(), "plain-"+rand.Text()[:10]+".sock")
+	path := filepath.Join(execCommandsDir(), "plain-"+rand.Text()[:10]+".sock")
 	listener, err := Listen(path)
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func (l Launch) Exec() (status int, err error) {
 		defer stop()
 	}
 	env := agentEnvironment(l.Env, variables)
-	evictUnhooked(lookupEnv(env, "TMPDIR"))
+	removeLocatorsWithoutHook(lookupEnv(env, "TMPDIR"))
 	if status, err = execCommand(l.Path, l.Argv, env); err != nil {
 		return 0, hold.Refuse(hold.KindUsage, "command_not_executable", "cannot run %q: %s", l.Argv[0], err)
 	}
@@ -65,7 +65,7 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		if err := ping(l.Socket); err != nil {
 			return nil, nil, hold.Refuse(hold.KindUnreachable, "gateway_unreachable", "no gateway answers: %s", err)
 		}
-		variables, err = serviceVariables(l.Env, execDir(), l.Socket)
+		variables, err = serviceVariables(l.Env, execCommandsDir(), l.Socket)
 		return variables, nil, err
 	}
 	if l.inheritsGateway() {
@@ -77,14 +77,14 @@ func (l Launch) connect() (variables []string, stop func(), err error) {
 		return !isCredential(entry) && !strings.HasPrefix(entry, "PG") && !strings.HasPrefix(entry, "HOME=") && !strings.HasPrefix(entry, "TMPDIR=")
 	})
 	slices.Sort(settings)
-	dir, err := prepareHookDir(execDir(), "", append(settings, l.Config.Server))
+	dir, err := prepareHookDir(execCommandsDir(), "", append(settings, l.Config.Server))
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, path := range listSockets(dir) {
 		// Remove only old sockets: a new one also refuses connections, between its bind and its listen.
 		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
-			removeStale(path)
+			removeStaleSocket(path)
 		}
 	}
 	// Socket names sort by age. The hook prefers the oldest gateway, so that only one needs database connections.
@@ -125,16 +125,16 @@ func Serves(env []string) bool {
 	text, _ := system.ReadFile(filepath.Join(filepath.Dir(hook), settingsName))
 	_ = json.Unmarshal(text, &settings) // without settings the variable names the gateway
 	for _, address := range []string{settings.Address, lookupEnv(env, addressVariable)} {
-		if address != "" && slices.ContainsFunc(listSockets(address), admitsUser) {
+		if address != "" && slices.ContainsFunc(listSockets(address), gatewayAdmitsUser) {
 			return true
 		}
 	}
 	return false
 }
 
-// admitsUser reports whether the gateway at a socket admits this user. A gateway that is too busy to answer counts as
-// admitting.
-func admitsUser(socket string) bool {
+// gatewayAdmitsUser reports whether the gateway at a socket admits this user. A gateway that is too busy to answer
+// counts as admitting.
+func gatewayAdmitsUser(socket string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	conn, err := dial(ctx, socket)
@@ -174,7 +174,7 @@ func ServeParent(ctx context.Context, parent int, c Config) error {
 		defer func() { _ = parentStderr.Close() }()
 		var touched time.Time
 		for ; os.Getppid() == parent && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-			evictUnhooked(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))
+			removeLocatorsWithoutHook(filepath.Join(filepath.Dir(listener.Addr().String()), "tmp"))
 			if time.Since(touched) > time.Hour {
 				touched = time.Now()
 				touchGatewayFiles(listener.Addr().String(), touched)

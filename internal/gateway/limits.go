@@ -28,9 +28,9 @@ type limitedListener struct {
 
 const unauthenticatedBucket = "strangers"
 
-// moveToBuckets counts a connection in the given buckets instead of its current ones. It returns false if one of the
-// new buckets is full. Nil limits mark the connection as closed.
-func (l *limitedListener) moveToBuckets(c *limitedConn, limits map[string]int) bool {
+// moveConnectionToBuckets counts a connection in the given buckets instead of its current ones. It returns false if
+// one of the new buckets is full. Nil limits mark the connection as closed.
+func (l *limitedListener) moveConnectionToBuckets(c *limitedConn, limits map[string]int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.closed {
@@ -61,7 +61,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		address, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
 		c := &limitedConn{Conn: conn, listener: l}
-		if l.moveToBuckets(c, map[string]int{unauthenticatedBucket: maxUnauthenticated, "address " + address: maxUnauthenticatedPerAddress}) {
+		if l.moveConnectionToBuckets(c, map[string]int{unauthenticatedBucket: maxUnauthenticated, "address " + address: maxUnauthenticatedPerAddress}) {
 			return c, nil
 		}
 		_ = conn.Close() // nothing was read or written
@@ -77,17 +77,17 @@ type limitedConn struct {
 
 // assignToHost counts the connection against a host's limit from now on. It returns false if that limit is reached.
 func (c *limitedConn) assignToHost(host string) bool {
-	return c.listener.moveToBuckets(c, map[string]int{"host " + host: maxHostConnections})
+	return c.listener.moveConnectionToBuckets(c, map[string]int{"host " + host: maxHostConnections})
 }
 
 func (c *limitedConn) Close() error {
-	c.listener.moveToBuckets(c, nil)
+	c.listener.moveConnectionToBuckets(c, nil)
 	return c.Conn.Close()
 }
 
-// admitCall waits for a slot among the host's calls and then among the gateway's. length is the size of the request,
-// or negative if it is unknown.
-func (s *server) admitCall(ctx context.Context, host string, length int64) (release func(), err error) {
+// acquireSlotsForCall waits for a slot among the host's calls and then among the gateway's. length is the size of the
+// request, or negative if it is unknown.
+func (s *server) acquireSlotsForCall(ctx context.Context, host string, length int64) (release func(), err error) {
 	needed := []chan struct{}{s.semaphore(host, maxHostCalls), s.calls}
 	if length < 0 || length > largeRequest { // these slots come first, so that a waiting large call blocks no small one
 		needed = append([]chan struct{}{s.semaphore("large "+host, 1), s.semaphore("large", maxLargeCalls)}, needed...)
@@ -95,10 +95,10 @@ func (s *server) admitCall(ctx context.Context, host string, length int64) (rele
 	return s.acquireSlots(ctx, needed...)
 }
 
-// admitPatch waits for a slot if a commit's patch expands to a large state, which the size of the request did not
-// show. These slots are separate from those of large requests, which may be waiting for the Goal's lock that the
-// caller holds.
-func (s *server) admitPatch(ctx context.Context, head []byte, arguments canonical.Map) (release func(), err error) {
+// acquireSlotForLargePatch waits for a slot if a commit's patch expands to a large state, which the size of the
+// request did not show. These slots are separate from those of large requests, which may be waiting for the Goal's
+// lock that the caller holds.
+func (s *server) acquireSlotForLargePatch(ctx context.Context, head []byte, arguments canonical.Map) (release func(), err error) {
 	if arguments[fieldPatch] == nil {
 		return s.acquireSlots(ctx)
 	}

@@ -22,7 +22,7 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 	s := newServer(Config{Timeout: time.Hour})
 	admitted := func(host string, length int64) func() {
 		t.Helper()
-		release, err := s.admitCall(t.Context(), host, length)
+		release, err := s.acquireSlotsForCall(t.Context(), host, length)
 		must(t, err)
 		return release
 	}
@@ -30,7 +30,7 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
-		_, err := s.admitCall(ctx, host, length)
+		_, err := s.acquireSlotsForCall(ctx, host, length)
 		expectRefusal(t, "gateway_busy", err)
 	}
 	one := admitted("shop/one", 15<<20)

@@ -143,12 +143,12 @@ func (l Link) Leave(ctx context.Context) error {
 func loadJoinedLink(place authority.Place) (Link, error) {
 	link, err := LoadLink(place)
 	if errors.Is(err, fs.ErrNotExist) {
-		return link, refuse("service_file_unusable", "this host has lost its token for the Goal; join again with a new invitation")
+		return link, failedCallError("service_file_unusable", "this host has lost its token for the Goal; join again with a new invitation")
 	}
 	return link, err
 }
 
-var errCertificate = refuse("certificate_mismatch", "the service presents another certificate than the invitation named; nothing was sent to it")
+var errCertificate = failedCallError("certificate_mismatch", "the service presents another certificate than the invitation named; nothing was sent to it")
 
 // transports keep connections open, by Endpoint.
 var transports sync.Map
@@ -160,7 +160,7 @@ func (e Endpoint) transport() *http.Transport {
 		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true,
 			VerifyConnection: func(state tls.ConnectionState) error {
-				if pinOf(state.PeerCertificates[0]) != e.Pin {
+				if publicKeyDigest(state.PeerCertificates[0]) != e.Pin {
 					return errCertificate
 				}
 				return nil
@@ -178,7 +178,7 @@ func (e Endpoint) post(ctx context.Context, goal, endpoint, secret string, body 
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+e.Address+"/v1/goals/"+url.PathEscape(goal)+"/"+endpoint, bytes.NewReader(body))
 	if err != nil {
-		return nil, false, refuse("service_file_unusable", "the service's address %q is not HOST:PORT", e.Address)
+		return nil, false, failedCallError("service_file_unusable", "the service's address %q is not HOST:PORT", e.Address)
 	}
 	r.Header.Set("Authorization", "Bearer "+secret)
 	r.Header.Set("User-Agent", "") // omits the header
@@ -232,16 +232,16 @@ func (e Endpoint) newTransport(goal, endpoint, secret string) transport {
 	}
 }
 
-// relay forwards an agent's call to the service. Only the identity method is answered locally: its result is
+// relayToService forwards an agent's call to the service. Only the identity method is answered locally: its result is
 // constant, and it makes up half of all calls.
-func (s *server) relay(ctx context.Context, out io.Writer, place authority.Place, r request) error {
+func (s *server) relayToService(ctx context.Context, out io.Writer, place authority.Place, r request) error {
 	link, err := loadJoinedLink(place)
 	if err != nil {
 		return s.sendError(out, r, err)
 	}
 	s.roots.Store(place.Root(), true)
 	if r.method == "describe" && r.arguments[argTurn] != nil {
-		return s.confirmTurn(ctx, out, place, r)
+		return s.confirmAgentTurn(ctx, out, place, r)
 	}
 	delete(r.arguments, "runtime_root")
 	switch r.method {
@@ -286,7 +286,7 @@ func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority
 	if answer := parseObject(text); answer.Text("status") == "applied" {
 		cursor, _ := cursorAndRevision(answer)
 		commit := parseCommit(r.arguments)
-		rememberCommit(ctx, place, link.client(endpointCall),
+		recordSeenCommit(ctx, place, link.client(endpointCall),
 			manifest.Seen{Identity: r.identity, Cursor: cursor, Mark: OperationMark(commit.OperationID), Epochs: head.Of(commit.Projection).Epochs()})
 	}
 	return err

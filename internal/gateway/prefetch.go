@@ -19,7 +19,7 @@ func prefetchedAnswer(method string, answer object) []byte {
 	return append(object("{").text("method", method).raw("answer", append(answer, '}')), '}')
 }
 
-func (o object) withPrefetched(answers ...[]byte) object {
+func (o object) withPrefetchedAnswers(answers ...[]byte) object {
 	o = o.raw("prefetched", []byte("["))
 	for i, answer := range answers {
 		if i > 0 {
@@ -30,15 +30,15 @@ func (o object) withPrefetched(answers ...[]byte) object {
 	return append(o, ']')
 }
 
-// receiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
+// answerReceiptWithHead reads the head before the receipt. LoopX's second receipt call exists to notice
 // an operation that the loaded head already contains, so it must not be older than the head.
-func receiptWithHead(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
+func answerReceiptWithHead(ctx context.Context, store storeReader, arguments canonical.Map) (object, error) {
 	head, unloaded := answerLoad(ctx, store, arguments)
 	answer, err := answerReceipt(ctx, store, arguments)
 	if unloaded != nil || !errors.Is(err, authority.ErrMissing) {
 		return answer, err
 	}
-	return newReply("missing").withPrefetched(prefetchedAnswer("load", head), prefetchedAnswer("receipt", newReply("missing"))), nil
+	return newReply("missing").withPrefetchedAnswers(prefetchedAnswer("load", head), prefetchedAnswer("receipt", newReply("missing"))), nil
 }
 
 // withReceipt adds the receipt of an applied commit to the answer. If the receipt cannot be read, the host requests
@@ -48,5 +48,5 @@ func withReceipt(ctx context.Context, store storeReader, applied object, argumen
 	if err != nil {
 		return applied
 	}
-	return applied.withPrefetched(prefetchedAnswer("receipt", found))
+	return applied.withPrefetchedAnswers(prefetchedAnswer("receipt", found))
 }

@@ -29,7 +29,7 @@ func (l Launch) startGateway(path string) (stop func(), err error) {
 	}
 	return runInBackground(context.Background(), func(ctx context.Context) {
 		defer runInBackground(ctx, func(ctx context.Context) {
-			repeatEvery(ctx, 250*time.Millisecond, func() { evictUnhooked(filepath.Join(filepath.Dir(path), "tmp")) })
+			repeatEvery(ctx, 250*time.Millisecond, func() { removeLocatorsWithoutHook(filepath.Join(filepath.Dir(path), "tmp")) })
 		})()
 		_ = Serve(ctx, listener, l.Config) // the command's calls then say that no gateway answers
 	}), nil

@@ -25,15 +25,15 @@ func parseRequest(line []byte) (request, error) {
 	const invalid = "gateway_request_invalid"
 	value, err := canonical.Append(nil, line)
 	if err != nil || canonical.Kind(value) != canonical.Object {
-		return request{}, refuse(invalid, "the request is not a JSON object")
+		return request{}, failedCallError(invalid, "the request is not a JSON object")
 	}
 	m := canonical.MapOf(value)
 	if string(m["protocol"]) != "1" || !slices.Contains([]string{"identity", "load", "receipt", "scan", "commit", "describe", "check", "validations", methodRegister}, m.Text("method")) {
-		return request{}, refuse(invalid, "unknown protocol or method; use the same release of loopx-migrate for agents and gateway")
+		return request{}, failedCallError(invalid, "unknown protocol or method; use the same release of loopx-migrate for agents and gateway")
 	}
 	for _, name := range []string{"expected_provider_revision", "after_cursor"} {
 		if m[name] != nil && string(m[name]) != "null" && m.Text(name) == "" {
-			return request{}, refuse(invalid, "%s must be null or a non-empty string", name)
+			return request{}, failedCallError(invalid, "%s must be null or a non-empty string", name)
 		}
 	}
 	return request{method: m.Text("method"), root: m.Text("runtime_root"), goal: m.Text("goal_id"), tenant: m.Text("tenant_id"),
@@ -76,8 +76,8 @@ func send(out io.Writer, o object) error {
 	return err
 }
 
-// refuse returns the error of a call that failed without writing anything.
-func refuse(reason authority.Reason, format string, args ...any) *authority.Error {
+// failedCallError returns the error of a call that failed without writing anything.
+func failedCallError(reason authority.Reason, format string, args ...any) *authority.Error {
 	return &authority.Error{Class: authority.ClassFailed, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -96,7 +96,7 @@ func errorReply(r request, err error) (answer object, e *authority.Error) {
 	e, is := errors.AsType[*authority.Error](err)
 	if !is {
 		refusal := hold.AsRefusal(err)
-		e = refuse(authority.Reason(refusal.Reason), "%s", refusal.Sentence)
+		e = failedCallError(authority.Reason(refusal.Reason), "%s", refusal.Sentence)
 	}
 	class := e.Class
 	switch {

@@ -65,8 +65,8 @@ func loadAgentLog(place authority.Place) (l agentLog, err error) {
 	return l, err
 }
 
-// addListed adds agents to Listed, and reports whether any of them was new.
-func (l *agentLog) addListed(agents []string) bool {
+// addListedAgents adds agents to Listed, and reports whether any of them was new.
+func (l *agentLog) addListedAgents(agents []string) bool {
 	known := make(map[string]bool, len(l.Listed))
 	for _, agent := range l.Listed {
 		known[agent] = true
@@ -115,11 +115,11 @@ func (g *servedGoal) withAgentLog(ctx context.Context, wait time.Duration, use f
 // recordListedAgents logs the agents that a host is about to receive, so that an old copy of that host's registry
 // cannot register an agent again after the owner has removed it.
 func (g *servedGoal) recordListedAgents(ctx context.Context, agents []string) {
-	if l, err := loadAgentLog(g.place); err != nil || !l.addListed(agents) {
+	if l, err := loadAgentLog(g.place); err != nil || !l.addListedAgents(agents) {
 		return // status reports an unreadable file
 	}
 	err := g.withAgentLog(ctx, 0, func(l *agentLog) error {
-		l.addListed(agents)
+		l.addListedAgents(agents)
 		return writeRecord(g.place, agentLogName, l)
 	})
 	if err != nil { // the next call tries again
@@ -127,12 +127,12 @@ func (g *servedGoal) recordListedAgents(ctx context.Context, agents []string) {
 	}
 }
 
-// register adds a host's agents, and answers with the reason for each one that it refuses.
-func (g *servedGoal) register(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
+// registerHostAgents adds a host's agents, and answers with the reason for each one that it refuses.
+func (g *servedGoal) registerHostAgents(ctx context.Context, c caller, arguments canonical.Map) (object, error) {
 	var agents []string
 	if json.Unmarshal(arguments["agents"], &agents) != nil || len(agents) > maxAgentsPerCall ||
 		slices.ContainsFunc(agents, func(id string) bool { return !IsAgentID(id) }) {
-		return nil, refuse("gateway_request_invalid", "the request needs a list of up to %d agent ids", maxAgentsPerCall)
+		return nil, failedCallError("gateway_request_invalid", "the request needs a list of up to %d agent ids", maxAgentsPerCall)
 	}
 	if _, err := Servable(g.place, g.Server); err != nil { // a hand-over may have copied the registry already
 		return nil, err
@@ -143,9 +143,9 @@ func (g *servedGoal) register(ctx context.Context, c caller, arguments canonical
 		return err
 	})
 	if _, busy := errors.AsType[*lockfile.BusyError](err); busy {
-		return nil, refuse(errBusy.Reason, "another command is changing the serving host's agents")
+		return nil, failedCallError(errBusy.Reason, "another command is changing the serving host's agents")
 	} else if err != nil {
-		return nil, refuse("service_file_unusable", "on the serving host, %s", Explain(err))
+		return nil, failedCallError("service_file_unusable", "on the serving host, %s", Explain(err))
 	}
 	text, err := json.Marshal(refused)
 	return newReply("registered").raw("refused", text), err
@@ -189,7 +189,7 @@ func (g *servedGoal) addAgents(ctx context.Context, c caller, l *agentLog, agent
 		return nil, err
 	}
 	g.Log.Info("agents registered", "goal", g.place.GoalID(), "host", c.name, "agents", strings.Join(added, ","))
-	l.addListed(added)
+	l.addListedAgents(added)
 	return refused, writeRecord(g.place, agentLogName, l)
 }
 
@@ -227,9 +227,9 @@ type unregisteredError struct{ text string }
 
 func (e *unregisteredError) Error() string { return e.text }
 
-// followAgents installs the list of agents, which is all that a service of release 0.4 sends. Agents that only this
+// installAgentList installs the list of agents, which is all that a service of release 0.4 sends. Agents that only this
 // host lists are kept, and are named in the error.
-func (j joinedGoal) followAgents(ctx context.Context, d Description) error {
+func (j joinedGoal) installAgentList(ctx context.Context, d Description) error {
 	registration, err := j.host.ReadRegistration()
 	if err == nil {
 		err = j.host.RegisterAgents(ctx, d.Agents)
@@ -252,7 +252,7 @@ func (l Link) commitWithRegistration(ctx context.Context, place authority.Place,
 	if err != nil || parseObject(text).Text("reason_code") != reasonAgentNotListed {
 		return text, sent, err
 	}
-	j, err := openJoined(place)
+	j, err := openJoinedGoal(place)
 	if err != nil {
 		return text, sent, nil
 	}

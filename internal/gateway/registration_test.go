@@ -253,7 +253,7 @@ func TestATurnAndACommitRegisterTheirAgentFirst(t *testing.T) {
 		commit, unparsed := parseRequest(line)
 		must(t, errors.Join(err, unparsed))
 		var answer strings.Builder
-		if err = newServer(Config{}).relay(t.Context(), &answer, f.place, commit); err != nil || !strings.Contains(answer.String(), c[1]) {
+		if err = newServer(Config{}).relayToService(t.Context(), &answer, f.place, commit); err != nil || !strings.Contains(answer.String(), c[1]) {
 			t.Errorf("the claim of %s: %s, %v", c[0], answer.String(), err)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 // other agent would then use it. Removing its locator makes the next command start a new one;
 // the old process finishes its requests and ends when it has been idle.
 
-// unhookedLocators lists the locators of running background processes that lack the hook. tmp is a TMPDIR that
-// prepareHookDir created.
-func unhookedLocators(tmp string) (locators []string) {
+// locatorsOfProcessesWithoutHook lists the locators of running background processes that lack the hook. tmp is a
+// TMPDIR that prepareHookDir created.
+func locatorsOfProcessesWithoutHook(tmp string) (locators []string) {
 	if _, err := os.Lstat(filepath.Join(filepath.Dir(tmp), settingsName)); err != nil {
 		return nil // the hook of an earlier release does not announce itself
 	}
@@ -42,12 +42,12 @@ func unhookedLocators(tmp string) (locators []string) {
 	return locators
 }
 
-// evictUnhooked removes the locators of background processes that lack the hook. A new locator gets a short grace
-// period, because the command that started the process polls for it and blocks all other commands until it has seen
-// it.
-func evictUnhooked(tmp string) {
+// removeLocatorsWithoutHook removes the locators of background processes that lack the hook. A new locator gets a
+// short grace period, because the command that started the process polls for it and blocks all other commands until
+// it has seen it.
+func removeLocatorsWithoutHook(tmp string) {
 	const grace = 400 * time.Millisecond
-	for _, path := range unhookedLocators(tmp) {
+	for _, path := range locatorsOfProcessesWithoutHook(tmp) {
 		before, err := os.Lstat(path)
 		if err != nil {
 			continue
@@ -61,7 +61,7 @@ func evictUnhooked(tmp string) {
 
 // agentTempDirs lists every TMPDIR that this user's agents may have been given.
 func agentTempDirs() []string {
-	dirs := glob(execDir(), "*/tmp")
+	dirs := glob(execCommandsDir(), "*/tmp")
 	if base, err := stateDir(); err == nil {
 		dirs = append(dirs, glob(base, "*/tmp")...)
 	}
@@ -71,7 +71,7 @@ func agentTempDirs() []string {
 // Unhooked reports whether agents of this user would use a background process without the hook.
 func Unhooked() bool {
 	for _, tmp := range agentTempDirs() {
-		if len(unhookedLocators(tmp)) > 0 {
+		if len(locatorsOfProcessesWithoutHook(tmp)) > 0 {
 			return true
 		}
 	}
@@ -83,7 +83,7 @@ func Unhooked() bool {
 func GuardAgents(ctx context.Context) {
 	repeatEvery(ctx, 500*time.Millisecond, func() {
 		for _, tmp := range agentTempDirs() {
-			evictUnhooked(tmp)
+			removeLocatorsWithoutHook(tmp)
 		}
 	})
 }

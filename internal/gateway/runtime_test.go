@@ -25,7 +25,7 @@ func TestOnlyAProcessWithoutTheHookIsEvicted(t *testing.T) {
 	if !Unhooked() {
 		t.Error("status would not report it")
 	}
-	evictUnhooked(tmp)
+	removeLocatorsWithoutHook(tmp)
 	if left := glob(tmp, "*/*.json"); len(left) != 1 || left[0] != locator("hooked") {
 		t.Errorf("the locators are %v", left)
 	}

@@ -21,15 +21,15 @@ import (
 // for it. Neither overwrites the entry of a commit that the store has lost: only adopt and restore do, after a person
 // has accepted the loss.
 
-var errCommitsMissing = refuse(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
+var errCommitsMissing = failedCallError(hold.CommitsMissing, "the serving host's store lacks commits that were acknowledged; see loopx-migrate status there")
 
 func (g *servedGoal) sideGoal(ref side.Ref) *side.Goal {
 	return &side.Goal{Place: g.place, Folder: manifest.Open(g.place), Stores: g.Stores, Server: ref.Server}
 }
 
-// checkSeen returns errCommitsMissing if the store lacks the commit in seen.json, since it would issue lease epochs a
-// second time. Any other error means that the check could not be made.
-func (g *servedGoal) checkSeen(ctx context.Context, ref side.Ref) error {
+// checkHasLastSeenCommit returns errCommitsMissing if the store lacks the commit in seen.json, since it would issue
+// lease epochs a second time. Any other error means that the check could not be made.
+func (g *servedGoal) checkHasLastSeenCommit(ctx context.Context, ref side.Ref) error {
 	goal := g.sideGoal(ref)
 	seen, err := goal.Folder.Seen()
 	if err != nil || seen.Cursor == 0 {
@@ -50,8 +50,8 @@ func (g *servedGoal) checkSeen(ctx context.Context, ref side.Ref) error {
 	return err
 }
 
-// recordHeadAsSeen stores the head and its lease epochs in seen.json.
-func (g *servedGoal) recordHeadAsSeen(ctx context.Context, ref side.Ref, state authority.Canonical) error {
+// recordHeadAsLastSeen stores the head and its lease epochs in seen.json.
+func (g *servedGoal) recordHeadAsLastSeen(ctx context.Context, ref side.Ref, state authority.Canonical) error {
 	now, err := g.Stores.Glance(ctx, ref)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func RecordOldTrail(place authority.Place, identity authority.Identity) error {
 	if absent == nil && trail.ModTime().Before(written.ModTime()) {
 		return nil
 	}
-	commits, err := servedCommits(place)
+	commits, err := commitsInAuditTrail(place)
 	if err != nil || len(commits) == 0 {
 		return err
 	}
@@ -99,8 +99,8 @@ func OperationMark(operationID string) string {
 	return "operation:" + authority.DigestOf([]byte(operationID)).String()
 }
 
-// markAt is the OperationMark of the service's commit at a cursor.
-func (c *client) markAt(ctx context.Context, cursor authority.Cursor) (string, error) {
+// operationMarkAt is the OperationMark of the service's commit at a cursor.
+func (c *client) operationMarkAt(ctx context.Context, cursor authority.Cursor) (string, error) {
 	// A service of 0.4.0 ignores without_state, and sends the state too.
 	answer, err := c.call(ctx, c.newRequest("scan").cursor("after_cursor", cursor-1).raw("limit", []byte("1")).raw("without_state", []byte("true")), "page")
 	if err != nil {
@@ -112,26 +112,26 @@ func (c *client) markAt(ctx context.Context, cursor authority.Cursor) (string, e
 	return "", nil
 }
 
-// rememberSeen records on a joined host that the service has reached a cursor.
-func rememberSeen(ctx context.Context, place authority.Place, c *client, cursor authority.Cursor) {
+// recordSeenCursor records on a joined host that the service has reached a cursor.
+func recordSeenCursor(ctx context.Context, place authority.Place, c *client, cursor authority.Cursor) {
 	if seen, err := manifest.Open(place).Seen(); err != nil || seen.Identity == c.identity && seen.Cursor >= cursor {
 		return
 	}
-	if mark, err := c.markAt(ctx, cursor); err == nil && mark != "" {
-		rememberCommit(ctx, place, c, manifest.Seen{Identity: c.identity, Cursor: cursor, Mark: mark})
+	if mark, err := c.operationMarkAt(ctx, cursor); err == nil && mark != "" {
+		recordSeenCommit(ctx, place, c, manifest.Seen{Identity: c.identity, Cursor: cursor, Mark: mark})
 	}
 }
 
-// rememberCommit records a commit on a joined host, if the service still has the previous one.
+// recordSeenCommit records a commit on a joined host, if the service still has the previous one.
 // After a failure the previous one stays, and the next commit tries again.
-func rememberCommit(ctx context.Context, place authority.Place, c *client, newest manifest.Seen) {
+func recordSeenCommit(ctx context.Context, place authority.Place, c *client, newest manifest.Seen) {
 	folder := manifest.Open(place)
 	seen, err := folder.Seen()
 	if err != nil {
 		return
 	}
 	if seen.Identity == newest.Identity && seen.Mark != "" {
-		if mark, err := c.markAt(ctx, seen.Cursor); err != nil || mark != seen.Mark {
+		if mark, err := c.operationMarkAt(ctx, seen.Cursor); err != nil || mark != seen.Mark {
 			return
 		}
 	}
@@ -161,12 +161,12 @@ func (l linkedStores) Glance(ctx context.Context, ref side.Ref) (authority.Glanc
 	if err != nil || !l.usesGateway(ctx, ref) || now.End.Cursor == 0 {
 		return now, err
 	}
-	now.Mark, err = l.client.markAt(ctx, now.End.Cursor)
+	now.Mark, err = l.client.operationMarkAt(ctx, now.End.Cursor)
 	switch {
 	case ref.Marked == now.End.Cursor:
 		now.Marked = now.Mark
 	case err == nil && ref.Marked != 0 && ref.Marked < now.End.Cursor:
-		now.Marked, err = l.client.markAt(ctx, ref.Marked)
+		now.Marked, err = l.client.operationMarkAt(ctx, ref.Marked)
 	}
 	return now, err
 }

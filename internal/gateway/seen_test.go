@@ -133,7 +133,7 @@ func (r *serviceRig) joined() (place authority.Place, relay func(method string, 
 		call, err := parseRequest(line)
 		must(r.T, err)
 		var answer strings.Builder
-		if must(r.T, newServer(Config{}).relay(r.Context(), &answer, place, call)); !strings.Contains(answer.String(), `"applied"`) {
+		if must(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call)); !strings.Contains(answer.String(), `"applied"`) {
 			r.Fatalf("the relay answers %s", &answer)
 		}
 	}
@@ -166,10 +166,10 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 			t.Errorf("at cursor %d the loss is not noticed", cursor)
 		}
 		relay("commit", after(cursor, fmt.Sprint("later-", cursor)))
-		rememberSeen(t.Context(), place, stores.(linkedStores).client, authority.Cursor(cursor+1))
+		recordSeenCursor(t.Context(), place, stores.(linkedStores).client, authority.Cursor(cursor+1))
 	}
 	must(t, manifest.Open(place).Forget(manifest.Seen{}))
-	rememberSeen(t.Context(), place, stores.(linkedStores).client, 4)
+	recordSeenCursor(t.Context(), place, stores.(linkedStores).client, 4)
 	if seen := seenAt(t, place); missing() != 0 || seen.Cursor != 4 {
 		t.Errorf("after adopt, %d commits of %+v are missing", missing(), seen)
 	}

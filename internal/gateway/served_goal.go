@@ -46,9 +46,9 @@ func newServedGoal(s *server, place authority.Place) *servedGoal {
 }
 
 var (
-	errFrozen     = refuse("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
-	errHandedOver = refuse("handed_over", "the serving host has handed the Goal over to another machine")
-	errBusy       = refuse("gateway_busy", "the gateway is busy; try again")
+	errFrozen     = failedCallError("goal_frozen", "the Goal is frozen by a migration; see loopx-migrate status")
+	errHandedOver = failedCallError("handed_over", "the serving host has handed the Goal over to another machine")
+	errBusy       = failedCallError("gateway_busy", "the gateway is busy; try again")
 )
 
 // Servable returns the store of a Goal that this runtime root can serve to other hosts.
@@ -66,16 +66,16 @@ func selectedStore(place authority.Place, selector fence.SelectorView, server st
 		}
 		return side.Ref{}, errFrozen
 	case selector.State == fence.SelectorUnreadable:
-		return side.Ref{}, refuse(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
+		return side.Ref{}, failedCallError(notServed, "the serving host cannot use its selector of this Goal: %s", selector.Problem)
 	case fence.ReadWriterFence(place).State != fence.WriterFenceEngaged:
-		return side.Ref{}, refuse(notServed, "the Goal is not in a store on the serving host; run loopx-migrate cutover --to sqlite there")
+		return side.Ref{}, failedCallError(notServed, "the Goal is not in a store on the serving host; run loopx-migrate cutover --to sqlite there")
 	case selected == nil:
 		if _, err := os.Lstat(place.Database()); err == nil {
-			return side.Ref{}, refuse(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status there")
+			return side.Ref{}, failedCallError(notServed, "the serving host has lost its selector of this Goal; see loopx-migrate status there")
 		}
 		return g.Ref(authority.KindFile, side.AccessLive), nil
 	case selected.TenantID == ServiceTenant:
-		return side.Ref{}, refuse(notServed, "the host has only joined the Goal; another one serves it")
+		return side.Ref{}, failedCallError(notServed, "the host has only joined the Goal; another one serves it")
 	}
 	ref := g.Ref(selected.Provider, side.AccessLive)
 	ref.Identity, ref.Tenant = selected.StoreIdentity, selected.TenantID
@@ -107,7 +107,7 @@ func (g *servedGoal) withStore(ctx context.Context, method string, do func(side.
 	}
 	err = g.openAndCheckIdentity(ctx, ref, func(store authority.Store) error { return do(ref, store) })
 	if err != nil && ref.Tenant != "" {
-		err = g.explainByMigration(ctx, ref, request{method: method}, err)
+		err = g.explainIfCausedByMigration(ctx, ref, request{method: method}, err)
 	}
 	written := method == "commit" && (err == nil || errors.Is(err, authority.ErrAmbiguous))
 	if !written && !bytes.Equal(fence.ReadSelector(g.place).Text, selector.Text) {
@@ -131,7 +131,7 @@ func (g *servedGoal) openAndCheckIdentity(ctx context.Context, ref side.Ref, do 
 		found, err = store.Identity(ctx)
 	}
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, authority.ErrMissing) || err == nil && ref.Identity != "" && found != ref.Identity {
-		return refuse("gateway_goal_not_served", "the serving host's store is missing or was replaced; see loopx-migrate status there")
+		return failedCallError("gateway_goal_not_served", "the serving host's store is missing or was replaced; see loopx-migrate status there")
 	}
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (g *servedGoal) commit(ctx context.Context, c caller, arguments canonical.M
 			return applied, err
 		}
 		// Waits without the lock, so that the lease's holder can renew it.
-		if err := g.awaitTakeover(ctx, early, deadline); err != nil {
+		if err := g.awaitLeaseExpiry(ctx, early, deadline); err != nil {
 			return authority.Applied{}, err
 		}
 	}
@@ -192,7 +192,7 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		if ref.Tenant == "" && !locked {
 			return errFrozen // the Goal left PostgreSQL after lockForCommit looked
 		}
-		unchecked := g.checkSeen(ctx, ref)
+		unchecked := g.checkHasLastSeenCommit(ctx, ref)
 		if errors.Is(unchecked, errCommitsMissing) {
 			return unchecked
 		}
@@ -200,7 +200,7 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		if err != nil {
 			return err
 		}
-		release, err := g.admitPatch(ctx, head.Projection, arguments)
+		release, err := g.acquireSlotForLargePatch(ctx, head.Projection, arguments)
 		if err != nil {
 			return err
 		}
@@ -210,14 +210,14 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 		}
 		if err := g.trail.append(Event{Host: c.name, Event: "commit", OperationID: request.OperationID, Cursor: head.Cursor + 1}); err != nil {
 			g.Log.Error("cannot write the trail", "goal", g.place.GoalID(), "error", err)
-			return refuse("service_file_unusable", "the service cannot write its trail; see its log")
+			return failedCallError("service_file_unusable", "the service cannot write its trail; see its log")
 		}
 		inTrail = true
 		if applied, err = store.Commit(ctx, request); err != nil {
 			return err
 		}
 		if unchecked == nil { // otherwise seen.json may be the only evidence of a loss
-			unchecked = g.recordHeadAsSeen(ctx, ref, request.Projection)
+			unchecked = g.recordHeadAsLastSeen(ctx, ref, request.Projection)
 		}
 		if unchecked != nil {
 			g.Log.Error("cannot record the commit in seen.json", "goal", g.place.GoalID(), "error", unchecked)
@@ -247,13 +247,13 @@ func (g *servedGoal) checkCommit(c caller, head authority.Head, arguments canoni
 	if err != nil {
 		return nil, err
 	}
-	if err := checkChange(head.Projection, state, func() ([]string, error) {
+	if err := validateStateChange(head.Projection, state, func() ([]string, error) {
 		registration, err := g.readRegistration(c.hosts)
 		return registration.Agents, err
 	}); err != nil {
 		return nil, err
 	}
-	if until := takeoverTime(head.Projection, state, g.Now(), c.sentAt); !until.IsZero() {
+	if until := earliestLeaseTakeover(head.Projection, state, g.Now(), c.sentAt); !until.IsZero() {
 		return nil, &earlyTakeover{until, current}
 	}
 	return state, nil
@@ -306,7 +306,7 @@ func (g *servedGoal) readRegistration(hosts Hosts) (fence.Registration, error) {
 		if _, err := Servable(g.place, g.Server); errors.Is(err, errHandedOver) { // a hand-over also unregisters the Goal
 			return registration, err
 		}
-		return registration, refuse("gateway_goal_not_served", "on the serving host, %s", hold.AsRefusal(err).Sentence)
+		return registration, failedCallError("gateway_goal_not_served", "on the serving host, %s", hold.AsRefusal(err).Sentence)
 	}
 	return registration, nil
 }
@@ -334,12 +334,12 @@ func (g *servedGoal) checkWritable(ctx context.Context, c caller) (r writable.Re
 	}
 	g.files.Lock()
 	defer g.files.Unlock()
-	if errors.Is(g.checkSeen(ctx, ref), errCommitsMissing) {
+	if errors.Is(g.checkHasLastSeenCommit(ctx, ref), errCommitsMissing) {
 		r.Obstacle = &writable.Finding{Code: hold.CommitsMissing, Cause: "the serving host's store lacks commits that were acknowledged",
 			Remedy: "run loopx-migrate status on the serving host, and follow it"}
 		return r, nil
 	}
-	if r, err = g.writability(ctx, g.place, ref, head); r.Obstacle != nil {
+	if r, err = g.checkCanCommit(ctx, g.place, ref, head); r.Obstacle != nil {
 		r.Obstacle.Cause, r.Obstacle.Remedy = "on the serving host, "+r.Obstacle.Cause, "on the serving host, "+r.Obstacle.Remedy
 	}
 	r.Evidence = "the service accepts this host as " + c.name + " and has the Goal in " + ref.Kind.Called() + "; " + r.Evidence

@@ -118,7 +118,7 @@ func TestTakeoverTime(t *testing.T) {
 		if c.waits {
 			want = now.Add(10 * time.Second)
 		}
-		if got := takeoverTime(state(c.before), state(c.after), now, now.Add(c.fast)); !got.Equal(want) {
+		if got := earliestLeaseTakeover(state(c.before), state(c.after), now, now.Add(c.fast)); !got.Equal(want) {
 			t.Errorf("%s waits until %s, want %s", name, got, want)
 		}
 	}

@@ -98,7 +98,7 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 		s.roots.Store(root, true)
 	}
 	if !c.checking {
-		defer runInBackground(ctx, s.followJoined)()
+		defer runInBackground(ctx, s.keepJoinedGoalsCurrent)()
 	}
 	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
 	var running sync.WaitGroup
@@ -130,7 +130,7 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 		return err
 	}
 	if uid != os.Geteuid() && !slices.Contains(s.Users, uid) {
-		return s.sendError(out, request{}, refuse("gateway_user_not_admitted", "the gateway does not admit user id %d; see its --allow-user", uid))
+		return s.sendError(out, request{}, failedCallError("gateway_user_not_admitted", "the gateway does not admit user id %d; see its --allow-user", uid))
 	}
 	select {
 	case s.calls <- struct{}{}:
@@ -156,19 +156,19 @@ func (s *server) handle(ctx context.Context, conn net.Conn) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 	defer cancel()
 	if r.method == "validations" && r.tenant != ServiceTenant {
-		return s.sendError(out, r, refuse("gateway_request_invalid", "only a service carries validation commands"))
+		return s.sendError(out, r, failedCallError("gateway_request_invalid", "only a service carries validation commands"))
 	}
 	if r.method == methodRegister {
-		return s.sendError(out, r, refuse("gateway_request_invalid", "register agents with LoopX"))
+		return s.sendError(out, r, failedCallError("gateway_request_invalid", "register agents with LoopX"))
 	}
 	err = s.answerLocalCall(ctx, out, r)
 	if r.method == "commit" && r.tenant == ServiceTenant {
-		s.offerAfterCommit(ctx, r)
+		s.offerValidationsAfterCommit(ctx, r)
 	}
 	return err
 }
 
-var errTooLarge = refuse("gateway_request_too_large", "the request is larger than %d MiB", maxRequest>>20)
+var errTooLarge = failedCallError("gateway_request_too_large", "the request is larger than %d MiB", maxRequest>>20)
 
 // readRequest reads a line. The rest of one that is too long is discarded: if the sender's write
 // failed, it would have to report the outcome of its commit as unknown.

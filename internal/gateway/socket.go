@@ -42,7 +42,7 @@ func Listen(path string) (*net.UnixListener, error) {
 	if err := CheckSocketPath(path); err != nil {
 		return nil, err
 	}
-	removeStale(path)
+	removeStaleSocket(path)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: path})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, hold.Refuse(hold.KindRefused, "gateway_socket_unusable", "%q is in use by a running gateway or another file", path)
@@ -56,7 +56,7 @@ func Listen(path string) (*net.UnixListener, error) {
 	return listener, nil
 }
 
-func removeStale(path string) {
+func removeStaleSocket(path string) {
 	if info, err := os.Lstat(path); err != nil || !isSocket(fs.FileInfoToDirEntry(info)) {
 		return
 	}
@@ -111,8 +111,8 @@ func shortTempDir() string {
 	return "/tmp"
 }
 
-// execDir holds the directories of this user's exec commands.
-func execDir() string {
+// execCommandsDir holds the directories of this user's exec commands.
+func execCommandsDir() string {
 	return filepath.Join(shortTempDir(), "loopx-migrate-"+strconv.Itoa(max(os.Geteuid(), 0)))
 }
 

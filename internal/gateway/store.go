@@ -26,7 +26,7 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 		return s.sendError(out, r, err)
 	}
 	if ref.Tenant == ServiceTenant {
-		return s.relay(ctx, out, place, r)
+		return s.relayToService(ctx, out, place, r)
 	}
 	store, err := s.Stores.Open(ctx, ref)
 	if err != nil {
@@ -50,12 +50,12 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 	case "describe":
 		answer, err = s.describeStore(ctx, store, ref, r)
 	case "check":
-		answer, err = checkReply(s.writability(ctx, place, ref, authority.Head{}))
+		answer, err = replyWithReport(s.checkCanCommit(ctx, place, ref, authority.Head{}))
 	case "scan":
 		return s.answerScan(ctx, out, store, r)
 	}
 	if err != nil {
-		return s.sendError(out, r, s.explainByMigration(ctx, ref, r, err))
+		return s.sendError(out, r, s.explainIfCausedByMigration(ctx, ref, r, err))
 	}
 	return send(out, answer)
 }
@@ -70,19 +70,19 @@ func (s *server) authorize(r request) (authority.Place, side.Ref, error) {
 	}
 	place, err := authority.NewPlace(root, r.goal)
 	if err != nil {
-		return place, side.Ref{}, refuse("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
+		return place, side.Ref{}, failedCallError("gateway_request_invalid", "the request needs an absolute runtime root and a valid Goal id")
 	}
 	switch selector := fence.ReadSelector(place); {
 	case selector.State == fence.SelectorFrozen:
 		return place, side.Ref{}, errFrozen
 	case selector.State == fence.SelectorUnreadable:
-		return place, side.Ref{}, refuse(notServed, "the gateway cannot use its selector of this Goal: %s", selector.Problem)
+		return place, side.Ref{}, failedCallError(notServed, "the gateway cannot use its selector of this Goal: %s", selector.Problem)
 	case selector.Selection == nil:
-		return place, side.Ref{}, refuse(notServed, "the gateway's runtime root has no selector for this Goal")
+		return place, side.Ref{}, failedCallError(notServed, "the gateway's runtime root has no selector for this Goal")
 	case selector.Selection.Provider != authority.KindPostgreSQL:
-		return place, side.Ref{}, refuse("goal_left_server", "the Goal has moved to %s", selector.Selection.Provider.Called())
+		return place, side.Ref{}, failedCallError("goal_left_server", "the Goal has moved to %s", selector.Selection.Provider.Called())
 	case selector.Selection.TenantID != r.tenant || selector.Selection.StoreIdentity != r.identity:
-		return place, side.Ref{}, refuse(notServed, "the gateway's selector of this Goal names another tenant or store identity")
+		return place, side.Ref{}, failedCallError(notServed, "the gateway's selector of this Goal names another tenant or store identity")
 	}
 	ref := side.Ref{Kind: authority.KindPostgreSQL, Goal: r.goal, Tenant: r.tenant, Identity: r.identity, Server: s.Server, Access: side.AccessWrite}
 	if ref.Server != "" {
@@ -124,8 +124,8 @@ func (s *server) describeStore(ctx context.Context, store authority.Store, ref s
 	return d.toReply()
 }
 
-// writability tests whether this gateway's own credential could commit.
-func (s *server) writability(ctx context.Context, place authority.Place, ref side.Ref, head authority.Head) (writable.Report, error) {
+// checkCanCommit tests whether this gateway's own credential could commit.
+func (s *server) checkCanCommit(ctx context.Context, place authority.Place, ref side.Ref, head authority.Head) (writable.Report, error) {
 	g := &side.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
 	live := manifest.Binding{Kind: ref.Kind, Identity: ref.Identity, Tenant: ref.Tenant}
 	if ref.Tenant != "" { // skip the local files: the gateway's runtime root may be a read-only copy
@@ -139,7 +139,7 @@ func (s *server) writability(ctx context.Context, place authority.Place, ref sid
 func checkNotMigrating(seen authority.Glance) error {
 	switch {
 	case seen.Fence != "" && (seen.End.Cursor == 0 || seen.Went != ""):
-		return refuse("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", byOwnerSuffix(seen))
+		return failedCallError("goal_left_server", "the Goal was moved out of PostgreSQL%s; see loopx-migrate status", byOwnerSuffix(seen))
 	case seen.Candidate != "" || strings.HasPrefix(seen.Fence, "loopx-migrate:"):
 		return frozenError(seen)
 	}
@@ -147,7 +147,7 @@ func checkNotMigrating(seen authority.Glance) error {
 }
 
 func frozenError(seen authority.Glance) error {
-	return refuse("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", byOwnerSuffix(seen))
+	return failedCallError("goal_frozen", "the Goal was frozen in PostgreSQL%s and may have moved; see loopx-migrate status", byOwnerSuffix(seen))
 }
 
 func byOwnerSuffix(seen authority.Glance) string {
@@ -157,9 +157,9 @@ func byOwnerSuffix(seen authority.Glance) string {
 	return " by " + seen.LeadName
 }
 
-// explainByMigration replaces a store error by a clearer one if a migration caused it. In particular, a receipt that
-// moved with its Goal must not be reported as missing.
-func (s *server) explainByMigration(ctx context.Context, ref side.Ref, r request, err error) error {
+// explainIfCausedByMigration replaces a store error by a clearer one if a migration caused it. In particular, a
+// receipt that moved with its Goal must not be reported as missing.
+func (s *server) explainIfCausedByMigration(ctx context.Context, ref side.Ref, r request, err error) error {
 	class, reason := authority.ReasonOf(err)
 	if class != authority.ClassMissing && class != authority.ClassConflict && reason != authority.ReasonTransactionFailed {
 		return err
@@ -210,12 +210,12 @@ func (s *server) answerScan(ctx context.Context, out io.Writer, store storeReade
 	var after authority.Cursor
 	if text := r.arguments.Text("after_cursor"); text != "" {
 		if after, err = authority.ParseCursor(text); err != nil {
-			return s.sendError(out, r, refuse(authority.ReasonInvalidScan, "provider cursor is invalid"))
+			return s.sendError(out, r, failedCallError(authority.ReasonInvalidScan, "provider cursor is invalid"))
 		}
 	}
 	left, err := strconv.Atoi(string(r.arguments["limit"]))
 	if err != nil {
-		return s.sendError(out, r, refuse(authority.ReasonInvalidScan, "scan limit must be a positive integer"))
+		return s.sendError(out, r, failedCallError(authority.ReasonInvalidScan, "scan limit must be a positive integer"))
 	}
 	page, err := store.Scan(ctx, after, min(left, scanBatch))
 	if err != nil {

@@ -16,12 +16,12 @@ type earlyTakeover struct {
 
 func (e *earlyTakeover) Error() string { return "the lease has not expired on the service's clock" }
 
-// takeoverTime returns the earliest time at which a commit may be applied, or zero for at once. The host and the
+// earliestLeaseTakeover returns the earliest time at which a commit may be applied, or zero for at once. The host and the
 // service disagree only about leases that expire between now and stated, the time on the host's clock. The commit
 // must wait for the expiry of such a lease if it grants a lease on the same Todo, or if both leases have write
 // scopes. A lease that was still running on the host's clock too was transferred by LoopX's own rules, and delays
 // nothing.
-func takeoverTime(before, after authority.Canonical, now, stated time.Time) (until time.Time) {
+func earliestLeaseTakeover(before, after authority.Canonical, now, stated time.Time) (until time.Time) {
 	if !stated.After(now) {
 		return until
 	}
@@ -45,9 +45,9 @@ func hasScopes(lease []byte) bool {
 	return len(canonical.Texts(canonical.Member(lease, "write_scopes"))) > 0
 }
 
-// awaitTakeover waits for the expiry. If that is beyond the deadline it answers with a conflict,
+// awaitLeaseExpiry waits for the expiry. If that is beyond the deadline it answers with a conflict,
 // after which the hook has LoopX decide again.
-func (g *servedGoal) awaitTakeover(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
+func (g *servedGoal) awaitLeaseExpiry(ctx context.Context, early *earlyTakeover, deadline time.Time) error {
 	wait, left := early.until.Sub(g.Now()), time.Until(deadline)
 	select {
 	case <-time.After(min(wait, left)):

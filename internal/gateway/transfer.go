@@ -75,7 +75,7 @@ type piecewiseWriter struct {
 	end time.Time
 }
 
-func (w timedWriter) piecewise() io.Writer {
+func (w timedWriter) newPiecewiseWriter() io.Writer {
 	return piecewiseWriter{w, time.Now().Add(transferTimeouts * w.timeout)}
 }
 

@@ -20,9 +20,9 @@ const argTurn = "registry_read_at_ms"
 // DecisionsPending is the reason code of a joined host on which the owner's decisions are not in force.
 const DecisionsPending = "decisions_pending"
 
-// confirmTurn allows an agent's turn, by answering "described", only if the owner's current decisions were already
+// confirmAgentTurn allows an agent's turn, by answering "described", only if the owner's current decisions were already
 // installed when LoopX read the registry.
-func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority.Place, r request) error {
+func (s *server) confirmAgentTurn(ctx context.Context, out io.Writer, place authority.Place, r request) error {
 	if s.Root != "" && !pathname.Same(s.Root, r.root) { // another user's gateway installs nothing for the agents
 		return send(out, newReply("described"))
 	}
@@ -42,9 +42,9 @@ func (s *server) confirmTurn(ctx context.Context, out io.Writer, place authority
 func withDecisions(ctx context.Context, place authority.Place, fetch func(joinedGoal, context.Context, bool) (fetchResult, error),
 	use func(decisions.Host, decisions.Update) error) error {
 	if isJoiningOrLeaving(place) {
-		return refuse(errBusy.Reason, "this host is joining or leaving the Goal")
+		return failedCallError(errBusy.Reason, "this host is joining or leaving the Goal")
 	}
-	j, err := openJoined(place)
+	j, err := openJoinedGoal(place)
 	if err != nil {
 		return err
 	}

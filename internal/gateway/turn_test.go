@@ -26,7 +26,7 @@ import (
 func (f follower) asksForTurn(c Config, readAt time.Time) string {
 	f.Helper()
 	var out bytes.Buffer
-	must(f.T, newServer(c).confirmTurn(f.Context(), &out, f.place,
+	must(f.T, newServer(c).confirmAgentTurn(f.Context(), &out, f.place,
 		request{method: "describe", root: f.place.Root(), arguments: canonical.Map{argTurn: []byte(strconv.FormatInt(readAt.UnixMilli(), 10))}}))
 	var answer map[string]string
 	must(f.T, json.Unmarshal(out.Bytes(), &answer))

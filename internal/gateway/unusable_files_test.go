@@ -65,7 +65,7 @@ func TestAnswerOfAnotherContentTypeIsNotBelieved(t *testing.T) {
 		_, _ = io.WriteString(w, `{"status": "applied"}`)
 	}))
 	defer proxy.Close()
-	e := Endpoint{proxy.Listener.Addr().String(), pinOf(proxy.Certificate())}
+	e := Endpoint{proxy.Listener.Addr().String(), publicKeyDigest(proxy.Certificate())}
 	answer, sent, err := e.postAndRead(t.Context(), "shop", endpointCall, "token", []byte("{}"), time.Minute)
 	if expectRefusal(t, "gateway_unreachable", err); answer != nil || !sent {
 		t.Errorf("the answer is %q; sent: %t", answer, sent)
@@ -101,7 +101,7 @@ func TestHostWithALeftoverLinkDoesNotFollow(t *testing.T) {
 	t.Parallel()
 	f := newServiceRig(t, time.Minute).newFollower("bench")
 	must(t, fence.Select(f.place, fence.Selection{Provider: authority.KindSQLite, GoalID: "shop", StoreIdentity: sqliteIdentity}))
-	if _, err := openJoined(f.place); !errors.Is(err, errChanged) {
+	if _, err := openJoinedGoal(f.place); !errors.Is(err, errChanged) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -68,14 +68,14 @@ func selectCommands(commands map[string]validation.Command, wanted []string) []v
 	return picked
 }
 
-// wantedCacheEntry is the result of wantedValidations for one revision.
+// wantedCacheEntry is the result of missingValidationDigests for one revision.
 type wantedCacheEntry struct {
 	revision authority.Revision
 	digests  []string
 }
 
-// wantedValidations returns the digests of the validation commands that a head needs and the service lacks.
-func (g *servedGoal) wantedValidations(stateFile string, head authority.Head) []string {
+// missingValidationDigests returns the digests of the validation commands that a head needs and the service lacks.
+func (g *servedGoal) missingValidationDigests(stateFile string, head authority.Head) []string {
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()
 	if known, is := g.wanted[g.place]; is && known.revision == head.Revision {
@@ -97,7 +97,7 @@ func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, argument
 	var offers []validation.Command
 	var wanted []string
 	if json.Unmarshal(arguments["offered"], &offers) != nil || json.Unmarshal(arguments["wanted"], &wanted) != nil {
-		return nil, refuse("gateway_request_invalid", "the request needs the lists offered and wanted")
+		return nil, failedCallError("gateway_request_invalid", "the request needs the lists offered and wanted")
 	}
 	registration, err := g.readRegistration(c.hosts)
 	if err != nil {
@@ -117,7 +117,7 @@ func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, argument
 		delete(g.wanted, g.place)
 		if err := writeRecord(g.place, offeredName, offeredCommands{header{offeredSchema, g.place.GoalID()}, selectCommands(has, needed)}); err != nil {
 			g.Log.Error("cannot keep a validation command", "goal", g.place.GoalID(), "error", err)
-			return nil, refuse("service_file_unusable", "the service cannot keep the validation command; see its log")
+			return nil, failedCallError("service_file_unusable", "the service cannot keep the validation command; see its log")
 		}
 	}
 	if len(wanted) > 0 {
@@ -176,16 +176,16 @@ func (j joinedGoal) offerValidations(ctx context.Context, wanted []string) error
 	return err
 }
 
-// offerAfterCommit offers validation commands right after an agent's commit was answered. The agent's command may end
-// before the next poll, and this host may then be offline for a long time.
-func (s *server) offerAfterCommit(ctx context.Context, r request) {
+// offerValidationsAfterCommit offers validation commands right after an agent's commit was answered. The agent's
+// command may end before the next poll, and this host may then be offline for a long time.
+func (s *server) offerValidationsAfterCommit(ctx context.Context, r request) {
 	place, _, err := s.authorize(r)
 	if err != nil || !pathname.Exists(validation.Dir(place)) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 	defer cancel()
-	if j, err := openJoined(place); err == nil {
+	if j, err := openJoinedGoal(place); err == nil {
 		d, _ := j.describe(ctx, 0)
 		_ = j.offerValidations(ctx, d.WantedValidations) // the next poll tries again
 	}

@@ -82,13 +82,13 @@ func openKernelFile(path string) (*faultio.File, error) {
 }
 
 func lockKernelFile(file *faultio.File, operation string) (*Lock, error) {
-	if err := checkSoleName(file); err != nil {
+	if err := checkSingleHardLink(file); err != nil {
 		return nil, err
 	}
 	if err := ensureFirstByte(file); err != nil {
 		return nil, err
 	}
-	if err := errIfTaken(system.TryLock(file.Fd())); err != nil {
+	if err := errorIfLockTaken(system.TryLock(file.Fd())); err != nil {
 		return nil, err
 	}
 	// The previous holder wrote to this file before it unlocked. Reading the file makes that order visible to Go's
@@ -98,7 +98,7 @@ func lockKernelFile(file *faultio.File, operation string) (*Lock, error) {
 	}
 	// A process that ignores the locking rules may have replaced the file meanwhile, and an flock on an unlinked
 	// file excludes nobody.
-	if err := checkSoleName(file); err != nil {
+	if err := checkSingleHardLink(file); err != nil {
 		return nil, errors.Join(err, unlock(file))
 	}
 	mine := newHolder(operation)
@@ -128,18 +128,18 @@ func ensureFirstByte(file *faultio.File) error {
 	return err
 }
 
-// checkNotReplaced is checkSoleName for a lock that is already held. It allows a second hard link, such as a
+// checkNotReplaced is checkSingleHardLink for a lock that is already held. It allows a second hard link, such as a
 // backup tool may create, because that does not end the lock.
 func checkNotReplaced(file *faultio.File) error {
-	if err := checkSoleName(file); !errors.Is(err, ErrUnsafe) {
+	if err := checkSingleHardLink(file); !errors.Is(err, ErrUnsafe) {
 		return err
 	}
 	return nil
 }
 
-// checkSoleName fails with ErrUnsafe unless the file is a regular file with exactly one hard link, and with
+// checkSingleHardLink fails with ErrUnsafe unless the file is a regular file with exactly one hard link, and with
 // errChanged if its path no longer refers to it.
-func checkSoleName(file *faultio.File) error {
+func checkSingleHardLink(file *faultio.File) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err

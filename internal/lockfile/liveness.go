@@ -13,9 +13,9 @@ import (
 // PID namespace or below it.
 const NamespaceVariable = "LOOPX_MIGRATE_SHARED_PIDS"
 
-// sharesPIDs reports whether all processes that may use a lock file are visible from here. That is
+// canSeeAllLockUsers reports whether all processes that may use a lock file are visible from here. That is
 // false on a network or virtual-machine file system, which processes under another kernel may use.
-func sharesPIDs(path string) bool {
+func canSeeAllLockUsers(path string) bool {
 	if os.Getenv(NamespaceVariable) == "1" {
 		return true
 	}
@@ -70,7 +70,7 @@ func (s *markerSnapshot) ownerLiveness() (liveness, int) {
 	switch nested, complete := system.Nested(pid); {
 	case nested != 0:
 		return alive, nested
-	case os.Getenv(NamespaceVariable) == "1", complete && sharesPIDs(s.path):
+	case os.Getenv(NamespaceVariable) == "1", complete && canSeeAllLockUsers(s.path):
 		return dead, pid
 	}
 	return invisible, pid

@@ -54,7 +54,7 @@ func tryMarkerLock(path string) (*Lock, error) {
 	}
 	// Omit a process id that is valid only in a container: to LoopX it could look alive forever, above all id 1.
 	token := unreadableToken
-	if sharesPIDs(path) && os.Getpid() != 1 {
+	if canSeeAllLockUsers(path) && os.Getpid() != 1 {
 		m.owner.PID, token = int64(os.Getpid()), m.owner.Token
 	}
 	// Take the claim before writing the owner. While the marker is empty, LoopX respects it because it is new.
@@ -68,7 +68,7 @@ func tryMarkerLock(path string) (*Lock, error) {
 	if err != nil {
 		return nil, errors.Join(err, m.removeAndClose(), claim.removeAndClose())
 	}
-	stop := keepRenewed(m, claim)
+	stop := keepMarkerRenewed(m, claim)
 	return &Lock{
 		check: func() error { return asErrLost(errors.Join(claim.checkOwnership(), m.checkOwnership())) },
 		release: func() error {
@@ -100,7 +100,7 @@ func createMarker(path string) (*marker, error) {
 		return nil, err
 	}
 	m := &marker{path, owner{Token: fmt.Sprintf("%s%d:%s", tokenPrefix, os.Getpid(), uuid.NewString())}, file}
-	if err := errIfTaken(system.TryPin(file.Fd())); err != nil {
+	if err := errorIfLockTaken(system.TryPin(file.Fd())); err != nil {
 		return nil, errors.Join(err, m.removeAndClose())
 	}
 	return m, nil
@@ -161,14 +161,14 @@ func (m *marker) release(claim *marker, token string) error {
 	if err := errors.Join(claim.removeAndClose(), m.checkOwnership()); err != nil {
 		return err
 	}
-	return removeUnderClaim(m.path, token, "released", m.checkOwnership)
+	return claimAndRemoveLock(m.path, token, "released", m.checkOwnership)
 }
 
 // removeStaleMarker removes another process's marker if it is stale. It returns errTaken if the marker is not
 // stale, and errChanged if the lock may be free now.
 func removeStaleMarker(path string) error {
 	return removeIfStale(path, errChanged, func(seen *markerSnapshot) error {
-		err := removeUnderClaim(path, seen.claimToken(), "stale", seen.checkUnchanged)
+		err := claimAndRemoveLock(path, seen.claimToken(), "stale", seen.checkUnchanged)
 		if err == nil || errors.Is(err, errReplaced) {
 			return errChanged
 		}
@@ -191,15 +191,15 @@ func removeIfStale(path string, ifMissing error, remove func(*markerSnapshot) er
 	if state, _ := seen.ownerLiveness(); state != dead {
 		return errTaken
 	}
-	if err := errIfTaken(system.TryPin(seen.file.Fd())); err != nil {
+	if err := errorIfLockTaken(system.TryPin(seen.file.Fd())); err != nil {
 		return err
 	}
 	return remove(seen)
 }
 
-// removeUnderClaim takes the claim for token and removes the lock at path, after verify has confirmed that it is
+// claimAndRemoveLock takes the claim for token and removes the lock at path, after verify has confirmed that it is
 // still the expected lock.
-func removeUnderClaim(path, token, suffix string, verify func() error) error {
+func claimAndRemoveLock(path, token, suffix string, verify func() error) error {
 	claim, err := takeClaim(claimPath(path, token))
 	if err != nil {
 		return err

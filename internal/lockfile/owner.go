@@ -148,8 +148,8 @@ func claimPath(lockPath, token string) string {
 	return fmt.Sprintf("%s.claim.%s", lockPath, hex.EncodeToString(sum[:]))
 }
 
-// errIfTaken converts the result of a non-blocking lock call into an error: errTaken if the lock was not free.
-func errIfTaken(free bool, err error) error {
+// errorIfLockTaken converts the result of a non-blocking lock call into an error: errTaken if the lock was not free.
+func errorIfLockTaken(free bool, err error) error {
 	if err == nil && !free {
 		return errTaken
 	}

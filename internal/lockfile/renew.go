@@ -20,8 +20,8 @@ func (m *marker) renew(lifetime time.Duration) error {
 	return system.Touch(m.file.Fd(), time.Now().Add(lifetime-unreadableAge))
 }
 
-// keepRenewed renews a marker and its claim until stop returns.
-func keepRenewed(lock, claim *marker) (stop func()) {
+// keepMarkerRenewed renews a marker and its claim until stop returns.
+func keepMarkerRenewed(lock, claim *marker) (stop func()) {
 	// A failed renewal can only let the lock expire, which Check and Release report.
 	renew := func() { _, _ = lock.renew(unreadableAge), claim.renew(claimLifetime) }
 	renew()

@@ -201,7 +201,7 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	if l.program != nil {
 		return *l.program, nil
 	}
-	p, err := i.resolve(ctx)
+	p, err := i.resolveProgram(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return Program{}, ctx.Err()

@@ -28,8 +28,8 @@ type Node struct {
 	timedOut, badOptions bool
 }
 
-// failedNode returns the Node for a version query that failed with err.
-func failedNode(ctx context.Context, err error) Node {
+// nodeFromQueryError returns the Node for a version query that failed with err.
+func nodeFromQueryError(ctx context.Context, err error) Node {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	return Node{timedOut: ctx.Err() != nil, badOptions: exited && os.Getenv("NODE_OPTIONS") != "" &&
 		(bytes.Contains(exit.Stderr, []byte("NODE_OPTIONS")) || bytes.Contains(exit.Stderr, []byte("preload")))}
@@ -130,7 +130,7 @@ func queryNode(ctx context.Context, path string, prepare func(*exec.Cmd)) (_ Nod
 	// A shim or a preloaded script may print more.
 	found := regexp.MustCompile(`(?m)^v(\d\S*) (\S+) ([^\r\n]*)`).FindStringSubmatch(string(out))
 	if err != nil || found == nil {
-		return failedNode(ctx, err), ""
+		return nodeFromQueryError(ctx, err), ""
 	}
 	return Node{Path: path, Version: found[1], SQLite: found[2]}, found[3]
 }

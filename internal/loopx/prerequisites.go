@@ -65,22 +65,22 @@ func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
 			return known.(cachedNode).node
 		}
 	}
-	if Owner(i.projectDir()) != nil || !isNodeItself(path) {
+	if Owner(i.projectDir()) != nil || !isRealNodeBinary(path) {
 		return i.Node(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(i.Timeout, DefaultTimeout))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
-		return failedNode(ctx, err)
+		return nodeFromQueryError(ctx, err)
 	}
 	node := Node{Path: path, Version: strings.TrimPrefix(strings.TrimSpace(string(out)), "v")}
 	nodeVersionCache.Store(path, cachedNode{file, node})
 	return node
 }
 
-// isNodeItself tells Node.js from a shim, which is a script or a link to its version manager.
-func isNodeItself(path string) bool {
+// isRealNodeBinary tells Node.js from a shim, which is a script or a link to its version manager.
+func isRealNodeBinary(path string) bool {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil || !strings.HasPrefix(filepath.Base(real), "node") || filepath.Base(filepath.Dir(path)) == "shims" {
 		return false

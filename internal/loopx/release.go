@@ -92,10 +92,12 @@ func (r Release) inRange(s releaseRange) bool {
 }
 
 // Known reports whether the table of releases was tested with this release, so that it needs no trial on a copy.
-func (r Release) Known() bool { return r.inSeries(testedSeries) || r.isFinal() && r.numbers()[0] == 0 }
+func (r Release) Known() bool {
+	return r.isInReleaseSeries(testedSeries) || r.isFinal() && r.numbers()[0] == 0
+}
 
 // Read reports whether the table's entries for this release were derived from LoopX's source, without running it.
-func (r Release) Read() bool { return r.inSeries(seriesFromSource) }
+func (r Release) Read() bool { return r.isInReleaseSeries(seriesFromSource) }
 
 // Untested says why a release that is not Known gets a trial.
 func (r Release) Untested() string {
@@ -111,7 +113,7 @@ func (r Release) isFinal() bool {
 	return string(r) == fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2])
 }
 
-func (r Release) inSeries(lastPatches []Release) bool {
+func (r Release) isInReleaseSeries(lastPatches []Release) bool {
 	return r.isFinal() && slices.ContainsFunc(lastPatches, func(last Release) bool {
 		return slices.Equal(r.numbers()[:2], last.numbers()[:2]) && !last.before(r)
 	})

@@ -26,8 +26,9 @@ type pythonProcess struct {
 	Package string            `json:"package"` // the folder of LoopX's package
 }
 
-// resolve finds out which program and release `loopx` runs in the project. Path is empty only if there is no such program.
-func (i *Installation) resolve(ctx context.Context) (p Program, err error) {
+// resolveProgram finds out which program and release `loopx` runs in the project. Path is empty only if there is no
+// such program.
+func (i *Installation) resolveProgram(ctx context.Context) (p Program, err error) {
 	if p.launcher, err = i.findLauncher(); err != nil {
 		return Program{}, &RunError{Why: "it does not exist or is not executable", Err: err}
 	}
@@ -171,7 +172,7 @@ func (i *Installation) Isolated(ctx context.Context) (_ *Session, err error) {
 	if seen == nil && p.entryPoint { // only its Python knows where pip install --user keeps packages
 		_, seen, _ = s.identifyPython(ctx) // a LoopX that does not start fails its first command, with the cause
 	}
-	s.isolate(i.processSearchPath(p), seen, node)
+	s.isolateEnvironment(i.processSearchPath(p), seen, node)
 	s.Package, s.node = findPackageDir(p, seen), cmp.Or(node.behindShim, node.Path)
 	if err := s.chooseCommand(ctx, p); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -187,7 +188,7 @@ func (i *Installation) processSearchPath(p Program) string {
 	return i.searchPath()
 }
 
-func (s *Session) isolate(path string, seen *pythonProcess, node Node) {
+func (s *Session) isolateEnvironment(path string, seen *pythonProcess, node Node) {
 	if node.behindShim != "" {
 		path = filepath.Dir(node.behindShim) + string(os.PathListSeparator) + path
 	}

@@ -42,11 +42,11 @@ func Effective(text string) string {
 	if err != nil {
 		return text
 	}
-	added := a.fromEnvironment()
+	added := a.parametersFromEnvironment()
 	for _, name := range []string{"sslrootcert", "sslcert", "sslkey", "passfile", "servicefile"} {
 		path := cmp.Or(a.settings[name], added[name])
 		if path == "" && name != "passfile" {
-			path = a.fromService(added)[name]
+			path = a.parametersFromService(added)[name]
 		}
 		if absolute, err := filepath.Abs(path); err == nil && path != "" && path != "system" && !filepath.IsAbs(path) {
 			added[name] = absolute
@@ -74,9 +74,9 @@ func (a Address) withParameters(parameters map[string]string) string {
 	return base + "?" + strings.Join(pairs, "&")
 }
 
-// fromEnvironment returns the parameters that environment variables and the home folder add to the
+// parametersFromEnvironment returns the parameters that environment variables and the home folder add to the
 // string. As in libpq, the string and its service take precedence.
-func (a Address) fromEnvironment() map[string]string {
+func (a Address) parametersFromEnvironment() map[string]string {
 	added := map[string]string{}
 	for name, variable := range environmentVariables {
 		if value := os.Getenv(variable); value != "" && a.settings[name] == "" {
@@ -100,15 +100,15 @@ func (a Address) fromEnvironment() map[string]string {
 		return added
 	}
 	byDefault("servicefile", ".pg_service.conf")
-	for name := range a.fromService(added) {
+	for name := range a.parametersFromService(added) {
 		delete(added, name)
 	}
 	return added
 }
 
-// fromService returns the parameters of the service, if there is one. It leaves an unreadable service
+// parametersFromService returns the parameters of the service, if there is one. It leaves an unreadable service
 // file for the driver to report.
-func (a Address) fromService(added map[string]string) map[string]string {
+func (a Address) parametersFromService(added map[string]string) map[string]string {
 	name := cmp.Or(a.settings["service"], added["service"])
 	if name == "" {
 		return nil
@@ -128,7 +128,7 @@ func (a Address) fromService(added map[string]string) map[string]string {
 // rising order of precedence.
 func (a Address) resolveParameters(added map[string]string) map[string]string {
 	all := map[string]string{}
-	for _, source := range []map[string]string{added, a.fromService(added), a.settings} {
+	for _, source := range []map[string]string{added, a.parametersFromService(added), a.settings} {
 		maps.Copy(all, source)
 	}
 	return all
@@ -161,10 +161,10 @@ func Strengthen(recorded, given string) (lacks []string, stronger string) {
 	if errOld != nil || errNow != nil {
 		return nil, recorded
 	}
-	defaults := old.fromEnvironment()
+	defaults := old.parametersFromEnvironment()
 	maps.DeleteFunc(defaults, func(name, _ string) bool { return os.Getenv(environmentVariables[name]) != "" })
-	has, wants := old.resolveParameters(defaults), now.resolveParameters(now.fromEnvironment())
-	if host := old.resolveParameters(old.fromEnvironment())["host"]; strings.HasPrefix(host, "/") || given != "" && host != wants["host"] {
+	has, wants := old.resolveParameters(defaults), now.resolveParameters(now.parametersFromEnvironment())
+	if host := old.resolveParameters(old.parametersFromEnvironment())["host"]; strings.HasPrefix(host, "/") || given != "" && host != wants["host"] {
 		return nil, recorded // a socket has no TLS, and a different server is not comparable
 	}
 	added := map[string]string{}

@@ -14,7 +14,7 @@ func PasswordLine(text string) (prefix, secret string) {
 	if err != nil {
 		return "", ""
 	}
-	all := a.resolveParameters(a.fromEnvironment())
+	all := a.resolveParameters(a.parametersFromEnvironment())
 	host, _, _ := strings.Cut(all["host"], ",") // the driver looks up the first one only
 	port, _, _ := strings.Cut(all["port"], ",")
 	if host == "" || strings.HasPrefix(host, "/") {

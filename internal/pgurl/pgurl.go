@@ -29,7 +29,7 @@ var secrets sync.Map
 type secretKey struct{ parameter, role, host, port, service string }
 
 func (a Address) secretKey(parameter string) secretKey {
-	all := a.resolveParameters(a.fromEnvironment()) // so that an address and its Effective form have the same key
+	all := a.resolveParameters(a.parametersFromEnvironment()) // so that an address and its Effective form have the same key
 	return secretKey{parameter, all["user"], all["host"], all["port"], all["service"]}
 }
 

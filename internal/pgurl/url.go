@@ -33,7 +33,7 @@ func parseURL(text string) (Address, error) {
 	hosts, database, _ := strings.Cut(location, "/")
 	// A later @ may be the real end of a password that contains a slash. libpq would then mistake parts
 	// of that password for the host and the database.
-	if strings.Contains(strings.TrimSuffix(rest, query), ":") && (strings.Contains(location, "@") || mayEndPassword(query)) {
+	if strings.Contains(strings.TrimSuffix(rest, query), ":") && (strings.Contains(location, "@") || hasUnexpectedAtSign(query)) {
 		return Address{}, errEncoding
 	}
 	a.public += a.role + location
@@ -76,8 +76,8 @@ func queryStart(text string) int {
 	return -1
 }
 
-// mayEndPassword reports whether a query has an @ anywhere but in a file name or a role such as ada@example.org.
-func mayEndPassword(query string) bool {
+// hasUnexpectedAtSign reports whether a query has an @ anywhere but in a file name or a role such as ada@example.org.
+func hasUnexpectedAtSign(query string) bool {
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
 		_, after, has := strings.Cut(value, "@")

@@ -35,8 +35,8 @@ func sitePackages(p loopx.Program) (dirs []string) {
 	return dirs
 }
 
-// findHookableSites returns the site-packages of a LoopX, and refuses one that cannot have the hook.
-func findHookableSites(p loopx.Program) ([]string, error) {
+// findSitePackagesForHook returns the site-packages of a LoopX, and refuses one that cannot have the hook.
+func findSitePackagesForHook(p loopx.Program) ([]string, error) {
 	if runtime.GOOS == "windows" {
 		return nil, hold.Refuse(hold.KindRefused, "gateway_unsupported", "the hook cannot be installed on Windows; use exec")
 	}
@@ -80,7 +80,7 @@ func checkCompatible(p loopx.Program, sites []string) error {
 			return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "%s of LoopX %s is not as the installed hook needs it; use exec", want.file, p.Release)
 		}
 	}
-	if usesStdio(sites) {
+	if usesStdioTransport(sites) {
 		return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "the hook does not work with %s=stdio; use exec", transportVariable)
 	}
 	return nil
@@ -88,9 +88,9 @@ func checkCompatible(p loopx.Program, sites []string) error {
 
 const transportVariable = "LOOPX_EFFECT_RUNTIME_TRANSPORT"
 
-// usesStdio reports whether LoopX starts Node.js for each command, in a way that the loader does not patch. Releases
-// up to 2.1 ignore the variable.
-func usesStdio(sites []string) bool {
+// usesStdioTransport reports whether LoopX starts Node.js for each command, in a way that the loader does not patch.
+// Releases up to 2.1 ignore the variable.
+func usesStdioTransport(sites []string) bool {
 	return os.Getenv(transportVariable) == "stdio" && slices.ContainsFunc(sites, func(site string) bool {
 		source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", "effect_runtime.py"))
 		return bytes.Contains(source, []byte(transportVariable)) || pathname.Exists(filepath.Join(site, "loopx", "control_plane", "runtime", "stdio_transport.py"))
@@ -103,7 +103,7 @@ func (u User) Check(p loopx.Program) error {
 	if !u.Consented() {
 		return ErrNotInstalled
 	}
-	sites, err := findHookableSites(p)
+	sites, err := findSitePackagesForHook(p)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (u User) Check(p loopx.Program) error {
 		return errors.New("the hook starts a loopx-migrate which is gone")
 	}
 	for _, site := range sites { // any of them may belong to the Python that runs LoopX
-		if !fileHasContent(filepath.Join(site, pthName), pthContent()) && !fileHasContent(filepath.Join(u.userSite(site), pthName), pthContent()) {
+		if !fileHasContent(filepath.Join(site, pthName), pthFileContent()) && !fileHasContent(filepath.Join(u.userSite(site), pthName), pthFileContent()) {
 			return fmt.Errorf("this LoopX lacks %s, as after a reinstallation or an upgrade of Python", pthName)
 		}
 	}

@@ -38,7 +38,7 @@ func (p Plan) Digest() authority.Digest {
 // PlanInstall plans the installation into a LoopX. program is the path of loopx-migrate. An empty postgres keeps an
 // earlier URL.
 func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, error) {
-	sites, err := findHookableSites(p)
+	sites, err := findSitePackagesForHook(p)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -48,14 +48,14 @@ func (u User) PlanInstall(p loopx.Program, program, postgres string) (Plan, erro
 	}
 	plan := Plan{Program: program, Postgres: cmp.Or(postgres, earlier.Postgres), user: u, pthPaths: earlier.Lines}
 	for _, site := range sites {
-		if !fileHasContent(filepath.Join(site, pthName), pthContent()) && !gateway.CanWrite(site) {
+		if !fileHasContent(filepath.Join(site, pthName), pthFileContent()) && !gateway.CanWrite(site) {
 			if u.userSite(site) == site {
 				return Plan{}, hold.Refuse(hold.KindRefused, "no_permission", "you cannot write to %s; have its owner run this command first, or use exec", site)
 			}
 			site = u.userSite(site)
 		}
 		path := filepath.Join(site, pthName)
-		if !fileHasContent(path, pthContent()) {
+		if !fileHasContent(path, pthFileContent()) {
 			plan.Write = append(plan.Write, path)
 		}
 		if !slices.Contains(plan.pthPaths, path) {
@@ -104,7 +104,7 @@ func (p Plan) Apply() error {
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
-		if err := writeWithMode(path, 0o644, pthContent()); err != nil {
+		if err := writeWithMode(path, 0o644, pthFileContent()); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ const runLoader = `try:
 except Exception: pass
 `
 
-func pthContent() []byte {
+func pthFileContent() []byte {
 	return []byte("# Installed by loopx-migrate hook; loopx-migrate hook --remove removes it.\nimport sys; exec(" +
 		strconv.Quote(finder) + ", {\"sys\": sys, \"run\": " + strconv.Quote(runLoader) + "})\n")
 }

@@ -45,7 +45,7 @@ func installed(t *testing.T) (u User, p loopx.Program, site string) {
 
 // Lines stay in LoopX across upgrades of this program, so every release has to recognize them.
 func TestTheLineNeverChanges(t *testing.T) {
-	if got := authority.DigestOf(pthContent()).String(); got != "476760b39d9e90c6339ecca4ec95c3ae5f5512d63353981b8a09b9dbe9f38347" {
+	if got := authority.DigestOf(pthFileContent()).String(); got != "476760b39d9e90c6339ecca4ec95c3ae5f5512d63353981b8a09b9dbe9f38347" {
 		t.Errorf("the line has the digest %s", got)
 	}
 }

@@ -26,20 +26,26 @@ type Advice struct {
 // and package answer to commands that failed before they reached a Goal.
 func Advise(code string) Advice { return Of(code).Advice }
 
-func (e Entry) retry() Entry { e.Advice = Advice{Step: Retry}; return e }
+func (e Entry) adviseRetry() Entry { e.Advice = Advice{Step: Retry}; return e }
 
-func (e Entry) retryAfter(need string) Entry { e.Advice = Advice{Step: Retry, Need: need}; return e }
+func (e Entry) adviseRetryAfter(need string) Entry {
+	e.Advice = Advice{Step: Retry, Need: need}
+	return e
+}
 
-func (e Entry) abort() Entry { e.Advice = Advice{Step: Abort}; return e }
+func (e Entry) adviseAbort() Entry { e.Advice = Advice{Step: Abort}; return e }
 
-func (e Entry) run(command string) Entry { e.Advice = Advice{Step: Run, Command: command}; return e }
+func (e Entry) adviseCommand(command string) Entry {
+	e.Advice = Advice{Step: Run, Command: command}
+	return e
+}
 
-func (e Entry) help() Entry { e.Advice = Advice{Step: Help}; return e }
+func (e Entry) adviseHelp() Entry { e.Advice = Advice{Step: Help}; return e }
 
-func (e Entry) repeatWith(flags ...string) Entry {
+func (e Entry) adviseRepeatWith(flags ...string) Entry {
 	e.Advice = Advice{Step: Repeat, Flags: flags}
 	return e
 }
 
-// final marks a code for which no next command helps.
-func (e Entry) final() Entry { e.Advice = Advice{Step: None}; return e }
+// adviseNothing marks a code for which no next command helps.
+func (e Entry) adviseNothing() Entry { e.Advice = Advice{Step: None}; return e }

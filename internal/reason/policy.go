@@ -26,18 +26,18 @@ type Policy struct {
 
 func (e Entry) summary(text string) Entry { e.Summary = text; return e }
 
-func (e Entry) byRecord() Entry { e.ByRecord = true; return e }
+func (e Entry) acceptedPerRecord() Entry { e.ByRecord = true; return e }
 
-func (e Entry) conditional() Entry { e.Conditional = true; return e }
+func (e Entry) dependsOnHostOrRelease() Entry { e.Conditional = true; return e }
 
-func (e Entry) ofPromotion() Entry { e.OfPromotion = true; return e }
+func (e Entry) raisedOnlyByPromotion() Entry { e.OfPromotion = true; return e }
 
-func (e Entry) ofLoopX() Entry { e.OfLoopX = true; return e }
+func (e Entry) causedByInstalledLoopX() Entry { e.OfLoopX = true; return e }
 
 func (e Entry) transient() Entry { e.Transient = true; return e }
 
-func (e Entry) recheck() Entry { e.Recheck = true; return e }
+func (e Entry) recheckedByFleet() Entry { e.Recheck = true; return e }
 
 func (e Entry) endsWithLease() Entry { e.EndsWithLease = true; return e }
 
-func (e Entry) planFlags(flags ...string) Entry { e.PlanFlags = flags; return e }
+func (e Entry) clearedByPlanFlags(flags ...string) Entry { e.PlanFlags = flags; return e }

@@ -76,7 +76,7 @@ func hold(code, meaning, remedy string) Entry {
 	return Entry{Code: code, Class: Hold, Exits: []int{3}, Meaning: meaning, Remedy: remedy}
 }
 
-func acceptable(code, meaning, remedy string) Entry {
+func acceptableHold(code, meaning, remedy string) Entry {
 	return Entry{Code: code, Class: Acceptable, Exits: []int{3}, Meaning: meaning, Remedy: remedy}
 }
 
@@ -84,8 +84,8 @@ func note(code, meaning, remedy string) Entry {
 	return Entry{Code: code, Class: Note, Exits: []int{0}, Meaning: meaning, Remedy: remedy}
 }
 
-// or adds exit statuses that other commands give for the same code.
-func (e Entry) or(exits ...int) Entry {
+// alsoExits adds exit statuses that other commands give for the same code.
+func (e Entry) alsoExits(exits ...int) Entry {
 	e.Exits = append(e.Exits, exits...)
 	return e
 }

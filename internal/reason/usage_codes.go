@@ -49,7 +49,7 @@ func init() {
 			"Remove it."),
 		failure("hold_not_acceptable", 2,
 			"This hold cannot be accepted.",
-			"Remove its cause; see `explain CODE`.").or(3),
+			"Remove its cause; see `explain CODE`.").alsoExits(3),
 		failure("acceptance_unowned acceptance_incomplete reason_missing", 2,
 			"The owner or reason is missing, or still a placeholder.",
 			"Fill in `--owner` and `--reason`."),

@@ -48,13 +48,13 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 	}
 	ref := g.Live(store, side.AccessUntouched)
 	lost := &LostServer{Server: lostserver.Server{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}}
-	if lost.Cause, lost.Err = askWhetherGone(ctx, g, ref); lost.Cause == "" {
+	if lost.Cause, lost.Err = whyDatabaseIsGone(ctx, g, ref); lost.Cause == "" {
 		return nil, ctx.Err()
 	}
 	// A mistyped --postgres must not make a live server look lost.
 	if host.Postgres != "" && !pgurl.SameDatabase(host.Postgres, ref.Server) {
 		ref.Server, lost.URLs = host.Postgres, append(lost.URLs, host.Postgres)
-		if cause, _ := askWhetherGone(ctx, g, ref); cause == "" {
+		if cause, _ := whyDatabaseIsGone(ctx, g, ref); cause == "" {
 			return nil, hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, "+
 				"still answers: correct --postgres", lost.Cause, host.Postgres)
 		}
@@ -101,9 +101,9 @@ func ownsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	})
 }
 
-// askWhetherGone queries the server at ref, and returns why the Goal's database is considered gone, or "" if it
+// whyDatabaseIsGone queries the server at ref, and returns why the Goal's database is considered gone, or "" if it
 // may still be there.
-func askWhetherGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause string, err error) {
+func whyDatabaseIsGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause string, err error) {
 	now, err := g.Stores.Glance(ctx, ref)
 	switch found := diagnosis.Of(err); {
 	case ref.Server == "" || ctx.Err() != nil:

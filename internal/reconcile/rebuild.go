@@ -50,7 +50,7 @@ func (r Repair) Home(m *manifest.Manifest) side.Ref {
 // Rebuild writes the history into a new store in dir, verifies it, and atomically renames it over home. The
 // replaced store is kept in dir. The caller keeps writers out; commits made since Plan are included.
 func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
-	if err := r.requireBaseUnchanged(ctx); err != nil {
+	if err := r.requireIntactStoreUnchanged(ctx); err != nil {
 		return err
 	}
 	built := home
@@ -91,7 +91,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 		}
 		built.Path, transfer = verified, atomicfile.Move
 	}
-	if err := transferStore(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), transfer); err != nil {
+	if err := moveOrCopyStore(ctx, r.g, home, filepath.Join(dir, filepath.Base(home.Path)), transfer); err != nil {
 		return err
 	}
 	if err := faultio.Rename(built.Path, home.Path); err != nil {
@@ -100,8 +100,8 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 	return faultio.SyncDir(filepath.Dir(home.Path))
 }
 
-// requireBaseUnchanged refuses to replace an intact store that has taken commits since it was compared.
-func (r Repair) requireBaseUnchanged(ctx context.Context) error {
+// requireIntactStoreUnchanged refuses to replace an intact store that has taken commits since it was compared.
+func (r Repair) requireIntactStoreUnchanged(ctx context.Context) error {
 	if r.Ref.Kind == "" || Traits(r.g, r.Ref.Kind).Files {
 		return nil
 	}
@@ -155,12 +155,12 @@ func (r Repair) writeStore(ctx context.Context, to side.Ref) (err error) {
 
 // Move renames a local store, if it exists, after emptying its write-ahead log into it.
 func Move(ctx context.Context, g *side.Goal, from side.Ref, to string) error {
-	return transferStore(ctx, g, from, to, atomicfile.Move)
+	return moveOrCopyStore(ctx, g, from, to, atomicfile.Move)
 }
 
-// transferStore checkpoints a store and then moves or copies its file with transfer. A damaged database cannot be
+// moveOrCopyStore checkpoints a store and then moves or copies its file with transfer. A damaged database cannot be
 // checkpointed, so its write-ahead log is moved along with it.
-func transferStore(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
+func moveOrCopyStore(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
 	if there, err := side.Exists(from.Path); err != nil || !there {
 		return err
 	}

@@ -85,26 +85,26 @@ func Plan(ctx context.Context, g *side.Goal, base Copy, damaged []Copy) (Repair,
 	r := Repair{Copy: base, g: g, baseEnd: base.End()}
 	for pending := damaged; len(pending) > 0; {
 		var err error
-		if pending, err = r.salvagePending(ctx, damaged, pending); err != nil {
+		if pending, err = r.salvageRowsFromCopies(ctx, damaged, pending); err != nil {
 			return r, err
 		}
 	}
 	used := func(c Copy) bool { return InPlace(g, c.Ref) || c.Ref.Tenant != "" && c.Ref.Quarantine == "" }
 	for i, c := range damaged {
-		r.Missing = max(r.Missing, r.countMissing(c))
+		r.Missing = max(r.Missing, r.countMissingCommits(c))
 		if i == 0 || used(c) && !used(r.Store) || used(c) == used(r.Store) && c.Claimed > r.Store.Claimed {
 			r.Store = c
 		}
 	}
 	serves := base.Selected || InPlace(g, base.Ref) && base.Ref.Path != "" && !Traits(g, base.Ref.Kind).Files
 	r.Rebuilds = len(r.tails) > 0 || r.End() > 0 && InPlace(g, r.Store.Ref) && !serves
-	r.AsIs = r.countMissing(r.Store) > 0 && used(r.Store) && !base.Selected && r.Store.Loads
+	r.AsIs = r.countMissingCommits(r.Store) > 0 && used(r.Store) && !base.Selected && r.Store.Loads
 	return r, nil
 }
 
-// salvagePending extends the history with rows of the pending copies, reading each once. It returns the damaged
+// salvageRowsFromCopies extends the history with rows of the pending copies, reading each once. It returns the damaged
 // copies that are worth reading again, because a different copy has since filled the gap at which they stopped.
-func (r *Repair) salvagePending(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
+func (r *Repair) salvageRowsFromCopies(ctx context.Context, damaged, pending []Copy) (again []Copy, err error) {
 	longer, end := *r, r.End()
 	longer.Copy, longer.tails = Copy{Ref: r.Ref, Format: r.Format}, slices.Clone(r.tails)
 	for _, c := range pending {
@@ -125,8 +125,8 @@ func (r *Repair) salvagePending(ctx context.Context, damaged, pending []Copy) (a
 	}), nil
 }
 
-// countMissing returns how many commits of a damaged copy the history lacks.
-func (r Repair) countMissing(c Copy) authority.Cursor {
+// countMissingCommits returns how many commits of a damaged copy the history lacks.
+func (r Repair) countMissingCommits(c Copy) authority.Cursor {
 	kept := r.End()
 	if shared := c.Shared(r.History); !c.rewritten && shared < min(c.End(), r.End()) {
 		kept = shared // the copy diverged before it was damaged

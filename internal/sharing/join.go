@@ -160,7 +160,7 @@ func (j *joinRun) contactService(ctx context.Context) (err error) {
 func (j *joinRun) collectLocalWork(ctx context.Context) (work gateway.Work, err error) {
 	p := &j.project
 	if pathname.Exists(p.Place.Root()) {
-		if err := cmp.Or(side.Authorize(j.f.Goal(), j.f.Principal), checkReplaceable(j.f, j.link.Alias)); err != nil {
+		if err := cmp.Or(side.Authorize(j.f.Goal(), j.f.Principal), checkLocalGoalReplaceable(j.f, j.link.Alias)); err != nil {
 			return work, err
 		}
 	}
@@ -235,7 +235,7 @@ func (j *joinRun) install(ctx context.Context, t template) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	if err := checkReplaceable(f, j.link.Alias); err != nil { // check again: another command may have run before the lock was taken
+	if err := checkLocalGoalReplaceable(f, j.link.Alias); err != nil { // check again: another command may have run before the lock was taken
 		return err
 	}
 	if err := j.redeemInvitation(ctx); err != nil {
@@ -245,7 +245,7 @@ func (j *joinRun) install(ctx context.Context, t template) (err error) {
 	if err := j.switchToService(ctx, t.state); err != nil {
 		return err
 	}
-	if err := j.closeOwnerRecords(ctx); err != nil {
+	if err := j.closeFormerOwnerRecords(ctx); err != nil {
 		return err
 	}
 	if err := j.project.writeRegistryEntry(ctx, t.entry, f.LockWait); err != nil {
@@ -278,7 +278,7 @@ func (j *joinRun) switchToService(ctx context.Context, state []byte) (err error)
 		return err
 	}
 	defer func() { err = errors.Join(err, held.Release()) }()
-	if err := j.checkUnchanged(ctx, renews); err != nil {
+	if err := j.checkNoNewLocalWork(ctx, renews); err != nil {
 		return err
 	}
 	if !renews {
@@ -312,8 +312,8 @@ func (j *joinRun) switchToService(ctx context.Context, state []byte) (err error)
 	return side.PutFile(at.StateFile, state)
 }
 
-// checkUnchanged refuses work that arrived after the comparison with the service.
-func (j *joinRun) checkUnchanged(ctx context.Context, renews bool) error {
+// checkNoNewLocalWork refuses work that arrived after the comparison with the service.
+func (j *joinRun) checkNoNewLocalWork(ctx context.Context, renews bool) error {
 	stored, err := readLocalHeads(ctx, j.f)
 	if err != nil {
 		return err
@@ -362,9 +362,9 @@ func (j *joinRun) selectService(fenced bool) error {
 	return fence.ColdImport{OperationID: j.OperationID, Plan: j.link.Invitation}.EngageOldest(place)
 }
 
-// closeOwnerRecords closes what remains from when this host owned the Goal: its manifest, the access of other hosts,
+// closeFormerOwnerRecords closes what remains from when this host owned the Goal: its manifest, the access of other hosts,
 // and its hand-over.
-func (j *joinRun) closeOwnerRecords(ctx context.Context) error {
+func (j *joinRun) closeFormerOwnerRecords(ctx context.Context) error {
 	f := j.f
 	snap, err := f.Folder.Load()
 	if err == nil {

@@ -89,7 +89,7 @@ func leave(ctx context.Context, f *cutover.Flow) (result cutover.Result, err err
 		}
 	}
 	result.Facts = map[string]string{"access": "ended"}
-	if unlinked != nil || !accessEnded(link.Leave(ctx)) {
+	if unlinked != nil || !isAccessRevoked(link.Leave(ctx)) {
 		result.Facts["access"] = "not ended"
 		result.Notes = []cutover.Note{{Label: "Warning", Text: "the service did not end this host's access: it is unreachable, or of release 0.4.0. " +
 			"If it still has " + goal + ", run there: loopx-migrate revoke " + cmp.Or(link.Host, "NAME") + " --confirm"}}
@@ -130,7 +130,7 @@ func unregister(ctx context.Context, f *cutover.Flow, path string) error {
 	return registry.Edit(ctx, path, f.LockWait, func(r *registry.Registry) { r.Remove(f.Place.GoalID()) })
 }
 
-func accessEnded(err error) bool {
+func isAccessRevoked(err error) bool {
 	_, reason := authority.ReasonOf(err)
 	return err == nil || reason == "token_refused"
 }

@@ -26,8 +26,8 @@ func goalIsHereError(format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...)
 }
 
-// checkReplaceable refuses a Goal that this host serves, is moving, or reaches in PostgreSQL.
-func checkReplaceable(f *cutover.Flow, alias authority.Identity) error {
+// checkLocalGoalReplaceable refuses a Goal that this host serves, is moving, or reaches in PostgreSQL.
+func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error {
 	goal := f.Place.GoalID()
 	hosts, err := gateway.LoadHosts(f.Place)
 	if err != nil {
@@ -149,10 +149,10 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 		switch {
 		case !slices.Contains(lacked.Commits, head.Mark), head.imported && todos == nil:
 		case head.imported:
-			return goalIsHereError("this host's store of %s has %s; %s", goal, describeMissingTodos(todos), j.adviseOnStore("move "+stateFile+" away, "+redo))
+			return goalIsHereError("this host's store of %s has %s; %s", goal, describeMissingTodos(todos), j.adviceForLocalStore("move "+stateFile+" away, "+redo))
 		default:
 			return goalIsHereError("this host's store of %s has commits that the service lacks, and histories cannot be merged; %s", goal,
-				j.adviseOnStore("and run join again, which then names the Todos that the service lacks"))
+				j.adviceForLocalStore("and run join again, which then names the Todos that the service lacks"))
 		}
 	}
 	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
@@ -164,10 +164,10 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 	return nil
 }
 
-// adviseOnStore returns advice for a local store that has work of its own. Only a store that this program created
+// adviceForLocalStore returns advice for a local store that has work of its own. Only a store that this program created
 // from Markdown files can be given up, by a rollback. The parameter then is the advice for after that rollback.
-func (j *joinRun) adviseOnStore(then string) string {
-	snap, _ := j.f.Folder.Load() // checkReplaceable has read it
+func (j *joinRun) adviceForLocalStore(then string) string {
+	snap, _ := j.f.Folder.Load() // checkLocalGoalReplaceable has read it
 	if m := snap.Manifest; m != nil && m.Phase == manifest.PhasePromoted && m.Source.Kind == authority.KindLegacy && !m.Final() {
 		return "to give this store up, run loopx-migrate rollback --confirm, " + then
 	}

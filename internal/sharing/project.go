@@ -64,17 +64,17 @@ func findProject(goal string, c goals.Choice, around fence.Surroundings) (p proj
 	if p.Place, err = authority.NewPlace(root, goal); err != nil {
 		return p, err
 	}
-	if other := p.displacedGoal(goal, c.RuntimeRoot != ""); other != "" {
+	if other := p.goalStrandedByNewRoot(goal, c.RuntimeRoot != ""); other != "" {
 		return p, hold.Refuse(hold.KindRefused, "two_runtime_roots", "this project's Goal %s uses the runtime root %s, and join would point the registry at %s; "+
 			"make that root available and use it, or join from another folder", other, p.registry.Root(), root)
 	}
 	return p, p.readStateFile(p.entry)
 }
 
-// displacedGoal returns another Goal of this user that a new runtime root would separate from its store, or "". LoopX
-// would then treat that Goal's state file as the authority. A missing root may be on an unmounted disk, so it is
-// replaced only by a root that the user has chosen.
-func (p *project) displacedGoal(goal string, rootChosen bool) string {
+// goalStrandedByNewRoot returns another Goal of this user that a new runtime root would separate from its store, or
+// "". LoopX would then treat that Goal's state file as the authority. A missing root may be on an unmounted disk, so
+// it is replaced only by a root that the user has chosen.
+func (p *project) goalStrandedByNewRoot(goal string, rootChosen bool) string {
 	if !p.changesRoot() {
 		return ""
 	}

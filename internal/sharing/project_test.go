@@ -133,7 +133,7 @@ func TestJoinReplacesNoAuthorityThatItCannotCompare(t *testing.T) {
 	} {
 		f := emptyFlow(t)
 		must(t, c.has(f))
-		if err := checkReplaceable(f, alias); reasonOf(err) != c.reason {
+		if err := checkLocalGoalReplaceable(f, alias); reasonOf(err) != c.reason {
 			t.Errorf("a host with %s: %v", name, err)
 		}
 	}
@@ -143,12 +143,12 @@ func TestWorkThatArrivesDuringAJoinIsKept(t *testing.T) {
 	j := &joinRun{f: emptyFlow(t)}
 	j.project.Registration.StateFile, j.project.state = filepath.Join(t.TempDir(), "goal.md"), []byte("before")
 	must(t, put(j.project.Registration.StateFile, "before"))
-	must(t, j.checkUnchanged(t.Context(), false))
+	must(t, j.checkNoNewLocalWork(t.Context(), false))
 	j.localHeads = []localHead{{Mark: gateway.Mark{Cursor: 1}}}
-	changedStore := j.checkUnchanged(t.Context(), false)
+	changedStore := j.checkNoNewLocalWork(t.Context(), false)
 	j.localHeads = nil
 	must(t, put(j.project.Registration.StateFile, "after"))
-	if changedFile := j.checkUnchanged(t.Context(), false); reasonOf(changedStore) != "plan_changed" || reasonOf(changedFile) != "plan_changed" {
+	if changedFile := j.checkNoNewLocalWork(t.Context(), false); reasonOf(changedStore) != "plan_changed" || reasonOf(changedFile) != "plan_changed" {
 		t.Errorf("a changed store: %v; a changed state file: %v", changedStore, changedFile)
 	}
 }

@@ -74,10 +74,10 @@ func LongPath(path string) string {
 	return `\\?\` + full
 }
 
-func widePath(path string) (*uint16, error) { return windows.UTF16PtrFromString(LongPath(path)) }
+func utf16Path(path string) (*uint16, error) { return windows.UTF16PtrFromString(LongPath(path)) }
 
 func createFile(path string, access, disposition, flags uint32) (windows.Handle, error) {
-	name, err := widePath(path)
+	name, err := utf16Path(path)
 	if err != nil {
 		return windows.InvalidHandle, err
 	}
@@ -146,8 +146,8 @@ func Rename(from, to string) error { return moveFile(from, to, windows.MOVEFILE_
 func RenameNoReplace(from, to string) error { return moveFile(from, to, 0) }
 
 func moveFile(from, to string, flags uint32) error {
-	source, sourceErr := widePath(from)
-	target, err := widePath(to)
+	source, sourceErr := utf16Path(from)
+	target, err := utf16Path(to)
 	if err = errors.Join(sourceErr, err); err == nil {
 		err = retryWhileInUse(func() error { return windows.MoveFileEx(source, target, flags|windows.MOVEFILE_WRITE_THROUGH) })
 	}

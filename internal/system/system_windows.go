@@ -35,20 +35,20 @@ func Alive(pid int) bool {
 // Born returns a file's index number and creation time, in nanoseconds since 1970. Together they distinguish the
 // file from any copy of it.
 func Born(path string) (inode uint64, born int64, err error) {
-	found, err := describe(path)
+	found, err := fileInfoByPath(path)
 	return fileIndex(found), found.CreationTime.Nanoseconds(), err
 }
 
 // Identify returns the volume and number of a file, or the zero value if it is gone.
 func Identify(path string, _ fs.FileInfo) File {
-	found, err := describe(path)
+	found, err := fileInfoByPath(path)
 	if err != nil {
 		return File{}
 	}
 	return File{Device: uint64(found.VolumeSerialNumber), Inode: fileIndex(found)}
 }
 
-func describe(path string) (found windows.ByHandleFileInformation, err error) {
+func fileInfoByPath(path string) (found windows.ByHandleFileInformation, err error) {
 	handle, err := createFile(path, windows.FILE_READ_ATTRIBUTES, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 	if err != nil {
 		return found, &fs.PathError{Op: "stat", Path: path, Err: err}
@@ -72,7 +72,7 @@ func FileTime() int64 { return estimatedFileTime() }
 
 // FreeSpace returns the bytes available to this user on the drive of path.
 func FreeSpace(path string) (free uint64, err error) {
-	name, err := widePath(path)
+	name, err := utf16Path(path)
 	if err != nil {
 		return 0, err
 	}

@@ -32,7 +32,7 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if open, err = record.Open(f.Folder); err != nil {
 				return p, err
 			}
-			p, err = planTakeBack(ctx, f, r, open)
+			p, err = planAbort(ctx, f, r, open)
 			accepted = p.Accepted
 			return p, err
 		},
@@ -41,14 +41,14 @@ func Abort(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 				return abandonRestore(ctx, f, open)
 			}
 			open.Accepted = append(open.Accepted, accepted...)
-			return takeBack(ctx, f, open)
+			return abortHandOver(ctx, f, open)
 		},
 	})
 	result.Idle = r.Execute && err == nil
 	return result, err
 }
 
-func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open *record.Record) (p cutover.Plan, err error) {
+func planAbort(ctx context.Context, f *cutover.Flow, r cutover.Request, open *record.Record) (p cutover.Plan, err error) {
 	switch {
 	case open == nil:
 		return p, hold.Refuse(hold.KindRefused, "wrong_phase", "no hand-over of this Goal is open")
@@ -81,8 +81,8 @@ func planTakeBack(ctx context.Context, f *cutover.Flow, r cutover.Request, open 
 	return p, err
 }
 
-// takeBack undoes a hand-over, finished or not.
-func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+// abortHandOver undoes a hand-over, finished or not.
+func abortHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	result := cutover.Result{Facts: map[string]string{"authority": string(open.Store.Kind)}}
 	if open.State == record.Freezing {
 		left, err := discardHandOver(ctx, f, open)
@@ -104,7 +104,7 @@ func takeBack(ctx context.Context, f *cutover.Flow, open *record.Record) (cutove
 	if len(left) > 0 {
 		left = removeBackups(ctx, open)
 	}
-	result.Notes = slices.Concat(left, syncGlobal(ctx, f, open))
+	result.Notes = slices.Concat(left, syncGlobalRegistryOrWarn(ctx, f, open))
 	return result, withWarnings(unfinishedError(open, open.Close(f.Folder, record.TakenBack)), left)
 }
 

@@ -22,9 +22,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// buildStage durably writes to the stage everything that runInstallation needs. The backup is not read again
+// stageFilesForInstall durably writes to the stage everything that runInstallation needs. The backup is not read again
 // afterwards.
-func (x *restore) buildStage(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
+func (x *restore) stageFilesForInstall(ctx context.Context, op cutover.Operation) (manifest.Binding, error) {
 	proof, err := x.verifyStagedStore(ctx)
 	if err != nil {
 		return manifest.Binding{}, err
@@ -35,7 +35,7 @@ func (x *restore) buildStage(ctx context.Context, op cutover.Operation) (manifes
 	if err := x.stageWriterFence(op); err != nil {
 		return manifest.Binding{}, err
 	}
-	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), x.finishStage()
+	return proof.Bound(manifest.Binding{Kind: x.store.Kind}), x.finishStaging()
 }
 
 func (x *restore) stageRenderedStateFile(now authority.Head) error {
@@ -99,9 +99,9 @@ func (x *restore) stageWriterFence(op cutover.Operation) error {
 	return err
 }
 
-// finishStage adds the unchosen versions to the stage, syncs the extracted files, and removes any lock files that
+// finishStaging adds the unchosen versions to the stage, syncs the extracted files, and removes any lock files that
 // an import left among them.
-func (x *restore) finishStage() error {
+func (x *restore) finishStaging() error {
 	for _, name := range slices.Sorted(maps.Keys(x.unchosen)) {
 		folder := replacedFolder
 		if strings.HasPrefix(name, declinedFolder+"/") {

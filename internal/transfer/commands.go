@@ -56,8 +56,8 @@ func (c *commandSet) add(command string) error {
 	return nil
 }
 
-// noteIfUnlisted records a file if scanning it has failed. Such a failure must not make the backup unusable.
-func (c *commandSet) noteIfUnlisted(name string, err error) {
+// noteIfScanFailed records a file if scanning it has failed. Such a failure must not make the backup unusable.
+func (c *commandSet) noteIfScanFailed(name string, err error) {
 	if err != nil {
 		c.unlisted = append(c.unlisted, name)
 	}
@@ -65,15 +65,15 @@ func (c *commandSet) noteIfUnlisted(name string, err error) {
 
 // listCommands raises a hold for each command in the backup that this host does not have yet.
 func (x *restore) listCommands(ctx context.Context) error {
-	if err := x.checkDeclarations(); err != nil {
+	if err := x.checkValidationDeclarations(); err != nil {
 		return err
 	}
-	brought, known := &commandSet{set: map[string]bool{}}, &commandSet{set: map[string]bool{"": true, x.localNextProbe(): true}}
-	if brought.noteIfUnlisted("the state file", brought.addText(x.backupState)); x.entry != nil {
-		brought.noteIfUnlisted("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
+	brought, known := &commandSet{set: map[string]bool{}}, &commandSet{set: map[string]bool{"": true, x.loopxCheckCommand(): true}}
+	if brought.noteIfScanFailed("the state file", brought.addText(x.backupState)); x.entry != nil {
+		brought.noteIfScanFailed("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
 	}
 	if !x.keepsStore { // LoopX runs the acceptance criteria in the head
-		brought.noteIfUnlisted("the history", brought.addJSON(x.head, parts.IsCommandKey))
+		brought.noteIfScanFailed("the history", brought.addJSON(x.head, parts.IsCommandKey))
 	}
 	own := [][]byte{x.hostEntry().JSON(), x.here.head}
 	if away := x.here.handedOver; away != nil {
@@ -83,7 +83,7 @@ func (x *restore) listCommands(ctx context.Context) error {
 		if base, rest, isFile := splitName(name); isFile {
 			part, _ := parts.Classify(x.goal.ID, base, rest)
 			_ = known.addFolder(ctx, part, file)
-		} else if text, _ := x.otherVersion(name, nil); name == nameEntry {
+		} else if text, _ := x.quarantinedOrBackupVersion(name, nil); name == nameEntry {
 			own = append(own, text)
 		}
 	}
@@ -115,8 +115,8 @@ func (x *restore) listCommands(ctx context.Context) error {
 	return nil
 }
 
-// checkDeclarations refuses a validation declaration that LoopX might read and this program cannot.
-func (x *restore) checkDeclarations() error {
+// checkValidationDeclarations refuses a validation declaration that LoopX might read and this program cannot.
+func (x *restore) checkValidationDeclarations() error {
 	staged, err := legacy.Load(x.stage.Place, x.stage.StateFile(), nil)
 	for _, file := range staged.Validations { // Python accepts more JSON than Go, such as NaN
 		declared := legacy.Files{Validations: []legacy.LeaseEntry{file}}.Declarations()
@@ -138,7 +138,7 @@ func (c *commandSet) addFolder(ctx context.Context, part parts.File, dir string)
 		if err != nil || !entry.Type().IsRegular() {
 			return errors.Join(err, ctx.Err())
 		}
-		c.noteIfUnlisted(filepath.Base(path)+" ("+part.Name+")", c.addFile(part, path, isKey))
+		c.noteIfScanFailed(filepath.Base(path)+" ("+part.Name+")", c.addFile(part, path, isKey))
 		return ctx.Err()
 	})
 }

@@ -158,11 +158,13 @@ func (x *restore) recordOutcome(v partVersions, o outcome, why string) {
 	x.differences = append(x.differences, d)
 }
 
-// recordMissing records that a part is restored of which this host has no version.
-func (x *restore) recordMissing(part string) { x.recordOutcome(partVersions{part: part}, missing, "") }
+// recordMissingPart records that a part is restored of which this host has no version.
+func (x *restore) recordMissingPart(part string) {
+	x.recordOutcome(partVersions{part: part}, missing, "")
+}
 
-// namesWith lists the parts that have one of the outcomes.
-func (x *restore) namesWith(outcomes ...outcome) (names []string) {
+// partNamesWithOutcome lists the parts that have one of the outcomes.
+func (x *restore) partNamesWithOutcome(outcomes ...outcome) (names []string) {
 	for _, d := range x.differences {
 		if slices.Contains(outcomes, d.outcome) {
 			names = append(names, d.name)

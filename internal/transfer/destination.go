@@ -62,8 +62,8 @@ func (d *destination) noteCursorAndEpochs(cursor authority.Cursor, epochs map[st
 	}
 }
 
-// anyEntry returns the project's registry entry or, if that is lost, its copy in the machine's registry.
-func (d *destination) anyEntry() registry.Object {
+// projectOrGlobalEntry returns the project's registry entry or, if that is lost, its copy in the machine's registry.
+func (d *destination) projectOrGlobalEntry() registry.Object {
 	if d.entry == nil {
 		return d.synced
 	}
@@ -176,7 +176,7 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 		return err
 	}
 	selected, _ := position.Record{}.Stores(d.status.Observation)
-	served := selected.Tenant != "" || registry.IsRemote(d.anyEntry()) || mayBeInServer(m)
+	served := selected.Tenant != "" || registry.IsRemote(d.projectOrGlobalEntry()) || mayBeInServer(m)
 	if there := side.InServer(g, m); !served && there.Tenant != "" {
 		now, err := x.f.Stores.Glance(ctx, g.Live(there, side.AccessUntouched))
 		// If the server is unreachable, only this runtime root's own manifests can show that the Goal has left it.
@@ -399,12 +399,12 @@ func (x *restore) compareHistories() error {
 		}
 		x.plan.Holds = hold.OncePerRecord(x.plan.Holds)
 	}
-	x.holdMissingCommits()
-	x.holdHandedOver()
+	x.addHoldForMissingCommits()
+	x.addHoldIfHandedOver()
 	return nil
 }
 
-func (x *restore) holdMissingCommits() {
+func (x *restore) addHoldForMissingCommits() {
 	d, file, end := &x.here, x.history.digests, x.history.End.Cursor
 	switch {
 	case d.lostServer != nil:
@@ -425,7 +425,7 @@ func (x *restore) holdMissingCommits() {
 	}
 }
 
-func (x *restore) holdHandedOver() {
+func (x *restore) addHoldIfHandedOver() {
 	if away := x.here.handedOver; away != nil {
 		at := away.Store.Cursor.String()
 		switch {

@@ -24,28 +24,28 @@ const (
 	entryFile = "registry-entry.json" // the entry's file name in the quarantine
 )
 
-// chooseEntry chooses between this host's registry entry and the backup's, and adapts the chosen one to this
+// chooseRegistryEntry chooses between this host's registry entry and the backup's, and adapts the chosen one to this
 // machine.
-func (x *restore) chooseEntry(ctx context.Context) error {
+func (x *restore) chooseRegistryEntry(ctx context.Context) error {
 	here, theirs := x.hostEntry(), x.backupEntry()
-	if text, err := x.otherVersion(nameEntry, nil); err != nil {
+	if text, err := x.quarantinedOrBackupVersion(nameEntry, nil); err != nil {
 		return err
 	} else if earlier, _ := registry.ParseObject(text); earlier != nil {
 		theirs = x.relocateEntry(earlier, earlier.Text("repo"))
 	}
 	if x.here.entry == nil {
-		x.recordMissing(partEntry)
+		x.recordMissingPart(partEntry)
 	} else if !belongsToProject(x.here.entry, x.f.Registration.Project) {
-		x.recordMissing("paths in the " + partEntry)
+		x.recordMissingPart("paths in the " + partEntry)
 	}
 	v := compareTexts(partEntry, nameEntry, settingsLines(here), settingsLines(theirs))
 	v.absent, v.equal = here == nil, v.equal || theirs == nil
-	v.evidence = func() ageEvidence { return x.entryAge(ctx) }
+	v.evidence = func() ageEvidence { return x.registryEntryAge(ctx) }
 	// If the Goal has been used on this host, a setting that only the backup has may be a revoked permission.
 	v.backupContains = v.backupContains && !wasUsedOnThisHost(x.f)
 	take := x.chooseVersion(v) || here == nil
 	if !take && !v.equal {
-		x.unchosen[declinedPath(entryFile)] = theirs.JSON()
+		x.unchosen[declinedVersionPath(entryFile)] = theirs.JSON()
 	} else if take && here != nil && x.here.entry == nil { // installRegistryEntry quarantines only the project's entry
 		x.unchosen[entryFile] = here.JSON()
 	}
@@ -108,12 +108,12 @@ func (x *restore) backupEntry() registry.Object {
 	return x.relocateEntry(entry, x.goal.Project)
 }
 
-// entryAge finds out whether this host's entry is older than the backup, from git or from the time at which LoopX
+// registryEntryAge finds out whether this host's entry is older than the backup, from git or from the time at which LoopX
 // copied the entry to the machine's registry. The project registry's updated_at is no evidence, since a change to
 // any of its Goals updates it.
-func (x *restore) entryAge(ctx context.Context) ageEvidence {
+func (x *restore) registryEntryAge(ctx context.Context) ageEvidence {
 	if x.here.entry != nil {
-		return x.committedAge(ctx, x.f.Registration.Path, settingsLines(x.here.entry), func(text []byte) []byte {
+		return x.ageFromGitHistory(ctx, x.f.Registration.Path, settingsLines(x.here.entry), func(text []byte) []byte {
 			committed, _ := registry.Parse(text) // a text that cannot be parsed has no settings
 			return settingsLines(committed.Entry(x.goal.ID))
 		})
@@ -186,7 +186,7 @@ func newEntry(id string, coordination registry.Object) registry.Object {
 // defaultProbe is the next_probe that loopx bootstrap writes.
 var defaultProbe = regexp.MustCompile(`^loopx --registry \S+ check --scan-root (.*)$`)
 
-func (x *restore) localNextProbe() string {
+func (x *restore) loopxCheckCommand() string {
 	at := x.f.Registration
 	rest, _ := backup.Below(at.Project, at.Path)
 	return "loopx --registry " + rest + " check --scan-root " + at.Project
@@ -197,7 +197,7 @@ func (x *restore) localNextProbe() string {
 func (x *restore) relocateEntry(entry registry.Object, from string) registry.Object {
 	entry = slices.Clone(entry)
 	if probe := defaultProbe.FindStringSubmatch(entry.Text("next_probe")); probe != nil && slices.Contains([]string{from, entry.Text("repo"), x.goal.Project}, probe[1]) {
-		entry.SetText("next_probe", x.localNextProbe())
+		entry.SetText("next_probe", x.loopxCheckCommand())
 	}
 	if !strings.HasPrefix(from, "/") { // so that a match can only be the beginning of a string
 		return entry

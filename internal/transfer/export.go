@@ -40,7 +40,7 @@ func Export(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 		return done, nil
 	}
 	if Pending(f) {
-		return exportAgain(ctx, f, r)
+		return rewriteLostHandOverFile(ctx, f, r)
 	}
 	source, plan, err := planBackup(ctx, f, r)
 	if err != nil {
@@ -125,9 +125,9 @@ func exportResult(r *record.Record) cutover.Result {
 	return result
 }
 
-// exportAgain writes a new file for a hand-over whose file was lost. It records the file, so that an abort removes
-// it too.
-func exportAgain(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
+// rewriteLostHandOverFile writes a new file for a hand-over whose file was lost. It records the file, so that an
+// abort removes it too.
+func rewriteLostHandOverFile(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var source exportSource
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (p cutover.Plan, err error) {

@@ -194,9 +194,9 @@ func tryLockFolder(work string) (locked, known bool, unlock func()) {
 	return locked, err == nil, func() { _ = dir.Close() }
 }
 
-// testDestination writes, renames and removes a small file, to check that a hand-over can write its own. The work
+// checkDestinationWritable writes, renames and removes a small file, to check that a hand-over can write its own. The work
 // folder remains.
-func testDestination(r *record.Record) error {
+func checkDestinationWritable(r *record.Record) error {
 	work := workFolder(r.File, r.ID)
 	if err := makeWorkFolder(work); err != nil {
 		return err
@@ -233,7 +233,7 @@ func writeBackup(ctx context.Context, f *cutover.Flow, r *record.Record, lost []
 		// Read the history before the files, so that they include the validation command of each of its Todos.
 		source.Archive = filepath.Join(workFolder(r.File, r.ID), "history")
 		if err = writeHistory(ctx, f, r, source.Archive); err == nil {
-			if incomplete = checkHasSeenCommits(ctx, f, r.Store, seen); incomplete != nil {
+			if incomplete = checkExportHasSeenCommits(ctx, f, r.Store, seen); incomplete != nil {
 				source.Omitted = append(source.Omitted, hold.AsRefusal(incomplete).Sentence)
 			}
 			err = errors.Join(write(), faultio.Remove(source.Archive))

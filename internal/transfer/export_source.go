@@ -160,7 +160,7 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 		s.Home, s.CodexHome = pathname.Resolve(home, ""), cmp.Or(s.CodexHome, filepath.Join(home, ".codex"))
 	}
 	if r.Store.Kind != authority.KindLegacy {
-		if state, err := legacy.ReadState(r.StateFile); err == nil && r.StateFile != "" && isStub(state) {
+		if state, err := legacy.ReadState(r.StateFile); err == nil && r.StateFile != "" && isStateFileWithoutProse(state) {
 			s.Omitted = append(s.Omitted, "the backup has no prose, since the state file is empty or a stub; an earlier backup may have it")
 		}
 		return s, nil
@@ -179,9 +179,9 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 	return s, ctx.Err()
 }
 
-// checkHasSeenCommits returns an error if the exported history lacks commits that this host had seen before the
+// checkExportHasSeenCommits returns an error if the exported history lacks commits that this host had seen before the
 // export.
-func checkHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Binding, seen manifest.Seen) error {
+func checkExportHasSeenCommits(ctx context.Context, f *cutover.Flow, store manifest.Binding, seen manifest.Seen) error {
 	if store.Kind == authority.KindLegacy || seen.Cursor == 0 {
 		return nil
 	}

@@ -157,7 +157,7 @@ func (x *restore) chooseFiles(ctx context.Context) error {
 func (x *restore) chooseFile(ctx context.Context, f goalFolder, file stagedFile) (err error) {
 	v := partVersions{part: file.part.Name, name: toValidUTF8(file.name), absent: true}
 	switch source := x.choices.sourceOf(v.name); {
-	case file.blocked && !x.isObstacleRemoved(f, file):
+	case file.blocked && !x.removesBlockingPaths(f, file):
 		x.recordOutcome(v, obstructed, "a link, file or folder is in its way; move that away and restore again")
 		return nil
 	case !file.exists:
@@ -214,9 +214,9 @@ func (x *restore) findFilesOnlyHere(ctx context.Context, folders []goalFolder) e
 	return nil
 }
 
-// isObstacleRemoved reports whether restoring a hand-over removes everything that blocks a file: a file at the
+// removesBlockingPaths reports whether restoring a hand-over removes everything that blocks a file: a file at the
 // path of one of its parent folders, or a folder at its own path.
-func (x *restore) isObstacleRemoved(f goalFolder, file stagedFile) bool {
+func (x *restore) removesBlockingPaths(f goalFolder, file stagedFile) bool {
 	if !x.isHandOver() {
 		return false
 	}
@@ -241,7 +241,7 @@ func containsOnlyFiles(dir string, accepts func(rest string) bool) bool {
 // compareFile compares this host's version of a file with the staged one.
 func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersions, err error) {
 	name := toValidUTF8(file.name)
-	grown, related, errGrowth := comparePrefix(file.target, file.staged)
+	grown, related, errGrowth := compareFilesByPrefix(file.target, file.staged)
 	modeHere, modeTheirs, errModes := x.compareModes(file)
 	isLog := file.part.Base == parts.Root && path.Ext(name) == ".jsonl"
 	continued := isLog && grown < 0 && !x.isHandOver() && x.choices.sources[name] == "" // a log that agents have appended to since
@@ -273,7 +273,7 @@ func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersi
 		if file.part.Base != parts.Project || errHere != nil {
 			return ageEvidence{}
 		}
-		if a := x.committedAge(ctx, file.target, here, wholeFile); a.older && hasCommittedMode(ctx, file.target, modeHere != 0o600) {
+		if a := x.ageFromGitHistory(ctx, file.target, here, wholeFile); a.older && hasCommittedMode(ctx, file.target, modeHere != 0o600) {
 			return a
 		}
 		return ageEvidence{}
@@ -300,9 +300,9 @@ func (x *restore) compareModes(file stagedFile) (here, theirs fs.FileMode, err e
 	return here, here, errors.Join(opened.Chmod(here), opened.Close())
 }
 
-// comparePrefix reports whether one of two files is a prefix of the other, and by how many bytes the second is
+// compareFilesByPrefix reports whether one of two files is a prefix of the other, and by how many bytes the second is
 // longer.
-func comparePrefix(first, second string) (grown int64, related bool, err error) {
+func compareFilesByPrefix(first, second string) (grown int64, related bool, err error) {
 	var files [2]*os.File
 	var sizes [2]int64
 	for i, name := range []string{first, second} {
@@ -349,14 +349,14 @@ func (x *restore) prepareFiles(context.Context) error {
 			return err
 		}
 	}
-	if err := x.findQuarantined(); err != nil {
+	if err := x.findQuarantinedVersions(); err != nil {
 		return err
 	}
 	return x.repointRunIndex()
 }
 
-// partsDigest returns a digest of what the restore writes besides the store, so that the plan digest covers it.
-func (x *restore) partsDigest() string {
+// nonStorePartsDigest returns a digest of what the restore writes besides the store, so that the plan digest covers it.
+func (x *restore) nonStorePartsDigest() string {
 	text, _ := json.Marshal([]any{string(x.entry.JSON()), x.state != nil, x.overwrites, x.removes, x.instructions, x.projectRecord, x.offers, x.r.Take}) // strings always encode
 	return authority.DigestOf(text).String()
 }

@@ -17,10 +17,10 @@ func (x *restore) backupTime() time.Time {
 	return at
 }
 
-// committedAge reports a part as older if it matches git's HEAD and its file was last committed before the backup.
+// ageFromGitHistory reports a part as older if it matches git's HEAD and its file was last committed before the backup.
 // That distinguishes an old checkout from an edit, which the modification time cannot, since a clone sets it to
 // the present. partOf extracts the part from the file.
-func (x *restore) committedAge(ctx context.Context, file string, here []byte, partOf func([]byte) []byte) ageEvidence {
+func (x *restore) ageFromGitHistory(ctx context.Context, file string, here []byte, partOf func([]byte) []byte) ageEvidence {
 	name := filepath.Base(file)
 	seconds, err := strconv.ParseInt(string(bytes.TrimSpace(git.Output(ctx, file, "log", "-1", "--no-show-signature", "--format=%ct", "--", name))), 10, 64)
 	if err != nil || seconds >= x.backupTime().Unix() {

@@ -105,7 +105,7 @@ func checkHandOverAllowed(ctx context.Context, f *cutover.Flow) error {
 func runHandOver(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch frozen := fence.ReadSelector(f.Place); {
 	case open.State == record.Freezing:
-		err := fenceAndWrite(ctx, f, open)
+		err := fenceAndWriteBackup(ctx, f, open)
 		if err == nil {
 			err = open.Save(f.Folder, record.Publishing)
 		}
@@ -166,10 +166,10 @@ func unregisterGoal(ctx context.Context, f *cutover.Flow, open *record.Record) (
 	return failed
 }
 
-// fenceAndWrite checks that the destination and the registries can be written, freezes and fences the Goal, and
+// fenceAndWriteBackup checks that the destination and the registries can be written, freezes and fences the Goal, and
 // writes the file in its work folder.
-func fenceAndWrite(ctx context.Context, f *cutover.Flow, open *record.Record) error {
-	if err := testDestination(open); err != nil {
+func fenceAndWriteBackup(ctx context.Context, f *cutover.Flow, open *record.Record) error {
+	if err := checkDestinationWritable(open); err != nil {
 		return err
 	}
 	for _, path := range existingRegistries(f, open) {

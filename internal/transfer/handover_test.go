@@ -156,7 +156,7 @@ func TestMarkdownIsBackedUpButNotHandedOver(t *testing.T) {
 
 func TestAGoalInPostgreSQL_Slow(t *testing.T) {
 	d := pgtest.New(t)
-	m, server := inServer(t, d)
+	m, server := changeServerStore(t, d)
 	must(t, m.direct(server, "in-the-server"))
 
 	file := m.export(false)

@@ -51,7 +51,7 @@ func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) 
 			if !in.hasStage(ctx) {
 				return hold.Refuse(hold.KindConflict, "plan_changed", "the store that the restore had staged is gone; run restore again")
 			}
-			return runInOrder(ctx, in.blockWriters, in.installRegistryEntry, in.quarantineUnchosen, in.installFiles, in.installInstructions, in.installStateFile, in.installStore, in.publishSelector)
+			return runInOrder(ctx, in.blockWriters, in.installRegistryEntry, in.quarantineUnchosenVersions, in.installFiles, in.installInstructions, in.installStateFile, in.installStore, in.publishSelector)
 		})
 		if changed {
 			return cutover.Result{}, unfinishedError(open, err)
@@ -59,7 +59,7 @@ func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) 
 			return in.undoAfterError(ctx, err)
 		}
 	}
-	if err := runInOrder(ctx, in.installProjectRecord, in.installOffers, in.quarantineServerRows, in.removeServiceToken, in.closeManifest); err != nil {
+	if err := runInOrder(ctx, in.installProjectRecord, in.installOfferedValidations, in.quarantineServerRows, in.removeServiceToken, in.closeManifest); err != nil {
 		return cutover.Result{}, unfinishedError(open, err)
 	}
 	result, err := in.finishRestore(ctx)
@@ -75,7 +75,7 @@ func (in installation) finishRestore(ctx context.Context) (result cutover.Result
 	if f.Registration, err = fence.ReadRegistry(open.Registry, open.GoalID); err != nil {
 		return result, err
 	}
-	result = cutover.Result{Facts: recordFacts(open), Notes: syncGlobal(ctx, f, open)}
+	result = cutover.Result{Facts: recordFacts(open), Notes: syncGlobalRegistryOrWarn(ctx, f, open)}
 	if len(open.OtherVersions) > 0 {
 		text, _ := json.Marshal(open.OtherVersions) // strings always encode
 		result.Facts[factOtherVersions] = string(text)
@@ -243,7 +243,7 @@ func (in installation) quarantineServerRows(ctx context.Context) error {
 		return err
 	}
 	return changeFenceAsOwner(ctx, in.f, away, func(store side.Store) error {
-		return inServer(ctx, in.f.Goal(), store, func(server side.Standing) error {
+		return changeServerStore(ctx, in.f.Goal(), store, func(server side.Standing) error {
 			_, err := server.SetAside(ctx, away.FenceID())
 			return err
 		})

@@ -28,7 +28,7 @@ const (
 	replacedFolder = "replaced"
 )
 
-func declinedPath(name string) string { return path.Join(declinedFolder, name) }
+func declinedVersionPath(name string) string { return path.Join(declinedFolder, name) }
 
 func setOf(names []string) map[string]bool {
 	set := make(map[string]bool, len(names))
@@ -52,11 +52,11 @@ func (in installation) installFiles(ctx context.Context) error {
 		case file.target == runIndexOf(in.f):
 			return mergeRunIndex(file)
 		default:
-			if grown, related, err := comparePrefix(file.target, file.staged); err != nil || related && grown <= 0 {
+			if grown, related, err := compareFilesByPrefix(file.target, file.staged); err != nil || related && grown <= 0 {
 				return err
 			}
 		}
-		return copyFile(file.staged, in.quarantinePath(declinedPath(file.name)))
+		return copyFile(file.staged, in.quarantinePath(declinedVersionPath(file.name)))
 	}
 	folders := goalFolders(in.stage, in.f.Place.Root(), in.open.Project)
 	if err := in.removeFilesOnlyHere(ctx, folders); err != nil {
@@ -119,13 +119,13 @@ func removeIfEmpty(dir string) (gone bool) {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 && faultio.Remove(dir) == nil
 }
 
-// putBackRemoved undoes removeFilesOnlyHere, since the previous Goal may need those files after an undo.
-func (in installation) putBackRemoved() error {
+// putBackRemovedFiles undoes removeFilesOnlyHere, since the previous Goal may need those files after an undo.
+func (in installation) putBackRemovedFiles() error {
 	removes := setOf(in.open.Removes)
 	if len(removes) == 0 || !isFolder(in.quarantinePath("")) {
 		return nil
 	}
-	return eachQuarantined(in.quarantinePath(""), in.open.StateFile, func(name, rel, file string) error {
+	return eachQuarantinedVersion(in.quarantinePath(""), in.open.StateFile, func(name, rel, file string) error {
 		base, rest, _ := splitName(rel)
 		if _, err := os.Lstat(in.hostFile(base, rest)); !removes[name] || !errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -151,8 +151,8 @@ func (f goalFolder) moveWholeFolder(stateFile string) (moved bool, err error) {
 	return false, nil
 }
 
-// quarantineUnchosen quarantines the unchosen versions of the parts that are not files in the Goal's folders.
-func (in installation) quarantineUnchosen(context.Context) error {
+// quarantineUnchosenVersions quarantines the unchosen versions of the parts that are not files in the Goal's folders.
+func (in installation) quarantineUnchosenVersions(context.Context) error {
 	for folder, to := range map[string]string{declinedFolder: declinedFolder, replacedFolder: ""} {
 		staged := filepath.Join(in.stage.Dir, folder)
 		if !pathname.Exists(staged) {

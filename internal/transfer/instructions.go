@@ -101,9 +101,9 @@ func instructionJSON(agent string, r canonical.Map) []byte {
 	return text
 }
 
-// otherInstructions reads the backup's instructions by agent, including those that --take requests from a
+// readIncomingInstructions reads the backup's instructions by agent, including those that --take requests from a
 // quarantine.
-func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]preferences, complete bool, err error) {
+func (x *restore) readIncomingInstructions(ctx context.Context) (byAgent map[string]preferences, complete bool, err error) {
 	staged := x.stage.Path(parts.Preferences)
 	folders, err := os.ReadDir(staged)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -123,7 +123,7 @@ func (x *restore) otherInstructions(ctx context.Context) (byAgent map[string]pre
 			continue
 		}
 		var earlier record.Instruction
-		text, err := x.otherVersion(name, nil)
+		text, err := x.quarantinedOrBackupVersion(name, nil)
 		if err = cmp.Or(err, json.Unmarshal(text, &earlier)); err != nil {
 			return nil, false, err
 		}
@@ -143,7 +143,7 @@ func (x *restore) warnUnreadableInstructions(err error) {
 
 // chooseInstructions chooses a version of each remembered instruction, by agent and key.
 func (x *restore) chooseInstructions(ctx context.Context) error {
-	byAgent, complete, err := x.otherInstructions(ctx)
+	byAgent, complete, err := x.readIncomingInstructions(ctx)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
 			}
 		} else if room--; room < 0 {
 			x.recordOutcome(v, obstructed, "LoopX has no room for another instruction of this agent")
-			x.unchosen[declinedPath(name)] = instructionJSON(agent, r)
+			x.unchosen[declinedVersionPath(name)] = instructionJSON(agent, r)
 			continue
 		}
 		if x.chooseVersion(v) {
@@ -207,7 +207,7 @@ func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
 				x.unchosen[name] = instructionJSON(agent, here.records[i])
 			}
 		} else if !v.equal {
-			x.unchosen[declinedPath(name)] = instructionJSON(agent, r)
+			x.unchosen[declinedVersionPath(name)] = instructionJSON(agent, r)
 		}
 	}
 }

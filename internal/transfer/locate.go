@@ -136,10 +136,10 @@ func isUsedByOtherGoals(r registry.Registry, id, project string) bool {
 	return slices.ContainsFunc(r.IDs(), func(other string) bool { return other != id && belongsToProject(r.Entry(other), project) })
 }
 
-// checkRoot refuses a restore that would move the project's other Goals to another runtime root. It reports
+// checkRuntimeRoot refuses a restore that would move the project's other Goals to another runtime root. It reports
 // whether the project's own root is missing, which may mean an unmounted disk. A missing default root is normal on
 // a new machine, and is not reported.
-func checkRoot(at fence.Registration, place authority.Place) (lost bool, err error) {
+func checkRuntimeRoot(at fence.Registration, place authority.Place) (lost bool, err error) {
 	r, err := readRegistry(at.Path)
 	named := pathname.Resolve(r.Root(), at.Project)
 	if err != nil || named == "" {

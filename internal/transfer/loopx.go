@@ -52,7 +52,7 @@ func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Re
 		return result, err
 	}
 	if done.Store.Tenant != "" && fence.ReadSelector(f.Place).State == fence.SelectorAbsent { // LoopX cannot find the server yet
-		result.Next, result.Idle = adoptServerStep(f, done.Store), false
+		result.Next, result.Idle = adoptServerCommand(f, done.Store), false
 		return result, nil
 	}
 	if slices.ContainsFunc(done.Accepted, func(a manifest.Accepted) bool { return loopx.IsProblem(a.Hold) }) {
@@ -67,9 +67,9 @@ func checkRestoreWithLoopX(ctx context.Context, f *cutover.Flow, done *record.Re
 	return result, err
 }
 
-// syncGlobal runs loopx sync-global, which copies the Goal's entry to the machine's registry. A failure is only a
-// warning, since the Goal works without that copy.
-func syncGlobal(ctx context.Context, f *cutover.Flow, r *record.Record) []cutover.Note {
+// syncGlobalRegistryOrWarn runs loopx sync-global, which copies the Goal's entry to the machine's registry. A failure
+// is only a warning, since the Goal works without that copy.
+func syncGlobalRegistryOrWarn(ctx context.Context, f *cutover.Flow, r *record.Record) []cutover.Note {
 	if !r.Global {
 		return nil
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/validation"
 )
 
-// chooseOffers finds the validation commands that other hosts had offered, and that nobody had accepted. They are
-// restored as offers, so that a restore installs no command that the owner has not reviewed.
-func (x *restore) chooseOffers(context.Context) error {
+// chooseOfferedValidations finds the validation commands that other hosts had offered, and that nobody had accepted.
+// They are restored as offers, so that a restore installs no command that the owner has not reviewed.
+func (x *restore) chooseOfferedValidations(context.Context) error {
 	needs := validation.Needs(x.head)
 	staged, _ := validation.Installed(x.stage.Place, x.stage.StateFile()) // listCommands reports what cannot be read
 	installed, _ := validation.Installed(x.f.Place, x.stateFile)
@@ -34,14 +34,14 @@ func (x *restore) chooseOffers(context.Context) error {
 	if len(brought) == 0 {
 		return nil
 	}
-	x.recordMissing(parts.Offers.Name)
+	x.recordMissingPart(parts.Offers.Name)
 	x.warnings = append(x.warnings, "other hosts had offered "+screen.Count(len(brought), "validation command")+"; agents need you to review and accept each with project --confirm")
 	text, err := json.Marshal(brought)
 	x.offers = string(text)
 	return err
 }
 
-func (in installation) installOffers(context.Context) error {
+func (in installation) installOfferedValidations(context.Context) error {
 	var commands []validation.Command
 	if in.open.Offers == "" {
 		return nil

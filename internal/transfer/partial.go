@@ -28,18 +28,18 @@ func NothingMissing(err error) bool {
 	return errors.Is(err, errLacksNothing) || errors.Is(err, errOnlyDiffers)
 }
 
-// checkSomethingIsLacking refuses a restore that would change neither the store nor any other part. The first
+// refuseIfNothingToRestore refuses a restore that would change neither the store nor any other part. The first
 // restore of a file with differing versions still proceeds, and saves them in the quarantine.
-func (x *restore) checkSomethingIsLacking(context.Context) error {
-	others, fenced := x.namesWith(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
-	if !x.keepsStore || x.writesParts() || len(others) > 0 && !x.isRepeatedRestore() || x.joinsServer() && !fenced {
+func (x *restore) refuseIfNothingToRestore(context.Context) error {
+	others, fenced := x.partNamesWithOutcome(kept, obstructed), x.here.status.Observation.WriterFence.State == fence.WriterFenceEngaged
+	if !x.keepsStore || x.changesNonStoreParts() || len(others) > 0 && !x.isRepeatedRestore() || x.needsToSelectServer() && !fenced {
 		return nil
 	}
 	x.writesNothing = true
 	state := "is here and healthy"
 	if x.staysInMarkdown() {
 		state = "is here, in Markdown files"
-	} else if x.joinsServer() {
+	} else if x.needsToSelectServer() {
 		state = "has its parts here and its commits in the server"
 	}
 	refusal := hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s %s, ", x.goal.ID, state)
@@ -56,16 +56,18 @@ func (x *restore) checkSomethingIsLacking(context.Context) error {
 	return refusal
 }
 
-func (x *restore) writesParts() bool { return len(x.restoredKinds)+len(x.namesWith(removed)) > 0 }
+func (x *restore) changesNonStoreParts() bool {
+	return len(x.restoredKinds)+len(x.partNamesWithOutcome(removed)) > 0
+}
 
-// explainNothingMissing extends the refusal of checkSomethingIsLacking with the parts that differ, and with the
+// explainNothingMissing extends the refusal of refuseIfNothingToRestore with the parts that differ, and with the
 // command that takes the backup's versions.
 func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
-	if take := x.reversingChoices(); len(take) > 0 {
+	if take := x.takeValuesToReverseChoices(); len(take) > 0 {
 		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
 	}
-	if x.joinsServer() {
-		result.Next = adoptServerStep(x.f, x.here.server.binding)
+	if x.needsToSelectServer() {
+		result.Next = adoptServerCommand(x.f, x.here.server.binding)
 	}
 	if len(x.differences) > 0 && !x.r.Execute {
 		x.plan.Holds, x.plan.Notes = nil, x.differenceNotes(true)
@@ -74,21 +76,21 @@ func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 	return result
 }
 
-// installParts restores the other parts while this host keeps its store. It freezes nothing and records no intent:
+// installNonStoreParts restores the other parts while this host keeps its store. It freezes nothing and records no intent:
 // each part is complete once it is written, and a new restore finds the parts that are still missing.
-func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
-	if x.joinsServer() {
+func (x *restore) installNonStoreParts(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
+	if x.needsToSelectServer() {
 		if err := x.stageWriterFence(op); err != nil {
 			return cutover.Result{}, err
 		}
 	}
-	if err := x.finishStage(); err != nil {
+	if err := x.finishStaging(); err != nil {
 		return cutover.Result{}, err
 	}
 	done := x.intentRecord(op, x.here.currentAuthority())
 	in := installation{x.f, &done, x.stage}
-	steps := []func(context.Context) error{in.quarantineUnchosen, in.installFiles, in.installInstructions, in.installOffers}
-	if x.joinsServer() { // fence first, or the restored files would form a second Goal
+	steps := []func(context.Context) error{in.quarantineUnchosenVersions, in.installFiles, in.installInstructions, in.installOfferedValidations}
+	if x.needsToSelectServer() { // fence first, or the restored files would form a second Goal
 		steps = slices.Insert(steps, 0, in.installWriterFence)
 	}
 	if x.state != nil {
@@ -113,7 +115,7 @@ func (x *restore) installParts(ctx context.Context, op cutover.Operation) (cutov
 	if err == nil {
 		err = done.Keep(x.f.Folder, record.Restored)
 	}
-	if err == nil && !x.writesParts() {
+	if err == nil && !x.changesNonStoreParts() {
 		result.Facts[FactParts] = "unchanged"
 	}
 	return result, err

@@ -34,14 +34,14 @@ func (x *restore) describePlan() {
 	if len(x.restoredKinds) > 0 {
 		x.addNote("Restores", strings.Join(x.restoredKinds, ", "))
 	}
-	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.reversingChoices()) > 0 {
+	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.takeValuesToReverseChoices()) > 0 {
 		x.addNote("To choose", "add --take backup:PART or --take host:PART; without :PART it stands for every part that differs")
 	}
 	p.Notes = append(p.Notes, x.warningNotes()...)
 	p.Notes = append(p.Notes, details...)
 	x.noteOmissions()
 	switch {
-	case x.joinsServer():
+	case x.needsToSelectServer():
 		x.addNote("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
 	case x.keepsStore:
 		x.addNote("History", "stays as it is; agents can go on working")
@@ -108,7 +108,7 @@ func (x *restore) listEffects() (effects []string) {
 		add(true, fmt.Sprintf("close migration %s, which can then no longer be rolled back", m.MigrationID))
 	}
 	add(gateway.Joined(x.f.Place), "remove this host's token for the service; the Goal is then this host's own")
-	add(replaces || x.writesParts(), "write the Goal's files and its registry entry")
+	add(replaces || x.changesNonStoreParts(), "write the Goal's files and its registry entry")
 	add(replaces, "select the new store, and check the Goal with LoopX")
 	return effects
 }
@@ -127,7 +127,7 @@ func newProjectWarning(folder string) cutover.Note {
 // no evidence: it often holds only settings, and ~/.loopx is the runtime root.
 func (x *restore) looksLikeProject() bool {
 	project := x.f.Registration.Project
-	if x.here.anyEntry() != nil || x.here.state != nil || filepath.Base(project) == filepath.Base(filepath.FromSlash(x.goal.Project)) {
+	if x.here.projectOrGlobalEntry() != nil || x.here.state != nil || filepath.Base(project) == filepath.Base(filepath.FromSlash(x.goal.Project)) {
 		return true
 	}
 	if home, err := os.UserHomeDir(); err == nil && pathname.Same(pathname.Resolve(home, ""), project) {

@@ -19,7 +19,7 @@ func (x *restore) chooseProjectRecord(context.Context) error {
 	project := x.finalEntry().Text("project_id")
 	found := x.here.registry.ProjectRecord(x.goal.ID, project)
 	here := x.relocateProjectRecord(found)
-	text, err := x.otherVersion(nameProjectRecord, recordJSON(x.relocateProjectRecord(x.goal.ProjectRecord)))
+	text, err := x.quarantinedOrBackupVersion(nameProjectRecord, recordJSON(x.relocateProjectRecord(x.goal.ProjectRecord)))
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (x *restore) chooseProjectRecord(context.Context) error {
 			x.unchosen[projectRecordFile] = recordJSON(here)
 		}
 	} else if !v.equal {
-		x.unchosen[declinedPath(projectRecordFile)] = recordJSON(theirs)
+		x.unchosen[declinedVersionPath(projectRecordFile)] = recordJSON(theirs)
 	}
 	if !bytes.Equal(recordLines(chosen), recordLines(found)) {
-		x.recordMissing(v.part)
+		x.recordMissingPart(v.part)
 		x.projectRecord = string(recordJSON(chosen))
 	}
 	return nil

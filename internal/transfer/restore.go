@@ -92,7 +92,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	if x.choices, err = parseChoices(r.Take); err != nil {
 		return cutover.Result{}, err
 	}
-	if x.rootMissing, err = checkRoot(f.Registration, f.Place); err != nil { // before runOnce creates the root
+	if x.rootMissing, err = checkRuntimeRoot(f.Registration, f.Place); err != nil { // before runOnce creates the root
 		return cutover.Result{}, err
 	}
 	result, err := x.runOnce(ctx, cutover.Deed{
@@ -119,7 +119,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 		result.Next[0].Do.HandoffMode = x.suggestedMode
 	}
 	if x.serverToAdopt != nil {
-		result.Next = adoptServerStep(f, *x.serverToAdopt)
+		result.Next = adoptServerCommand(f, *x.serverToAdopt)
 	}
 	if x.writesNothing {
 		return x.explainNothingMissing(result), err
@@ -193,13 +193,13 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examineDestination(ctx, open); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.chooseParts); err != nil {
+	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.choosePartVersions); err != nil {
 		return err
 	}
 	if err := x.choices.checkAllKnown(); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, x.checkSomethingIsLacking, x.listCommands); err != nil {
+	if err := runInOrder(ctx, x.refuseIfNothingToRestore, x.listCommands); err != nil {
 		return err
 	}
 	asked := x.r.Accept
@@ -251,9 +251,9 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseParts chooses a version of every part except the history.
-func (x *restore) chooseParts(ctx context.Context) error {
-	steps := []func(context.Context) error{x.prepareFiles, x.chooseEntry, x.chooseProjectRecord, x.chooseOffers, x.chooseFiles, x.chooseInstructions}
+// choosePartVersions chooses a version of every part except the history.
+func (x *restore) choosePartVersions(ctx context.Context) error {
+	steps := []func(context.Context) error{x.prepareFiles, x.chooseRegistryEntry, x.chooseProjectRecord, x.chooseOfferedValidations, x.chooseFiles, x.chooseInstructions}
 	if !x.importIsHeld() {
 		steps = slices.Insert(steps, 4, x.chooseStateFile)
 	} else {
@@ -262,7 +262,7 @@ func (x *restore) chooseParts(ctx context.Context) error {
 	if err := runInOrder(ctx, steps...); err != nil {
 		return err
 	}
-	if x.plan.Limits["parts"] = x.partsDigest(); !x.keepsStore {
+	if x.plan.Limits["parts"] = x.nonStorePartsDigest(); !x.keepsStore {
 		return nil
 	}
 	// Agents keep working during this restore, so the plan depends on the state file only if it replaces that
@@ -286,7 +286,7 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 	if x.keepsStore {
 		return nil
 	}
-	if err := x.holdBackupOfServer(ctx); err != nil {
+	if err := x.addHoldIfFromUnknownServer(ctx); err != nil {
 		return err
 	}
 	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
@@ -359,7 +359,7 @@ func (x *restore) intentRecord(op cutover.Operation, store manifest.Binding) rec
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
 	r.FileID = x.fileID()
 	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.stateBeforeRestore()
-	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.reversingChoices(), x.projectRecord, x.offers
+	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.takeValuesToReverseChoices(), x.projectRecord, x.offers
 	return r
 }
 
@@ -369,9 +369,9 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 		return runInstallation(ctx, x.f, x.open)
 	}
 	if x.keepsStore {
-		return x.installParts(ctx, op)
+		return x.installNonStoreParts(ctx, op)
 	}
-	store, err := x.buildStage(ctx, op)
+	store, err := x.stageFilesForInstall(ctx, op)
 	if err != nil {
 		return cutover.Result{}, err
 	}

@@ -70,9 +70,9 @@ func repointRow(line []byte, runs string) (row []byte) {
 
 // planRunIndexMerge plans to merge the run indexes if this host's index lacks a row.
 func (x *restore) planRunIndexMerge(index stagedFile) error {
-	here, lacking, gates, err := countRows(index)
+	here, lacking, gates, err := countRunIndexRows(index)
 	if lacking > 0 {
-		x.recordMissing(index.part.Name)
+		x.recordMissingPart(index.part.Name)
 	}
 	if gates > 0 && len(here) > 0 {
 		x.warnings = append(x.warnings, "this host recorded runs while it lacked "+screen.Count(gates, "operator gate")+
@@ -81,8 +81,9 @@ func (x *restore) planRunIndexMerge(index stagedFile) error {
 	return err
 }
 
-// countRows counts each row of this host's index, the staged rows that it lacks, and the operator gates among those.
-func countRows(index stagedFile) (here map[authority.Digest]int, lacking, gates int, err error) {
+// countRunIndexRows counts each row of this host's index, the staged rows that it lacks, and the operator gates among
+// those.
+func countRunIndexRows(index stagedFile) (here map[authority.Digest]int, lacking, gates int, err error) {
 	here = map[authority.Digest]int{}
 	err = errors.Join(eachLine(index.target, func(row []byte) error {
 		here[index.rowDigest(row)]++
@@ -106,7 +107,7 @@ func (index stagedFile) rowDigest(row []byte) authority.Digest {
 // mergeRunIndex adds the missing staged rows to this host's index. The backup's rows come first, because a later
 // row of one run, such as a reward, overrides the earlier ones.
 func mergeRunIndex(index stagedFile) error {
-	left, lacking, _, err := countRows(index)
+	left, lacking, _, err := countRunIndexRows(index)
 	if err != nil || lacking == 0 {
 		return err
 	}

@@ -36,7 +36,7 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	d, g := &x.here, x.f.Goal()
 	s := serverGoal{binding: d.currentAuthority()}
 	switch o := d.status.Observation; {
-	case d.handedOver != nil, gateway.Joined(x.f.Place), registry.IsRemote(d.anyEntry()):
+	case d.handedOver != nil, gateway.Joined(x.f.Place), registry.IsRemote(d.projectOrGlobalEntry()):
 		return nil
 	case s.binding.Tenant != "" && d.status.Position.Live():
 	case o.Selector.State == fence.SelectorAbsent && len(o.Stores()) == 0 && d.status.Manifest == nil && x.f.Server != "" &&
@@ -85,18 +85,18 @@ func (x *restore) compareWithServer() error {
 	return nil
 }
 
-// joinsServer reports whether this host will have the Goal's parts, and has yet to select its server.
-func (x *restore) joinsServer() bool { return x.here.server != nil && x.here.server.unselected }
+// needsToSelectServer reports whether this host will have the Goal's parts, and has yet to select its server.
+func (x *restore) needsToSelectServer() bool { return x.here.server != nil && x.here.server.unselected }
 
-// adoptServerStep returns the adopt command that selects the server, as the next step to suggest.
-func adoptServerStep(f *cutover.Flow, store manifest.Binding) []cutover.Way {
+// adoptServerCommand returns the adopt command that selects the server, as the next step to suggest.
+func adoptServerCommand(f *cutover.Flow, store manifest.Binding) []cutover.Way {
 	to := cutover.Target{Kind: store.Kind, Server: f.Server, Tenant: store.Tenant}
 	return []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAdopt, To: to}, Ends: store.Kind}}
 }
 
-// holdBackupOfServer raises a hold if the backup was taken from a server that this host has no record of, so that
+// addHoldIfFromUnknownServer raises a hold if the backup was taken from a server that this host has no record of, so that
 // the restore does not create a second live Goal by accident.
-func (x *restore) holdBackupOfServer(ctx context.Context) error {
+func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection
 	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {

@@ -25,8 +25,8 @@ func urlOf(d *pgtest.Database, role string) string {
 	return "postgres://" + role + "@127.0.0.1:" + strconv.Itoa(d.Port()) + "/" + d.Name + "?sslmode=disable"
 }
 
-// inServer is a machine whose Goal is in a database, under the tenant acme.
-func inServer(t *testing.T, d *pgtest.Database) (*machine, side.Ref) {
+// changeServerStore is a machine whose Goal is in a database, under the tenant acme.
+func changeServerStore(t *testing.T, d *pgtest.Database) (*machine, side.Ref) {
 	t.Helper()
 	operator := d.Role(t, "operator")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{operator}})
@@ -49,7 +49,7 @@ func (m *machine) acceptingAll(r migrate.Request) error {
 
 func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 	d := pgtest.New(t)
-	desk, server := inServer(t, d)
+	desk, server := changeServerStore(t, d)
 	file := desk.export(false)
 	must(t, desk.direct(server, "after-the-backup"))
 
@@ -90,7 +90,7 @@ func TestAGoalInAServerStaysThere_Slow(t *testing.T) {
 func TestABackupFromALaggingStandbyIsWrittenAndFails_Slow(t *testing.T) {
 	primary := pgtest.Own(t)
 	d := primary.Database(t)
-	m, server := inServer(t, d)
+	m, server := changeServerStore(t, d)
 	standby := d.On(primary.Standby(t))
 	primary.WaitForNobody(t)
 	standby.Exec(t, "SELECT pg_wal_replay_pause()")
@@ -120,7 +120,7 @@ func TestAHandOverComesBackAfterItsServerIsLost(t *testing.T) {
 	for name, replaced := range map[string]bool{"dropped": false, "replaced": true} {
 		t.Run(name, func(t *testing.T) {
 			d := pgtest.New(t)
-			desk, _ := inServer(t, d)
+			desk, _ := changeServerStore(t, d)
 			laptop := newMachine(t, "shop")
 			must(t, laptop.restore(desk.export(true), "commands_in_backup"))
 			must(t, laptop.commit("on-the-laptop"))
@@ -144,7 +144,7 @@ func TestAHandOverComesBackAfterItsServerIsLost(t *testing.T) {
 
 func TestANewMachineMakesNoSecondGoalBesideItsServer(t *testing.T) {
 	d := pgtest.New(t)
-	desk, _ := inServer(t, d)
+	desk, _ := changeServerStore(t, d)
 	file := desk.export(false)
 
 	laptop := newMachine(t, "shop")

@@ -42,7 +42,7 @@ owner_mode: goal
 // instructions.
 func (x *restore) locateStateFile() error {
 	at, id := x.f.Registration, x.goal.ID
-	known := x.here.anyEntry()
+	known := x.here.projectOrGlobalEntry()
 	if away := x.here.handedOver; known == nil && away != nil && pathname.Same(away.Registry, at.Path) {
 		known, _ = registry.ParseObject([]byte(away.Entry)) // the entry was parsed before it was recorded
 	}
@@ -77,11 +77,11 @@ const loopxStub = "# Recovered Todo projection\n\n> Regenerated from canonical T
 // whole file. x.state stays nil if the state file is not to be written.
 func (x *restore) chooseStateFile(ctx context.Context) error {
 	here := x.here.state
-	theirs, err := x.otherVersion(nameProse, x.backupState)
+	theirs, err := x.quarantinedOrBackupVersion(nameProse, x.backupState)
 	if err != nil {
 		return err
 	}
-	partOf, isEmpty := proseOf, isStub
+	partOf, isEmpty := proseOf, isStateFileWithoutProse
 	if x.staysInMarkdown() {
 		partOf, isEmpty = wholeFile, isBlank
 	}
@@ -89,20 +89,20 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	v.absent = here == nil || isEmpty(here)
 	// A stub does not count as a version, so that it never replaces real prose.
 	v.equal = here != nil && (v.equal || isEmpty(theirs) && !x.isHandOver() || theirs == nil)
-	v.evidence = func() ageEvidence { return x.committedAge(ctx, x.stateFile, v.here, partOf) }
-	if v.absent && isStub(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
+	v.evidence = func() ageEvidence { return x.ageFromGitHistory(ctx, x.stateFile, v.here, partOf) }
+	if v.absent && isStateFileWithoutProse(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
 		x.unrestorable = "the prose of its state file was lost before this backup was written; restore an earlier one"
 	}
 	take := x.chooseVersion(v)
 	if !take && !v.equal {
-		x.unchosen[declinedPath(filepath.Base(x.stateFile))] = theirs
+		x.unchosen[declinedVersionPath(filepath.Base(x.stateFile))] = theirs
 	}
 	switch {
 	case theirs != nil && (take || x.isHandOver() && !x.keepsStore && v.equal):
 		x.state = theirs
 	case here == nil:
 		x.state = []byte(blankState)
-	case x.keepsStore && !x.joinsServer():
+	case x.keepsStore && !x.needsToSelectServer():
 		return nil
 	default:
 		x.state = here
@@ -110,14 +110,14 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	if x.staysInMarkdown() {
 		return nil
 	}
-	x.holdLostTodos(ctx)
+	x.addHoldForLostTodos(ctx)
 	known, err := x.knownValidations()
 	if err != nil {
 		return err
 	}
 	_, err = legacy.Display(x.state, x.head, "preview", known)
 	if render, is := errors.AsType[*legacy.RenderError](err); is && render.Reason == "validation_missing" {
-		x.holdMissingValidations(known)
+		x.addHoldForMissingValidations(known)
 	} else if err != nil {
 		x.addNote("Warning", "the state file cannot show the restored Todos, and stays as it is: "+hold.FirstLine(err))
 	}
@@ -146,9 +146,9 @@ func proseOf(state []byte) (prose []byte) {
 	return prose
 }
 
-// isStub reports whether a state file has no prose written by a person: it was emptied or regenerated after a
-// loss, and only LoopX has written to it since.
-func isStub(state []byte) bool {
+// isStateFileWithoutProse reports whether a state file has no prose written by a person: it was emptied or
+// regenerated after a loss, and only LoopX has written to it since.
+func isStateFileWithoutProse(state []byte) bool {
 	blocks, err := legacy.Parse(unixLineEnds(state)).Blocks()
 	if err != nil || bytes.Equal(proseOf(state), proseOf([]byte(blankState))) {
 		return err == nil || isBlank(state)
@@ -167,11 +167,12 @@ func isStub(state []byte) bool {
 // isOldCheckout reports whether the project's state file, including its Todos, differs from the backup's and is
 // unchanged since a git commit that is older than the backup.
 func (x *restore) isOldCheckout(ctx context.Context) bool {
-	return !compareTexts("", "", x.here.state, x.backupState).equal && x.committedAge(ctx, x.stateFile, x.here.state, wholeFile).older
+	return !compareTexts("", "", x.here.state, x.backupState).equal && x.ageFromGitHistory(ctx, x.stateFile, x.here.state, wholeFile).older
 }
 
-// holdLostTodos raises a hold for work that only the project's state file has, since that file is about to be rendered again.
-func (x *restore) holdLostTodos(ctx context.Context) {
+// addHoldForLostTodos raises a hold for work that only the project's state file has, since that file is about to be
+// rendered again.
+func (x *restore) addHoldForLostTodos(ctx context.Context) {
 	lost := legacy.Unknown(x.here.state, x.head)
 	if x.contents.Kind == authority.KindLegacy && !x.keepsStore && x.here.state != nil && reconcile.ShownCursor(x.here.state) == 0 {
 		stray := legacy.StrayWork(legacy.Files{State: x.here.state}, x.f.Now(), x.head)
@@ -201,7 +202,7 @@ func (x *restore) knownValidations() (known []legacy.Validation, err error) {
 	return slices.DeleteFunc(known, func(v legacy.Validation) bool { return v == legacy.Validation{} }), err
 }
 
-func (x *restore) holdMissingValidations(known []legacy.Validation) {
+func (x *restore) addHoldForMissingValidations(known []legacy.Validation) {
 	have := map[string]bool{"": true}
 	for digest := range x.offered {
 		have[digest] = true

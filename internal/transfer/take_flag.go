@@ -80,9 +80,9 @@ func (c *takeChoices) checkAllKnown() error {
 	return nil
 }
 
-// eachQuarantined visits this host's versions in a restore's quarantine folder dir. name is the part's name in
+// eachQuarantinedVersion visits this host's versions in a restore's quarantine folder dir. name is the part's name in
 // --take, and rel is its path relative to dir.
-func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) error) error {
+func eachQuarantinedVersion(dir, stateFile string, visit func(name, rel, file string) error) error {
 	names := map[string]string{filepath.Base(stateFile): nameProse, entryFile: nameEntry, projectRecordFile: nameProjectRecord}
 	return filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
@@ -99,15 +99,15 @@ func eachQuarantined(dir, stateFile string, visit func(name, rel, file string) e
 	})
 }
 
-// findQuarantined looks up the versions that --take requests from earlier restores, and stages those that are
+// findQuarantinedVersions looks up the versions that --take requests from earlier restores, and stages those that are
 // files.
-func (x *restore) findQuarantined() error {
+func (x *restore) findQuarantinedVersions() error {
 	c := &x.choices
 	for _, source := range slices.Compact(slices.Concat(c.quarantines, slices.Sorted(maps.Values(c.sources)))) {
 		if !restoreID.MatchString(source) {
 			continue
 		}
-		err := eachQuarantined(x.f.Folder.Quarantine(source), x.stateFile, func(name, rel, file string) error {
+		err := eachQuarantinedVersion(x.f.Folder.Quarantine(source), x.stateFile, func(name, rel, file string) error {
 			if chosen, named := c.sources[name]; named && chosen != source || !named && !slices.Contains(c.quarantines, source) {
 				return nil
 			}
@@ -142,8 +142,8 @@ func (x *restore) stageQuarantinedFile(from, staged string) error {
 	return errors.Join(faultio.RemoveAll(staged), copyFile(from, staged))
 }
 
-// otherVersion is the quarantined version of a part if --take asks for that, and otherwise the backup's.
-func (x *restore) otherVersion(name string, ofBackup []byte) ([]byte, error) {
+// quarantinedOrBackupVersion is the quarantined version of a part if --take asks for that, and otherwise the backup's.
+func (x *restore) quarantinedOrBackupVersion(name string, ofBackup []byte) ([]byte, error) {
 	if file := x.choices.quarantined[name]; file != "" {
 		return system.ReadAtMost(file, system.MaxState)
 	}
@@ -153,8 +153,8 @@ func (x *restore) otherVersion(name string, ofBackup []byte) ([]byte, error) {
 // factOtherVersions is the result fact of a restore that chose between versions. OtherVersions reads it.
 const factOtherVersions = "other_versions"
 
-// reversingChoices returns the values of --take that would reverse each choice of this restore.
-func (x *restore) reversingChoices() (values []string) {
+// takeValuesToReverseChoices returns the values of --take that would reverse each choice of this restore.
+func (x *restore) takeValuesToReverseChoices() (values []string) {
 	const mostNamed = 8
 	add := func(source string, names []string) {
 		if len(names) > mostNamed {
@@ -164,8 +164,8 @@ func (x *restore) reversingChoices() (values []string) {
 			values = append(values, source+":"+name)
 		}
 	}
-	add(takeBackup, x.namesWith(kept, extended))
-	add(x.id, x.namesWith(replaced, removed))
+	add(takeBackup, x.partNamesWithOutcome(kept, extended))
+	add(x.id, x.partNamesWithOutcome(replaced, removed))
 	return values
 }
 

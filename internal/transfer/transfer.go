@@ -58,7 +58,7 @@ func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 			return planToFinish(f, r, open), nil
 		},
 		Do: func(ctx context.Context, _ cutover.Operation) (cutover.Result, error) {
-			return finishRecorded(ctx, f, open)
+			return finishRecordedOperation(ctx, f, open)
 		},
 	})
 	if open != nil && open.State == record.Restored {
@@ -78,13 +78,13 @@ func planToFinish(f *cutover.Flow, r cutover.Request, open *record.Record) cutov
 	return p
 }
 
-// finishRecorded runs the restore, hand-over or abort of an open record to its end.
-func finishRecorded(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
+// finishRecordedOperation runs the restore, hand-over or abort of an open record to its end.
+func finishRecordedOperation(ctx context.Context, f *cutover.Flow, open *record.Record) (cutover.Result, error) {
 	switch open.State {
 	case record.Restoring:
 		return runInstallation(ctx, f, open)
 	case record.TakingBack:
-		return takeBack(ctx, f, open)
+		return abortHandOver(ctx, f, open)
 	}
 	return runHandOver(ctx, f, open)
 }
@@ -114,7 +114,7 @@ func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation
 	case !open || known.State == record.HandedOver:
 		return known, &cutover.Result{Facts: recordFacts(known)}, nil
 	}
-	result, err := finishRecorded(ctx, f, known)
+	result, err := finishRecordedOperation(ctx, f, known)
 	return known, &result, err
 }
 
@@ -181,11 +181,11 @@ func changeFenceAsOwner(ctx context.Context, f *cutover.Flow, r *record.Record, 
 	if err := change(store); err != nil {
 		return err
 	}
-	return inServer(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
+	return changeServerStore(ctx, g, store, func(led side.Led) error { return led.Claim(ctx, false) })
 }
 
-// inServer opens a store for one change that only a server can make.
-func inServer[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
+// changeServerStore opens a store for one change that only a server can make.
+func changeServerStore[T any](ctx context.Context, g *side.Goal, store side.Store, change func(T) error) error {
 	ref, err := store.Ref(side.OwnPlace, side.AccessWrite)
 	if err != nil {
 		return err

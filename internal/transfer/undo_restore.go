@@ -53,7 +53,7 @@ func (in installation) blocksWriters() bool {
 		return frozen
 	}
 	// Compare the fences: LoopX may have created a Goal with that id since, which has its own writer fence.
-	grown, related, err := comparePrefix(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
+	grown, related, err := compareFilesByPrefix(in.f.Place.WriterFence(), in.stage.Place.WriterFence())
 	return err == nil && related && grown == 0
 }
 
@@ -120,7 +120,7 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 	if err := in.undoStore(ctx); err != nil {
 		return nil, err
 	}
-	for i, err := range []error{in.putBackFile(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoEntry(ctx), in.putBackRemoved()} {
+	for i, err := range []error{in.putBackFile(in.open.StateFile, in.stage.StateFile(), before.StateFile), in.undoRegistryEntry(ctx), in.putBackRemovedFiles()} {
 		if err != nil {
 			left = append(left, newNote("Warning", fmt.Sprintf("the %s was not put back (%s), and any earlier one is in %s",
 				[]string{"state file", partEntry, "content of the Goal's folders"}[i], hold.FirstLine(err), in.quarantinePath(""))))
@@ -179,7 +179,7 @@ func (in installation) putBackFile(path, staged string, existed bool) error {
 	return side.PutFile(path, earlier)
 }
 
-func (in installation) undoEntry(ctx context.Context) error {
+func (in installation) undoRegistryEntry(ctx context.Context) error {
 	before, id := in.open.Before, in.open.GoalID
 	project, err := registry.Read(in.open.Registry)
 	entry := project.Entry(id)

@@ -67,14 +67,14 @@ func checkLockExclusion(ctx context.Context, target string) (err error) {
 		}
 		defer func() { err = errors.Join(err, lock.Release()) }()
 	}
-	answer, err := runContender(ctx, target)
+	answer, err := runLockContender(ctx, target)
 	if err == nil && answer != answerExcluded {
 		return fmt.Errorf("the second process answered %q", answer)
 	}
 	return err
 }
 
-func runContender(ctx context.Context, target string) (string, error) {
+func runLockContender(ctx context.Context, target string) (string, error) {
 	// Linux treats two open files of one process as it treats two processes.
 	if !canStartSelf.Load() || runtime.GOOS == "linux" && os.Getenv(Variable) != "1" {
 		return tryHeldLocks(ctx, target), nil

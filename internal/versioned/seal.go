@@ -13,7 +13,7 @@ type envelope struct {
 	SHA256 authority.Digest `json:"sha256"`
 }
 
-func seal(record any) ([]byte, error) {
+func wrapWithDigest(record any) ([]byte, error) {
 	body, err := CanonicalJSON(record)
 	if err != nil {
 		return nil, err
@@ -21,8 +21,8 @@ func seal(record any) ([]byte, error) {
 	return CanonicalJSON(envelope{Body: body, SHA256: authority.DigestOf(body)})
 }
 
-// unseal verifies the digest in an envelope, and returns its body.
-func unseal(file string, text []byte) ([]byte, error) {
+// verifyAndUnwrap verifies the digest in an envelope, and returns its body.
+func verifyAndUnwrap(file string, text []byte) ([]byte, error) {
 	var e envelope
 	if err := canonical.DecodeStrict(text, &e); err != nil {
 		return nil, &TamperedError{File: file, Detail: "it is not a sealed document"}
@@ -38,7 +38,7 @@ func decodeSealed(file string, text, body []byte, record any) error {
 	if err := canonical.DecodeStrict(body, record); err != nil {
 		return &TamperedError{File: file, Detail: "its body has another shape; if a newer release of this program wrote it, use that one"}
 	}
-	if again, err := seal(record); err != nil || !bytes.Equal(append(again, '\n'), text) {
+	if again, err := wrapWithDigest(record); err != nil || !bytes.Equal(append(again, '\n'), text) {
 		return &TamperedError{File: file, Detail: "its JSON is not in the form that this program writes"}
 	}
 	return nil

@@ -160,7 +160,7 @@ func (f Format) Encode(record any) (text []byte, err error) {
 	case Canonical:
 		text, err = CanonicalJSON(record)
 	case Sealed:
-		text, err = seal(record)
+		text, err = wrapWithDigest(record)
 	}
 	return append(text, '\n'), err
 }
@@ -186,7 +186,7 @@ func CheckVersion(file string, text []byte, known string) error {
 
 func (f Format) extractBody(file string, text []byte) ([]byte, error) {
 	if f.Encoding == Sealed {
-		return unseal(file, text)
+		return verifyAndUnwrap(file, text)
 	}
 	return text, nil
 }

@@ -19,7 +19,7 @@ func (c *rowReader) readCanonicalV0Row(r *row, arena *[]byte) error {
 	c.prefetch()
 	start := c.offset()
 	for {
-		parts, ok, err := c.findParts(c.rest(), r.number)
+		parts, ok, err := c.findEntrySpans(c.rest(), r.number)
 		if err != nil {
 			return err
 		}
@@ -69,9 +69,9 @@ func (p *entrySpans) toEntry(text []byte) entry {
 	}
 }
 
-// findParts locates the values of the entry at the start of text, which must have the given cursor. ok is false if
+// findEntrySpans locates the values of the entry at the start of text, which must have the given cursor. ok is false if
 // text ends before the entry does.
-func (c *rowReader) findParts(text []byte, cursor authority.Cursor) (p entrySpans, ok bool, err error) {
+func (c *rowReader) findEntrySpans(text []byte, cursor authority.Cursor) (p entrySpans, ok bool, err error) {
 	s := splitter{text: text}
 	s.expect(`{"cursor":`)
 	c.mark = strconv.AppendUint(append(c.mark[:0], '"'), uint64(cursor), 10)

@@ -52,7 +52,7 @@ func (d *document) checkSyntax(ctx context.Context, o topLevel) error {
 		return d.checkSpanSyntax(o.whole)
 	}
 	for key, at := range o.members {
-		if key == "committed" && d.hasAt(at.start, []byte("[")) {
+		if key == "committed" && d.hasTextAt(at.start, []byte("[")) {
 			continue
 		}
 		if err := d.checkSpanSyntax(at); err != nil {
@@ -60,7 +60,7 @@ func (d *document) checkSyntax(ctx context.Context, o topLevel) error {
 		}
 	}
 	rows, listed := o.members["committed"]
-	if !listed || !d.hasAt(rows.start, []byte("[")) {
+	if !listed || !d.hasTextAt(rows.start, []byte("[")) {
 		return nil
 	}
 	d.layout = layout{nonCanonical: true, rows: span{rows.start + 1, rows.end - 1}}
@@ -146,7 +146,7 @@ func decodeRow(place authority.Cursor, raw []byte, at span, replayer *rowReader)
 	r := &row{number: place, span: at}
 	text, err := canonical.Append(nil, raw)
 	if err != nil {
-		return nil, r.errorAt(jsonError(err), "")
+		return nil, r.addLocationToError(jsonError(err), "")
 	}
 	r.entry = parseEntry(text)
 	if replayer == nil {
@@ -178,7 +178,7 @@ func (c *chainChecker) add(r *row) error {
 	}
 	key := operationKeyOf(r.operationID)
 	if c.operations[key] {
-		return r.errorAt(violation("file authority store operation identity is duplicated"), "operation_id")
+		return r.addLocationToError(violation("file authority store operation identity is duplicated"), "operation_id")
 	}
 	c.operations[key] = true
 	r.previous = c.previous

@@ -88,8 +88,8 @@ func operationKeyOf(operation string) operationKey {
 	return operationKey(sum[:16])
 }
 
-// errorAt adds this row's cursor, operation id and JSON path to an error.
-func (r *row) errorAt(refusal *refusal, field string) *refusal {
+// addLocationToError adds this row's cursor, operation id and JSON path to an error.
+func (r *row) addLocationToError(refusal *refusal, field string) *refusal {
 	name := fmt.Sprintf("committed[%d]", r.number-1)
 	if field != "" {
 		name += "." + field
@@ -101,28 +101,28 @@ func (r *row) errorAt(refusal *refusal, field string) *refusal {
 func (r *row) validate() error {
 	for _, part := range [][]byte{r.cursor, r.entry.events, r.operation, r.projection, r.revision, r.entry.receipts} {
 		if part == nil || r.malformed {
-			return r.errorAt(violation("committed transaction is invalid"), "")
+			return r.addLocationToError(violation("committed transaction is invalid"), "")
 		}
 	}
 	cursor, ok := parseID(r.cursor)
 	if !ok {
-		return r.errorAt(violation("transaction cursor must be a non-empty trimmed string"), "cursor")
+		return r.addLocationToError(violation("transaction cursor must be a non-empty trimmed string"), "cursor")
 	}
 	if !isCursor(cursor) {
-		return r.errorAt(violation("provider cursor is invalid"), "cursor")
+		return r.addLocationToError(violation("provider cursor is invalid"), "cursor")
 	}
 	if r.storedRevision, ok = parseID(r.revision); !ok {
-		return r.errorAt(violation("transaction provider revision must be a non-empty trimmed string"), "provider_revision")
+		return r.addLocationToError(violation("transaction provider revision must be a non-empty trimmed string"), "provider_revision")
 	}
 	if r.operationID, ok = parseID(r.operation); !ok {
-		return r.errorAt(violation("operation id must be a non-empty trimmed string"), "operation_id")
+		return r.addLocationToError(violation("operation id must be a non-empty trimmed string"), "operation_id")
 	}
 	var err error
 	if r.events, err = r.countObjects("events", r.entry.events); err != nil {
 		return err
 	}
 	if canonical.Kind(r.projection) != canonical.Object {
-		return r.errorAt(violation("transaction projection must be an object"), "projection")
+		return r.addLocationToError(violation("transaction projection must be an object"), "projection")
 	}
 	r.receipts, err = r.countObjects("receipts", r.entry.receipts)
 	return err
@@ -130,13 +130,13 @@ func (r *row) validate() error {
 
 func (r *row) countObjects(name string, text []byte) (uint64, error) {
 	if canonical.Kind(text) != canonical.Array {
-		return 0, r.errorAt(violation("transaction "+name+" must be an array"), name)
+		return 0, r.addLocationToError(violation("transaction "+name+" must be an array"), name)
 	}
 	n := uint64(0)
 	for element := range canonical.Elements(text) {
 		if canonical.Kind(element) != canonical.Object {
 			field := fmt.Sprintf("%s[%d]", name, n)
-			return 0, r.errorAt(violation("transaction "+field+" must be an object"), field)
+			return 0, r.addLocationToError(violation("transaction "+field+" must be an object"), field)
 		}
 		n++
 	}
@@ -160,7 +160,7 @@ func isCursor(text string) bool {
 // checkCursor checks that the stored cursor equals the row's position.
 func (r *row) checkCursor() error {
 	if string(r.cursor) != `"`+r.number.String()+`"` {
-		return r.errorAt(violation("file authority store cursor lineage is invalid"), "cursor")
+		return r.addLocationToError(violation("file authority store cursor lineage is invalid"), "cursor")
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (r *row) checkRevision(seal *revisionHasher) error {
 	if r.previousUnread || r.storedRevision == seal.revision(r) {
 		return nil
 	}
-	return r.errorAt(violation("file authority store revision lineage is invalid"), "provider_revision")
+	return r.addLocationToError(violation("file authority store revision lineage is invalid"), "provider_revision")
 }
 
 // revisionHasher computes the revisions of rows. It is not safe for concurrent use.

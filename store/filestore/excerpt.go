@@ -32,12 +32,12 @@ func (r *row) tailLength() uint32 {
 	return uint32(min(n, math.MaxUint32)) // cannot overflow in a journal that LoopX can read
 }
 
-// readExcerpt reads verified row i without its projection. In a canonical journal it reads only the row's start
-// and, in format v0, its tail: the receipts precede the state in v1, and follow the projection in v0.
-func (v *view) readExcerpt(i int) (excerpt, error) {
+// readRowWithoutProjection reads verified row i without its projection. In a canonical journal it reads only the
+// row's start and, in format v0, its tail: the receipts precede the state in v1, and follow the projection in v0.
+func (v *view) readRowWithoutProjection(i int) (excerpt, error) {
 	var found excerpt
 	if v.document.nonCanonical {
-		err := v.readNonCanonicalExcerpt(i, &found)
+		err := v.readNonCanonicalRowWithoutProjection(i, &found)
 		return found, err
 	}
 	last := v.document.header.format == authority.FormatFileV0
@@ -159,8 +159,9 @@ func (v *view) rowEnd(i int) int64 {
 	return v.document.rows.end
 }
 
-// readNonCanonicalExcerpt is readExcerpt for a non-canonical journal. The last of any repeated keys counts.
-func (v *view) readNonCanonicalExcerpt(i int, found *excerpt) error {
+// readNonCanonicalRowWithoutProjection is readRowWithoutProjection for a non-canonical journal. The last of any
+// repeated keys counts.
+func (v *view) readNonCanonicalRowWithoutProjection(i int, found *excerpt) error {
 	s, err := v.readRange(v.at[i], v.rowEnd(i)-v.at[i], 0)
 	if err != nil {
 		return err
@@ -197,11 +198,11 @@ func (v *view) readNonCanonicalExcerpt(i int, found *excerpt) error {
 
 // Outline reads each row of the page without its projection.
 func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
-	page, states, err := v.outline(ctx, after, limit)
+	page, states, err := v.scanWithoutProjections(ctx, after, limit)
 	return page, states, v.store.wrapError("scan", err)
 }
 
-func (v *view) outline(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
+func (v *view) scanWithoutProjections(ctx context.Context, after authority.Cursor, limit int) (authority.Page, []authority.Digest, error) {
 	b, err := authority.BoundsOf(after, limit, authority.Cursor(len(v.at)))
 	if err != nil || b.Length() == 0 {
 		return b.Page(nil), nil, err
@@ -211,7 +212,7 @@ func (v *view) outline(ctx context.Context, after authority.Cursor, limit int) (
 	}
 	rows := make([]authority.Transaction, 0, b.Length())
 	for cursor := b.First; cursor <= b.Last; cursor++ {
-		found, err := v.readExcerpt(int(cursor - 1))
+		found, err := v.readRowWithoutProjection(int(cursor - 1))
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return authority.Page{}, nil, err
 		}
@@ -238,7 +239,7 @@ func (v *view) Operations(ctx context.Context) ([]string, error) {
 		switch {
 		case err != nil:
 		case v.document.nonCanonical:
-			err = v.readNonCanonicalExcerpt(i, &found)
+			err = v.readNonCanonicalRowWithoutProjection(i, &found)
 		default:
 			err = v.readRowStart(i, found.parseEventsAndOperation)
 		}

@@ -58,7 +58,7 @@ const rowsOpen = `{"committed":[`
 func (d *document) findCanonicalLayout(ctx context.Context) (layout, bool) {
 	none := layout{}
 	closing := []byte(`,"store_identity":` + string(canonical.AppendString(nil, string(d.identity))) + `}`)
-	if !d.hasAt(0, []byte(rowsOpen)) || !d.hasAt(d.size-int64(len(closing)), closing) {
+	if !d.hasTextAt(0, []byte(rowsOpen)) || !d.hasTextAt(d.size-int64(len(closing)), closing) {
 		return none, false
 	}
 	mark := append([]byte(`","goal_id":`), canonical.AppendString(nil, d.goal)...)
@@ -76,7 +76,7 @@ func (d *document) findCanonicalLayout(ctx context.Context) (layout, bool) {
 	return none, false
 }
 
-func (d *document) hasAt(offset int64, text []byte) bool {
+func (d *document) hasTextAt(offset int64, text []byte) bool {
 	got := make([]byte, len(text))
 	if offset < 0 {
 		return false
@@ -307,7 +307,7 @@ func (d *document) checkHeadAndRows(o topLevel, f layout) (layout, error) {
 		return f, violation("file authority store head must be an object").Field("head")
 	}
 	rows := o.members["committed"]
-	if !d.hasAt(rows.start, []byte("[")) {
+	if !d.hasTextAt(rows.start, []byte("[")) {
 		return f, violation("file authority store history is invalid").Field("committed")
 	}
 	f.rows = span{rows.start + 1, rows.end - 1}

@@ -68,12 +68,12 @@ func (d *document) verifyFast(ctx context.Context, w *walk) error {
 	if err := d.verifyRows(ctx, w); err != nil {
 		return err
 	}
-	w.findings.addTopLevel(o)
+	w.findings.addTopLevelFindings(o)
 	return nil
 }
 
-// addTopLevel adds the findings about the document's top level.
-func (f *findings) addTopLevel(o topLevel) {
+// addTopLevelFindings adds the findings about the document's top level.
+func (f *findings) addTopLevelFindings(o topLevel) {
 	if o.repeated != "" {
 		f.add(authority.Finding{Code: authority.FindingDuplicateKey, Field: o.repeated})
 	}
@@ -184,7 +184,7 @@ func (r *row) verify(s *revisionHasher, model *modelCheck, audited bool) {
 		return
 	}
 	r.digest = authority.DigestOf(r.projection)
-	r.modelFault = model.findFault(r.projection)
+	r.modelFault = model.findWrongMember(r.projection)
 	if r.checkedByTracker {
 		r.odd.InexactInteger = r.odd.InexactInteger || canonical.HoldsInexactInteger(r.projection)
 	}

@@ -25,7 +25,7 @@ func (p *prefixSum) digest(text []byte) (d authority.Digest) {
 	if p.sum == nil {
 		p.sum = sha256.New()
 	}
-	known := p.commonStrides(text)
+	known := p.countSharedStrides(text)
 	p.restoreState(known)
 	at := known * sumStride
 	p.text = append(p.text[:at], text[at:]...)
@@ -39,8 +39,8 @@ func (p *prefixSum) digest(text []byte) (d authority.Digest) {
 	return d
 }
 
-// commonStrides returns how many leading strides text shares with the previous text.
-func (p *prefixSum) commonStrides(text []byte) int {
+// countSharedStrides returns how many leading strides text shares with the previous text.
+func (p *prefixSum) countSharedStrides(text []byte) int {
 	n := min(len(p.states), len(text)/sumStride)
 	for i := range n {
 		if !bytes.Equal(p.text[i*sumStride:(i+1)*sumStride], text[i*sumStride:(i+1)*sumStride]) {

@@ -58,8 +58,8 @@ func (x *rowIndex) addRow(r *row) {
 	x.tails = append(x.tails, r.tailLength())
 }
 
-// withKey returns the cache entries with this key. Their checksums may differ.
-func (p *Proofs) withKey(m journalKey) (found []*proof) {
+// entriesWithKey returns the cache entries with this key. Their checksums may differ.
+func (p *Proofs) entriesWithKey(m journalKey) (found []*proof) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, known := range p.known {
@@ -70,8 +70,8 @@ func (p *Proofs) withKey(m journalKey) (found []*proof) {
 	return found
 }
 
-// markSeen records the key, and reports whether it was seen recently.
-func (p *Proofs) markSeen(m journalKey) bool {
+// markKeySeen records the key, and reports whether it was seen recently.
+func (p *Proofs) markKeySeen(m journalKey) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if slices.Contains(p.seen, m) {
@@ -93,7 +93,7 @@ func (p *Proofs) add(made *proof) {
 // checksum cannot be computed or the file has changed meanwhile.
 func (p *Proofs) cacheIfUseful(ctx context.Context, v *view, lineage *authority.Lineage) {
 	d := v.document
-	if again := p.markSeen(d.key()); !again && (lineage == nil || checksum.Unwanted(ctx)) && len(p.withKey(d.key())) == 0 {
+	if again := p.markKeySeen(d.key()); !again && (lineage == nil || checksum.Unwanted(ctx)) && len(p.entriesWithKey(d.key())) == 0 {
 		return
 	}
 	if sum, ok := d.checksum(ctx); ok && !v.wasModified() {
@@ -138,7 +138,7 @@ func (s *Store) cachedView(ctx context.Context) (*view, bool) {
 
 // lookUp returns the cache entry for the document's bytes, or nil.
 func (p *Proofs) lookUp(ctx context.Context, d *document) *proof {
-	among := p.withKey(d.key())
+	among := p.entriesWithKey(d.key())
 	if len(among) == 0 {
 		return nil
 	}

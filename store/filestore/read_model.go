@@ -23,8 +23,8 @@ type modelCheck struct {
 // role, a status and a text.
 const minRecordLength = 64
 
-// findFault returns the name of the wrong member of todo_read_model, or "" if there is none.
-func (m *modelCheck) findFault(projection []byte) string {
+// findWrongMember returns the name of the wrong member of todo_read_model, or "" if there is none.
+func (m *modelCheck) findWrongMember(projection []byte) string {
 	at := indexNear(projection, []byte(`,"todo_read_model":{`), m.at)
 	if at < 0 {
 		return head.ModelFault(projection)
@@ -33,7 +33,7 @@ func (m *modelCheck) findFault(projection []byte) string {
 	if bytes.Equal(end, m.lastValid) {
 		return ""
 	}
-	if !m.matchesFast(end) {
+	if !m.matchesByFastPath(end) {
 		if fault := head.ModelFault(projection); fault != "" {
 			return fault
 		}
@@ -42,9 +42,9 @@ func (m *modelCheck) findFault(projection []byte) string {
 	return ""
 }
 
-// matchesFast reports whether the fast path confirms the read model. end is the projection from todo_read_model
+// matchesByFastPath reports whether the fast path confirms the read model. end is the projection from todo_read_model
 // on.
-func (m *modelCheck) matchesFast(end []byte) bool {
+func (m *modelCheck) matchesByFastPath(end []byte) bool {
 	const todosName, digestName, countName = `},"todos":[`, `"records_sha256":"`, `"todo_count":`
 	at := bytes.Index(end, []byte(todosName))
 	if at < 0 || !bytes.HasSuffix(end, []byte("]}")) {

@@ -72,7 +72,7 @@ func (e *elementReader) next() ([]byte, span, error) {
 }
 
 // prefetch reads as many bytes as the next element is likely to need.
-func (e *elementReader) prefetch() { e.ensure(e.lastLength + e.lastLength/8) }
+func (e *elementReader) prefetch() { e.bufferAtLeast(e.lastLength + e.lastLength/8) }
 
 // readCurrent consumes and returns the element at the window's position.
 func (e *elementReader) readCurrent() ([]byte, span, error) {
@@ -126,7 +126,7 @@ func (c *rowReader) readRow(arena *[]byte) (*row, error) {
 	if c.format == authority.FormatFileV0 && !c.nonCanonical {
 		err = c.readCanonicalV0Row(r, arena)
 	} else {
-		err = c.readAnyRow(r, arena)
+		err = c.readRowInAnyFormat(r, arena)
 	}
 	if err != nil {
 		return nil, err
@@ -146,8 +146,8 @@ func copyToArena(arena *[]byte, text []byte) []byte {
 	return (*arena)[start:len(*arena):len(*arena)]
 }
 
-// readAnyRow reads an element in either format, canonical or not.
-func (c *rowReader) readAnyRow(r *row, arena *[]byte) error {
+// readRowInAnyFormat reads an element in either format, canonical or not.
+func (c *rowReader) readRowInAnyFormat(r *row, arena *[]byte) error {
 	if err := c.seekNext(); err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (c *rowReader) replayState(r *row, arena *[]byte) error {
 	if isCheckpoint(r.number) {
 		projection, ok := stateValue(r.entry.state, "checkpoint", "projection")
 		if !ok {
-			return r.errorAt(violation("file authority store checkpoint is missing or invalid"), "state")
+			return r.addLocationToError(violation("file authority store checkpoint is missing or invalid"), "state")
 		}
 		r.projection, c.checkpointAt = projection, r.span.start
 		// Ignore the error: if the projection is not an object, row.validate refuses this row, and applyDelta
@@ -225,7 +225,7 @@ func (c *rowReader) replayState(r *row, arena *[]byte) error {
 	}
 	text, ok := stateValue(r.entry.state, "delta", "delta")
 	if !ok {
-		return r.errorAt(violation("file authority store delta is missing or invalid"), "state")
+		return r.addLocationToError(violation("file authority store delta is missing or invalid"), "state")
 	}
 	return c.parseAndApplyDelta(r, text, arena)
 }
@@ -234,7 +234,7 @@ func (c *rowReader) replayState(r *row, arena *[]byte) error {
 func (c *rowReader) parseAndApplyDelta(r *row, text []byte, arena *[]byte) error {
 	delta, err := canonical.ParseDelta(text)
 	if err != nil {
-		return r.errorAt(deltaError(err), "state.delta")
+		return r.addLocationToError(deltaError(err), "state.delta")
 	}
 	return c.applyDelta(r, delta, arena)
 }
@@ -245,7 +245,7 @@ func (c *rowReader) applyDelta(r *row, delta canonical.Delta, arena *[]byte) err
 		err = c.state.Apply(delta)
 	}
 	if err != nil {
-		return r.errorAt(deltaError(err), "state.delta")
+		return r.addLocationToError(deltaError(err), "state.delta")
 	}
 	built := len(*arena)
 	*arena = c.state.AppendTo(*arena)

@@ -103,7 +103,7 @@ func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]
 }
 
 func (v *view) receiptAt(cursor uint32, operationID string) (authority.Receipt, error) {
-	found, err := v.readExcerpt(int(cursor - 1))
+	found, err := v.readRowWithoutProjection(int(cursor - 1))
 	if err == nil && found.operation != operationID {
 		err = modifiedError()
 	}

@@ -82,7 +82,7 @@ func (w *walk) acceptRow(r *row) error {
 		return w.checkBookmarkRow(r)
 	}
 	if r.number >= 1<<32 {
-		return r.errorAt(violation("more rows than this reader can count"), "")
+		return r.addLocationToError(violation("more rows than this reader can count"), "")
 	}
 	if err := r.checkCursor(); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (w *walk) acceptRow(r *row) error {
 
 func (w *walk) recordOperation(r *row) error {
 	if _, twice := w.operations[r.key]; twice {
-		return r.errorAt(violation("file authority store operation identity is duplicated"), "operation_id")
+		return r.addLocationToError(violation("file authority store operation identity is duplicated"), "operation_id")
 	}
 	w.operations[r.key] = uint32(r.number)
 	return nil

@@ -74,9 +74,9 @@ func (w *window) fill() error {
 	return nil
 }
 
-// ensure reads until n unread bytes are buffered or the range ends. It ignores errors, because the next fill
+// bufferAtLeast reads until n unread bytes are buffered or the range ends. It ignores errors, because the next fill
 // returns them again.
-func (w *window) ensure(n int) {
+func (w *window) bufferAtLeast(n int) {
 	for len(w.rest()) < n && w.fill() == nil {
 	}
 }
@@ -116,7 +116,7 @@ func (w *window) readValue() ([]byte, error) {
 			return w.take(n), nil
 		}
 		if err := w.fill(); err == io.EOF {
-			return w.finalScalar(&f)
+			return w.takeTrailingScalar(&f)
 		} else if err != nil {
 			return nil, err
 		}
@@ -129,8 +129,8 @@ func isSelfDelimiting(text []byte) bool {
 	return kind == canonical.Object || kind == canonical.Array || kind == canonical.String
 }
 
-// finalScalar consumes a number or keyword that ends at the end of the range. Any other value is truncated.
-func (w *window) finalScalar(f *valueScanner) ([]byte, error) {
+// takeTrailingScalar consumes a number or keyword that ends at the end of the range. Any other value is truncated.
+func (w *window) takeTrailingScalar(f *valueScanner) ([]byte, error) {
 	if !f.scalar {
 		return nil, w.syntaxError("unexpected end")
 	}

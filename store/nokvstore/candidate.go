@@ -58,7 +58,7 @@ func (c *Candidate) loadExisting(ctx context.Context) error {
 	}
 	o := c.store.documentKey(identity)
 	c.generation, c.sizer = found.generation, o.newSizer()
-	if bytes.Equal(found.text, o.placeholder(found.generation)) {
+	if bytes.Equal(found.text, o.placeholderDocument(found.generation)) {
 		c.base = &history{documentKey: o}
 		return nil
 	}
@@ -73,7 +73,7 @@ func (c *Candidate) loadExisting(ctx context.Context) error {
 	return nil
 }
 
-func (o documentKey) placeholder(generation int64) []byte {
+func (o documentKey) placeholderDocument(generation int64) []byte {
 	return fmt.Appendf(nil, `{"goal_id":%s,"schema_version":"%s","storage_generation":%d,"tenant_id":%s}`,
 		quoteJSON(o.goal), placeholderSchema, generation, quoteJSON(o.tenant))
 }
@@ -129,7 +129,7 @@ func (c *Candidate) seal(ctx context.Context) error {
 		return err
 	}
 	for c.generation < end {
-		text := c.base.placeholder(c.generation + 1)
+		text := c.base.placeholderDocument(c.generation + 1)
 		if len(c.base.rows) > 0 || c.generation+1 == end {
 			text = c.base.encodeDocument(c.rows[:c.generation+1])
 		}

@@ -27,12 +27,12 @@ func (s *Store) prepareCommit(ctx context.Context, request authority.CommitReque
 	if err != nil {
 		return nil, err
 	}
-	return h.withRequest(request)
+	return h.withRequestAppended(request)
 }
 
-// withRequest returns the history with the request's transaction appended, encoded and verified as a read
+// withRequestAppended returns the history with the request's transaction appended, encoded and verified as a read
 // would verify it.
-func (h *history) withRequest(request authority.CommitRequest) (*history, error) {
+func (h *history) withRequestAppended(request authority.CommitRequest) (*history, error) {
 	offer, err := authority.OfferOf(request, nil)
 	if err != nil {
 		return nil, err
@@ -40,10 +40,10 @@ func (h *history) withRequest(request authority.CommitRequest) (*history, error)
 	if err := offer.Meets(h.lastApplied(), h.operations[offer.OperationID]); err != nil {
 		return nil, err
 	}
-	return h.withTransaction(authority.Transaction{OperationID: offer.OperationID, Events: offer.Events, Projection: offer.Projection, Receipts: offer.Receipts})
+	return h.withTransactionAppended(authority.Transaction{OperationID: offer.OperationID, Events: offer.Events, Projection: offer.Projection, Receipts: offer.Receipts})
 }
 
-func (h *history) withTransaction(t authority.Transaction) (*history, error) {
+func (h *history) withTransactionAppended(t authority.Transaction) (*history, error) {
 	t.Cursor = authority.Cursor(len(h.rows) + 1)
 	t.Revision = h.revision(h.lastApplied().Revision, t)
 	rows := append(h.rows[:len(h.rows):len(h.rows)], authority.Row{Transaction: t})

@@ -266,7 +266,7 @@ func (v *view) Operations(context.Context) (ids []string, err error) {
 
 // CheckCommit makes the same checks as Commit against this document.
 func (v *view) CheckCommit(_ context.Context, request authority.CommitRequest) error {
-	_, err := v.history.withRequest(request)
+	_, err := v.history.withRequestAppended(request)
 	return v.store.wrapError("commit", err)
 }
 

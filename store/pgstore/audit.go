@@ -95,7 +95,7 @@ func (a *audit) run(ctx context.Context, s *session) error {
 	})
 	var bypass bool
 	s.queueScan([]any{&bypass}, "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = current_user")
-	verify := a.verifySealed
+	verify := a.verifySealedHistory
 	if !s.installed {
 		verify = a.requireEmptyWithoutSeals
 	}
@@ -110,10 +110,10 @@ func (a *audit) run(ctx context.Context, s *session) error {
 	return nil
 }
 
-// verifySealed verifies the rows against their seals, then the head, and that no orphaned seals or rows exist.
-func (a *audit) verifySealed(ctx context.Context, s *session) error {
+// verifySealedHistory verifies the rows against their seals, then the head, and that no orphaned seals or rows exist.
+func (a *audit) verifySealedHistory(ctx context.Context, s *session) error {
 	around := s.queueOrphanReport(a.startCursor)
-	s.queueForeignObjects(func(name string, _ bool) {
+	s.queueForeignObjectsQuery(func(name string, _ bool) {
 		if a.addFinding("extra_object", "pg_catalog", name); strings.HasPrefix(name, restrictivePolicy) {
 			a.restrictingPolicy = name
 		}
@@ -218,7 +218,7 @@ func (a *audit) verifyRows(rows <-chan streamedRow, free chan<- []byte) error {
 
 // streamRows sends the rows to a channel, starting at the cursor from.
 func (s *session) streamRows(ctx context.Context, from int64, to chan<- streamedRow, free <-chan []byte) error {
-	s.queueEach(func(values [][]byte) error {
+	s.queueQueryWithVisitor(func(values [][]byte) error {
 		p := streamedRow{line: &auditRow{}}
 		select {
 		case p.buffer = <-free:

@@ -62,7 +62,7 @@ type rowSummary struct {
 func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := newCandidate(o)
 	if err == nil {
-		err = c.claim(ctx)
+		err = c.claimEmptyGoal(ctx)
 	}
 	if err != nil {
 		return nil, c.closeWithError(err, defaultWriteError)
@@ -122,7 +122,7 @@ func (c *Candidate) txOptions() txOptions {
 	return how
 }
 
-func (c *Candidate) claim(ctx context.Context) error {
+func (c *Candidate) claimEmptyGoal(ctx context.Context) error {
 	return c.runner.withWriteTx(ctx, c.txOptions(), "claim candidate", func(_ context.Context, in *session) error {
 		c.format = in.format
 		in.requireTriggers()

@@ -205,7 +205,7 @@ func (s *session) queueList(table, column string, cursor int64, list []byte) {
 // lock, and so waits until that transaction has committed or rolled back. Only then does a missing
 // receipt mean that nothing was written.
 func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, expected authority.Applied, unknown *ambiguousCommitError) (authority.Applied, error) {
-	wait, cancel := s.settleContext(ctx)
+	wait, cancel := s.ambiguousCommitContext(ctx)
 	defer cancel()
 	for {
 		err := s.runner.withReadTx(wait, writeTx, func(in *session) error { return in.checkCommitApplied(wait, o, expected) })
@@ -224,9 +224,9 @@ func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, ex
 
 const pollInterval = 100 * time.Millisecond
 
-// settleContext returns the context for resolving an unanswered COMMIT. It lasts up to SettleWait, even
+// ambiguousCommitContext returns the context for resolving an unanswered COMMIT. It lasts up to SettleWait, even
 // if the caller's context is canceled.
-func (s *Store) settleContext(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Store) ambiguousCommitContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	limited, release := deadline.Apply(context.WithoutCancel(ctx))
 	wait, cancel := context.WithTimeout(limited, s.runner.server.SettleWait)
 	return wait, func() {

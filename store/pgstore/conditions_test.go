@@ -165,7 +165,7 @@ func TestGlanceAtASilentServer(t *testing.T) {
 	_, err = s.Glance(t.Context())
 	requireReason(t, "silent", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
 	requireCondition(t, "the connection limit", err, diagnosis.NoAnswer, true, "connect_timeout")
-	if !s.runner.wasJustSilent() {
+	if !s.runner.wasRecentlyUnresponsive() {
 		t.Error("the command's next glance would wait again")
 	}
 }

@@ -78,16 +78,16 @@ func (s *session) checkFence(ctx context.Context) error {
 // with ClassConflict and ReasonRevisionMismatch for another head; with ReasonNotInstalled if a trigger is
 // missing or disabled; and otherwise as Commit does.
 func (s *Store) EngageFence(ctx context.Context, fenceID string, expected authority.Applied) error {
-	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, expected: &expected, allow: refuseCandidate})
+	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, expected: &expected, allow: refuseIfCandidate})
 }
 
 // EngageFenceAtHead is like EngageFence, but accepts any head, so that busy writers cannot make it fail.
 // Audit the fenced Goal to learn its head.
 func (s *Store) EngageFenceAtHead(ctx context.Context, fenceID string) error {
-	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, makeHead: true, allow: refuseCandidate})
+	return s.changeFence(ctx, "engage fence", fenceChange{id: fenceID, to: FenceEngaged, makeHead: true, allow: refuseIfCandidate})
 }
 
-func refuseCandidate(now Standing, _ authority.Applied) error {
+func refuseIfCandidate(now Standing, _ authority.Applied) error {
 	if now.State == FenceCandidate {
 		return fenceHeldError(now)
 	}
@@ -158,7 +158,7 @@ func (s *Store) changeFence(ctx context.Context, label string, t fenceChange) er
 
 // resolveAmbiguousFenceChange finds out whether an unanswered COMMIT changed the fence row.
 func (s *Store) resolveAmbiguousFenceChange(ctx context.Context, want Standing, unknown *ambiguousCommitError) error {
-	wait, cancel := s.settleContext(ctx)
+	wait, cancel := s.ambiguousCommitContext(ctx)
 	defer cancel()
 	for {
 		var now Standing

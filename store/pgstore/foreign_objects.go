@@ -24,8 +24,8 @@ const foreignObjectsQuery = `SELECT f.name || ' on ' || c.relname, f.deletes FRO
 	) AS f ON f.relation = c.oid
 	WHERE c.relnamespace = to_regnamespace('loopx_control_plane') AND starts_with(c.relname, 'authority_')`
 
-func (s *session) queueForeignObjects(visit func(name string, interceptsDelete bool)) {
-	s.queueEach(func(values [][]byte) error {
+func (s *session) queueForeignObjectsQuery(visit func(name string, interceptsDelete bool)) {
+	s.queueQueryWithVisitor(func(values [][]byte) error {
 		visit(string(values[0]), values[1][0] == 1)
 		return nil
 	}, foreignObjectsQuery)
@@ -37,7 +37,7 @@ func (s *session) queueForeignObjects(visit func(name string, interceptsDelete b
 func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
 	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
 		all, onDelete = nil, nil
-		in.queueForeignObjects(func(name string, interceptsDelete bool) {
+		in.queueForeignObjectsQuery(func(name string, interceptsDelete bool) {
 			if all = append(all, name); interceptsDelete {
 				onDelete = append(onDelete, name)
 			}

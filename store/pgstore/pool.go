@@ -118,7 +118,7 @@ const startingPause = 250 * time.Millisecond
 func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(context.Context) (C, error)) (C, error) {
 	w := e.startWait(ctx, e.connectWait)
 	conn, err := connect(w.ctx)
-	for starting := err; isStarting(err) && lockfile.Pause(w.ctx, startingPause) == nil; {
+	for starting := err; isServerStarting(err) && lockfile.Pause(w.ctx, startingPause) == nil; {
 		if conn, err = connect(w.ctx); err != nil && w.ctx.Err() != nil {
 			err = starting
 		}
@@ -129,28 +129,28 @@ func awaitConnection[C any](ctx context.Context, e *endpoint, connect func(conte
 	return conn, nil
 }
 
-func isStarting(err error) bool {
+func isServerStarting(err error) bool {
 	said, is := errors.AsType[*pgconn.PgError](err)
 	return is && diagnosis.OfAnswer(said.Code, said.Message) == diagnosis.Starting
 }
 
-// noteSilence remembers that the server did not answer on a new connection. A command makes many queries,
+// recordIfUnresponsive remembers that the server did not answer on a new connection. A command makes many queries,
 // and would otherwise wait for each of them.
-func (e *endpoint) noteSilence(err error) {
-	if isSilence(err) {
+func (e *endpoint) recordIfUnresponsive(err error) {
+	if isNoResponseError(err) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.silentUntil = time.Now().Add(e.config.ConnConfig.ConnectTimeout)
 	}
 }
 
-func (e *endpoint) wasJustSilent() bool {
+func (e *endpoint) wasRecentlyUnresponsive() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return time.Now().Before(e.silentUntil)
 }
 
-func isSilence(err error) bool {
+func isNoResponseError(err error) bool {
 	waited, is := errors.AsType[*deadline.Error](err)
 	return is && waited.Silent && waited.Blockers == ""
 }

@@ -172,7 +172,7 @@ func (s *session) readPage(ctx context.Context, after, n int64) ([]authority.Tra
 
 // readCommits reads the commits that a WHERE clause selects, in canonical form.
 func (s *session) readCommits(ctx context.Context, where string, args ...any) (found []authority.Transaction, err error) {
-	s.queueEach(func(values [][]byte) error {
+	s.queueQueryWithVisitor(func(values [][]byte) error {
 		var r commitRow
 		if err := r.scan(values); err != nil {
 			return err

@@ -64,7 +64,7 @@ func RotateIdentity(ctx context.Context, server Server, expected, next authority
 	err := checkRotation(expected, next)
 	if err == nil {
 		err = runAdminTransaction(ctx, server, "rotate identity", func(ctx context.Context, conn *pgx.Conn) error {
-			return rotate(ctx, conn, expected, next)
+			return rotateIdentity(ctx, conn, expected, next)
 		})
 	}
 	said := translateAdminCommitError(err)
@@ -74,7 +74,7 @@ func RotateIdentity(ctx context.Context, server Server, expected, next authority
 	return wrapStoreError("rotate", "", said, defaultWriteError)
 }
 
-func rotate(ctx context.Context, conn *pgx.Conn, expected, next authority.Identity) error {
+func rotateIdentity(ctx context.Context, conn *pgx.Conn, expected, next authority.Identity) error {
 	if _, err := conn.Exec(ctx, "SELECT pg_advisory_xact_lock(5522768808912313929)"); err != nil {
 		return err
 	}

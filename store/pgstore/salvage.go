@@ -26,7 +26,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	return s.wrapError("salvage", s.runner.withReadTx(ctx, streamingTx, func(in *session) error {
 		in.options.singleFlush = true
 		a.seal = initialSeal(in.tenant, in.goal)
-		in.queueEach(func(values [][]byte) error {
+		in.queueQueryWithVisitor(func(values [][]byte) error {
 			l := &auditRow{}
 			if err := l.scan(values); err != nil {
 				return err

@@ -42,11 +42,11 @@ type Whereabouts struct {
 // Locate asks the server which database the connection reaches. It runs one query and changes nothing.
 // Its errors are *authority.Error, like those of a store.
 func Locate(ctx context.Context, server Server) (Whereabouts, error) {
-	at, err := locate(ctx, server)
+	at, err := identifyDatabase(ctx, server)
 	return at, wrapStoreError("locate", "", err, defaultReadError)
 }
 
-func locate(ctx context.Context, server Server) (at Whereabouts, err error) {
+func identifyDatabase(ctx context.Context, server Server) (at Whereabouts, err error) {
 	_, conn, err := dial(ctx, server)
 	if err != nil {
 		return at, err

@@ -69,9 +69,9 @@ func (s *session) queueScan(dest []any, text string, args ...any) (found *bool) 
 	return found
 }
 
-// queueEach adds a query whose rows may be many or large. The values are in PostgreSQL's binary format,
+// queueQueryWithVisitor adds a query whose rows may be many or large. The values are in PostgreSQL's binary format,
 // and valid until visit returns.
-func (s *session) queueEach(visit func(values [][]byte) error, text string, args ...any) {
+func (s *session) queueQueryWithVisitor(visit func(values [][]byte) error, text string, args ...any) {
 	s.queued = append(s.queued, statement{text: text, args: args, read: func(r *pgconn.ResultReader) error { return visit(r.Values()) }})
 }
 
@@ -115,8 +115,8 @@ func (s *session) flush(ctx context.Context) error {
 			batch.ExecParams(s.rewriteQuery(q.text), values, nil, formats, []int16{pgx.BinaryFormatCode})
 		}
 	}
-	w := s.runner.startWait(ctx, s.silenceLimit())
-	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.silenceLimit()))/2))
+	w := s.runner.startWait(ctx, s.responseTimeout())
+	w.watchLocks(s.tag, max(minLockWatchDelay, deadline.Left(ctx, min(s.runner.server.LockWait, s.responseTimeout()))/2))
 	results := s.conn.PgConn().ExecBatch(w.ctx, batch)
 	refused := readResults(w, results, queued)
 	return cmp.Or(refused, translateOwnerError(w.end(results.Close())))

@@ -30,9 +30,9 @@ func isLoopXConstraint(kind, name string) bool {
 	return kind == "constraint" && strings.Contains(loopxSQL, "CONSTRAINT "+name+" ")
 }
 
-// tryCommit repeats the last commit under another id in a transaction that is rolled back. Only that shows
+// dryRunCommit repeats the last commit under another id in a transaction that is rolled back. Only that shows
 // whether a trigger or constraint refuses commits. It returns the obstacle, or "" if there is none.
-func (s *Store) tryCommit(ctx context.Context, guards []string) (string, error) {
+func (s *Store) dryRunCommit(ctx context.Context, guards []string) (string, error) {
 	const id = "loopx-migrate:trial"
 	head, err := s.Load(ctx)
 	if err != nil {

@@ -83,7 +83,7 @@ var (
 	longWriteTx = txOptions{lock: true, idleLimit: lockedIdleTimeout, silenceLimit: historyWait}
 )
 
-func (s *session) silenceLimit() time.Duration {
+func (s *session) responseTimeout() time.Duration {
 	return cmp.Or(s.options.silenceLimit, s.runner.server.LockWait+answerWait)
 }
 
@@ -99,14 +99,14 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 	if l.isClosed.Load() {
 		return nil, nil, fs.ErrClosed
 	}
-	if how.glance && l.wasJustSilent() {
+	if how.glance && l.wasRecentlyUnresponsive() {
 		return nil, nil, &connectError{&deadline.Error{Silent: true}}
 	}
 	assumed := layout{cmp.Or(l.lastObservation().format, FormatV0), true}
 	var lost error // the error of the previous attempt
 	for attempt := 1; ; attempt++ {
 		conn, isNew, err := l.acquire(ctx)
-		l.noteSilence(err)
+		l.recordIfUnresponsive(err)
 		if refused, is := errors.AsType[*connectError](err); is && lost != nil && how.lock {
 			return nil, nil, errors.Join(refused.err, lost) // the transaction may have been under way
 		}
@@ -122,8 +122,8 @@ func (l *txRunner) run(ctx context.Context, how txOptions, work func(*session) e
 		}
 		_, waited := errors.AsType[*deadline.Error](err)
 		if how.glance && isNew {
-			l.noteSilence(err)
-		} else if how.glance && isSilence(err) {
+			l.recordIfUnresponsive(err)
+		} else if how.glance && isNoResponseError(err) {
 			waited = false
 		}
 		stale := s.conn.IsClosed() && s.identity == "" && attempt == 1 && !waited && ctx.Err() == nil
@@ -148,7 +148,7 @@ func (s *session) addDiagnosis(err error) error {
 }
 
 func (s *session) run(ctx context.Context, work func(*session) error) error {
-	if err := s.runner.terminateOrphans(ctx, s.conn, min(answerWait, s.silenceLimit())); err != nil {
+	if err := s.runner.terminateOrphanedTransactions(ctx, s.conn, min(answerWait, s.responseTimeout())); err != nil {
 		return err
 	}
 	s.queueBegin(ctx)
@@ -174,7 +174,7 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 		_ = w.end(err) // if the ROLLBACK failed, the pool drops the connection
 	}
 	if s.options.lock && (s.conn.IsClosed() || s.conn.PgConn().TxStatus() != 'I') {
-		s.runner.addOrphans(s.tag)
+		s.runner.addOrphanedTransactions(s.tag)
 	}
 	s.runner.release(conn)
 }
@@ -213,14 +213,14 @@ func serverTimeout(ctx context.Context, ceiling time.Duration) int64 {
 
 // queueBegin queues the start of the transaction: BEGIN, the settings, and the checks of tenant, identity and layout.
 func (s *session) queueBegin(ctx context.Context) {
-	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.silenceLimit()
+	begin, settings, statement := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", settingsQuery, s.responseTimeout()
 	if s.options.lock {
 		begin, settings = "BEGIN ISOLATION LEVEL READ COMMITTED", settingsQuery+writerSettings
 	} else if s.options.stream {
 		statement = 0 // no time-out: a stream lasts as long as its reader needs, and blocks no writer
 	}
 	s.queue(begin)
-	s.queueEach(func(values [][]byte) error {
+	s.queueQueryWithVisitor(func(values [][]byte) error {
 		s.standby = values[0][0] == 1
 		return nil
 	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),

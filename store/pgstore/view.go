@@ -137,7 +137,7 @@ func (s *session) readAuditedReceipts(ctx context.Context, operationIDs []string
 		found[r.operation] = authority.Receipt{Cursor: authority.Cursor(r.cursor), Revision: revisionOf(s.identity, r.revision), Receipts: receipts}
 		return nil
 	}
-	s.queueEach(read, `SELECT c.cursor, c.provider_revision, c.operation_id, ''::text, ARRAY[]::text[],
+	s.queueQueryWithVisitor(read, `SELECT c.cursor, c.provider_revision, c.operation_id, ''::text, ARRAY[]::text[],
 		ARRAY(SELECT r.receipt::text FROM loopx_control_plane.authority_receipts AS r
 			WHERE r.tenant_id = c.tenant_id AND r.goal_id = c.goal_id AND r.cursor = c.cursor ORDER BY r.receipt_index),
 		`+nullV1Columns+`
@@ -173,7 +173,7 @@ func (s *session) readAuditedPage(ctx context.Context, after authority.Cursor, l
 // Operations lists every operation id in cursor order.
 func (v *view) Operations(ctx context.Context) ([]string, error) {
 	return querySnapshot(ctx, v.store, "scan", v.withSnapshot, func(ctx context.Context, in *session) (ids []string, err error) {
-		in.queueEach(func(values [][]byte) error {
+		in.queueQueryWithVisitor(func(values [][]byte) error {
 			ids = append(ids, string(values[0]))
 			return nil
 		}, `SELECT operation_id FROM loopx_control_plane.authority_commits AS c

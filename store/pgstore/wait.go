@@ -109,16 +109,16 @@ func (e *endpoint) blockersOf(ctx context.Context, tag int64) string {
 	return strings.Join(sessions, ", ")
 }
 
-// addOrphans records transactions that may still hold locks although their connection is lost.
-func (e *endpoint) addOrphans(tags ...int64) {
+// addOrphanedTransactions records transactions that may still hold locks although their connection is lost.
+func (e *endpoint) addOrphanedTransactions(tags ...int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.orphans = append(e.orphans, tags...)
 }
 
-// terminateOrphans terminates the orphaned transactions that are waiting for their client. One that is
+// terminateOrphanedTransactions terminates the orphaned transactions that are waiting for their client. One that is
 // committing is left to finish.
-func (e *endpoint) terminateOrphans(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
+func (e *endpoint) terminateOrphanedTransactions(ctx context.Context, conn *pgx.Conn, patience time.Duration) error {
 	e.mu.Lock()
 	tags := e.orphans
 	e.orphans = nil
@@ -132,6 +132,6 @@ func (e *endpoint) terminateOrphans(ctx context.Context, conn *pgx.Conn, patienc
 	if err = w.end(err); err == nil || sqlStateOf(err) == codeNoPrivilege { // without the privilege, the server's time-out ends them
 		return nil
 	}
-	e.addOrphans(tags...)
+	e.addOrphanedTransactions(tags...)
 	return err
 }

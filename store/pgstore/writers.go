@@ -76,11 +76,11 @@ type blocker struct {
 // none. A lock counts as an obstacle once one transaction has held it for the duration patience. Writers
 // commits nothing, and takes a lock only to test a third-party trigger or constraint.
 func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obstacles []string, err error) {
-	roles, first, guards, err := s.readWriters(ctx)
+	roles, first, guards, err := s.readRolesAndBlockers(ctx)
 	held := first
 	for end := time.Now().Add(patience); err == nil && held == first && held.transaction != "" && time.Now().Before(end); {
 		if err = lockfile.Pause(ctx, pollInterval); err == nil {
-			roles, held, guards, err = s.readWriters(ctx)
+			roles, held, guards, err = s.readRolesAndBlockers(ctx)
 		}
 	}
 	if err != nil {
@@ -99,33 +99,33 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 	if len(able) == 0 || len(guards) == 0 {
 		return able, obstacles, nil
 	}
-	obstacle, err := s.tryCommit(ctx, guards)
+	obstacle, err := s.dryRunCommit(ctx, guards)
 	if obstacle != "" {
 		return nil, []string{obstacle}, nil
 	}
 	return able, obstacles, err
 }
 
-// readWriters reads the agents' roles, the blocking transaction and any third-party triggers and
+// readRolesAndBlockers reads the agents' roles, the blocking transaction and any third-party triggers and
 // constraints in one round trip.
-func (s *Store) readWriters(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
+func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
 	var foreign []string
 	read := false
 	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
 		roles, foreign, guards = nil, nil, nil
-		in.queueEach(func(v [][]byte) error {
+		in.queueQueryWithVisitor(func(v [][]byte) error {
 			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
 			return nil
 		}, writersQuery)
 		in.queueScan([]any{&held.pid, &held.transaction}, blockerQuery, in.tenant, in.goal)
-		in.queueEach(func(v [][]byte) error {
+		in.queueQueryWithVisitor(func(v [][]byte) error {
 			if kind, name := string(v[0]), string(v[1]); !isLoopXConstraint(kind, name) {
 				guards = append(guards, fmt.Sprintf("the %s %q", kind, name))
 			}
 			return nil
 		}, guardsQuery)
 		in.queueCheck(func() error { read = true; return nil })
-		in.queueEach(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
+		in.queueQueryWithVisitor(func(v [][]byte) error { foreign = append(foreign, string(v[0])); return nil }, otherTenantsQuery, in.tenant)
 		return nil
 	})
 	// Ignore an unreadable table of bindings; LoopX's own schema has none.

@@ -25,7 +25,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark,
 	visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.auditUntilUnchanged(ctx, a)
+		err = s.auditWithRetryOnChange(ctx, a)
 	}
 	if err != nil {
 		return authority.Lineage{}, s.wrapError("audit", err, readFailure)
@@ -33,7 +33,7 @@ func (s *Store) Audit(ctx context.Context, from *authority.Bookmark,
 	return a.Lineage, nil
 }
 
-func (s *Store) auditUntilUnchanged(ctx context.Context, a *audit) error {
+func (s *Store) auditWithRetryOnChange(ctx context.Context, a *audit) error {
 	for { // at most twice
 		l, err := s.openReader(ctx)
 		if err != nil {

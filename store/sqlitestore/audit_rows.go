@@ -163,7 +163,7 @@ func (row *replayedRow) checkState() (err error) {
 	if row.sum = authority.DigestOf(row.projection); !digestEquals(row.sum, row.state) {
 		return stateDigestError(row.record)
 	}
-	row.findings, err = findOddities(row.record, row.parsed)
+	row.findings, err = findingsOfRow(row.record, row.parsed)
 	return err
 }
 
@@ -183,9 +183,9 @@ func newFinding(r record, code, field string) authority.Finding {
 	return authority.Finding{Code: code, Cursor: authority.Cursor(r.cursor), OperationID: r.operationID, Field: field}
 }
 
-// findOddities returns the findings for a row's events, receipts and delta. The delta contains every new value of
+// findingsOfRow returns the findings for a row's events, receipts and delta. The delta contains every new value of
 // the projection. Its text may differ from LoopX's layout, because no digest covers it.
-func findOddities(r record, delta canonical.Delta) (found authority.Findings, err error) {
+func findingsOfRow(r record, delta canonical.Delta) (found authority.Findings, err error) {
 	respelled := strings.Fields(r.nonCanonical)
 	for _, column := range []struct {
 		name    string

@@ -93,7 +93,7 @@ func createCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 	if err := checkFileSystem(filepath.Dir(o.Path)); err != nil {
 		return nil, err
 	}
-	who, _, err := occupantOf(ctx, store)
+	who, _, err := identifyFileAtPath(ctx, store)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func startCandidate(ctx context.Context, o CandidateOptions, store Options, how 
 	}
 	c := &Candidate{options: o, session: in}
 	if err == nil {
-		err = in.inReadTransaction(ctx, c.readTip)
+		err = in.inReadTransaction(ctx, c.readLastCommit)
 	}
 	if err != nil {
 		return nil, errors.Join(err, in.close())
@@ -140,7 +140,7 @@ func openCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 	if err != nil {
 		return nil, err
 	}
-	who, id, err := occupantOf(ctx, store)
+	who, id, err := identifyFileAtPath(ctx, store)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func openCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 	return startCandidate(ctx, o, store, accessWrite)
 }
 
-func (c *Candidate) readTip() error {
+func (c *Candidate) readLastCommit() error {
 	e, err := c.session.verifyHead()
 	if err != nil || e.cursor == 0 {
 		return err

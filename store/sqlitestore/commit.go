@@ -31,7 +31,7 @@ var revisionShape = &authority.RevisionShape{
 // itself failed.
 func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (authority.Applied, error) {
 	var applied authority.Applied
-	offered, err := normalize(request)
+	offered, err := normalizeRequest(request)
 	if err == nil {
 		err = s.withWriteTransaction(ctx, "commit", func(in *session) (err error) {
 			applied, err = in.appendCommit(offered)
@@ -47,14 +47,14 @@ func (s *Store) Commit(ctx context.Context, request authority.CommitRequest) (au
 // CheckCommit runs the checks of Commit without writing. For a fenced database it returns the error that the write
 // would get.
 func (s *Store) CheckCommit(ctx context.Context, request authority.CommitRequest) error {
-	offered, err := normalize(request)
+	offered, err := normalizeRequest(request)
 	if err == nil {
-		err = s.withReadTransaction(ctx, func(in *session) error { return s.checkOffer(in, offered) })
+		err = s.withReadTransaction(ctx, func(in *session) error { return s.checkCommitRequest(in, offered) })
 	}
 	return s.wrapError("commit", err, writeFailure)
 }
 
-func (s *Store) checkOffer(in *session, offered authority.Offer) error {
+func (s *Store) checkCommitRequest(in *session, offered authority.Offer) error {
 	if in == nil {
 		return missingStoreError()
 	}
@@ -93,8 +93,8 @@ func (s *Store) withWriteTransaction(ctx context.Context, label string, work fun
 	return err
 }
 
-// normalize brings a request into canonical form or refuses it, before any I/O.
-func normalize(r authority.CommitRequest) (o authority.Offer, err error) {
+// normalizeRequest brings a request into canonical form or refuses it, before any I/O.
+func normalizeRequest(r authority.CommitRequest) (o authority.Offer, err error) {
 	if err := checkWritableID(r.OperationID); err != nil {
 		return o, err
 	}
@@ -140,7 +140,7 @@ func (s *session) checkConflicts(o authority.Offer) (headState, error) {
 	if err != nil {
 		return e, err
 	}
-	now := e.applied(s.identity)
+	now := e.toApplied(s.identity)
 	if err := o.Meets(now, 0); err != nil {
 		return e, err
 	}
@@ -162,7 +162,7 @@ func (s *session) appendCommit(o authority.Offer) (authority.Applied, error) {
 		return authority.Applied{}, err
 	}
 	row := newRow(s.identity, e.cursor+1, o.OperationID, o.Events, o.Projection, o.Receipts)
-	if err := d.complete(row); err != nil {
+	if err := d.setDeltaAndDigests(row); err != nil {
 		return authority.Applied{}, err
 	}
 	if err := s.insertRow(row); err != nil {
@@ -209,9 +209,9 @@ func newDeltaBuilder(state []byte, digest string) (*deltaBuilder, error) {
 	return &deltaBuilder{before: state, parent: digest, tree: tree}, err
 }
 
-// complete sets the row's delta, parent and digests. Like LoopX, it applies the delta from the text that will be
+// setDeltaAndDigests sets the row's delta, parent and digests. Like LoopX, it applies the delta from the text that will be
 // stored, and fails if that does not produce the new state.
-func (d *deltaBuilder) complete(n *pendingRow) error {
+func (d *deltaBuilder) setDeltaAndDigests(n *pendingRow) error {
 	delta, err := canonical.Diff(d.before, n.projection)
 	if err != nil {
 		return violation("SQLite authority delta cannot be built").At(n.cursor).Operation(n.operation).Because(err)

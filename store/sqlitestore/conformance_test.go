@@ -96,7 +96,7 @@ func rewriteLast(t testing.TB, store authority.Store) {
 			return err
 		}
 		row := newRow(in.identity, e.cursor, e.last.operationID, e.last.events, []byte(`{"forged":true}`), e.last.receipts)
-		if err := d.complete(row); err != nil {
+		if err := d.setDeltaAndDigests(row); err != nil {
 			return err
 		}
 		if err := in.updateHead(row); err != nil {

@@ -226,7 +226,7 @@ func requireWhole(t *testing.T, path string) {
 	t.Helper()
 	o := faultOptions(path)
 	o.Mode = Untouched
-	who, _, err := occupantOf(context.Background(), o)
+	who, _, err := identifyFileAtPath(context.Background(), o)
 	if err != nil || who == noOccupant {
 		if err != nil {
 			t.Errorf("left behind: %v", err)

@@ -51,7 +51,7 @@ func (s *session) engageFence(ctx context.Context, fenceID string, expected auth
 	if err != nil {
 		return err
 	}
-	if now := e.applied(s.identity); now != expected {
+	if now := e.toApplied(s.identity); now != expected {
 		return authority.Conflict(authority.ReasonRevisionMismatch, "", now)
 	}
 	standing, err := s.readFence()

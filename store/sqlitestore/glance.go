@@ -33,12 +33,12 @@ func (s *Store) glance(ctx context.Context) (authority.Glance, error) {
 		if err != nil {
 			return authority.Glance{}, err
 		}
-		wait := mark.timestampWait()
+		wait := mark.timeUntilWritesDetectable()
 		if how == accessImmutable && wait != 0 && time.Until(deadline) < s.options.BusyWait/2 {
 			how = accessRead // the database is busy, and its other users leave the same files behind
 		}
 		if how == accessRead || wait == 0 { // otherwise wait: an opening or closing writer briefly has a log but no index
-			g, err := s.glanceWith(ctx, how)
+			g, err := s.glanceWithAccess(ctx, how)
 			// An immutable connection takes no locks, so its result is valid only if the files are unchanged.
 			if now, looked := statDatabase(s.options.Path); looked == nil &&
 				(now == mark || err == nil && how != accessImmutable) {
@@ -67,7 +67,7 @@ func (s *Store) chooseGlanceAccess(mark databaseStamp) (access, error) {
 	return accessCopy, nil
 }
 
-func (s *Store) glanceWith(ctx context.Context, how access) (g authority.Glance, err error) {
+func (s *Store) glanceWithAccess(ctx context.Context, how access) (g authority.Glance, err error) {
 	if how == accessCopy {
 		o := s.options
 		o.Mode = Untouched
@@ -127,6 +127,6 @@ func (s *session) glance() (g authority.Glance, err error) {
 	if errors.Is(err, sql.ErrNoRows) {
 		return g, nil
 	}
-	g.End = headState{cursor: uint64(cursor)}.applied(s.identity)
+	g.End = headState{cursor: uint64(cursor)}.toApplied(s.identity)
 	return g, err
 }

@@ -88,7 +88,7 @@ type headState struct {
 	last         record
 }
 
-func (e headState) applied(id authority.Identity) authority.Applied {
+func (e headState) toApplied(id authority.Identity) authority.Applied {
 	if e.cursor == 0 {
 		return authority.Applied{}
 	}

@@ -159,7 +159,7 @@ func (l *loadPipeline) stop() {
 func (l *loadPipeline) runDeltaStage(d *deltaBuilder) {
 	for p := range l.toDerive {
 		if p.flushed == nil {
-			if err := d.complete(&p.pendingRow); err != nil {
+			if err := d.setDeltaAndDigests(&p.pendingRow); err != nil {
 				l.fail(err)
 				return
 			}

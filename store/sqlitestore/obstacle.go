@@ -51,11 +51,11 @@ func (s *Store) Obstacle(ctx context.Context) (string, error) {
 		if err != nil || !suspect {
 			return "", err
 		}
-		return in.tryCommit(ctx, objects)
+		return in.dryRunCommit(ctx, objects)
 	})
 }
 
-func (s *session) tryCommit(ctx context.Context, objects []schemaObject) (obstacle string, err error) {
+func (s *session) dryRunCommit(ctx context.Context, objects []schemaObject) (obstacle string, err error) {
 	memory, err := Memory()
 	if err != nil {
 		return "", err

@@ -20,9 +20,9 @@ const (
 	thisGoal                   // this Goal's store, in version 2
 )
 
-// occupantOf finds out what is at the path, without changing or creating any file. Anything but a free path or
+// identifyFileAtPath finds out what is at the path, without changing or creating any file. Anything but a free path or
 // this Goal's store is an error that says what was found.
-func occupantOf(ctx context.Context, o Options) (occupant, authority.Identity, error) {
+func identifyFileAtPath(ctx context.Context, o Options) (occupant, authority.Identity, error) {
 	info, err := os.Stat(o.Path)
 	if err != nil {
 		return noOccupant, "", ignoreNotExist(err)
@@ -40,7 +40,7 @@ func occupantOf(ctx context.Context, o Options) (occupant, authority.Identity, e
 		if in == nil {
 			return nil
 		}
-		who, id, err = in.occupant(o.GoalID)
+		who, id, err = in.identifyDatabase(o.GoalID)
 		return err
 	})
 	return who, id, errors.Join(classifyNotADatabase(err), looker.Close())
@@ -59,7 +59,7 @@ func classifyNotADatabase(err error) error {
 	return err
 }
 
-func (s *session) occupant(goal string) (occupant, authority.Identity, error) {
+func (s *session) identifyDatabase(goal string) (occupant, authority.Identity, error) {
 	vacant, err := s.isEmpty()
 	if vacant {
 		return noOccupant, "", nil
@@ -72,7 +72,7 @@ func (s *session) occupant(goal string) (occupant, authority.Identity, error) {
 	if err := s.queryRow([]any{&user}, "PRAGMA user_version"); err != nil {
 		return noOccupant, "", err
 	}
-	owner, id, err := s.readOwner()
+	owner, id, err := s.readGoalAndIdentity()
 	switch {
 	case err != nil:
 		return noOccupant, "", err
@@ -87,9 +87,9 @@ func (s *session) occupant(goal string) (occupant, authority.Identity, error) {
 	return thisGoal, id, nil
 }
 
-// readOwner returns the Goal id and the identity from the metadata table of either schema version. Both are empty
+// readGoalAndIdentity returns the Goal id and the identity from the metadata table of either schema version. Both are empty
 // if there is no such table or row.
-func (s *session) readOwner() (goal string, id authority.Identity, err error) {
+func (s *session) readGoalAndIdentity() (goal string, id authority.Identity, err error) {
 	var tables int
 	err = s.queryRow([]any{&tables}, "SELECT COUNT(*) FROM pragma_table_info('metadata') WHERE name IN ('singleton', 'schema_version', 'goal_id', 'store_identity')")
 	if err != nil || tables != 4 {

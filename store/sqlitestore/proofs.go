@@ -60,7 +60,7 @@ func (p *Proofs) lookUp(ctx context.Context, path string) (lineage authority.Lin
 	size, audited, lineage := p.size, p.sum, p.lineage
 	p.mu.Unlock()
 	mark, err := statDatabase(path)
-	if err != nil || audited.IsZero() || mark.main.size != size || lockfile.Pause(ctx, mark.timestampWait()) != nil || mark.timestampWait() > 0 {
+	if err != nil || audited.IsZero() || mark.main.size != size || lockfile.Pause(ctx, mark.timeUntilWritesDetectable()) != nil || mark.timeUntilWritesDetectable() > 0 {
 		return lineage, mark, false
 	}
 	lineage.Findings = slices.Clone(lineage.Findings)

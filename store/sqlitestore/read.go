@@ -11,10 +11,10 @@ import (
 // Load returns the head. A missing file or an empty history is ClassMissing; other errors have LoopX's messages
 // (errors.go).
 func (s *Store) Load(ctx context.Context) (authority.Head, error) {
-	return runRead(ctx, s, "load", s.withReadTransaction, (*session).load)
+	return runRead(ctx, s, "load", s.withReadTransaction, (*session).loadHead)
 }
 
-func (s *session) load() (head authority.Head, err error) {
+func (s *session) loadHead() (head authority.Head, err error) {
 	if s == nil {
 		return head, authority.Missing()
 	}
@@ -30,7 +30,7 @@ func (e headState) toHead(in *session) (authority.Head, error) {
 	if e.cursor == 0 {
 		return authority.Head{}, authority.Missing()
 	}
-	now := e.applied(in.identity)
+	now := e.toApplied(in.identity)
 	return authority.Head{Cursor: now.Cursor, Revision: now.Revision, Projection: e.projection}, nil
 }
 

@@ -198,8 +198,8 @@ type request struct {
 	receipts   []byte
 }
 
-// pieces returns the fragments that, concatenated, make up the canonical request.
-func (q request) pieces() [10][]byte {
+// canonicalFragments returns the fragments that, concatenated, make up the canonical request.
+func (q request) canonicalFragments() [10][]byte {
 	expected := []byte("null")
 	if q.cursor > 1 {
 		expected = append(append([]byte{'"'}, revisionAt(q.identity, q.cursor-1)...), '"')
@@ -215,7 +215,7 @@ var requestKeys = [...][]byte{[]byte(`{"events":`), []byte(`,"expected_provider_
 
 func (q request) digest() (d authority.Digest) {
 	sum := sha256.New()
-	for _, piece := range q.pieces() {
+	for _, piece := range q.canonicalFragments() {
 		sum.Write(piece)
 	}
 	sum.Sum(d[:0])
@@ -224,7 +224,7 @@ func (q request) digest() (d authority.Digest) {
 
 // size is the length of the canonical form in bytes.
 func (q request) size() (n int) {
-	for _, piece := range q.pieces() {
+	for _, piece := range q.canonicalFragments() {
 		n += len(piece)
 	}
 	return n

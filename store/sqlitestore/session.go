@@ -90,8 +90,8 @@ func (s *session) close() error {
 	return errors.Join(append(errs, s.conn.Close(), s.pool.Close())...)
 }
 
-// prepared returns the prepared statement for text, compiling it once per connection.
-func (s *session) prepared(text string) (*sql.Stmt, error) {
+// preparedStatement returns the prepared statement for text, compiling it once per connection.
+func (s *session) preparedStatement(text string) (*sql.Stmt, error) {
 	if stmt := s.stmt[text]; stmt != nil {
 		return stmt, nil
 	}
@@ -107,7 +107,7 @@ func (s *session) prepared(text string) (*sql.Stmt, error) {
 // connection and none of them runs long. Loops check the context between rows instead.
 
 func (s *session) exec(text string, args ...any) error {
-	stmt, err := s.prepared(text)
+	stmt, err := s.preparedStatement(text)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *session) exec(text string, args ...any) error {
 }
 
 func (s *session) query(text string, args ...any) (*sql.Rows, error) {
-	stmt, err := s.prepared(text)
+	stmt, err := s.preparedStatement(text)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (s *session) query(text string, args ...any) (*sql.Rows, error) {
 
 // queryRow scans the only row of a query; sql.ErrNoRows when there is none.
 func (s *session) queryRow(dest []any, text string, args ...any) error {
-	stmt, err := s.prepared(text)
+	stmt, err := s.preparedStatement(text)
 	if err != nil {
 		return err
 	}

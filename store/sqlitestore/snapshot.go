@@ -57,9 +57,9 @@ func statFile(path string) (fileStamp, error) {
 // hasLog reports whether a log may contain data that the database file lacks.
 func (m databaseStamp) hasLog() bool { return m.wal.size > 0 || m.journal.size > 0 }
 
-// timestampWait returns how long to wait until a new write would change the files' timestamps. Before that, a
+// timeUntilWritesDetectable returns how long to wait until a new write would change the files' timestamps. Before that, a
 // write could go unnoticed.
-func (m databaseStamp) timestampWait() time.Duration {
+func (m databaseStamp) timeUntilWritesDetectable() time.Duration {
 	var wait time.Duration
 	now := system.FileTime()
 	for _, f := range []fileStamp{m.main, m.wal, m.journal} {
@@ -78,7 +78,7 @@ func (s *Store) openSnapshot(ctx context.Context) (*reader, error) {
 	if err != nil {
 		return nil, ignoreNotExist(err)
 	}
-	for wait := mark.timestampWait(); wait > 0; wait = mark.timestampWait() {
+	for wait := mark.timeUntilWritesDetectable(); wait > 0; wait = mark.timeUntilWritesDetectable() {
 		if err := lockfile.Pause(ctx, wait); err != nil {
 			return nil, err
 		}

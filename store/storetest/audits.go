@@ -89,7 +89,7 @@ func testViewIsSnapshot(t testing.TB, h Harness) {
 	}
 	then.checkReads(t, view)
 	then.checkOperations(t, view)
-	then.checkAbsent(t, view, "op-later-0")
+	then.checkReceiptsAbsent(t, view, "op-later-0")
 	then.checkScan(t, view, 3, 5)
 	then.checkScan(t, view, 4, 5)
 	then.checkLineage(t, "view", view.Lineage())

@@ -81,7 +81,7 @@ func raceCommits(t testing.TB, store authority.Store, handle func(int) authority
 		m.requireOneWinner(t, rows, applied, outcomes)
 		m.checkReads(t, store)
 		for _, r := range rows {
-			m.checkAbsent(t, store, r.operation)
+			m.checkReceiptsAbsent(t, store, r.operation)
 		}
 	}
 	m.checkAudit(t, store, nil)
@@ -134,5 +134,5 @@ func testCancelledContext(t testing.TB, h Harness) {
 		}
 	}
 	m.checkReads(t, store)
-	m.checkAbsent(t, store, "op-2")
+	m.checkReceiptsAbsent(t, store, "op-2")
 }

@@ -117,7 +117,7 @@ func (m *model) checkReads(t reporter, reader authority.Reader) {
 	for i, r := range m.rows {
 		m.checkReceipt(t, reader, authority.Cursor(i+1), r.operation)
 	}
-	m.checkAbsent(t, reader, "never-committed", "op", "a", "\u180e")
+	m.checkReceiptsAbsent(t, reader, "never-committed", "op", "a", "\u180e")
 }
 
 func (m *model) checkLoad(t reporter, reader authority.Reader) {
@@ -150,8 +150,8 @@ func (m *model) checkReceipt(t reporter, reader authority.Reader, cursor authori
 	}
 }
 
-// checkAbsent checks that Receipt reports ClassMissing for those ids that were never committed.
-func (m *model) checkAbsent(t reporter, reader authority.Reader, ids ...string) {
+// checkReceiptsAbsent checks that Receipt reports ClassMissing for those ids that were never committed.
+func (m *model) checkReceiptsAbsent(t reporter, reader authority.Reader, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
 		if m.hasOperation(id) {

@@ -76,8 +76,8 @@ type Difference struct {
 	WantText, GotText string
 }
 
-// keepRepeated drops the differences that a second comparison does not repeat.
-func (c *Comparison) keepRepeated(again Comparison) {
+// keepRepeatedDifferences drops the differences that a second comparison does not repeat.
+func (c *Comparison) keepRepeatedDifferences(again Comparison) {
 	was := len(c.Differences)
 	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return !slices.Contains(again.Differences, d) })
 	if len(c.Differences) < was {
@@ -126,7 +126,7 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 	if reflect.DeepEqual(want, got) {
 		return
 	}
-	if reason := c.exceptionFor(at.names, want, got); reason != "" {
+	if reason := c.reasonMemberMayDiffer(at.names, want, got); reason != "" {
 		c.noteException(reason)
 		return
 	}
@@ -175,7 +175,7 @@ func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 func (c *comparer) compareLists(at memberPath, want, got []any) {
 	if c.across == FromMarkdown {
 		before := slices.Clone(got)
-		if want, got = sortDoneByID(want), sortDoneByID(got); !reflect.DeepEqual(before, got) {
+		if want, got = sortCompletedTodosByID(want), sortCompletedTodosByID(got); !reflect.DeepEqual(before, got) {
 			c.noteException(exceptDoneOrder)
 		}
 	}
@@ -184,8 +184,9 @@ func (c *comparer) compareLists(at memberPath, want, got []any) {
 	}
 }
 
-// sortDoneByID returns a copy of the list with its completed Todos sorted by id. Other items keep their positions.
-func sortDoneByID(list []any) []any {
+// sortCompletedTodosByID returns a copy of the list with its completed Todos sorted by id. Other items keep their
+// positions.
+func sortCompletedTodosByID(list []any) []any {
 	isDone := func(item any) bool { todo, _ := item.(map[string]any); return todo["status"] == "done" }
 	done := slices.DeleteFunc(slices.Clone(list), func(item any) bool { return !isDone(item) })
 	slices.SortStableFunc(done, func(a, b any) int { return cmp.Compare(todoID(a), todoID(b)) })

@@ -40,7 +40,7 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 			run = l.session.Run
 		}
 	}
-	passed, err := c.checkWriteAndTurn(ctx, run, kind)
+	passed, err := c.dryRunAndCheckTurn(ctx, run, kind)
 	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+passed)
 	if err != nil {
 		report = c.failureReport(ctx, kind, err)
@@ -96,15 +96,15 @@ func (c Checker) goal() loopx.Goal {
 	return loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
 }
 
-// checkWriteAndTurn makes the dry run. With DryRunEachGoal, as in status, it also asks concurrently whether agents
+// dryRunAndCheckTurn makes the dry run. With DryRunEachGoal, as in status, it also asks concurrently whether agents
 // would get a turn. passed describes what LoopX did, for the report.
-func (c Checker) checkWriteAndTurn(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
+func (c Checker) dryRunAndCheckTurn(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
 	run = c.withTimeLimit(run)
 	var turn string
 	var noTurn error
 	var asking sync.WaitGroup
 	if c.Installation.DryRuns == loopx.DryRunEachGoal {
-		asking.Go(func() { turn, noTurn = c.askForTurn(ctx, run) })
+		asking.Go(func() { turn, noTurn = c.checkAgentsGetTurn(ctx, run) })
 	}
 	args := []string{"todo", "add", "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] loopx-migrate dry run"}
 	passed, failed := "passed a dry run of a write", "fails a dry run of a write"

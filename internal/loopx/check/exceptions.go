@@ -75,8 +75,8 @@ func (all pathPatterns) covers(names []string, holds bool) bool {
 	})
 }
 
-// exceptionFor is the reason why a member may differ, or "" if it may not.
-func (c *comparer) exceptionFor(names []string, want, got any) string {
+// reasonMemberMayDiffer is the reason why a member may differ, or "" if it may not.
+func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 	if len(names) == 0 {
 		return ""
 	}

@@ -23,7 +23,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	report, err := c.listWithPool(ctx, live)
+	report, err := c.listInSharedProcess(ctx, live)
 	if err != nil {
 		report = c.failureReport(ctx, live.Kind, err)
 	}
@@ -31,12 +31,12 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	return report
 }
 
-// listWithPool lists the Goal in the background process that all Goals of the command share. Another Goal may cause a
-// failure there, such as a timeout behind a long read, so a failed listing is repeated in a separate process.
-func (c Checker) listWithPool(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
+// listInSharedProcess lists the Goal in the background process that all Goals of the command share. Another Goal may
+// cause a failure there, such as a timeout behind a long read, so a failed listing is repeated in a separate process.
+func (c Checker) listInSharedProcess(ctx context.Context, live manifest.Binding) (report *loopx.Report, err error) {
 	ctx, end := Share(ctx)
 	defer func() { err = errors.Join(err, end()) }()
-	p := poolOf(ctx)
+	p := poolFromContext(ctx)
 	r, passed, err := p.acquire(ctx, c, live.Kind)
 	if err != nil {
 		return nil, err
@@ -47,14 +47,14 @@ func (c Checker) listWithPool(ctx context.Context, live manifest.Binding) (repor
 	var refused error
 	var dryRun sync.WaitGroup
 	if run := c.dryRunner(ctx, r.lister, live.Kind); run != nil && (!passed || c.Installation.DryRuns == loopx.DryRunEachGoal) {
-		dryRun.Go(func() { _, refused = c.checkWriteAndTurn(ctx, run, live.Kind) })
+		dryRun.Go(func() { _, refused = c.dryRunAndCheckTurn(ctx, run, live.Kind) })
 	}
 	report, err = c.listAndCompare(ctx, r.lister, live)
 	dryRun.Wait()
 	if alone := p.release(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
 		return report, cmp.Or(err, refused)
 	}
-	return c.listWithPool(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
+	return c.listInSharedProcess(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
 }
 
 // dryRunner returns the runner for the dry run that accompanies a listing, or nil if none is made.

@@ -31,7 +31,7 @@ type pooledLister struct {
 
 type poolKey struct{}
 
-func poolOf(ctx context.Context) *pool {
+func poolFromContext(ctx context.Context) *pool {
 	p, _ := ctx.Value(poolKey{}).(*pool)
 	return p
 }
@@ -39,7 +39,7 @@ func poolOf(ctx context.Context) *pool {
 // Share makes the checks under a context share LoopX's background processes. Call end when they have
 // returned. Within another Share it changes nothing.
 func Share(ctx context.Context) (_ context.Context, end func() error) {
-	if poolOf(ctx) != nil {
+	if poolFromContext(ctx) != nil {
 		return ctx, func() error { return nil }
 	}
 	p := &pool{}
@@ -56,7 +56,7 @@ func Share(ctx context.Context) (_ context.Context, end func() error) {
 // Prepare starts, without waiting for it, the background process that will list the Goal in that kind
 // of store. It does nothing outside a Share, and leaves errors to List.
 func (c Checker) Prepare(ctx context.Context, kind authority.Kind) {
-	p := poolOf(ctx)
+	p := poolFromContext(ctx)
 	if p == nil || c.Release == "" || c.Installation.SkipCheck || c.Goal.Registration.Path == "" || c.Wrapped() {
 		return
 	}

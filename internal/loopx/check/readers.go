@@ -111,21 +111,21 @@ type Pair struct {
 // Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
 // are asked again, and only what then differs in the same way counts.
 func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
-	found, err := askOnce(ctx, q, copies, pairs)
+	found, err := askAndCompareOnce(ctx, q, copies, pairs)
 	if err != nil || !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
 		return found, err
 	}
-	again, err := askOnce(ctx, q, copies, pairs)
+	again, err := askAndCompareOnce(ctx, q, copies, pairs)
 	if err != nil {
 		return nil, err
 	}
 	for i := range found {
-		found[i].keepRepeated(again[i])
+		found[i].keepRepeatedDifferences(again[i])
 	}
 	return found, nil
 }
 
-func askOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
+func askAndCompareOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
 	answers := make([]answer, len(copies))
 	failures, slots := make([]error, len(copies)), make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var group sync.WaitGroup

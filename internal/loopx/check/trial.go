@@ -46,19 +46,19 @@ func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.C
 	l = plannedLayout(l, projection)
 	s, err := c.Installation.Isolated(ctx)
 	if err != nil {
-		return c.trialFailure(ctx, l, err)
+		return c.trialFromError(ctx, l, err)
 	}
 	defer side.Closing(s, &err)
-	work, err := c.workOnCopy(ctx, s, l, projection)
+	work, err := c.runCommandsOnCopy(ctx, s, l, projection)
 	if err != nil {
-		return c.trialFailure(ctx, l, err)
+		return c.trialFromError(ctx, l, err)
 	}
 	var control *Work
 	if !imported && work.Refused() != nil {
 		control = c.Control(ctx, s, l, projection)
 	}
 	if mismatch := work.Compare(control); mismatch != nil {
-		return c.trialFailure(ctx, l, &loopx.RunError{Why: mismatch.String()})
+		return c.trialFromError(ctx, l, &loopx.RunError{Why: mismatch.String()})
 	}
 	return Trial{Untried: work.Untried()}, ctx.Err()
 }
@@ -70,15 +70,15 @@ func (c Checker) Control(ctx context.Context, s *loopx.Session, l loopx.Layout, 
 	if l.Kind == authority.KindFile {
 		other = loopx.Layout{Kind: authority.KindSQLite, Selected: true, Fence: l.Fence}
 	}
-	work, err := c.workOnCopy(ctx, s, other, projection)
+	work, err := c.runCommandsOnCopy(ctx, s, other, projection)
 	if err != nil {
 		return nil
 	}
 	return &work
 }
 
-// trialFailure turns a failure of LoopX into a Problem. Any other error is returned as an error.
-func (c Checker) trialFailure(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
+// trialFromError turns a failure of LoopX into a Problem. Any other error is returned as an error.
+func (c Checker) trialFromError(ctx context.Context, l loopx.Layout, err error) (Trial, error) {
 	if _, is := errors.AsType[*loopx.RunError](err); !is || ctx.Err() != nil {
 		return Trial{}, cmp.Or(ctx.Err(), err)
 	}
@@ -89,7 +89,7 @@ func (c Checker) trialFailure(ctx context.Context, l loopx.Layout, err error) (T
 	return Trial{Problem: &loopx.Problem{Code: loopx.TrialFailed, Detail: detail}}, nil
 }
 
-func (c Checker) workOnCopy(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) (Work, error) {
+func (c Checker) runCommandsOnCopy(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) (Work, error) {
 	dir := filepath.Join(s.Dir, string(l.Kind))
 	goal, err := c.copyProject(dir, l)
 	if err != nil {

@@ -36,16 +36,16 @@ type quotaPlan struct {
 	} `json:"groups"`
 }
 
-// askForTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns a suffix
-// for the report's summary, which is empty if the answer has an unknown form.
-func (c Checker) askForTurn(ctx context.Context, run runner) (string, error) {
+// checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns
+// a suffix for the report's summary, which is empty if the answer has an unknown form.
+func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner) (string, error) {
 	if err := cmp.Or(c.checkSourceRegistry(), c.checkRunHistory()); err != nil {
 		return "", err
 	}
 	reply, err := run(ctx, c.goal(), "quota", "plan")
 	var plan quotaPlan
 	if err != nil || json.Unmarshal(reply.Text, &plan) != nil || plan.Groups == nil {
-		return "", onlyTimeout(err)
+		return "", timeoutErrorOrNil(err)
 	}
 	if reply.Code() != "" {
 		if err := c.findHealthFault(ctx, run); err != nil {
@@ -68,8 +68,9 @@ func (c Checker) askForTurn(ctx context.Context, run runner) (string, error) {
 	return "", nil
 }
 
-// onlyTimeout returns err if it is a timeout, and nil otherwise. A LoopX that cannot run at all fails the dry run too.
-func onlyTimeout(err error) error {
+// timeoutErrorOrNil returns err if it is a timeout, and nil otherwise. A LoopX that cannot run at all fails the dry
+// run too.
+func timeoutErrorOrNil(err error) error {
 	if timedOut(err) {
 		return err
 	}

@@ -211,7 +211,7 @@ type subject struct {
 	by        string // who gave the answer, if not the code under test
 }
 
-func aboutCommit(about string, t authority.Transaction) subject {
+func commitSubject(about string, t authority.Transaction) subject {
 	return subject{about: about, cursor: t.Cursor, operation: t.OperationID}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// tryOutages breaks the PostgreSQL adapter's connection before, during and after a commit.
-func (w *writeCheck) tryOutages() {
+// checkConnectionOutages breaks the PostgreSQL adapter's connection before, during and after a commit.
+func (w *writeCheck) checkConnectionOutages() {
 	relay := w.process.relay
 	if relay == nil || w.stopped() {
 		return
@@ -36,7 +36,7 @@ func (w *writeCheck) tryOutages() {
 	if t, hit := commitDuring(commitIsLost, "commitAuthority whose COMMIT is not answered", "ambiguous"); hit {
 		answer := w.call("readReceipt", idJSON(t.OperationID))
 		t.Cursor, t.Revision = w.lastCommit().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
-		w.expect(aboutCommit("readReceipt of an ambiguous commit", t), answer, receiptMembers(t)...)
+		w.expect(commitSubject("readReceipt of an ambiguous commit", t), answer, receiptMembers(t)...)
 		w.commits = append(w.commits, t)
 	}
 }
@@ -52,8 +52,8 @@ func (w *writeCheck) expectReadsRefused(when string) {
 	}
 }
 
-// tryDamage changes the receipts in the trial Goal's file, and then destroys the file.
-func (w *writeCheck) tryDamage() {
+// checkDamagedFile changes the receipts in the trial Goal's file, and then destroys the file.
+func (w *writeCheck) checkDamagedFile() {
 	if w.store.Path == "" || w.stopped() {
 		return
 	}
@@ -63,8 +63,8 @@ func (w *writeCheck) tryDamage() {
 	if changed := bytes.ReplaceAll(content, []byte("trial_receipt"), []byte("other_receipt")); !bytes.Equal(changed, content) {
 		replace(changed)
 		t := w.commits[1]
-		w.expectRefusal(aboutCommit("readReceipt of a damaged commit", t), w.call("readReceipt", idJSON(t.OperationID)))
-		w.expectRefusal(aboutCommit("scanCommitted of a damaged commit", t), w.call("scanCommitted", cursorJSON(t.Cursor-1), 1))
+		w.expectRefusal(commitSubject("readReceipt of a damaged commit", t), w.call("readReceipt", idJSON(t.OperationID)))
+		w.expectRefusal(commitSubject("scanCommitted of a damaged commit", t), w.call("scanCommitted", cursorJSON(t.Cursor-1), 1))
 	}
 	replace(bytes.Repeat([]byte("damaged "), 1<<10))
 	w.expectReadsRefused("of a damaged store")

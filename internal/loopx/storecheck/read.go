@@ -39,7 +39,7 @@ type readCheck struct {
 func (c *checker) readHistory(ctx context.Context, ours authority.View, after authority.Cursor) readCheck {
 	head, err := ours.Load(ctx)
 	c.fail(err)
-	r := readCheck{checker: c, ours: ours, after: after, head: head, callCost: c.callCost(ours.Lineage().Format, len(head.Projection))}
+	r := readCheck{checker: c, ours: ours, after: after, head: head, callCost: c.estimateBytesPerCall(ours.Lineage().Format, len(head.Projection))}
 	c.expect(subject{about: "storeIdentity"}, c.call("storeIdentity"), statusMember("available"), textMember("store_identity", ours.Lineage().Identity))
 	c.expectHead("loadAuthority", head)
 	if !c.stopped() {
@@ -63,7 +63,7 @@ func (r readCheck) readEdgeCases(ctx context.Context) {
 	r.readUnknownReceipts(ctx)
 }
 
-func (c *checker) callCost(format authority.Format, headBytes int) int {
+func (c *checker) estimateBytesPerCall(format authority.Format, headBytes int) int {
 	switch format {
 	case authority.FormatFileV0: // each call parses and verifies every state
 		return 32 * c.journalBytes()
@@ -114,7 +114,7 @@ func (r readCheck) readPages(ctx context.Context) {
 	for _, n := range sampleEvenly((r.commitCount()+size-1)/size, affordable) {
 		commits := r.readPage(ctx, r.after+authority.Cursor(n*size), size)
 		if read += len(commits); r.hasBatchRead && len(commits) > 0 {
-			r.expectBatch("readReceipts", commits)
+			r.expectReceiptBatch("readReceipts", commits)
 		}
 	}
 	if read < r.commitCount() && !r.stopped() {
@@ -134,7 +134,7 @@ func (r readCheck) readPage(ctx context.Context, after authority.Cursor, limit i
 	r.expect(s, answer, statusMember("page"))
 	got := slices.Collect(canonical.Elements(canonical.Member(answer, "transactions")))
 	for i, want := range page.Transactions[:min(len(got), len(page.Transactions))] {
-		r.expect(aboutCommit(s.about, want), got[i], commitMembers(want)...)
+		r.expect(commitSubject(s.about, want), got[i], commitMembers(want)...)
 	}
 	if len(got) != len(page.Transactions) {
 		r.recordDifference(s, "number of transactions", len(page.Transactions), len(got))
@@ -164,14 +164,14 @@ func receiptMembers(t authority.Transaction) []member {
 }
 
 func (c *checker) expectReceipt(about string, t authority.Transaction) {
-	c.expect(aboutCommit(about, t), c.call("readReceipt", idJSON(t.OperationID)), receiptMembers(t)...)
+	c.expect(commitSubject(about, t), c.call("readReceipt", idJSON(t.OperationID)), receiptMembers(t)...)
 }
 
-func (c *checker) expectBatch(about string, commits []authority.Transaction) {
-	c.compareBatch(about, commits, c.readBatch(commits))
+func (c *checker) expectReceiptBatch(about string, commits []authority.Transaction) {
+	c.compareReceiptBatch(about, commits, c.readReceiptBatch(commits))
 }
 
-func (c *checker) readBatch(commits []authority.Transaction) []byte {
+func (c *checker) readReceiptBatch(commits []authority.Transaction) []byte {
 	ids := make([]json.RawMessage, len(commits))
 	for i, t := range commits {
 		ids[i] = idJSON(t.OperationID)
@@ -179,8 +179,8 @@ func (c *checker) readBatch(commits []authority.Transaction) []byte {
 	return c.call("readReceipts", ids)
 }
 
-func (c *checker) compareBatch(about string, commits []authority.Transaction, answer []byte) {
-	s := aboutCommit(about, commits[0])
+func (c *checker) compareReceiptBatch(about string, commits []authority.Transaction, answer []byte) {
+	s := commitSubject(about, commits[0])
 	c.expect(s, answer, statusMember("receipts"))
 	got := slices.Collect(canonical.Elements(canonical.Member(answer, "results")))
 	if len(got) != len(commits) {
@@ -188,7 +188,7 @@ func (c *checker) compareBatch(about string, commits []authority.Transaction, an
 		return
 	}
 	for i, t := range commits {
-		c.expect(aboutCommit(about, t), got[i], receiptMembers(t)...)
+		c.expect(commitSubject(about, t), got[i], receiptMembers(t)...)
 	}
 }
 
@@ -273,10 +273,10 @@ func (r readCheck) readUnknownReceipts(ctx context.Context) {
 	if !r.hasBatchRead {
 		return
 	}
-	r.expectBatch("readReceipts with unknown and repeated ids", append(batch, first, last, first))
+	r.expectReceiptBatch("readReceipts with unknown and repeated ids", append(batch, first, last, first))
 	// A later release may take larger batches, but none may cut one short.
 	oversized := slices.Repeat([]authority.Transaction{first}, checkpointInterval+1)
-	if answer := r.readBatch(oversized); canonical.MapOf(answer).Text("status") != "failed" {
-		r.compareBatch("readReceipts of 65 ids", oversized, answer)
+	if answer := r.readReceiptBatch(oversized); canonical.MapOf(answer).Text("status") != "failed" {
+		r.compareReceiptBatch("readReceipts of 65 ids", oversized, answer)
 	}
 }

@@ -35,7 +35,7 @@ func (w *writeCheck) tryRetriesAndConflicts() {
 // retryCommit repeats a commit. Releases up to 1.2.0 and the PostgreSQL adapter answer with a conflict, the others
 // with the original result. None may append it again.
 func (w *writeCheck) retryCommit(which string, t authority.Transaction, expected authority.Revision) {
-	s := aboutCommit("commitAuthority, a retry "+which, t)
+	s := commitSubject("commitAuthority, a retry "+which, t)
 	answer := w.call("commitAuthority", requestFor(t, expected))
 	if w.Retry = cmp.Or(w.Retry, canonical.MapOf(answer).Text("status")); w.Retry == "conflict" {
 		w.compareConflict(s, answer, w.conflictKinds(expected)...)

@@ -32,7 +32,7 @@ type Workload func(ctx context.Context, use func(authority.View) error) error
 func (r *Runner) Write(ctx context.Context, s *loopx.Session, store Store, workload Workload) (Result, error) {
 	return r.run(ctx, s, store, func(c *checker) {
 		onCopy := &writeCheck{checker: c}
-		onCopy.extendCopy(ctx, workload)
+		onCopy.commitWorkloadToCopy(ctx, workload)
 		if store.GatewayRoot != "" {
 			c.skip("a new store", "the gateway serves only Goals that were migrated")
 			return
@@ -47,7 +47,7 @@ func (r *Runner) Write(ctx context.Context, s *loopx.Session, store Store, workl
 			c.skip("a damaged store", "LoopX runs as another user, whose files this program does not rewrite")
 			return
 		}
-		onNew.tryDamage()
+		onNew.checkDamagedFile()
 	})
 }
 
@@ -91,8 +91,8 @@ func (w *writeCheck) passedCheckpoint() bool {
 	})
 }
 
-// extendCopy commits the workload to the copy, as far as its size allows.
-func (w *writeCheck) extendCopy(ctx context.Context, workload Workload) {
+// commitWorkloadToCopy commits the workload to the copy, as far as its size allows.
+func (w *writeCheck) commitWorkloadToCopy(ctx context.Context, workload Workload) {
 	w.fail(w.store.Read(ctx, w.location.Goal, func(ours authority.View) error {
 		page, err := ours.Scan(ctx, ours.Lineage().End.Cursor-1, 1)
 		w.commits = page.Transactions
@@ -113,7 +113,7 @@ func (w *writeCheck) extendCopy(ctx context.Context, workload Workload) {
 	for w.syntheticCount < 2 && !w.stopped() || !w.passedCheckpoint() && w.withinBudget() {
 		w.commit("commitAuthority", w.nextSyntheticCommit())
 	}
-	w.compareStored(ctx, nil) // first, because a commit that was stored wrongly also upsets its retry
+	w.compareStoredCommits(ctx, nil) // first, because a commit that was stored wrongly also upsets its retry
 	w.tryRetriesAndConflicts()
 	w.readBack(ctx)
 }
@@ -154,9 +154,9 @@ func (w *writeCheck) checkNewStore(ctx context.Context, onCopy *writeCheck) {
 		w.expectHead("loadAuthority", w.head())
 		w.commit("commitAuthority", w.nextSyntheticCommit())
 	}
-	w.compareStored(ctx, nil)
+	w.compareStoredCommits(ctx, nil)
 	w.tryRetriesAndConflicts()
-	w.tryOutages()
+	w.checkConnectionOutages()
 	w.readBack(ctx)
 	w.checkSecondStore()
 }
@@ -188,7 +188,7 @@ func (w *writeCheck) commit(about string, t authority.Transaction) {
 
 func (w *writeCheck) expectApplied(about string, t authority.Transaction, answer []byte) {
 	t.Cursor, t.Revision = w.lastCommit().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
-	if w.expect(aboutCommit(about, t), answer, statusMember("applied"), textMember("cursor", t.Cursor.String())); w.stopped() {
+	if w.expect(commitSubject(about, t), answer, statusMember("applied"), textMember("cursor", t.Cursor.String())); w.stopped() {
 		return
 	}
 	w.commits, w.bytesHeld = append(w.commits, t), w.bytesHeld+len(t.Projection)
@@ -199,16 +199,16 @@ func (w *writeCheck) expectApplied(about string, t authority.Transaction, answer
 
 // readBack verifies the commits as this program reads them from the store, and then as LoopX reads them.
 func (w *writeCheck) readBack(ctx context.Context) {
-	w.compareStored(ctx, func(ours authority.View) {
+	w.compareStoredCommits(ctx, func(ours authority.View) {
 		if read := w.readHistory(ctx, ours, w.commits[0].Cursor-1); w.location.Goal == trialGoal {
 			read.readEdgeCases(ctx)
 		}
 	})
 }
 
-// compareStored compares the commits with this program's view of the store, and then passes that view to next, if
+// compareStoredCommits compares the commits with this program's view of the store, and then passes that view to next, if
 // next is not nil.
-func (w *writeCheck) compareStored(ctx context.Context, next func(authority.View)) {
+func (w *writeCheck) compareStoredCommits(ctx context.Context, next func(authority.View)) {
 	if w.stopped() {
 		return
 	}
