@@ -80,7 +80,6 @@ func (s *armState) isExpectedConflict(err error) bool {
 
 // recordArmDigests hashes the arms that have a Digest, so that checkArmDigestsUnchanged can verify that the
 // comparison did not change them.
-
 func (c *comparison) recordArmDigests(ctx context.Context) {
 	for s, digest := range c.hashArms(ctx, func(s *armState) bool { return s.digestBefore.IsZero() }) {
 		s.digestBefore = digest
