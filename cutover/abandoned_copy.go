@@ -13,8 +13,8 @@ import (
 
 // findAbandonedCopy returns the manifest whose unpublished copy occupies the default location of
 // target, or nil. current may be nil.
-func (f *Flow) findAbandonedCopy(ctx context.Context, current *manifest.Manifest, target manifest.Binding) *manifest.Manifest {
-	earlier := []*manifest.Manifest{current}
+func (f *Flow) findAbandonedCopy(ctx context.Context, currentManifest *manifest.Manifest, target manifest.Binding) *manifest.Manifest {
+	earlier := []*manifest.Manifest{currentManifest}
 	closed, _ := f.Folder.Closed() // a copy that no readable manifest accounts for stays a hold
 	for _, id := range closed {
 		if snap, err := f.Folder.LoadClosed(id); err == nil {

@@ -93,7 +93,7 @@ func (op Operation) storeExplicitRefusal(ctx context.Context, err error) error {
 // buildPreviewResult builds a preview's result: the plan, its holds, and the command that executes
 // it. The holds in more are listed first, because clearing the others would not help while they
 // remain.
-func (f *Flow) buildPreviewResult(r Request, plan Plan, more ...hold.Hold) (Result, error) {
+func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold) (Result, error) {
 	digest, err := plan.Digest()
 	if err != nil {
 		return Result{}, err
@@ -106,7 +106,7 @@ func (f *Flow) buildPreviewResult(r Request, plan Plan, more ...hold.Hold) (Resu
 	for _, flag := range request.Ignored(r) {
 		plan.Notes = append(plan.Notes, Note{"Warning", flag + " has no effect on " + r.Command})
 	}
-	plan.Holds = append(more, plan.Holds...)
+	plan.Holds = append(extraHolds, plan.Holds...)
 	result := Result{Command: r.Command, Status: "preview", OperationID: r.OperationID, MigrationID: plan.MigrationID,
 		Phase: plan.Phase, Plan: &plan, PlanDigest: digest, Report: plan.report}
 	if err := errors.Join(Held(plan), side.Unqualified(plan.report)); err != nil {

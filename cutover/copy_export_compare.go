@@ -83,14 +83,14 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 
 // unfinishedCopyError wraps a failure that left data in the target; left describes that data. An
 // interruption keeps its exit status.
-func unfinishedCopyError(err error, left string) error {
+func unfinishedCopyError(err error, leftoverText string) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
-		return &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: "stopped: " + left, Err: err}
+		return &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Sentence: "stopped: " + leftoverText, Err: err}
 	}
-	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + left, Err: err}
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + leftoverText, Err: err}
 }
 
 // planStandaloneCopy plans a copy and pins the source's newest commit. If the source grows afterwards, the

@@ -36,24 +36,24 @@ func (r *run) flushInterruptedWrites(m *manifest.Manifest) error {
 	return nil
 }
 
-// abortWithoutSaving makes the old store writable again although the manifest cannot be saved. The
+// abortWithoutSavingManifest makes the old store writable again although the manifest cannot be saved. The
 // manifest then still calls the Goal frozen, until a later abort closes it. An abort that could
 // lose data is not done this way, because the loss must be recorded first.
-func (r *run) abortWithoutSaving(ctx context.Context, plan Plan, unsaved error) error {
-	cause := hold.AsRefusal(unsaved)
+func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr error) error {
+	cause := hold.AsRefusal(saveErr)
 	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().isFrozenAfterMismatch() {
-		return unsaved
+		return saveErr
 	}
 	kind := r.direction().fromKind
 	if err := r.performAbort(context.WithoutCancel(ctx)); !r.oldStoreWritable {
-		return errors.Join(unsaved, err)
+		return errors.Join(saveErr, err)
 	}
-	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: unsaved,
+	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: saveErr,
 		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
 }
 
 // checkNotUnfrozenByAbort refuses to resume an import, compare or promote after
-// abortWithoutSaving has unfrozen the Goal: the source may have taken commits since. A freeze, cutover
+// abortWithoutSavingManifest has unfrozen the Goal: the source may have taken commits since. A freeze, cutover
 // or rollback finishes the undo instead.
 func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	switch r.request.Command {

@@ -44,7 +44,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err := d.verifyPublishedTarget(ctx); err != nil {
 		return d.freezeAfterMismatch(ctx, err)
 	}
-	if err := d.skipEpochsLostBeforeMarkdown(ctx); err != nil {
+	if err := d.skipLeaseEpochsOfLostStore(ctx); err != nil {
 		return err
 	}
 	list, err := d.verifyRetiredSource(ctx)
@@ -191,7 +191,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 		return err
 	}
 	if v := now.Authority(); v.Blocked || v.Kind != d.run.m.Source.Kind {
-		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row))
+		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the rollback did not make the source the authority: the state is %q", v.Row))
 	}
 	inPlace, err := d.to.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
@@ -227,7 +227,7 @@ func (d direction) finishRollback(ctx context.Context) error {
 // compareServerAfterRollback compares the stores field by field after a rollback into PostgreSQL.
 // The commits that were copied during the downtime had been compared only by digest.
 func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref) error {
-	if !d.run.preCompared || !d.isRollbackToServer() || d.run.m.Rollback.Exported == 0 {
+	if !d.run.comparedBeforeFreeze || !d.isRollbackToServer() || d.run.m.Rollback.Exported == 0 {
 		return nil
 	}
 	aside, err := d.from.Ref(d.retireTo, side.AccessUntouched)

@@ -18,8 +18,8 @@ import (
 // A live journal and the stores of an open migration are checked for damage automatically up to
 // this size, which takes well under a second.
 const (
-	quickCommits = 5000
-	quickBytes   = 16 << 20
+	autoVerifyMaxCommits = 5000
+	autoVerifyMaxBytes   = 16 << 20
 )
 
 // mismatchReasons are the reason codes that can result when a store is consistent in itself but has
@@ -31,9 +31,9 @@ var mismatchReasons = []string{"store_not_as_bound", "incident", "candidate_dive
 // executed command leaves a marker of the damage for status, until the damage is gone or adopt
 // accepts it. executed is the command's name, or empty for a preview, which must not write the
 // marker.
-func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, failure error, record position.Record, seen *position.Sight) {
+func (f *Flow) findDamageAfterCommand(ctx context.Context, executedCommand string, failure error, record position.Record, seen *position.Sight) {
 	// The marker is only a hint for status, so a failure to write it does not fail the command.
-	if failure == nil && executed == CommandAdopt {
+	if failure == nil && executedCommand == CommandAdopt {
 		_ = reconcile.Remember(f.Goal(), false)
 	}
 	switch {
@@ -42,7 +42,7 @@ func (f *Flow) findDamageAfterCommand(ctx context.Context, executed string, fail
 	case failure != nil && (damage.Is(failure) || slices.Contains(mismatchReasons, hold.AsRefusal(failure).Reason)):
 		ctx = reconcile.Thoroughly(ctx)
 	}
-	if f.findDamage(ctx, record, seen) && executed != "" {
+	if f.findDamage(ctx, record, seen) && executedCommand != "" {
 		_ = reconcile.Remember(f.Goal(), seen.A.Damaged || seen.B.Damaged)
 	}
 }
@@ -56,10 +56,10 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 		return false
 	case damage.Is(seen.A.Err), damage.Is(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true
-	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > quickCommits:
+	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > autoVerifyMaxCommits:
 		return false // another command is verifying them, or they are too large
 	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
-		return max(m.Source.Bytes, m.Target.Bytes) <= quickBytes
+		return max(m.Source.Bytes, m.Target.Bytes) <= autoVerifyMaxBytes
 	}
 	return !p.Authority.Blocked && reconcile.Traits(f.Goal(), p.Authority.Kind).Bare && f.isSmallDamagedJournal(ctx)
 }
@@ -68,7 +68,7 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 // LoopX refuses a whole journal for one damaged row.
 func (f *Flow) isSmallDamagedJournal(ctx context.Context) bool {
 	journal := f.Goal().Ref(authority.KindFile, side.AccessUntouched)
-	if info, err := os.Stat(journal.Path); err != nil || info.Size() > quickBytes {
+	if info, err := os.Stat(journal.Path); err != nil || info.Size() > autoVerifyMaxBytes {
 		return false
 	}
 	_, err := side.Ask(ctx, f.Stores, journal, side.History.Load)
@@ -131,9 +131,9 @@ func assessRepairability(ctx context.Context, g *side.Goal, m *manifest.Manifest
 	return ""
 }
 
-// refuseAvoidableLoss refuses an abort that would lose commits made after the new store's
+// refuseAvoidableCommitLoss refuses an abort that would lose commits made after the new store's
 // publication, if adopt could keep some of them and the operator has not accepted the loss.
-func (pl planner) refuseAvoidableLoss(ctx context.Context, ends string) error {
+func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor string) error {
 	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil
 	}
@@ -145,5 +145,5 @@ func (pl planner) refuseAvoidableLoss(ctx context.Context, ends string) error {
 	if p := position.Locate(record, seen); !p.Incident || seen.Repair == "" {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "incident", "an abort would lose the commits since the publication, through cursor %s; adopt keeps them", ends)
+	return hold.Refuse(hold.KindUnproved, "incident", "an abort would lose the commits since the publication, through cursor %s; adopt keeps them", lastCursor)
 }

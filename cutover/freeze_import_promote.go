@@ -18,7 +18,7 @@ func (r *run) performFreeze(ctx context.Context) error {
 	if r.m.Phase == manifest.PhasePlanned {
 		err := r.setAbandonedCopyAside(ctx)
 		if err == nil {
-			err = r.direction().testFolderMoves()
+			err = r.direction().testRenamesBetweenFolders()
 		}
 		if err == nil {
 			err = r.runStepsThrough(ctx, StepBound)
@@ -28,7 +28,7 @@ func (r *run) performFreeze(ctx context.Context) error {
 		}
 	}
 	if len(r.m.Fence.Probes) == 0 { // an older release recorded the last commit before testing the fence
-		_, err := r.direction().verifyBehindFence(ctx)
+		_, err := r.direction().verifyOldStoreAndTestFreeze(ctx)
 		if err := errors.Join(err, r.saveManifest()); err != nil { // save the test's result even if it failed
 			return err
 		}

@@ -116,9 +116,9 @@ func Unexamined(goal string, err error) Health {
 	return h
 }
 
-// worsenAnswer sets the answer if it is worse than the current one ("no" is worse than "unknown"),
+// downgradeAnswer sets the answer if it is worse than the current one ("no" is worse than "unknown"),
 // and reports whether it did. Otherwise it adds the cause as a warning.
-func (h *Health) worsenAnswer(answer, reason, cause string) (decides bool) {
+func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 	if h.Answer == no || h.Answer == answer {
 		h.warn(reason, cause)
 		return false
@@ -139,9 +139,9 @@ func (h *Health) warn(reason, summary string) {
 
 // markUnexamined downgrades the answer to "unknown" because err prevented an examination. what
 // names the thing that was not examined, such as "the store".
-func (h *Health) markUnexamined(what string, err error) {
+func (h *Health) markUnexamined(subject string, err error) {
 	r := hold.AsRefusal(err)
-	if h.worsenAnswer(unknown, r.Reason, what+" could not be examined ("+r.Sentence+")") && h.err == nil {
+	if h.downgradeAnswer(unknown, r.Reason, subject+" could not be examined ("+r.Sentence+")") && h.err == nil {
 		h.err = &hold.Refusal{Kind: max(r.Kind, hold.KindUnproved), Reason: r.Reason, Sentence: h.Summary, Err: err}
 	}
 }
@@ -155,12 +155,12 @@ type examination struct {
 
 // examineHealth runs the health checks and updates s with their findings. checked is the report of
 // a LoopX check that was just made, or nil.
-func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked *loopx.Report) {
+func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshReport *loopx.Report) {
 	x, h := examination{s, f, seen}, &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
 	if writable.ServerDown(seen.Observation.SelectedErr) && h.Answer == unknown {
 		cause := h.Cause
-		h.worsenAnswer(no, h.Reason, "its server is unreachable")
+		h.downgradeAnswer(no, h.Reason, "its server is unreachable")
 		h.Cause = cause
 	}
 	if x.checkSharedGoal(); h.Joined && h.err != nil {
@@ -169,7 +169,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if x.checkRegistryOfJoinedHost() {
 		return
 	}
-	h.Shared.Reach = x.findAgentsReach(ctx)
+	h.Shared.Reach = x.findHowAgentsConnect(ctx)
 	x.checkRegisteredAfterHandOverAbort()
 	x.warnOfStuckLocks()
 	x.warnOfRetiredStoreWrites()
@@ -178,7 +178,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
 		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX cannot read it either
-			h.worsenAnswer(no, h.Reason, "its store is damaged")
+			h.downgradeAnswer(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
 	}
@@ -186,8 +186,8 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, checked 
 	if x.checkHookUsesThisServer() && s.Position.Row().ID != "restore_interrupted" {
 		x.checkStateFile(ctx, head)
 	}
-	x.checkLoopXCanUseGoal(ctx, head, checked)
-	x.checkRequestLimit(ctx, head)
+	x.checkLoopXCanUseGoal(ctx, head, freshReport)
+	x.checkTodosFitLoopXRequest(ctx, head)
 	if h.Answer == yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
 		h.Summary += " through loopx-migrate exec"
 	}
@@ -214,7 +214,7 @@ func (x examination) checkRegisteredAfterHandOverAbort() {
 	}
 	if _, err := fence.ReadRegistry(path, x.f.Place.GoalID()); err != nil {
 		const cause = "the abort of its hand-over has not put it back into LoopX's registry"
-		h.worsenAnswer(no, "step_unfinished", cause)
+		h.downgradeAnswer(no, "step_unfinished", cause)
 		h.Live, h.Agents, h.err = false, position.AgentsNothing, hold.Refuse(hold.KindUnproved, "step_unfinished", cause)
 	}
 }
@@ -223,7 +223,7 @@ func (x examination) checkRegisteredAfterHandOverAbort() {
 // obstacle the first next step.
 func (x examination) markWritesBlocked(f writable.Finding) {
 	h := &x.Health
-	if !h.Live && h.Answer != no || !h.worsenAnswer(no, f.Code, f.Cause) {
+	if !h.Live && h.Answer != no || !h.downgradeAnswer(no, f.Code, f.Cause) {
 		return
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
@@ -235,8 +235,8 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 // suggestNextStep adds a next step: need is what the operator has to do first, and then is the
 // command to run afterwards. The step replaces all others if the Goal is idle or takes no writes.
 // Otherwise the first two existing steps are kept ahead of it.
-func (x examination) suggestNextStep(need string, then Request) {
-	step, row := x.Position.Remedy(need, then), x.Position.Row()
+func (x examination) suggestNextStep(remedy string, nextCommand Request) {
+	step, row := x.Position.Remedy(remedy, nextCommand), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
 		x.Next = nil
 	}
@@ -282,7 +282,7 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 		return head
 	}
 	var report writable.Report
-	if err == nil && x.asksLoopX() {
+	if err == nil && x.runsLoopXDryRun() {
 		report, err = writable.Check(ctx, g, live, head)
 	} else if err == nil {
 		report, err = writable.CheckQuickly(ctx, g, live, head)
@@ -300,10 +300,10 @@ func (x examination) checkStoreTakesWrites(ctx context.Context) (head authority.
 		h.warn(w.Code, w.Cause)
 		x.Idle = false
 	}
-	reach, obstacle := h.Shared.Reach, x.enforceDecisions(ctx)
+	reach, obstacle := h.Shared.Reach, x.installOwnerDecisions(ctx)
 	h.Shared = sharedgoal.Check(ctx, g)
 	h.Shared.Reach = reach
-	x.checkDecisionsInForce(cmp.Or(obstacle, h.Shared.DecisionsObstacle()))
+	x.reportPendingOwnerDecisions(cmp.Or(obstacle, h.Shared.DecisionsObstacle()))
 	for _, text := range h.Shared.Warnings() {
 		h.warn("", text)
 	}

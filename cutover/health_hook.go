@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// findAgentsReach returns how agents reach a shared Goal. It is zero for a local Goal, and where agents run
+// findHowAgentsConnect returns how agents reach a shared Goal. It is zero for a local Goal, and where agents run
 // as another user, whose hook this process cannot see.
-func (x examination) findAgentsReach(ctx context.Context) plain.Reach {
+func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 	if x.f.LoopX == nil || x.seen.Authority().Tenant == "" {
 		return plain.Reach{}
 	}
@@ -29,14 +29,14 @@ func (x examination) findAgentsReach(ctx context.Context) plain.Reach {
 
 // checkHook judges the installed hook by its files and by checked, a report of LoopX that may be nil.
 // It reports whether agents depend on a hook that does not work.
-func (x examination) checkHook(checked *loopx.Report) (broken bool) {
+func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	h, reach := &x.Health, &x.Health.Shared.Reach
 	if !reach.ByHook() || !x.Position.Live() {
 		return false
 	}
-	ran := checked != nil && checked.Plain
-	reach.Seen = ran && checked.Passed()
-	if ran && reach.State == plain.Installed && strings.Contains(checked.Summary, "local_authority_provider_unavailable") {
+	ran := freshReport != nil && freshReport.Plain
+	reach.Seen = ran && freshReport.Passed()
+	if ran && reach.State == plain.Installed && strings.Contains(freshReport.Summary, "local_authority_provider_unavailable") {
 		reach.State, reach.Fault, reach.NeedsExec = plain.Broken, "LoopX does not load the hook", true
 	}
 	if reach.State != plain.Broken {
@@ -49,7 +49,7 @@ func (x examination) checkHook(checked *loopx.Report) (broken bool) {
 	}
 	reach.Seen = false
 	cause := "plain loopx cannot open it: " + reach.Fault
-	if !h.worsenAnswer(no, loopx.HookMismatch, cause) {
+	if !h.downgradeAnswer(no, loopx.HookMismatch, cause) {
 		return true
 	}
 	if h.err == nil {
@@ -65,9 +65,9 @@ func (x examination) checkHook(checked *loopx.Report) (broken bool) {
 
 // checkHookCanLogIn connects as the installed hook does, unless plain LoopX has just been tried. The hook has
 // none of this process's passwords.
-func (x examination) checkHookCanLogIn(ctx context.Context, checked *loopx.Report) {
+func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.Report) {
 	h := &x.Health
-	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || checked != nil && checked.Plain {
+	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || freshReport != nil && freshReport.Plain {
 		return
 	}
 	host, _ := x.f.Folder.LoadHost() // the state of the Goal reports a record that cannot be read
@@ -80,7 +80,7 @@ func (x examination) checkHookCanLogIn(ctx context.Context, checked *loopx.Repor
 	if prefix, _ := pgurl.PasswordLine(user.Server(host.Postgres)); login.PasswordRefused {
 		cause, need = "the hook's password is missing or wrong", "put the line "+prefix+"PASSWORD into ~/.pgpass (mode 0600)"
 	}
-	if h.worsenAnswer(no, string(authority.ReasonReadUnavailable), cause) && h.err == nil {
+	if h.downgradeAnswer(no, string(authority.ReasonReadUnavailable), cause) && h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, h.Reason, "%s", cause)
 	}
 	x.suggestNextStep(need, Request{Command: "status"})

@@ -15,27 +15,27 @@ import (
 
 // checkLoopXCanUseGoal examines whether the project's LoopX can use the Goal. checked, the report
 // of a check that was just made, takes precedence over the recorded one; it may be nil.
-func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.Head, checked *loopx.Report) {
+func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.Head, freshReport *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
 		return
 	}
 	known := x.f.lookUpLoopXCompatibility(ctx, x.seen, head.Projection)
-	if checked == nil && x.asksLoopX() && h.Answer == yes && !isLoopXKnownIncompatible(known) {
-		checked = x.f.testLoopXCanWrite(ctx, x.seen)
+	if freshReport == nil && x.runsLoopXDryRun() && h.Answer == yes && !isLoopXKnownIncompatible(known) {
+		freshReport = x.f.testLoopXCanWrite(ctx, x.seen)
 	}
-	if known != nil && known.Remedy != "" && checked != nil && checked.Status != loopx.NotChecked && !checked.Unusable() {
+	if known != nil && known.Remedy != "" && freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable() {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
 	}
-	if h.LoopX = known; checked != nil {
-		if h.LoopX = checked; checked.Tells() {
-			known = checked
+	if h.LoopX = known; freshReport != nil {
+		if h.LoopX = freshReport; freshReport.Tells() {
+			known = freshReport
 		}
 	}
-	if x.checkHook(checked) {
+	if x.checkHook(freshReport) {
 		return
 	}
-	if x.checkHookCanLogIn(ctx, checked); known == nil || !x.Position.Live() {
+	if x.checkHookCanLogIn(ctx, freshReport); known == nil || !x.Position.Live() {
 		return
 	}
 	recheck := Request{Command: "status", CheckLoopX: true}
@@ -45,14 +45,14 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		return
 	case h.Display.Elsewhere != "" && known.Reason == loopx.LegacyReadOnly && h.Answer == unknown: // LoopX's problem is only a symptom of the missing store
 		h.Answer = ""
-		h.worsenAnswer(no, h.Reason, h.Cause)
+		h.downgradeAnswer(no, h.Reason, h.Cause)
 	case known.TimedOut:
-		if h.worsenAnswer(unknown, known.Reason, known.Doubt) && h.err == nil {
+		if h.downgradeAnswer(unknown, known.Reason, known.Doubt) && h.err == nil {
 			h.err = hold.Refuse(hold.KindUnproved, known.Reason, "%s", known.Doubt)
 			x.suggestNextStep("allow more time with --loopx-timeout, or wait until the machine is less busy", Request{Command: "status"})
 		}
 	case known.Status == loopx.NotChecked:
-		if known.Doubt != "" && h.worsenAnswer(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
+		if known.Doubt != "" && h.downgradeAnswer(unknown, known.Reason, known.Doubt) && known.Version != "" && h.err == nil {
 			if known.Reason == legacy.CodeStateUnreadable {
 				recheck = Request{Command: "inspect"}
 			}
@@ -64,7 +64,7 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 		}
 		fallthrough
 	default:
-		if h.worsenAnswer(no, known.Reason, known.Summary) {
+		if h.downgradeAnswer(no, known.Reason, known.Summary) {
 			x.suggestLoopXFix(known, recheck)
 		}
 		if h.Agents == position.AgentsWork {

@@ -63,7 +63,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
-	if !h.worsenAnswer(unknown, code, cause) {
+	if !h.downgradeAnswer(unknown, code, cause) {
 		return
 	}
 	h.Evidence = append(h.Evidence, "the state file shows the revision "+string(h.Display.Elsewhere))
@@ -89,8 +89,8 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: cause, Remedy: remedy})
 		return
 	}
-	if x.findRelease(ctx).NeedsStateFile() {
-		x.markNoTurn(legacy.CodeStateMissing, cause, remedy, Request{Command: "status"})
+	if x.findLoopXRelease(ctx).NeedsStateFile() {
+		x.markAgentsGetNoTurn(legacy.CodeStateMissing, cause, remedy, Request{Command: "status"})
 		return
 	}
 	x.Health.warn(legacy.CodeStateMissing, cause+", and the store stays in the runtime root: "+remedy)
@@ -99,7 +99,7 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 
 // checkStateFileIsCurrent warns if the state file is behind the store or LoopX cannot update it.
 // Agents can still commit in both cases. unread is the error from reading the file, if any.
-func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, unread error) {
+func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, readErr error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}
 	stale := func(code, why, need string) {
@@ -108,15 +108,15 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 			x.suggestNextStep(need, project)
 		}
 	}
-	if errors.Is(unread, fs.ErrNotExist) && x.findRelease(ctx).NeedsStateFile() {
+	if errors.Is(readErr, fs.ErrNotExist) && x.findLoopXRelease(ctx).NeedsStateFile() {
 		need, then := "restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", "status"
 		if h.Joined {
 			need, then = "", commandJoin
 		}
-		x.markNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one", need, Request{Command: then})
+		x.markAgentsGetNoTurn(legacy.CodeStateMissing, "its state file is missing, and LoopX gives no turn without one", need, Request{Command: then})
 		return
 	}
-	if errors.Is(unread, fs.ErrNotExist) {
+	if errors.Is(readErr, fs.ErrNotExist) {
 		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose")
 		x.Idle = false
 		return
@@ -125,8 +125,8 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		stale(f.Code, f.Cause, f.Remedy)
 		return
 	}
-	if unread != nil {
-		stale(legacy.CodeStateUnreadable, hold.AsRefusal(unread).Sentence, "make the state file readable")
+	if readErr != nil {
+		stale(legacy.CodeStateUnreadable, hold.AsRefusal(readErr).Sentence, "make the state file readable")
 		return
 	}
 	if d.Committed != 0 && !d.Pending() {

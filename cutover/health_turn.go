@@ -19,33 +19,33 @@ import (
 
 const commandJoin = "join"
 
-// markNoTurn records that LoopX would give no turn. need and then are the next step.
-func (x examination) markNoTurn(reason, cause, need string, then Request) {
+// markAgentsGetNoTurn records that LoopX would give no turn. need and then are the next step.
+func (x examination) markAgentsGetNoTurn(reason, cause, remedy string, nextCommand Request) {
 	h := &x.Health
-	if !h.worsenAnswer(no, reason, cause) {
+	if !h.downgradeAnswer(no, reason, cause) {
 		return
 	}
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, reason, "%s", cause)
 	}
-	x.suggestNextStep(need, then)
+	x.suggestNextStep(remedy, nextCommand)
 }
 
-// asksLoopX is false for lists, which have to stay cheap.
-func (x examination) asksLoopX() bool {
+// runsLoopXDryRun is false for lists, which have to stay cheap.
+func (x examination) runsLoopXDryRun() bool {
 	return x.f.LoopX != nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal
 }
 
-// findRelease returns the release of the project's LoopX, or "".
-func (x examination) findRelease(ctx context.Context) loopx.Release {
+// findLoopXRelease returns the release of the project's LoopX, or "".
+func (x examination) findLoopXRelease(ctx context.Context) loopx.Release {
 	p, _ := x.f.LoopX.Find(ctx) // checkLoopXCanUseGoal reports that
 	return p.Release
 }
 
-// enforceDecisions installs the owner's decisions on a joined host, as any command of the agents would first.
+// installOwnerDecisions installs the owner's decisions on a joined host, as any command of the agents would first.
 // It returns why their hook would then refuse a turn.
-func (x examination) enforceDecisions(ctx context.Context) error {
-	if !x.Health.Joined || !x.asksLoopX() || x.f.LoopX.SkipCheck || x.Health.Shared.Reach.State == "" {
+func (x examination) installOwnerDecisions(ctx context.Context) error {
+	if !x.Health.Joined || !x.runsLoopXDryRun() || x.f.LoopX.SkipCheck || x.Health.Shared.Reach.State == "" {
 		return nil
 	}
 	if err := gateway.EnforceDecisions(ctx, x.f.Place); gateway.IsDecisionsPending(err) {
@@ -54,7 +54,7 @@ func (x examination) enforceDecisions(ctx context.Context) error {
 	return nil // the comparison that follows reports any other failure
 }
 
-func (x examination) checkDecisionsInForce(obstacle error) {
+func (x examination) reportPendingOwnerDecisions(obstacle error) {
 	if obstacle == nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (x examination) checkDecisionsInForce(obstacle error) {
 	if link, err := gateway.LoadLink(x.f.Place); err == nil && !pathname.Exists(link.Registry) {
 		cause, need, then = "the project's registry is missing", "", commandJoin
 	}
-	x.markNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: then})
+	x.markAgentsGetNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: then})
 }
 
 // checkRegistryOfJoinedHost finds the project of a joined host whose registry git has put back to the serving
@@ -89,19 +89,19 @@ func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	}
 	const cause = "this host has joined it, but the project's registry now has another host's paths, as after a git checkout"
 	x.Health = Health{Joined: true, Agents: position.AgentsNothing, goal: x.Health.goal}
-	x.markNoTurn("two_runtime_roots", cause, "", Request{Command: commandJoin})
+	x.markAgentsGetNoTurn("two_runtime_roots", cause, "", Request{Command: commandJoin})
 	x.Next = x.Next[len(x.Next)-1:]
 	return true
 }
 
-// checkRequestLimit warns of more Todos than quota should-run can plan with. The size is an estimate.
-func (x examination) checkRequestLimit(ctx context.Context, head authority.Head) {
+// checkTodosFitLoopXRequest warns of more Todos than quota should-run can plan with. The size is an estimate.
+func (x examination) checkTodosFitLoopXRequest(ctx context.Context, head authority.Head) {
 	const tooSmallToMatter = 256 << 10
-	if len(head.Projection) < tooSmallToMatter || !x.findRelease(ctx).LimitsRequests() {
+	if len(head.Projection) < tooSmallToMatter || !x.findLoopXRelease(ctx).LimitsRequests() {
 		return
 	}
 	for _, limit := range hold.PlanningLimit(head.Projection, x.f.Place.GoalID()) {
-		if h := &x.Health; h.worsenAnswer(unknown, limit.Code, limit.Detail) {
+		if h := &x.Health; h.downgradeAnswer(unknown, limit.Code, limit.Detail) {
 			h.err = errors.Join(h.err, hold.Refuse(hold.KindUnproved, limit.Code, "%s", limit.Detail))
 			x.suggestNextStep("complete and archive some Todos, unless `loopx quota should-run` still answers", Request{Command: "status"})
 		}

@@ -31,7 +31,7 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 		return Result{}, err
 	}
 	if !r.Execute {
-		r.Accept = pinnedByProject(plan).Accepted // by record, so that the execution leaves later offers out
+		r.Accept = stripVolatilePlanFields(plan).Accepted // by record, so that the execution leaves later offers out
 		result, err := f.PreviewCopy(r, plan)
 		if len(plan.Accepted) == 0 { // the next command names each offer, so that it accepts none that was not shown
 			for _, h := range plan.Holds {
@@ -49,11 +49,11 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 			return Result{begunOperation: r.OperationID}, err
 		}
 	}
-	return f.updateStateFileAfterOffers(ctx, r, "done", len(chosen)), nil
+	return f.updateStateFileAfterInstall(ctx, r, "done", len(chosen)), nil
 }
 
-// hasInstalledOffersOf reports whether r repeats an execution that has installed all its validation commands.
-func (f *Flow) hasInstalledOffersOf(r Request) bool {
+// alreadyInstalledValidationCommands reports whether r repeats an execution that has installed all its validation commands.
+func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Accepted: r.Accept}
 	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
 		return false
@@ -66,9 +66,9 @@ func (f *Flow) hasInstalledOffersOf(r Request) bool {
 	return !slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return !subjects[a.Record] })
 }
 
-// updateStateFileAfterOffers cannot fail, because the commands are installed. The next project or
+// updateStateFileAfterInstall cannot fail, because the commands are installed. The next project or
 // status explains a state file that stays stale.
-func (f *Flow) updateStateFileAfterOffers(ctx context.Context, r Request, status string, installed int) Result {
+func (f *Flow) updateStateFileAfterInstall(ctx context.Context, r Request, status string, installed int) Result {
 	result := Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {
 		result.Facts = stateFileUpdateFacts(d)

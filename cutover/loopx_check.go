@@ -148,13 +148,13 @@ func (f *Flow) areLocksBusy() bool {
 
 // changedByOtherCommand reports whether another loopx-migrate command is running, or has changed
 // the selector or manifest since before. That command may then be the reason why LoopX was refused.
-func (f *Flow) changedByOtherCommand(ctx context.Context, before Seen) bool {
+func (f *Flow) changedByOtherCommand(ctx context.Context, oldState Seen) bool {
 	if lockfile.Running(f.Folder.OperatorLock()).PID != 0 {
 		return true
 	}
 	seen, err := f.Look(ctx)
-	return err == nil && (!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) ||
-		!reflect.DeepEqual(seen.Snapshot.Manifest, before.Snapshot.Manifest))
+	return err == nil && (!bytes.Equal(seen.Observation.Selector.Text, oldState.Observation.Selector.Text) ||
+		!reflect.DeepEqual(seen.Snapshot.Manifest, oldState.Snapshot.Manifest))
 }
 
 // testLoopXCanWrite has the installed LoopX test the Goal, normally by a dry run of a write. It
@@ -202,7 +202,7 @@ func (f *Flow) describeMove(result Result) string {
 // an execution it runs the check, once the outcome is stored and all locks are released. The check
 // is not part of the outcome, so a retry of the command checks again.
 func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Result, err error) (Result, error) {
-	_, moves := storeMoves[r.Command]
+	_, moves := movingCommands[r.Command]
 	switch {
 	case f.LoopX == nil || !moves && r.Command != CommandResume:
 		return result, err

@@ -75,9 +75,9 @@ func (r *run) forgetLostServerAt(url string) error {
 	return lostserver.Remove(r.f.Folder, func(s lostserver.Server) bool { return s.IsAt(url, r.m.Target.Tenant) })
 }
 
-// skipEpochsLostBeforeMarkdown raises the lease epochs of a new store above those that a lost store had issued
+// skipLeaseEpochsOfLostStore raises the lease epochs of a new store above those that a lost store had issued
 // before the Goal returned to its Markdown files, which cannot skip epochs themselves.
-func (d direction) skipEpochsLostBeforeMarkdown(ctx context.Context) error {
+func (d direction) skipLeaseEpochsOfLostStore(ctx context.Context) error {
 	seen, _ := d.run.f.Folder.Seen() // status reports a damaged file
 	if !d.from.Traits().Files || seen.Identity != "" || len(seen.Epochs) == 0 {
 		return nil

@@ -54,7 +54,7 @@ func (d direction) freezeSelectorSoReadersWait(ctx context.Context) (err error) 
 	go func() { runtimes <- system.Processes(isLoopXBackgroundProcess) }()
 	d.run.resumeReaders, err = fence.Suspend(d.run.f.Place, d.run.m)
 	if err == nil && !d.from.Traits().Files { // Markdown files are not moved, so reads in flight are safe
-		awaitProcessesIdle(ctx, <-runtimes, min(time.Until(d.run.timer.dueTime())/2, maxIdleWait))
+		awaitProcessesIdle(ctx, <-runtimes, min(time.Until(d.run.timer.expiryTime())/2, maxIdleWait))
 	}
 	return err
 }

@@ -98,16 +98,16 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	return result, true, nil
 }
 
-// refuseUnlessAlreadyRun handles a command that may not run in this runtime root. If the operation has
+// replayOutcomeOrRefuse handles a command that may not run in this runtime root. If the operation has
 // already run, here or on another host, it returns the stored outcome; otherwise it returns
 // refused.
-func (f *Flow) refuseUnlessAlreadyRun(ctx context.Context, r Request, refused error) (Result, error) {
+func (f *Flow) replayOutcomeOrRefuse(ctx context.Context, r Request, refusalErr error) (Result, error) {
 	if op, err := f.newOperation(r); r.Execute && err == nil && f.authorize() == nil {
 		if result, done, err := op.replayOutcome(ctx); done {
 			return f.addNextSteps(ctx, r, result, err)
 		}
 	}
-	return f.addNextSteps(ctx, r, Result{}, refused)
+	return f.addNextSteps(ctx, r, Result{}, refusalErr)
 }
 
 // loadManifestOfOutcome returns the manifest of an outcome's migration, or nil if the outcome has

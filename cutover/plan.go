@@ -88,7 +88,7 @@ func (p Plan) liveStore() PlanSide {
 // Digest returns the plan's digest: "sha256:" followed by 64 hexadecimal digits.
 func (p Plan) Digest() (string, error) {
 	if p.Command == CommandProject {
-		p = pinnedByProject(p)
+		p = stripVolatilePlanFields(p)
 	}
 	d, err := manifest.DigestOf(p)
 	return "sha256:" + d.String(), err

@@ -126,7 +126,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if ends != "" {
-		if err := pl.refuseAvoidableLoss(ctx, ends); err != nil {
+		if err := pl.refuseAvoidableCommitLoss(ctx, ends); err != nil {
 			return p, err
 		}
 		p.Holds = []hold.Hold{{Code: hold.CommitsLost, Record: ends, Acceptable: true,
@@ -156,8 +156,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 
 // refuseIfPublished refuses an abort once the new store is published, because LoopX may be writing
 // to it.
-func refuseIfPublished(is bool, reason, sentence string) error {
-	if !is {
+func refuseIfPublished(published bool, reason, sentence string) error {
+	if !published {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
@@ -180,7 +180,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
-		if err := pl.checkRewoundServer(ctx, target); err != nil {
+		if err := pl.checkServerIsUsableTarget(ctx, target); err != nil {
 			return p, err
 		}
 		p = pl.planRollbackWithLostCommits(p, target.End.Cursor)
@@ -203,7 +203,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if p.Holds, err = pl.rollbackHolds(ctx, m, found, onto); err != nil {
 		return p, err
 	}
-	pl.describeRunningLeases(&p, p.Holds, leaseRecordsIn(found.Head))
+	pl.describeRunningLeases(&p, p.Holds, leasesOfHead(found.Head))
 	if err := pl.addRollbackLoopXHolds(ctx, installed, &p, onto, found.Head); err != nil {
 		return p, err
 	}
@@ -220,7 +220,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 }
 
 func (pl planner) targetNotAuthorityError() error {
-	return unlessUnread(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
+	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
 		"the target of this migration is not the authority: %s", cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// leaseRecordsIn returns the leases of a head by Todo.
-func leaseRecordsIn(projection authority.Canonical) map[string][]byte {
+// leasesOfHead returns the leases of a head by Todo.
+func leasesOfHead(projection authority.Canonical) map[string][]byte {
 	records := map[string][]byte{}
 	for _, lease := range head.Of(projection).Leases {
 		records[lease.TodoID] = lease.Text
@@ -21,8 +21,8 @@ func leaseRecordsIn(projection authority.Canonical) map[string][]byte {
 	return records
 }
 
-// leaseRecordsOf returns the leases of Markdown files by Todo.
-func leaseRecordsOf(goal *legacy.Goal) map[string][]byte {
+// leasesOfMarkdownFiles returns the leases of Markdown files by Todo.
+func leasesOfMarkdownFiles(goal *legacy.Goal) map[string][]byte {
 	records := map[string][]byte{}
 	for _, lease := range goal.Leases {
 		records[lease.TodoID] = lease.Record

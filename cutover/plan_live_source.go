@@ -62,7 +62,7 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
-		return unlessUnread(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail))
+		return preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail))
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
@@ -113,7 +113,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 		target.Identity = p.Target.Identity
 	}
 	pair := &manifest.Manifest{MigrationID: p.MigrationID, Source: source, Target: target, Retained: p.retained}
-	if storeMoves[p.Command] == side.Leaves {
+	if movingCommands[p.Command] == side.Leaves {
 		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
 		holds = pl.addFolderAndLockHolds(holds, pair)
 	}
@@ -211,7 +211,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	}
 	p.Accepted = pl.renewAcceptances(goal, holds)
 	holds = append(holds, pl.strayFileHolds(p)...)
-	pl.describeRunningLeases(&p, holds, leaseRecordsOf(goal))
+	pl.describeRunningLeases(&p, holds, leasesOfMarkdownFiles(goal))
 	// Markdown files have no store identity, so their paths tell this Goal from another with the
 	// same id.
 	p.Source = PlanSide{Kind: pl.seen.Verdict.Kind, Place: Target{Path: pl.f.Place.Root() + "\n" + pl.f.Registration.StateFile}.Place()}

@@ -260,7 +260,7 @@ func (r *run) chooseStoreFileFormats() {
 		if onto, err := sourceAfterRollback(r.m, r.request, release); err == nil && onto.Format != r.m.Source.Format {
 			intent.UpgradeJournal, intent.OldestFormats = onto.Format == authority.FormatFileV1, onto.Format == authority.FormatFileV0
 		}
-	case storeMoves[intent.Command] == side.Leaves:
+	case movingCommands[intent.Command] == side.Leaves:
 		intent.OldestFormats = r.g.Store(r.m, side.Source).Traits().Files && release.NeedsOldestFormats()
 	}
 }

@@ -43,7 +43,7 @@ func (r *run) preCopy(ctx context.Context) error {
 	if err := d.copyRemainder(ctx); err != nil { // copy the commits made meanwhile, to measure what that costs
 		return err
 	}
-	r.preCompared = true
+	r.comparedBeforeFreeze = true
 	tail, trips := time.Since(begun), 1 // one round trip verifies a store in a server
 	if d.to.Traits().Fixed {
 		trips++ // to open the candidate
@@ -107,16 +107,16 @@ func (r *run) connectServer(ctx context.Context) error {
 // Otherwise it saves the manifest. sample is the duration of similar work that included sampleTrips
 // round trips to a server. The downtime is assumed to repeat the sample's local work the given
 // number of times, and to need a fixed number of round trips.
-func (r *run) checkPredictedStall(ctx context.Context, times int, sample time.Duration, sampleTrips int) error {
+func (r *run) checkPredictedStall(ctx context.Context, sampleRepeats int, sampleTime time.Duration, sampleTrips int) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
 	}
-	local := max(0, sample-time.Duration(sampleTrips)*r.roundTrip)
-	network := stallTrips * r.roundTrip
+	local := max(0, sampleTime-time.Duration(sampleTrips)*r.roundTrip)
+	network := stallRoundTrips * r.roundTrip
 	if r.direction().from.Traits().Files {
-		network = markdownStallTrips * r.roundTrip
+		network = markdownStallRoundTrips * r.roundTrip
 	}
-	predicted := time.Duration(times)*local + network
+	predicted := time.Duration(sampleRepeats)*local + network
 	r.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
 	if predicted > r.request.MaxStall {
 		return hold.Refuse(hold.KindRefused, "stall_too_long",
@@ -170,7 +170,7 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	if r.report = &report; report.Verdict != parity.Qualified {
 		return rollbackCopyDiffersError()
 	}
-	r.newVerified, r.preCompared = &built, true
+	r.newVerified, r.comparedBeforeFreeze = &built, true
 	return nil
 }
 

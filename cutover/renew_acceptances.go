@@ -22,7 +22,7 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	if len(now) == 0 {
 		return nil
 	}
-	earlier := map[recordText]manifest.Accepted{}
+	earlier := map[findingText]manifest.Accepted{}
 	for _, id := range pl.seen.closedIDs {
 		if closed, err := pl.f.Folder.LoadClosed(id); err == nil {
 			pl.indexAcceptancesByText(earlier, closed.Manifest)
@@ -30,7 +30,7 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 	}
 	pl.indexAcceptancesByText(earlier, pl.seen.Snapshot.Manifest)
 	for i, h := range holds {
-		if accepted, same := earlier[now[holdName{h.Code, h.Record}]]; same && h.Acceptable {
+		if accepted, same := earlier[now[holdKey{h.Code, h.Record}]]; same && h.Acceptable {
 			accepted.Record, accepted.OperationID = h.Record, "" // the name may contain a line number, which may have changed
 			holds[i].Accepted, renewed = true, append(renewed, accepted)
 		}
@@ -40,7 +40,7 @@ func (pl planner) renewAcceptances(goal *legacy.Goal, holds []hold.Hold) (renewe
 
 // indexAcceptancesByText adds the acceptances of migration m to the map, keyed by the text that each
 // concerned when the state file was frozen. m may be nil.
-func (pl planner) indexAcceptancesByText(to map[recordText]manifest.Accepted, m *manifest.Manifest) {
+func (pl planner) indexAcceptancesByText(to map[findingText]manifest.Accepted, m *manifest.Manifest) {
 	if m == nil || m.Kept == nil {
 		return
 	}
@@ -54,21 +54,21 @@ func (pl planner) indexAcceptancesByText(to map[recordText]manifest.Accepted, m 
 	}
 	then := acceptableFindings(legacy.Inspect(kept.Files, pl.f.Now()))
 	for _, accepted := range m.Accepted {
-		if record, found := then[holdName{accepted.Hold, accepted.Record}]; found {
+		if record, found := then[holdKey{accepted.Hold, accepted.Record}]; found {
 			to[record] = accepted
 		}
 	}
 }
 
-type holdName struct{ code, record string }
+type holdKey struct{ code, record string }
 
-// recordText identifies a finding in the state file by its kind and the text that it concerns.
-type recordText struct{ code, key, text string }
+// findingText identifies a finding in the state file by its kind and the text that it concerns.
+type findingText struct{ code, key, text string }
 
 // acceptableFindings returns the findings in a state file that an operator may accept. A finding's
 // text runs from its Todo's line through its own line and the indented lines after it. If the
 // finding names no line, its text is the whole file.
-func acceptableFindings(goal *legacy.Goal) map[holdName]recordText {
+func acceptableFindings(goal *legacy.Goal) map[holdKey]findingText {
 	findings := slices.DeleteFunc(goal.Holds(), func(f legacy.Finding) bool {
 		return f.Weight != legacy.Acceptable || f.Code == legacy.CodeWriterDied
 	})
@@ -82,7 +82,7 @@ func acceptableFindings(goal *legacy.Goal) map[holdName]recordText {
 		}
 	}
 	lines := bytes.Split(goal.Files.State, []byte("\n"))
-	records := map[holdName]recordText{}
+	records := map[holdKey]findingText{}
 	for _, f := range findings {
 		text, first := goal.Files.State, cmp.Or(todoLines[f.TodoID], f.Line)
 		if 0 < first && first <= f.Line && f.Line <= len(lines) {
@@ -93,8 +93,8 @@ func acceptableFindings(goal *legacy.Goal) map[holdName]recordText {
 			text = bytes.Join(lines[first-1:last], []byte("\n"))
 		}
 		h := hold.OfFinding(f, goal.Files.Goal)
-		name := holdName{h.Code, h.Record}
-		records[name] = recordText{f.Code, f.Key, records[name].text + string(text)}
+		name := holdKey{h.Code, h.Record}
+		records[name] = findingText{f.Code, f.Key, records[name].text + string(text)}
 	}
 	return records
 }

@@ -14,7 +14,7 @@ import (
 func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandResume
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
-		return f.refuseUnlessAlreadyRun(ctx, r, err)
+		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
 	before, _ := f.Folder.Load() // the plan reports an unreadable manifest
 	result, err := f.Once(ctx, r, Deed{

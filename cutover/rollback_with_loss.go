@@ -16,10 +16,10 @@ import (
 // planRollbackWithLostCommits plans a rollback from a target that is missing or ends before the
 // commit at which it was promoted. The source returns as it was retired, and commits that only the
 // target had are lost.
-func (pl planner) planRollbackWithLostCommits(p Plan, ends authority.Cursor) Plan {
+func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
-	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: ends.String(), Acceptable: true,
-		Detail: m.Target.Kind.Called() + " has " + screen.Count(ends, "commit") + " of the Goal, and was promoted at cursor " + m.Target.Cursor.String() + ": " +
+	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: lastCursor.String(), Acceptable: true,
+		Detail: m.Target.Kind.Called() + " has " + screen.Count(lastCursor, "commit") + " of the Goal, and was promoted at cursor " + m.Target.Cursor.String() + ": " +
 			reconcile.DescribeLoss(reconcile.LastKnownCursor(pl.f.Goal(), m, m.Target), m.Source.Cursor)}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
 		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),
@@ -30,9 +30,9 @@ func (pl planner) planRollbackWithLostCommits(p Plan, ends authority.Cursor) Pla
 	return p
 }
 
-// checkRewoundServer refuses to take a server for the target that has lost commits if it is another database,
+// checkServerIsUsableTarget refuses to take a server for the target that has lost commits if it is another database,
 // or one in which the rollback could not close the Goal, such as a standby.
-func (pl planner) checkRewoundServer(ctx context.Context, found side.Stand) error {
+func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.Stand) error {
 	target := pl.seen.Snapshot.Manifest.Target
 	if target.Tenant == "" {
 		return nil
@@ -67,7 +67,7 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	if err := r.undoSteps(ctx, side.Quarantine); err != nil {
 		return err
 	}
-	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 { // for skipEpochsLostBeforeMarkdown
+	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 { // for skipLeaseEpochsOfLostStore
 		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
 			return err
 		}

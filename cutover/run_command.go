@@ -43,7 +43,7 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 		return p, err
 	}
 	from := manifest.Binding{}
-	if selected := pl.seen.Observation.Selector.Selection; selected != nil && storeMoves[pl.r.Command] == side.Leaves {
+	if selected := pl.seen.Observation.Selector.Selection; selected != nil && movingCommands[pl.r.Command] == side.Leaves {
 		from = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
 	}
 	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant})
@@ -68,9 +68,9 @@ func migrationCommands() map[string]stepCommand {
 	}
 }
 
-// storeMoves lists the commands that take the Goal out of its store or into a new one. For a store
+// movingCommands lists the commands that take the Goal out of its store or into a new one. For a store
 // in a server, the right to do so is checked before anything is frozen.
-var storeMoves = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutover: side.Leaves, CommandRollback: side.Leaves, CommandPromote: side.Enters}
+var movingCommands = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutover: side.Leaves, CommandRollback: side.Leaves, CommandPromote: side.Enters}
 
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
 // lists the possible next commands.
@@ -83,7 +83,7 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 		return Result{}, err
 	}
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
-		return f.refuseUnlessAlreadyRun(ctx, r, err)
+		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
 	if abort, err := f.planAbortWithoutManifest(ctx, r); abort != nil || err != nil {
 		if err != nil {
@@ -139,7 +139,7 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 // to a Goal at a time. A user without a grant is refused even if an outcome is stored; otherwise a
 // stored outcome is returned instead of calling do. Both are checked again under the lock. Revoke
 // takes that lock too, so the grant lasts until the command ends.
-func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, do func(Operation) (Result, error)) (Result, error) {
+func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, runCommand func(Operation) (Result, error)) (Result, error) {
 	op, err := f.newOperation(r)
 	if err != nil {
 		return Result{}, err
@@ -160,7 +160,7 @@ func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, do func(
 	if result, done, err := op.replayOutcome(ctx); done {
 		return result, errors.Join(err, unlock())
 	}
-	result, err := do(op)
+	result, err := runCommand(op)
 	return result, errors.Join(err, unlock())
 }
 
@@ -271,7 +271,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	run := op.f.newRun(seen.Snapshot, r)
 	if m := seen.Snapshot.Manifest; m != nil && m.Intent != nil && !mayOverrideIntent(r, m.Intent) {
 		side.TakeUp(ctx, run.g, m)
-		if err := errors.Join(checkSameIntent(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m)); err != nil {
+		if err := errors.Join(checkIntentIsSameOperation(m.Intent, r, op.Fingerprint), run.flushInterruptedWrites(m)); err != nil {
 			return nil, err
 		}
 		if err := run.checkNotUnfrozenByAbort(ctx); err != nil {
@@ -294,7 +294,7 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	err = errors.Join(op.f.checkAuthorityUnchanged(ctx, seen), run.flushInterruptedWrites(seen.Snapshot.Manifest))
 	if err == nil {
 		if err = run.recordIntent(plan, op.Fingerprint); err != nil && r.Command == CommandAbort {
-			err = run.abortWithoutSaving(ctx, plan, err)
+			err = run.abortWithoutSavingManifest(ctx, plan, err)
 		}
 	}
 	if err != nil {
@@ -345,7 +345,7 @@ func (f *Flow) checkAuthorityUnchanged(ctx context.Context, before Seen) error {
 	if seen.Verdict.Row != before.Verdict.Row || seen.Verdict.Identity != before.Verdict.Identity ||
 		!bytes.Equal(seen.Observation.Selector.Text, before.Observation.Selector.Text) {
 		changed := hold.Refuse(hold.KindConflict, "authority_changed", "the authority was %q and is now %q", before.Verdict.Row, seen.Verdict.Row)
-		return unlessUnread(seen.Observation, unlessUnread(before.Observation, changed))
+		return preferReadError(seen.Observation, preferReadError(before.Observation, changed))
 	}
 	return nil
 }
@@ -356,7 +356,7 @@ func mayOverrideIntent(r Request, intent *manifest.Intent) bool {
 	return r.Command == CommandAbort && intent.Command != CommandAbort
 }
 
-func checkSameIntent(intent *manifest.Intent, r Request, fingerprint authority.Digest) error {
+func checkIntentIsSameOperation(intent *manifest.Intent, r Request, fingerprint authority.Digest) error {
 	if intent.OperationID == r.OperationID && intent.Fingerprint == fingerprint {
 		return nil
 	}
@@ -370,7 +370,7 @@ func Unfinished(m *manifest.Manifest) error {
 	if m == nil || m.Intent == nil {
 		return nil
 	}
-	return checkSameIntent(m.Intent, Request{}, authority.Digest{})
+	return checkIntentIsSameOperation(m.Intent, Request{}, authority.Digest{})
 }
 
 // checkCommandMayBegin refuses a command that the manifest does not allow now.

@@ -25,10 +25,10 @@ func runsMigrationSteps(command string) bool {
 	return is || command == CommandResume
 }
 
-// ignoreStoresInTransit discards observations of a store that looks lost or changed while a running
+// ignoreStoresBeingMoved discards observations of a store that looks lost or changed while a running
 // command is copying, locking or renaming it. That command verifies the store, and no other command
 // can act on it meanwhile. Observations of the authority are always kept.
-func ignoreStoresInTransit(record position.Record, seen *position.Sight) {
+func ignoreStoresBeingMoved(record position.Record, seen *position.Sight) {
 	if record.Manifest == nil || record.Manifest.Intent == nil {
 		return
 	}

@@ -31,14 +31,14 @@ type run struct {
 	oldVerified, newVerified *side.Proof
 	// preCopied is the last commit that a rollback copied to the source before the freeze.
 	preCopied authority.Bookmark
-	// preCompared says that the stores were compared before the freeze. Matching digests then
+	// comparedBeforeFreeze says that the stores were compared before the freeze. Matching digests then
 	// suffice for the commits made since.
-	preCompared bool
+	comparedBeforeFreeze bool
 	// bothVerified says that this run has verified both stores in full, after an earlier run
 	// compared them.
 	bothVerified bool
-	// pinUnsaved says that the old store's last commit is recorded in m, but not yet saved to disk.
-	pinUnsaved bool
+	// lastCommitUnsaved says that the old store's last commit is recorded in m, but not yet saved to disk.
+	lastCommitUnsaved bool
 	// resumedAt is when this run resumed an interrupted command; zero in a command's first run.
 	resumedAt time.Time
 	// prober is the test writer that the freeze must refuse; nil until step 1 has prepared it.
@@ -198,7 +198,7 @@ func (r *run) saveManifest() error {
 	if err != nil {
 		return err
 	}
-	r.pinUnsaved = false
+	r.lastCommitUnsaved = false
 	*r.m = *snap.Manifest // update in place: the side.Store values share this pointer
 	r.snap = manifest.Snapshot{Manifest: r.m, Digest: snap.Digest}
 	return nil
@@ -217,7 +217,7 @@ func (r *run) clearIntent() error {
 }
 
 // runStepsThrough runs the remaining steps, up to and including the one named last.
-func (r *run) runStepsThrough(ctx context.Context, last string) error {
+func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 	at := r.completedStage(ctx)
 	for _, step := range Line() {
 		if at == position.ReachedLive || step.Reaches > at {
@@ -226,7 +226,7 @@ func (r *run) runStepsThrough(ctx context.Context, last string) error {
 			}
 			r.timer.noteProgress()
 		}
-		if step.Name == last {
+		if step.Name == lastStep {
 			return nil
 		}
 	}
@@ -281,7 +281,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		if err := r.preCopy(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
-		if err := r.direction().testFolderMoves(); err != nil {
+		if err := r.direction().testRenamesBetweenFolders(); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
 		if err := r.direction().writeJournalIdentity(); err != nil {

@@ -19,15 +19,15 @@ const (
 	// serverGrace is how long after the stall limit a run waits for a server, to undo its steps or
 	// to finish them.
 	serverGrace = 1700 * time.Millisecond
-	// graceTrips extends serverGrace to this many round trips for a distant server. It covers a new
+	// graceRoundTrips extends serverGrace to this many round trips for a distant server. It covers a new
 	// connection and the longest undo.
-	graceTrips = 20
-	// stallTrips is the number of round trips during the downtime of a cutover into a server, if
+	graceRoundTrips = 20
+	// stallRoundTrips is the number of round trips during the downtime of a cutover into a server, if
 	// agents wrote until the freeze.
-	stallTrips = 7
-	// markdownStallTrips is that number for Markdown files, which are copied and compared entirely
+	stallRoundTrips = 7
+	// markdownStallRoundTrips is that number for Markdown files, which are copied and compared entirely
 	// during the downtime.
-	markdownStallTrips = 10
+	markdownStallRoundTrips = 10
 	// flushesPerStall is roughly how many disk flushes a move needs while it holds LoopX's locks.
 	flushesPerStall = 18
 	// maxDefaultStall caps the default stall limit below the 8 s for which readers can be kept
@@ -53,34 +53,34 @@ var errStall = errors.New("the stall limit was reached")
 // already frozen has no timer, because finishing is then the quickest way to end the downtime.
 // Methods that accept a nil timer say so.
 type stallTimer struct {
-	limit    time.Duration   // zero means noProgressLimit since the last progress
-	grace    time.Duration   // extra time for a server after the limit
-	ends     context.Context // done at the limit, or when the command is interrupted
-	idle     *time.Timer     // fires after noProgressLimit; nil if there is a limit
-	unwatch  func() bool
-	releases []context.CancelFunc
+	limit               time.Duration   // zero means noProgressLimit since the last progress
+	grace               time.Duration   // extra time for a server after the limit
+	limitCtx            context.Context // done at the limit, or when the command is interrupted
+	noProgressTimer     *time.Timer     // fires after noProgressLimit; nil if there is a limit
+	stopCancellingSteps func() bool
+	cancelFuncs         []context.CancelFunc
 }
 
 // startStallTimer starts the timer. The returned context is for the steps that the limit may
 // cancel.
 func startStallTimer(ctx context.Context, limit, roundTrip time.Duration) (*stallTimer, context.Context) {
-	t := &stallTimer{limit: limit, grace: max(serverGrace, graceTrips*roundTrip)}
+	t := &stallTimer{limit: limit, grace: max(serverGrace, graceRoundTrips*roundTrip)}
 	if limit != 0 {
 		ends, release := context.WithTimeoutCause(ctx, limit, errStall)
-		t.ends, t.releases = ends, append(t.releases, release)
+		t.limitCtx, t.cancelFuncs = ends, append(t.cancelFuncs, release)
 	} else {
 		ends, end := context.WithCancelCause(ctx)
-		t.ends, t.idle = ends, time.AfterFunc(noProgressLimit, func() { end(errStall) })
-		t.releases = append(t.releases, func() { t.idle.Stop() }, func() { end(nil) })
+		t.limitCtx, t.noProgressTimer = ends, time.AfterFunc(noProgressLimit, func() { end(errStall) })
+		t.cancelFuncs = append(t.cancelFuncs, func() { t.noProgressTimer.Stop() }, func() { end(nil) })
 	}
 	watched, cancel := context.WithCancelCause(ctx)
-	t.unwatch = context.AfterFunc(t.ends, func() { cancel(context.Cause(t.ends)) })
-	t.releases = append(t.releases, func() { cancel(nil) })
-	return t, deadline.With(watched, t.ends)
+	t.stopCancellingSteps = context.AfterFunc(t.limitCtx, func() { cancel(context.Cause(t.limitCtx)) })
+	t.cancelFuncs = append(t.cancelFuncs, func() { cancel(nil) })
+	return t, deadline.With(watched, t.limitCtx)
 }
 
 func (t *stallTimer) stop() {
-	for _, release := range t.releases {
+	for _, release := range t.cancelFuncs {
 		release()
 	}
 }
@@ -88,29 +88,31 @@ func (t *stallTimer) stop() {
 // noteProgress restarts the wait for progress in a run without a stall limit. It accepts a nil
 // timer.
 func (t *stallTimer) noteProgress() {
-	if t != nil && t.idle != nil {
-		t.idle.Reset(noProgressLimit)
+	if t != nil && t.noProgressTimer != nil {
+		t.noProgressTimer.Reset(noProgressLimit)
 	}
 }
 
-// allowOverrun lets the remaining local steps run past the limit. A run calls it at the point where
+// allowStepsPastLimit lets the remaining local steps run past the limit. A run calls it at the point where
 // an undo would take longer than those steps. It accepts a nil timer.
-func (t *stallTimer) allowOverrun() {
+func (t *stallTimer) allowStepsPastLimit() {
 	if t != nil {
-		t.unwatch()
+		t.stopCancellingSteps()
 	}
 }
 
 // expired reports whether the stall limit was reached. It accepts a nil timer.
-func (t *stallTimer) expired() bool { return t != nil && errors.Is(context.Cause(t.ends), errStall) }
+func (t *stallTimer) expired() bool {
+	return t != nil && errors.Is(context.Cause(t.limitCtx), errStall)
+}
 
-// dueTime returns when the stall limit will be reached, or the current time if it has been. Without
+// expiryTime returns when the stall limit will be reached, or the current time if it has been. Without
 // a limit, it returns noProgressLimit from now.
-func (t *stallTimer) dueTime() time.Time {
+func (t *stallTimer) expiryTime() time.Time {
 	if t.expired() {
 		return time.Now()
 	}
-	if at, has := t.ends.Deadline(); has && t.limit != 0 && time.Now().Before(at) {
+	if at, has := t.limitCtx.Deadline(); has && t.limit != 0 && time.Now().Before(at) {
 		return at
 	}
 	return time.Now().Add(cmp.Or(t.limit, noProgressLimit))
@@ -118,7 +120,7 @@ func (t *stallTimer) dueTime() time.Time {
 
 func (t *stallTimer) contextUntil(at time.Time) context.Context {
 	ends, release := context.WithDeadline(context.Background(), at)
-	t.releases = append(t.releases, release)
+	t.cancelFuncs = append(t.cancelFuncs, release)
 	return ends
 }
 
@@ -128,22 +130,22 @@ func (t *stallTimer) contextForUndo(ctx context.Context) context.Context {
 	if t == nil {
 		return ctx
 	}
-	return deadline.Final(ctx, t.contextUntil(t.dueTime().Add(t.grace)))
+	return deadline.Final(ctx, t.contextUntil(t.expiryTime().Add(t.grace)))
 }
 
 // unfenceNewStoreWithRetry calls open to lift the fence of a store that the selector already names. Nothing
 // is undone at this point, so an interrupt does not stop it. If the server does not answer in time,
 // it tries once more on a new connection. It accepts a nil timer.
-func (t *stallTimer) unfenceNewStoreWithRetry(ctx context.Context, open func(context.Context) error) error {
+func (t *stallTimer) unfenceNewStoreWithRetry(ctx context.Context, liftFence func(context.Context) error) error {
 	if t == nil {
-		return open(ctx)
+		return liftFence(ctx)
 	}
 	ctx = context.WithoutCancel(ctx)
-	due := t.dueTime()
+	due := t.expiryTime()
 	// The second attempt gets more of the time, since it has to connect.
-	err := open(deadline.With(ctx, t.contextUntil(due.Add(t.grace/4-time.Until(due)/2))))
+	err := liftFence(deadline.With(ctx, t.contextUntil(due.Add(t.grace/4-time.Until(due)/2))))
 	if asServerTimeout(err) != nil {
-		err = open(deadline.Final(ctx, t.contextUntil(due.Add(t.grace))))
+		err = liftFence(deadline.Final(ctx, t.contextUntil(due.Add(t.grace))))
 	}
 	if wait := asServerTimeout(err); wait != nil {
 		return writersBlockedError("PostgreSQL is the Goal's store now, but could not be opened for writes", wait)

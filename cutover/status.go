@@ -54,14 +54,14 @@ func (f *Flow) Check(ctx context.Context) (s Status, err error) {
 	return f.buildStatus(ctx, checked)
 }
 
-func (f *Flow) buildStatus(ctx context.Context, checked *loopx.Report) (Status, error) {
+func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Status, error) {
 	running := f.findRunningCommand()
 	record, seen, err := f.observeGoalUntilStable(ctx)
 	if err != nil {
 		return Status{Health: Unexamined(f.Place.GoalID(), err)}, err
 	}
 	if running = cmp.Or(f.findRunningCommand(), running); runsMigrationSteps(running) {
-		ignoreStoresInTransit(record, &seen)
+		ignoreStoresBeingMoved(record, &seen)
 	} else {
 		f.findDamage(ctx, record, &seen)
 	}
@@ -77,7 +77,7 @@ func (f *Flow) buildStatus(ctx context.Context, checked *loopx.Report) (Status, 
 		s.Tripped, err = f.findWritesToRetiredStore(ctx, &s)
 	}
 	if err == nil {
-		f.examineHealth(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, checked)
+		f.examineHealth(ctx, &s, Seen{Snapshot: manifest.Snapshot{Manifest: record.Manifest}, Observation: seen.Observation, Verdict: seen.Observation.Authority()}, freshReport)
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -114,7 +114,7 @@ func (f *Flow) readGoalState(ctx context.Context) (Position, error) {
 // checkOwnedAndConsistent refuses a command unless this runtime root owns the Goal and the manifest
 // and the stores agree on its history.
 func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
-	if err := side.Leads(ctx, f.Goal(), storeMoves[r.Command]); err != nil {
+	if err := side.Leads(ctx, f.Goal(), movingCommands[r.Command]); err != nil {
 		return err
 	}
 	p, err := f.readGoalState(ctx)

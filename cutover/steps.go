@@ -75,7 +75,7 @@ func (d direction) fenceOldStore(ctx context.Context) error {
 // manifest. It fails if a hold, such as open work, has appeared since the plan was made; the caller
 // then undoes the freeze.
 func (d direction) recordLastCommit(ctx context.Context) error {
-	verified, err := d.verifyBehindFence(ctx)
+	verified, err := d.verifyOldStoreAndTestFreeze(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	}
 	d.run.oldVerified = &verified
 	local := d.run.timer != nil && !d.to.Traits().Fixed // a cutover or rollback to a local store writes only in the migration folder until step 6
-	if d.run.pinUnsaved = local || d.run.preCompared && !d.isRollbackToServer(); d.run.pinUnsaved {
+	if d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer(); d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
 	return d.run.saveManifest()
@@ -122,7 +122,7 @@ func (d direction) preCopyIsCurrent() bool {
 	if d.rollback && d.run.m.Rollback != nil {
 		bound = d.run.m.Rollback.RolledBackFrom
 	}
-	return d.run.preCompared && d.run.newVerified.End.Cursor == bound.Cursor && d.run.newVerified.Logical == bound.LogicalDigest
+	return d.run.comparedBeforeFreeze && d.run.newVerified.End.Cursor == bound.Cursor && d.run.newVerified.Logical == bound.LogicalDigest
 }
 
 // copyRemainder is step 5, and is also used for the pre-copy and for import. It copies the commits
@@ -228,9 +228,9 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 // freeze: then matching digests extend that result to the newer commits.
 func (d direction) compareStores(ctx context.Context) error {
 	if d.rollback {
-		return d.compareForRollback(ctx)
+		return d.compareStoresForRollback(ctx)
 	}
-	if !d.run.preCompared {
+	if !d.run.comparedBeforeFreeze {
 		if err := d.run.recordParityVerdict(ctx); err != nil {
 			return err
 		}
@@ -239,7 +239,7 @@ func (d direction) compareStores(ctx context.Context) error {
 	return d.run.saveManifest()
 }
 
-func (d direction) compareForRollback(ctx context.Context) error {
+func (d direction) compareStoresForRollback(ctx context.Context) error {
 	staged, err := d.to.Ref(side.Staged, side.AccessUntouched)
 	if err != nil {
 		return err
@@ -247,7 +247,7 @@ func (d direction) compareForRollback(ctx context.Context) error {
 	from := d.run.m.Rollback.RolledBackFrom
 	switch {
 	case d.preCopyIsCurrent():
-	case d.run.preCompared:
+	case d.run.comparedBeforeFreeze:
 		whole, err := d.run.g.Prove(ctx, staged, d.run.newVerified, authority.Bookmark{})
 		if err != nil {
 			return err
@@ -340,7 +340,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return err
 	}
 	if d.rollback && d.from.Traits().Fixed {
-		d.run.timer.allowOverrun() // the undo would move the whole history back
+		d.run.timer.allowStepsPastLimit() // the undo would move the whole history back
 	}
 	if err := d.checkOldStoreUnchanged(ctx); err != nil {
 		return err
@@ -408,7 +408,7 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 		return d.finishSupersededPromotion(v.Row)
 	}
 	if v.Blocked || v.Kind != d.run.m.Target.Kind || v.Identity != d.run.m.Target.Identity {
-		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
+		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_published",
 			"publishing the selector did not make the target the authority: the state is %q", v.Row))
 	}
 	if d.run.m.Promotion == nil { // otherwise an interrupted run has already done this
@@ -435,15 +435,15 @@ func (d direction) readBackSelector(ctx context.Context) (fence.Observation, err
 	})
 }
 
-// fencedAnswers are the error codes that a frozen selector causes: in the simulated writer, and in
+// frozenSelectorErrorCodes are the error codes that a frozen selector causes: in the simulated writer, and in
 // LoopX (docs/formats.md, "Answers").
-var fencedAnswers = []string{"migration_frozen", "local_authority_selector_invalid"}
+var frozenSelectorErrorCodes = []string{"migration_frozen", "local_authority_selector_invalid"}
 
-// verifyBehindFence verifies the frozen old store and tests the freeze. A test writer reads the
+// verifyOldStoreAndTestFreeze verifies the frozen old store and tests the freeze. A test writer reads the
 // selector and tries to write, as LoopX does. If the old store is a database, a second test
 // bypasses the selector and tries to commit directly. The function always waits for the test
 // writer, which could otherwise write after an undo has unfrozen the Goal.
-func (d direction) verifyBehindFence(ctx context.Context) (p side.Proof, err error) {
+func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Proof, err error) {
 	inPlace, err := d.from.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {
 		return p, err
@@ -482,7 +482,7 @@ func (d direction) checkTestWriteRefused(found manifest.Probe, err error) error 
 	if !found.Refused {
 		return d.recordFenceBreach(0)
 	}
-	if !slices.Contains(fencedAnswers, found.Answer) {
+	if !slices.Contains(frozenSelectorErrorCodes, found.Answer) {
 		return hold.Refuse(hold.KindUnproved, "probe_inconclusive",
 			"a test write was refused, but not by this fence: %s", found.Answer)
 	}

@@ -18,15 +18,15 @@ import (
 // The old store takes no write before it is verified. If the new store cannot be set aside, the
 // returned error leaves the clean-up to resume, and the old store is made writable anyway unless
 // the new one could take writes. A timed move to a server unfreezes before it sets anything aside.
-func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
+func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err error) {
 	d := r.direction()
 	defer func() {
 		if err == nil && r.facts["left_behind"] == "" { // unlock first, so that writers do not wait while the new store is read
-			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, to))
+			err = errors.Join(r.releaseLoopXLocks(), side.List(ctx, r.g, r.m, d.to, newStorePlace))
 		}
 	}()
 	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
-		err := d.setNewStoreAside(ctx, to)
+		err := d.setNewStoreAside(ctx, newStorePlace)
 		if d.rollback { // an older release fenced the target before recording it
 			err = errors.Join(err, d.from.Open(ctx, d.fenceID))
 		}
@@ -45,12 +45,12 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 	// therefore be let back in before that server is cleaned up.
 	unfreezeFirst := r.timer != nil && d.to.Traits().Fixed
 	if unfreezeFirst {
-		if err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks()); err != nil || to == side.Staged {
+		if err := errors.Join(d.unfreezeOldStore(ctx), r.releaseLoopXLocks()); err != nil || newStorePlace == side.Staged {
 			return err
 		}
 	}
-	cleanup := d.setNewStoreAside(ctx, to)
-	if cleanup == nil && to == side.Discarded && !d.rollback {
+	cleanup := d.setNewStoreAside(ctx, newStorePlace)
+	if cleanup == nil && newStorePlace == side.Discarded && !d.rollback {
 		r.m.Copied = nil // a discarded copy cannot be continued
 	}
 	if unfreezeFirst || cleanup != nil && d.newStoreMayTakeWrites(sourcePublished) {
@@ -62,11 +62,11 @@ func (r *run) undoSteps(ctx context.Context, to side.Place) (err error) {
 // newStoreMayTakeWrites reports whether the new store could take writes, so that the old store must
 // stay fenced until the new one is set aside. Other hosts may use a server that was published.
 // LoopX uses a journal while there is no selector and the writer fence is still engaged.
-func (d direction) newStoreMayTakeWrites(selected bool) bool {
+func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 	m := d.run.m
 	switch to := d.to.Traits(); {
 	case to.Fixed && d.rollback:
-		return selected || !m.Rollback.RestoredAt.IsZero()
+		return sourcePublished || !m.Rollback.RestoredAt.IsZero()
 	case to.Fixed:
 		return m.Promotion != nil
 	case to.Bare && d.from.Traits().Files:
@@ -195,7 +195,7 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 // files and a rollback's copy are discarded.
 func (r *run) undoAndClearIntent(ctx context.Context, why error) error {
 	ctx = context.WithoutCancel(ctx)
-	if r.pinUnsaved {
+	if r.lastCommitUnsaved {
 		_ = r.saveManifest() // lets resume recognize an interrupted undo; a full disk must not prevent the undo
 	}
 	to := side.Staged
@@ -281,7 +281,7 @@ func (r *run) performAbort(ctx context.Context) error {
 		old = r.m.Target.Kind
 	}
 	if v := now.Authority(); d.recordedFenceID() != "" && (v.Blocked || v.Kind != old) {
-		return unlessUnread(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row))
+		return preferReadError(now, hold.Refuse(hold.KindUnproved, "authority_not_restored", "the abort did not make the old store the authority: the state is %q", v.Row))
 	}
 	r.facts["authority"] = string(old)
 	if d.rollback {
@@ -296,18 +296,18 @@ func (r *run) performAbort(ctx context.Context) error {
 // accepted their loss through exactly its last cursor. If the old store is in PostgreSQL, the lost
 // operation ids are then reserved there, so that a retry of one is refused.
 func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
-	ends, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
-	if err != nil || ends == "" {
+	lastCursor, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
+	if err != nil || lastCursor == "" {
 		return err
 	}
-	if slices.ContainsFunc(d.run.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.CommitsLost && a.Record == ends }) {
+	if slices.ContainsFunc(d.run.m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.CommitsLost && a.Record == lastCursor }) {
 		reserved, err := side.ReserveRest(ctx, d.run.g, d.run.m)
 		if reserved > 0 {
 			d.run.facts["reserved_operations"] = strconv.Itoa(reserved)
 		}
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", ends)
+	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
 // lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose

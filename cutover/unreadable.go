@@ -27,10 +27,10 @@ func isOtherDatabase(err error) bool {
 	return reason == "store_identity_mismatch"
 }
 
-// unlessUnread returns verdict, a refusal that says which store is not the authority. If the
+// preferReadError returns verdict, a refusal that says which store is not the authority. If the
 // selector, the writer fence or the selected store could not be read, that is unknown, and it
 // returns the cause instead.
-func unlessUnread(o fence.Observation, verdict error) error {
+func preferReadError(o fence.Observation, refusalErr error) error {
 	switch v := o.Authority(); {
 	case errors.Is(o.SelectedErr, context.Canceled):
 		return o.SelectedErr
@@ -39,5 +39,5 @@ func unlessUnread(o fence.Observation, verdict error) error {
 	case v.Reason == "selector_unreadable", v.Reason == "fence_unreadable":
 		return hold.Refuse(hold.KindUnproved, v.Reason, "the authority is unknown: %s", v.Detail)
 	}
-	return verdict
+	return refusalErr
 }

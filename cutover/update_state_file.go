@@ -49,8 +49,8 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	if err := f.Permitted(ctx, r); err != nil {
 		return Result{}, err
 	}
-	if f.hasInstalledOffersOf(r) {
-		return f.updateStateFileAfterOffers(ctx, r, "replayed", len(r.Accept)), nil
+	if f.alreadyInstalledValidationCommands(r) {
+		return f.updateStateFileAfterInstall(ctx, r, "replayed", len(r.Accept)), nil
 	}
 	d, err := renderStateFile(ctx, f)
 	if hold.AsRefusal(err).Reason == validationMissing {
@@ -78,23 +78,23 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	return executeStateFileUpdate(ctx, f, r, d)
 }
 
-// pinnedByProject reduces a plan of project to what an agent's commit cannot change: the store, what
+// stripVolatilePlanFields reduces a plan of project to what an agent's commit cannot change: the store, what
 // the file loses, and the accepted validation commands, whose records are their digests.
-func pinnedByProject(p Plan) Plan {
+func stripVolatilePlanFields(p Plan) Plan {
 	pinned := Plan{SchemaVersion: p.SchemaVersion, Command: p.Command, GoalID: p.GoalID, OperationID: p.OperationID,
-		Source: PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity}, Limits: map[string]string{limitLosses: p.Limits[limitLosses]}}
+		Source: PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity}, Limits: map[string]string{lostContentKey: p.Limits[lostContentKey]}}
 	for _, a := range p.Accepted {
 		pinned.Accepted = append(pinned.Accepted, manifest.Accepted{Hold: a.Hold, Record: a.Record, Owner: a.Owner, Reason: a.Reason})
 	}
 	return pinned
 }
 
-// limitLosses is the key of [rendering.digestLosses] in a plan's limits.
-const limitLosses = "losses"
+// lostContentKey is the key of [rendering.digestContentToBeLost] in a plan's limits.
+const lostContentKey = "losses"
 
-// digestLosses covers what a person has to see before the file is replaced: that it has lost its
+// digestContentToBeLost covers what a person has to see before the file is replaced: that it has lost its
 // sections, and the rows that only it has. Any write of LoopX drops the archived ones too.
-func (d rendering) digestLosses() string {
+func (d rendering) digestContentToBeLost() string {
 	losses := strconv.AppendBool(nil, d.rebuilt)
 	for _, row := range d.after.Vanished {
 		if !row.Archived {
@@ -116,7 +116,7 @@ func renderStateFile(ctx context.Context, f *Flow) (d rendering, err error) {
 
 // renderStateFileFrom is renderStateFile for a caller that has already read the Goal's state. load
 // supplies the head.
-func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
+func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, loadHead func(context.Context, side.Ref) (authority.Head, error)) (d rendering, err error) {
 	if !f.InStore(seen) {
 		return d, hold.Refuse(hold.KindRefused, "no_store_is_authority", "project needs a Goal in a journal or a database: %s", seen.Verdict.Row)
 	}
@@ -131,7 +131,7 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, load func(cont
 	}
 	d.backupPath = stateFileBackupPath(f, seen, d.before)
 	d.from = side.Beside(f.Goal(), seen.Authority())
-	if d.head, err = load(ctx, d.from); err != nil {
+	if d.head, err = loadHead(ctx, d.from); err != nil {
 		return d, err
 	}
 	if err := side.OtherProject(f.Goal(), seen.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
@@ -214,7 +214,7 @@ func (f *Flow) Display(ctx context.Context) (*Displayed, error) {
 func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head authority.Head) (*Displayed, error) {
 	state, err := legacy.ReadState(f.Registration.StateFile)
 	if !f.InStore(seen) && f.Registration.StateFile != "" {
-		if remark := markdownSizeRemarks(f.Goal()); remark != nil {
+		if remark := markdownSizeWarnings(f.Goal()); remark != nil {
 			return &Displayed{Remarks: remark}, nil
 		}
 	}
@@ -237,9 +237,9 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	return d, nil
 }
 
-// markdownSizeRemarks returns a remark for status if the Markdown files exceed the size that can
+// markdownSizeWarnings returns a remark for status if the Markdown files exceed the size that can
 // be migrated.
-func markdownSizeRemarks(g *side.Goal) []hold.Hold {
+func markdownSizeWarnings(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
 		return []hold.Hold{{Code: "file_too_large", Record: limit.Name, Detail: "the Goal is too large to migrate: " + limit.Sentence()}}
@@ -284,7 +284,7 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Source: PlanSide{Kind: d.from.Kind, Identity: d.from.Identity, Cursor: d.head.Cursor, Revision: d.head.Revision},
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String(),
-			limitLosses: d.digestLosses()}}
+			lostContentKey: d.digestContentToBeLost()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
 	if d.rebuilt {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
@@ -347,7 +347,7 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 		return Result{}, err
 	case !d.after.Changed: // LoopX or a gateway was faster
 		return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
-	case d.from.Identity != planned.from.Identity || d.digestLosses() != planned.digestLosses():
+	case d.from.Identity != planned.from.Identity || d.digestContentToBeLost() != planned.digestContentToBeLost():
 		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the Goal has another store, or the state file other Todos of its own, than in the preview")
 	}
 	if err := backUpAndReplaceStateFile(f, r, d); err != nil {

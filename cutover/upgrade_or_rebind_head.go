@@ -84,7 +84,7 @@ func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error)
 	}
 	switch v := seen.Verdict; {
 	case v.Blocked:
-		return headChange{}, unlessUnread(seen.Observation, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail))
+		return headChange{}, preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, v.Reason, "no store is the authority now: %s", v.Detail))
 	case !f.InStore(seen):
 		return headChange{}, hold.Refuse(hold.KindRefused, "no_store_is_authority", "the Goal is in Markdown files; this command needs a journal or a database")
 	}

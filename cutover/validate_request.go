@@ -40,11 +40,11 @@ func (f *Flow) Validate(r Request) error {
 	return f.checkLabelsHaveNoPrivateText(r.Accept)
 }
 
-var operationShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
+var operationIDPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._:-]{0,128}$`) })
 
 // checkOperationID refuses an operation id that would be unsafe in file names and messages.
 func checkOperationID(id string) error {
-	if operationShape().MatchString(id) {
+	if operationIDPattern().MatchString(id) {
 		return nil
 	}
 	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")

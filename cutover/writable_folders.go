@@ -19,10 +19,10 @@ import (
 // the same folder if a file is only written.
 type renameRoute struct{ from, to string }
 
-// listFolderMoves lists the pairs of folders between which the steps rename files while the Goal is
+// listRenameRoutes lists the pairs of folders between which the steps rename files while the Goal is
 // frozen. It omits the folders of LoopX's locks and of the selector, because taking the locks and
 // freezing already test them.
-func (d direction) listFolderMoves() (routes []renameRoute, err error) {
+func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
 	folder := func(store side.Store, place side.Place) string {
 		ref, failed := store.Ref(place, side.AccessUntouched)
 		if failed != nil {
@@ -49,10 +49,10 @@ func (d direction) listFolderMoves() (routes []renameRoute, err error) {
 	return routes, err
 }
 
-// testFolderMoves moves a test file along each rename route while agents still work. It leaves the
+// testRenamesBetweenFolders moves a test file along each rename route while agents still work. It leaves the
 // folders that it creates, because creating them during the downtime would cost a flush each.
-func (d direction) testFolderMoves() error {
-	routes, err := d.listFolderMoves()
+func (d direction) testRenamesBetweenFolders() error {
+	routes, err := d.listRenameRoutes()
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 			add("place_taken", file, "this lock file is a link or a folder, or has a second name: remove it while no agent works")
 		}
 	}
-	routes, _ := d.listFolderMoves() // fails only for a target outside the runtime root, which never gets as far as a freeze
+	routes, _ := d.listRenameRoutes() // fails only for a target outside the runtime root, which never gets as far as a freeze
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {

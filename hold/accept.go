@@ -22,10 +22,10 @@ func ParseAccepted(text string) (manifest.Accepted, error) {
 		return manifest.Accepted{}, Refuse(KindUsage, "flag_value", "--accept is %q and must be CODE or CODE:RECORD", text)
 	}
 	a := manifest.Accepted{Hold: code, Record: record}
-	return a, checkAcceptanceNamesSubject(a)
+	return a, checkAcceptanceHasRecord(a)
 }
 
-func checkAcceptanceNamesSubject(a manifest.Accepted) error {
+func checkAcceptanceHasRecord(a manifest.Accepted) error {
 	if a.Record != "" || !ByRecord(a.Hold) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func checkAcceptanceNamesSubject(a manifest.Accepted) error {
 func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, error) {
 	var accepted []manifest.Accepted
 	for _, a := range requested {
-		if err := checkAcceptanceNamesSubject(a); err != nil {
+		if err := checkAcceptanceHasRecord(a); err != nil {
 			return nil, err
 		}
 		matched, acceptable := false, false

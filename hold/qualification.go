@@ -44,11 +44,11 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 	default:
 		return nil
 	}
-	return []Hold{{Code: QualificationUnsuitable, Record: why, Acceptable: true, Detail: unsuitableDetails[why]}}
+	return []Hold{{Code: QualificationUnsuitable, Record: why, Acceptable: true, Detail: unsuitableQualificationDetails[why]}}
 }
 
-// unsuitableDetails explains each reason why a qualification does not apply.
-var unsuitableDetails = map[string]string{
+// unsuitableQualificationDetails explains each reason why a qualification does not apply.
+var unsuitableQualificationDetails = map[string]string{
 	"another_store":    "the qualification measured another kind of store; run qualify for this kind",
 	"another_machine":  "the qualification was made on another machine or file system; run qualify here",
 	"budget_exceeded":  "the qualification exceeded a budget: this machine is too slow",

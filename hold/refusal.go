@@ -161,15 +161,15 @@ func classifyStoreError(err error) *Refusal {
 		r.Kind = KindUnreachable
 	case authority.ClassFailed:
 		r.Kind = KindRefused
-		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable || e.Reason == authority.ReasonConnectionUnavailable || isOutage(err) {
+		if e.Reason == authority.ReasonLockTimeout || e.Reason == authority.ReasonReadUnavailable || e.Reason == authority.ReasonConnectionUnavailable || isServerOutage(err) {
 			r.Kind = KindUnreachable
 		}
 	}
 	return r
 }
 
-// isOutage reports whether a write failed because the server, or the connection to it, went down.
-func isOutage(err error) bool {
+// isServerOutage reports whether a write failed because the server, or the connection to it, went down.
+func isServerOutage(err error) bool {
 	condition := diagnosis.Of(err).Condition
 	return condition == diagnosis.NoAnswer || condition == diagnosis.Closed
 }

@@ -134,11 +134,11 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 		}
 		outdated = "another_history"
 	}
-	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedDetails[outdated] + "; rehearse again"}}, nil
+	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedRehearsalDetails[outdated] + "; rehearse again"}}, nil
 }
 
-// outdatedDetails explains each reason why a rehearsal does not apply.
-var outdatedDetails = map[string]string{
+// outdatedRehearsalDetails explains each reason why a rehearsal does not apply.
+var outdatedRehearsalDetails = map[string]string{
 	"not_passed":      "the rehearsal did not pass",
 	"another_goal":    "the rehearsal used another Goal",
 	"another_source":  "the rehearsal used another source store",
@@ -149,7 +149,7 @@ var outdatedDetails = map[string]string{
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 
-// whyRehearsalIsOutdated returns the key in outdatedDetails of the reason why the rehearsal does
+// whyRehearsalIsOutdated returns the key in outdatedRehearsalDetails of the reason why the rehearsal does
 // not apply to p, or "". It makes only the checks that need no store.
 func (d Demand) whyRehearsalIsOutdated(p Promotion) string {
 	rehearsal, maxAge := d.Rehearsed, d.MaxAge

@@ -13,9 +13,9 @@ import (
 // store.
 const RequestLimit = "loopx_request_limit"
 
-// requestLimit is the largest request that LoopX 2.1.1 sends to its own runtime, in bytes. For
+// maxLoopXRequestBytes is the largest request that LoopX 2.1.1 sends to its own runtime, in bytes. For
 // `quota should-run` and `ready-score`, one request contains all unarchived Todos of a role.
-const requestLimit = 2 << 20
+const maxLoopXRequestBytes = 2 << 20
 
 // Measured bytes that LoopX's request takes in addition to the Todo records. The request contains
 // each open Todo twice.
@@ -33,7 +33,7 @@ func PlanningLimit(projection authority.Canonical, goal string) []Hold {
 		m := canonical.MapOf(todo.Text)
 		sizes[m.Text("role")] += todoSizeInLoopXRequest(todo.Text, m)
 	}
-	if requestOverhead+max(sizes["agent"], sizes["user"]) <= requestLimit {
+	if requestOverhead+max(sizes["agent"], sizes["user"]) <= maxLoopXRequestBytes {
 		return nil
 	}
 	return []Hold{{Code: RequestLimit, Record: goal, Acceptable: true,
