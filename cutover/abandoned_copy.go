@@ -8,14 +8,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// An undo that cannot reach its copy leaves it at the target's location (setNewStoreAside). The next
-// attempt finishes that clean-up, if a manifest proves that the copy was never published.
+// If an undo cannot reach the copy that its migration made, it leaves the copy at the target's location (see
+// setNewStoreAside). The next attempt removes that copy, provided that a manifest shows that it was never
+// published.
 
-// findAbandonedCopy returns the manifest whose unpublished copy occupies the default location of
-// target, or nil. current may be nil.
+// findAbandonedCopy looks for an unpublished copy at the target's default location, and returns the manifest
+// of the migration that made it, or nil. currentManifest may be nil.
 func (f *Flow) findAbandonedCopy(ctx context.Context, currentManifest *manifest.Manifest, target manifest.Binding) *manifest.Manifest {
 	earlier := []*manifest.Manifest{currentManifest}
-	closed, _ := f.Folder.Closed() // a copy that no readable manifest accounts for stays a hold
+	closed, _ := f.Folder.Closed() // if its manifest is unreadable, the copy keeps blocking the migration
 	for _, id := range closed {
 		if snap, err := f.Folder.LoadClosed(id); err == nil {
 			earlier = append(earlier, snap.Manifest)
@@ -37,15 +38,15 @@ func mayHaveAbandonedCopy(m *manifest.Manifest) bool {
 	return m.Phase == manifest.PhaseAborted && (left || m.Target.Tenant != "") || m.Phase == manifest.PhasePlanned && left
 }
 
-// isUnpublishedCopyOf reports whether the store at the default location of m's target is the copy
-// that m made, and has taken no commit of its own.
+// isUnpublishedCopyOf reports whether the store at the target's default location is the copy that migration m
+// made, with no commits added since.
 func (f *Flow) isUnpublishedCopyOf(ctx context.Context, m *manifest.Manifest) bool {
 	g := f.Goal()
 	inPlace := g.Live(m.Target, side.AccessUntouched)
 	if inPlace.Tenant == "" {
 		return m.Target.Cursor != 0 && g.EndsAsBound(ctx, inPlace, m.Target) == nil
 	}
-	root, _, _ := f.Folder.Root() // without an id, this root owns nothing
+	root, _, _ := f.Folder.Root() // a runtime root without an id owns no Goal
 	now, err := g.Stores.Glance(ctx, inPlace)
 	return err == nil && now.Identity == m.Target.Identity && now.Candidate == "loopx-migrate:"+m.MigrationID && now.Lead == root.ID
 }
@@ -58,7 +59,7 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	}
 	if mayHaveAbandonedCopy(r.m) {
 		d, to := r.direction(), side.Staged
-		if d.from.Traits().Files { // a copy of Markdown files cannot be continued
+		if d.from.Traits().Files { // a later attempt cannot reuse a copy of Markdown files
 			to, r.m.Copied = side.Discarded, nil
 		}
 		return d.to.Leave(ctx, to)
@@ -67,7 +68,7 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	if old == nil {
 		return nil
 	}
-	old.Intent = r.m.Intent // the server's log names the running command
+	old.Intent = r.m.Intent // so that the server logs the change under the running command
 	r.facts["abandoned_copy"] = old.MigrationID
 	return r.g.Store(old, side.Target).Leave(ctx, side.Quarantine)
 }

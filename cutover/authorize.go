@@ -12,13 +12,13 @@ import (
 // authorize refuses the Flow's user unless that user currently has a grant to change the Goal.
 func (f *Flow) authorize() error { return side.Authorize(f.Goal(), f.Principal) }
 
-// refuseWithoutGrant returns the refusal for a user without a grant. If the operation id is new, it
-// stores the refusal as the outcome. If the id is known, it writes nothing and reveals nothing of
-// the stored outcome.
+// refuseWithoutGrant returns the refusal for a user without a grant. If no outcome is stored under the
+// operation id, it stores the refusal as the outcome. Otherwise it writes nothing, and does not reveal the
+// stored outcome.
 func (op Operation) refuseWithoutGrant(ctx context.Context, err error) error {
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason != hold.Denied {
-		return err // the grants could not be read, which is no denial
+		return err // a failure to read the grants is not stored as a denial
 	}
 	if stored, err := op.f.Folder.Outcome(op.Command); err != nil || stored != nil {
 		return refusal
@@ -33,9 +33,10 @@ func (op Operation) refuseWithoutGrant(ctx context.Context, err error) error {
 	return refusal
 }
 
-// Permitted checks the grant for a command that stores no outcome when it succeeds, such as an
-// export or a standalone copy. For an execution, it also repeats a refusal that is stored under the
-// operation id. The file or store that such a command creates serves as its outcome.
+// Permitted checks that the user has a grant. It is for commands that store no outcome when they succeed,
+// such as an export or a standalone copy; the file or store that they create shows their success instead. A
+// refusal can still be stored. If r is an execution whose operation id has a stored refusal, Permitted
+// returns that refusal again.
 func (f *Flow) Permitted(ctx context.Context, r Request) error {
 	if !r.Execute {
 		return f.authorize()

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Deed is a command that runs through [Flow.Once] instead of the migration steps, such as grant,
-// adopt or restore. The manifest records no intent for it. Its effect must therefore be one durable
-// change, be safe to repeat, or be tracked by the command itself.
+// Deed is a command that runs through [Flow.Once] instead of the migration steps, such as grant, adopt or
+// restore. The manifest does not record that such a command has begun. To survive a crash, the command must
+// therefore make a single durable change, be safe to repeat, or record its own progress.
 type Deed struct {
 	// Plan says what would be done. It changes nothing.
 	Plan func(context.Context) (Plan, error)
-	// Found returns the result of an earlier run that made the change but was killed before it
-	// stored the outcome, or nil if there was none. Found may be nil if the command is safe to
-	// repeat.
+	// Found detects an earlier run that made the change but was killed before it stored the outcome. It
+	// returns that run's result, or nil if there was no such run. The field may be left nil if the command is
+	// safe to repeat.
 	Found func(context.Context, Operation) (*Result, error)
 	Do    func(context.Context, Operation) (Result, error)
 }
@@ -80,8 +80,8 @@ func (op Operation) executeAndStoreOutcome(ctx context.Context, r Request, d Dee
 	return op.storeSuccess(ctx, result)
 }
 
-// storeExplicitRefusal is storeErrorIfFinal for explicit refusals only. A store's own error is
-// never stored, whatever its kind, so that the same command can be retried.
+// storeExplicitRefusal stores err as the operation's outcome if it contains a *hold.Refusal that is final. It
+// never stores a plain error from a journal or database, so that the same command can be retried after one.
 func (op Operation) storeExplicitRefusal(ctx context.Context, err error) error {
 	var decided *hold.Refusal
 	if !errors.As(err, &decided) {
@@ -90,9 +90,8 @@ func (op Operation) storeExplicitRefusal(ctx context.Context, err error) error {
 	return op.storeErrorIfFinal(ctx, decided)
 }
 
-// buildPreviewResult builds a preview's result: the plan, its holds, and the command that executes
-// it. The holds in more are listed first, because clearing the others would not help while they
-// remain.
+// buildPreviewResult builds a preview's result: the plan, its holds, and the command that executes it. It
+// lists extraHolds first, because resolving the plan's own holds would not help while those remain.
 func (f *Flow) buildPreviewResult(r Request, plan Plan, extraHolds ...hold.Hold) (Result, error) {
 	digest, err := plan.Digest()
 	if err != nil {

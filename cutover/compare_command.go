@@ -40,9 +40,9 @@ func (r *run) performCompare(ctx context.Context) error {
 	return nil
 }
 
-// recordParityVerdict adds the comparison's verdict to the manifest, and returns an error if it did
-// not pass. It compares the stores first unless this run already has a report, as it does from the
-// plan.
+// recordParityVerdict adds the comparison's verdict to the manifest, and returns an error if the comparison
+// did not pass. It reuses this run's report if there is one, for example from planning, and otherwise
+// compares the stores.
 func (r *run) recordParityVerdict(ctx context.Context) error {
 	if r.report == nil {
 		report, err := side.Parity(ctx, r.g, r.m, r.request.Parity)

@@ -17,14 +17,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// The commands in this file store no outcome: the copy or archive that the plan names serves as
-// one. Repeating an operation continues its own copy, leaves a finished copy unchanged, and never
+// The commands in this file store no outcome, because the copy or archive itself shows how far they came. A
+// repeated operation continues its own unfinished copy, and leaves its finished copy unchanged. It never
 // touches the copy of another operation.
 
-// CopyAlone copies a history from one store to another outside any migration, for rehearsals and
-// inspection. It uses no fence and no manifest, and does not change the authority. The target's
-// identity is derived from the operation id. A preview's Next lacks --from, because only the caller
-// knows how the source was typed.
+// CopyAlone copies a history from one store to another outside any migration, for rehearsals and inspection.
+// It uses no fence and no manifest, and does not change the authority. The target's identity is derived from
+// the operation id. The command that a preview suggests in Result.Next has no --from flag: only the caller
+// knows what the user typed for the source.
 func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Result, error) {
 	err := f.Goal().SuitsCopy(to)
 	if err == nil {
@@ -81,8 +81,8 @@ func copyAndVerify(ctx context.Context, g side.Goal, from, to side.Ref) error {
 	return unfinishedCopyError(err, "the copy in "+to.Kind.Called()+" was written but is not verified")
 }
 
-// unfinishedCopyError wraps a failure that left data in the target; left describes that data. An
-// interruption keeps its exit status.
+// unfinishedCopyError wraps the error of a copy that failed after it wrote to the target. leftoverText tells
+// the user what remains there. An interruption keeps its exit status.
 func unfinishedCopyError(err error, leftoverText string) error {
 	switch {
 	case err == nil:
@@ -93,8 +93,8 @@ func unfinishedCopyError(err error, leftoverText string) error {
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: "copy_unfinished", Sentence: hold.AsRefusal(err).Sentence + "; " + leftoverText, Err: err}
 }
 
-// planStandaloneCopy plans a copy and pins the source's newest commit. If the source grows afterwards, the
-// copy reaches at least that commit.
+// planStandaloneCopy plans a copy outside any migration, and records the source's newest commit in the plan.
+// The copy will contain at least that commit, and may contain later ones.
 func planStandaloneCopy(ctx context.Context, f *Flow, r Request, from side.Ref, to PlanSide, effects ...string) (Plan, error) {
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: from.Goal, OperationID: r.OperationID, Target: to, Effects: effects}
 	if r.Execute && (r.OperationID == "" || r.PlanDigest == "") {

@@ -12,9 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// flushInterruptedWrites flushes the folders that an interrupted command may have changed. If that
-// fails, an abort flushes only the folders that the old store needs: a fault in one of the others
-// may be the reason for the abort.
+// flushInterruptedWrites syncs to disk the folders that an interrupted command may have changed. If that
+// fails during an abort, it syncs only the folders that the old store needs. A disk fault in another folder
+// must not stop the abort, because that fault may be why the operator aborts.
 func (r *run) flushInterruptedWrites(m *manifest.Manifest) error {
 	err := side.Harden(r.g, m)
 	if err == nil || r.request.Command != CommandAbort {
@@ -37,8 +37,8 @@ func (r *run) flushInterruptedWrites(m *manifest.Manifest) error {
 }
 
 // abortWithoutSavingManifest makes the old store writable again although the manifest cannot be saved. The
-// manifest then still calls the Goal frozen, until a later abort closes it. An abort that could
-// lose data is not done this way, because the loss must be recorded first.
+// manifest keeps saying that the Goal is frozen until a later abort closes it. If the abort could lose data,
+// this function only returns saveErr, because the loss must be recorded first.
 func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr error) error {
 	cause := hold.AsRefusal(saveErr)
 	if cause.Kind != hold.KindUnreachable || len(plan.Accepted) > 0 || r.direction().isFrozenAfterMismatch() {
@@ -52,9 +52,9 @@ func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr
 		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
 }
 
-// checkNotUnfrozenByAbort refuses to resume an import, compare or promote after
-// abortWithoutSavingManifest has unfrozen the Goal: the source may have taken commits since. A freeze, cutover
-// or rollback finishes the undo instead.
+// checkNotUnfrozenByAbort refuses to resume an import, compare or promote after abortWithoutSavingManifest
+// has unfrozen the Goal, because the source may have taken commits since. A resumed freeze, cutover or
+// rollback is allowed, because it finishes the undo instead of continuing.
 func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	switch r.request.Command {
 	case CommandAbort, CommandFreeze, CommandCutover, CommandRollback:

@@ -9,9 +9,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// explainFullDisk turns an error from a full disk into a refusal that names the space needed. It
-// hides a store's doubt about whether its last commit happened: a run commits only to copies, and a
-// copy is verified before it is used.
+// explainFullDisk turns an error from a full disk into a refusal that names the space needed. The original
+// error may say that the store does not know whether its last commit succeeded, and the refusal omits that.
+// The doubt is harmless here: a run commits only to copies, and verifies a copy before it is used.
 func (r *run) explainFullDisk(err error) error {
 	if _, worded := errors.AsType[*hold.Refusal](err); worded || r == nil || r.m == nil || !system.DiskFull(err) {
 		return err

@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// recordPromotion saves in the manifest that the target now takes writes, and where the retired
-// source ends, so that later writes to it are noticed.
+// recordPromotion saves in the manifest that the target now takes writes. It also records the retired
+// source's last commit, so that a later write to that store can be detected.
 func (d direction) recordPromotion() error {
 	at := d.run.f.Now()
 	d.run.m.Phase = manifest.PhasePromoted
@@ -48,7 +48,7 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 		return err
 	}
 	list, err := d.verifyRetiredSource(ctx)
-	if err != nil { // the authority is verified; only the retired source is in doubt
+	if err != nil { // the target has passed; only the retired source failed verification
 		return d.finishPromotionWithoutSource(err)
 	}
 	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionFormat(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
@@ -110,15 +110,16 @@ func (d direction) verifyRetiredSource(ctx context.Context) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// freezeAfterMismatch stops all writes after the published new store has failed verification: it
-// freezes the selector again and fences that store. The operator can then abort or adopt. A
-// transient error is only returned.
+// freezeAfterMismatch stops all writes after the published new store has failed verification. It freezes the
+// selector again and fences that store, so that the operator can abort or adopt. If the verification was only
+// interrupted or could not reach the store, it returns that error and freezes nothing.
 func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 	if isTransient(found) {
 		return found
 	}
-	// Save first that the rollback has already made the source live again. Once the selector is
-	// frozen, nothing else would show that agents may have written there.
+	// A rollback has already let agents write to the source, but has noted that only in memory
+	// (Rollback.RestoredAt). Save the manifest before freezing. Once the selector is frozen, only the
+	// manifest tells a later abort that the source may have new commits.
 	if d.rollback {
 		if err := d.run.saveManifest(); err != nil {
 			return err
@@ -139,9 +140,9 @@ func (d direction) freezeAfterMismatch(ctx context.Context, found error) error {
 		Sentence: "the new store was read again after publication and is not what was verified; the Goal is frozen", Err: found}
 }
 
-// isRefrozenAfterPromotion reports whether the Goal was frozen again because the promoted target
-// failed verification. It relies on the selector, which is frozen before the manifest records the
-// incident.
+// isRefrozenAfterPromotion reports whether the Goal was frozen again because the promoted target failed
+// verification. It reads the selector rather than the manifest's incidents, because a crash can occur after
+// the selector is frozen and before the incident is saved.
 func (f *Flow) isRefrozenAfterPromotion(m *manifest.Manifest) bool {
 	return m.Promotion != nil && !m.Promotion.FullReread && m.Rollback == nil && isFrozenByMigration(fence.ReadSelector(f.Place), m)
 }
@@ -158,8 +159,8 @@ func refuseToPublishAgain() error {
 		"the new store failed verification after its publication, and is not published again; the Goal is frozen")
 }
 
-// finishSupersededPromotion finishes an interrupted promotion after LoopX has moved the Goal on to
-// a third store.
+// finishSupersededPromotion finishes an interrupted promotion whose target is no longer the authority,
+// because LoopX has since moved the Goal to a third store. It records that as an incident.
 func (d direction) finishSupersededPromotion(row string) error {
 	d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "authority_moved_on", Cursor: d.run.m.Target.Cursor,
 		Detail: "another store was the authority when the promotion was finished: " + row, At: d.run.f.Now()})
@@ -224,8 +225,8 @@ func (d direction) finishRollback(ctx context.Context) error {
 	return nil
 }
 
-// compareServerAfterRollback compares the stores field by field after a rollback into PostgreSQL.
-// The commits that were copied during the downtime had been compared only by digest.
+// compareServerAfterRollback compares the stores field by field after a rollback into PostgreSQL. This is
+// needed because the commits that were copied during the downtime were compared only by digest.
 func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref) error {
 	if !d.run.comparedBeforeFreeze || !d.isRollbackToServer() || d.run.m.Rollback.Exported == 0 {
 		return nil
@@ -238,7 +239,7 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	options.Through, live.Moving = d.run.m.Rollback.RolledBackFrom.Cursor, true
 	report, err := d.run.f.compareArms(ctx, options, live, aside)
 	switch {
-	case err != nil && !isTransient(err): // the server has just been verified, so this is no reason to freeze it
+	case err != nil && !isTransient(err): // the server has just passed verification, so do not freeze the Goal
 		d.run.m.Incidents = append(d.run.m.Incidents, manifest.Incident{Code: "set_aside_unreadable",
 			Detail: string(aside.Kind) + ": " + hold.AsRefusal(err).Reason, At: d.run.f.Now()})
 		return nil
@@ -248,16 +249,17 @@ func (d direction) compareServerAfterRollback(ctx context.Context, live side.Ref
 	return err
 }
 
-// saveLastSeenCommit records the newest commit of a journal or SQLite store after a rollback,
-// before the manifest is closed. The manifest lacks that revision, so after a crash nothing else
-// could tell the store from an older backup that was restored and written to.
+// saveLastSeenCommit records on this host the newest commit of a journal or SQLite store after a rollback.
+// The manifest does not contain that commit's revision. Without this record, a later command could not tell
+// the store from an older backup that was restored and then written to. It runs before the manifest is
+// closed, so that a crash cannot skip it.
 func (d direction) saveLastSeenCommit(ctx context.Context, ref side.Ref) {
 	if now, err := d.run.g.Stores.Glance(ctx, ref); err == nil {
 		seen := manifest.Seen{Identity: now.Identity, Cursor: now.End.Cursor, Mark: now.Mark}
 		if d.to.Traits().Bare {
 			seen.Mark = string(now.End.Revision)
 		}
-		_ = side.Remember(ctx, d.run.g, seen) // the Goal is writable, and the command records the head again when it ends
+		_ = side.Remember(ctx, d.run.g, seen) // a failure is harmless: the command records the commit again when it ends
 	}
 }
 

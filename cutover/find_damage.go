@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// A live journal and the stores of an open migration are checked for damage automatically up to
-// this size, which takes well under a second.
+// Limits on the size of a store that is verified in full without a sign of damage. They apply to a live
+// journal and to the stores of an open migration. Verifying a store of this size takes well under a second.
 const (
 	autoVerifyMaxCommits = 5000
 	autoVerifyMaxBytes   = 16 << 20
@@ -27,10 +27,10 @@ const (
 var mismatchReasons = []string{"store_not_as_bound", "incident", "candidate_diverged", "parity_differs", "export_differs", "read_back_differs",
 	"history_rewritten", "source_moved_while_frozen", "target_moved_while_frozen", hold.CommitsMissing}
 
-// findDamageAfterCommand runs findDamage if a command failed or damage is already suspected. An
-// executed command leaves a marker of the damage for status, until the damage is gone or adopt
-// accepts it. executed is the command's name, or empty for a preview, which must not write the
-// marker.
+// findDamageAfterCommand runs findDamage if a command failed or damage is already suspected. After an
+// execution, it saves a marker that tells status about the damage. The marker stays until the damage is gone
+// or adopt accepts it. executedCommand is the command's name; it is empty for a preview, which must not write
+// the marker.
 func (f *Flow) findDamageAfterCommand(ctx context.Context, executedCommand string, failure error, record position.Record, seen *position.Sight) {
 	// The marker is only a hint for status, so a failure to write it does not fail the command.
 	if failure == nil && executedCommand == CommandAdopt {
@@ -57,7 +57,7 @@ func (f *Flow) shouldVerifyInFull(ctx context.Context, record position.Record, s
 	case damage.Is(seen.A.Err), damage.Is(seen.B.Err), p.Incident, reconcile.Suspect(ctx, f.Goal()):
 		return true
 	case running != 0 && running != os.Getpid(), max(seen.A.End.Cursor, seen.B.End.Cursor) > autoVerifyMaxCommits:
-		return false // another command is verifying them, or they are too large
+		return false // another command is verifying the stores, or they are too large
 	case m != nil && p.Leg != position.LegNone && p.Reached < position.ReachedSettled && max(m.Source.Cursor, m.Target.Cursor) > 0:
 		return max(m.Source.Bytes, m.Target.Bytes) <= autoVerifyMaxBytes
 	}
@@ -75,11 +75,11 @@ func (f *Flow) isSmallDamagedJournal(ctx context.Context) bool {
 	return damage.Is(err)
 }
 
-// findDamage verifies the stores if that is worthwhile, and notes in seen which are damaged and
-// what adopt could repair. It reports whether it verified them.
+// findDamage verifies the stores if shouldVerifyInFull says so, and reports whether it did. It updates *seen
+// with which stores are damaged and how much adopt could repair.
 func (f *Flow) findDamage(ctx context.Context, record position.Record, seen *position.Sight) bool {
 	a, b := record.Stores(seen.Observation)
-	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // any look at Markdown files reads them in full
+	seen.A.Verified = reconcile.Traits(f.Goal(), a.Kind).Files // Markdown files are always read in full
 	if !f.shouldVerifyInFull(ctx, record, *seen) {
 		return false
 	}
@@ -131,8 +131,9 @@ func assessRepairability(ctx context.Context, g *side.Goal, m *manifest.Manifest
 	return ""
 }
 
-// refuseAvoidableCommitLoss refuses an abort that would lose commits made after the new store's
-// publication, if adopt could keep some of them and the operator has not accepted the loss.
+// refuseAvoidableCommitLoss refuses an abort that would lose commits which adopt could keep. These are
+// commits that agents made in the new store after it was published. The abort is allowed if the operator has
+// accepted the loss.
 func (pl planner) refuseAvoidableCommitLoss(ctx context.Context, lastCursor string) error {
 	if slices.ContainsFunc(pl.r.Accept, func(one manifest.Accepted) bool { return one.Hold == hold.CommitsLost }) {
 		return nil

@@ -24,8 +24,8 @@ type Flow struct {
 	Place     authority.Place
 	Folder    *manifest.Folder
 	Stores    side.Stores
-	Probes    Probes           // nil for a simulated writer in this process
-	Clock     func() time.Time // nil for time.Now
+	Probes    Probes           // nil means a simulated writer in this process
+	Clock     func() time.Time // nil means time.Now
 	Principal string           // operating-system user, or a database role; see manifest.Principal
 	Actor     string           // free-text label that is recorded with Principal
 	Watch     func(side.Progress)
@@ -56,15 +56,15 @@ type Result struct {
 	// Observed describes the Goal's current state when a stored outcome is replayed.
 	Observed map[string]string
 	Report   *Report // the result of a comparison, if one was made
-	// Next lists the possible next commands, also after a refusal. Idle is set if all of them are
-	// optional.
+	// Next lists the possible next commands, also after a refusal. Idle is set if the operator need not run
+	// any of them.
 	Next []Way
 	Idle bool
 	// Notes are shown to people with the result. They are not stored.
 	Notes []Note
 	// Agents says what agents can do after the command; empty if that was not checked.
 	Agents position.Agents
-	// LoopX says whether the installed LoopX can use the Goal; nil if that was not asked.
+	// LoopX says whether the installed LoopX can use the Goal; nil if that was not checked.
 	LoopX *loopx.Report
 	// Health is the Goal's health after an execution or a refusal. Effect is a clause that says
 	// what a failed command has changed, if anything. [Flow.Conclude] sets both.
@@ -132,9 +132,9 @@ func (seen Seen) Authority() manifest.Binding {
 	return live
 }
 
-// Recordless returns a refusal if the Goal is frozen by a migration that the current manifest m
-// does not describe. That migration's manifest is then missing, and nothing else has what is needed
-// to finish or undo the migration safely. It returns nil otherwise; m may be nil.
+// Recordless returns a refusal if the Goal is frozen and the manifest of the migration that froze it is
+// missing. Without that manifest, the migration cannot be finished or undone safely. m is the Goal's current
+// manifest, and may be nil.
 func (f *Flow) Recordless(m *manifest.Manifest) error {
 	v := fence.ReadSelector(f.Place)
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {

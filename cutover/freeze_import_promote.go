@@ -27,7 +27,7 @@ func (r *run) performFreeze(ctx context.Context) error {
 			return errors.Join(err, r.undoAndClearIntent(ctx, err))
 		}
 	}
-	if len(r.m.Fence.Probes) == 0 { // an older release recorded the last commit before testing the fence
+	if len(r.m.Fence.Probes) == 0 { // an older release could save the freeze before it had tested the fence
 		_, err := r.direction().verifyOldStoreAndTestFreeze(ctx)
 		if err := errors.Join(err, r.saveManifest()); err != nil { // save the test's result even if it failed
 			return err
@@ -39,7 +39,7 @@ func (r *run) performFreeze(ctx context.Context) error {
 	return nil
 }
 
-// performImport copies to the candidate all commits that it lacks, even if it was compared already.
+// performImport copies the commits that the candidate lacks, even if the candidate was compared already.
 func (r *run) performImport(ctx context.Context) error {
 	if err := r.setAbandonedCopyAside(ctx); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (r *run) performPromote(ctx context.Context) error {
 func (r *run) verifySource(ctx context.Context) error {
 	source := r.g.Store(r.m, side.Source)
 	if r.oldVerified != nil || !source.Traits().Follows {
-		return nil // already verified for the plan, or can only be verified once fenced
+		return nil // the source was verified while planning, or can be verified only once it is fenced
 	}
 	inPlace, err := source.Ref(side.OwnPlace, side.AccessUntouched)
 	if err != nil {

@@ -71,8 +71,9 @@ func (f *Flow) ChangeGrants(ctx context.Context, r Request) (Result, error) {
 
 // planGrantOrRevoke plans a grant or a revocation against the current list of grants.
 func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
-	// A damaged manifest must not prevent a revocation. A missing one does, because the command
-	// would start a new migration folder in its place.
+	// A damaged manifest must not prevent a revocation, so an error from Load is ignored. If a frozen Goal's
+	// manifest is missing, the command is refused, because it would create a new migration folder in place of
+	// the lost one.
 	if snap, err := f.Folder.Load(); err == nil {
 		if err := f.Recordless(snap.Manifest); err != nil {
 			return Plan{}, err
@@ -88,7 +89,7 @@ func planGrantOrRevoke(f *Flow, r Request) (Plan, error) {
 	}
 	p := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
 		Principal: r.Principal, Grants: digest,
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // another project may have a Goal of this name
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // tells this Goal from another project's with the same id
 	standing := grants.Standing(r.Principal)
 	switch {
 	case r.Principal == owner:

@@ -21,8 +21,8 @@ import (
 // Health answers the question "can agents work on this Goal?". Every report on a Goal prints this
 // answer instead of deriving its own. Its JSON form contains no absolute path.
 type Health struct {
-	// Answer is "yes" if the authority would take a write now and LoopX finds the Goal healthy enough for a turn,
-	// "no" if something is known to stop agents, and "unknown" if something could not be examined.
+	// Answer is "yes" if the authority would take a write now and LoopX would let an agent start a turn. It
+	// is "no" if something is known to stop agents, and "unknown" if something could not be examined.
 	Answer string `json:"agents_can_work"`
 	// Reason is the reason code of any answer but "yes".
 	Reason string `json:"reason_code,omitempty"`
@@ -65,12 +65,12 @@ const (
 	unknown = "unknown"
 )
 
-// Err is the error that the status command ends with; its Kind is the exit status. It is nil for a
-// writable Goal whose LoopX is absent or incompatible, since agents may use another installation.
-// It is not nil if a warning says that work is about to be lost.
+// Err returns the error that the status command ends with; its Kind is the exit status. A missing or
+// incompatible LoopX causes no error if the Goal is writable, since agents may use another installation. A
+// warning causes an error if it says that work is about to be lost.
 func (h Health) Err() error { return h.err }
 
-// HealthOf derives a Goal's health from its state p alone, without testing a write or asking LoopX.
+// HealthOf derives a Goal's health from its state p alone, without testing a write or running LoopX.
 // [Flow.Status] starts from this answer.
 func HealthOf(goal string, p Position) Health {
 	h := Health{Answer: no, Agents: p.Agents(), Live: p.Live() && p.State() != "fence_lost", goal: goal}
@@ -116,8 +116,8 @@ func Unexamined(goal string, err error) Health {
 	return h
 }
 
-// downgradeAnswer sets the answer if it is worse than the current one ("no" is worse than "unknown"),
-// and reports whether it did. Otherwise it adds the cause as a warning.
+// downgradeAnswer replaces h.Answer if the given answer is worse, and reports whether it did. "no" is worse
+// than "unknown", which is worse than "yes". If the answer is not worse, the cause is added as a warning.
 func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 	if h.Answer == no || h.Answer == answer {
 		h.warn(reason, cause)
@@ -137,8 +137,8 @@ func (h *Health) warn(reason, summary string) {
 	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
 }
 
-// markUnexamined downgrades the answer to "unknown" because err prevented an examination. what
-// names the thing that was not examined, such as "the store".
+// markUnexamined downgrades the answer to "unknown" because err prevented a check. subject names the thing
+// that could not be checked, such as "the store".
 func (h *Health) markUnexamined(subject string, err error) {
 	r := hold.AsRefusal(err)
 	if h.downgradeAnswer(unknown, r.Reason, subject+" could not be examined ("+r.Sentence+")") && h.err == nil {
@@ -146,15 +146,16 @@ func (h *Health) markUnexamined(subject string, err error) {
 	}
 }
 
-// examination holds a Status while the health checks fill it in.
+// examination is the shared state of the health checks: the Status that they fill in, and the Goal that they
+// examine.
 type examination struct {
 	*Status
 	f    *Flow
 	seen Seen
 }
 
-// examineHealth runs the health checks and updates s with their findings. checked is the report of
-// a LoopX check that was just made, or nil.
+// examineHealth runs the health checks and updates s with their findings. freshReport is the result of a
+// LoopX check that the caller has just run, or nil.
 func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshReport *loopx.Report) {
 	x, h := examination{s, f, seen}, &s.Health
 	h.Running = lockfile.Running(f.Folder.OperatorLock())
@@ -177,12 +178,15 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 	if !seen.Verdict.Blocked && s.Position.Live() {
 		head = x.checkStoreTakesWrites(ctx)
 	} else if h.Agents == position.AgentsUnknown && f.InStore(seen) {
-		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) { // LoopX cannot read it either
+		// LoopX cannot read a damaged store either.
+		if _, err := f.loadHead(ctx, side.Beside(f.Goal(), seen.Authority())); damage.Is(err) {
 			h.downgradeAnswer(no, h.Reason, "its store is damaged")
 			h.Agents = position.AgentsNothing
 		}
 	}
-	// The state file shows the hook's server, and resume writes it after an interrupted restore.
+	// Skip the state file in two cases. If the hook uses another server, the file is rendered from that
+	// server and cannot be compared with this one. After an interrupted restore, resume has yet to write the
+	// file.
 	if x.checkHookUsesThisServer() && s.Position.Row().ID != "restore_interrupted" {
 		x.checkStateFile(ctx, head)
 	}
@@ -205,8 +209,8 @@ func (x examination) needsNoMigration() bool {
 	return inDatabase || h.Answer == yes && h.LoopX != nil && h.LoopX.Passed()
 }
 
-// checkRegisteredAfterHandOverAbort finds an abort of a hand-over that has unfrozen the Goal, but could not
-// put it back into the registry. LoopX does not find such a Goal.
+// checkRegisteredAfterHandOverAbort detects an interrupted abort of a hand-over that has unfrozen the Goal,
+// but has not put it back into the registry. LoopX does not find such a Goal, so the answer becomes "no".
 func (x examination) checkRegisteredAfterHandOverAbort() {
 	h, path := &x.Health, x.f.Registration.Path
 	if !h.Live || path == "" || x.Position.Row().ID != "hand_over_interrupted" {
@@ -228,13 +232,13 @@ func (x examination) markWritesBlocked(f writable.Finding) {
 	}
 	h.Live, h.Agents, h.err = false, position.AgentsRead, hold.Refuse(hold.KindUnproved, f.Code, "%s", f.Cause)
 	x.suggestNextStep(f.Remedy, Request{Command: "status"})
-	last := len(x.Next) - 1 // the obstacle would stop the other next steps too
+	last := len(x.Next) - 1 // move the new step to the front: the obstacle would stop the others too
 	x.Next = append([]Way{x.Next[last]}, x.Next[:last]...)
 }
 
-// suggestNextStep adds a next step: need is what the operator has to do first, and then is the
-// command to run afterwards. The step replaces all others if the Goal is idle or takes no writes.
-// Otherwise the first two existing steps are kept ahead of it.
+// suggestNextStep adds a step to Status.Next. The operator first does what remedy says, and then runs
+// nextCommand. The new step replaces all others if the Goal is idle or takes no writes. Otherwise it follows
+// the first two existing steps.
 func (x examination) suggestNextStep(remedy string, nextCommand Request) {
 	step, row := x.Position.Remedy(remedy, nextCommand), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {

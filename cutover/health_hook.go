@@ -13,8 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// findHowAgentsConnect returns how agents reach a shared Goal. It is zero for a local Goal, and where agents run
-// as another user, whose hook this process cannot see.
+// findHowAgentsConnect finds out how agents connect to a Goal in PostgreSQL or on a service: through the
+// installed hook, or under "loopx-migrate exec". It returns the zero value for a local Goal. It also does so
+// if agents run as another user, because this process cannot see that user's hook.
 func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 	if x.f.LoopX == nil || x.seen.Authority().Tenant == "" {
 		return plain.Reach{}
@@ -27,8 +28,8 @@ func (x examination) findHowAgentsConnect(ctx context.Context) plain.Reach {
 	return plain.FindReach(ctx, x.f.LoopX)
 }
 
-// checkHook judges the installed hook by its files and by checked, a report of LoopX that may be nil.
-// It reports whether agents depend on a hook that does not work.
+// checkHook reports whether agents depend on a hook that does not work, and updates the health accordingly.
+// It uses the state of the hook's files, and the result of running LoopX (freshReport, which may be nil).
 func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	h, reach := &x.Health, &x.Health.Shared.Reach
 	if !reach.ByHook() || !x.Position.Live() {
@@ -63,14 +64,15 @@ func (x examination) checkHook(freshReport *loopx.Report) (broken bool) {
 	return true
 }
 
-// checkHookCanLogIn connects as the installed hook does, unless plain LoopX has just been tried. The hook has
-// none of this process's passwords.
+// checkHookCanLogIn tests the login to PostgreSQL the way the installed hook logs in. This process's own
+// connection does not show that, because the hook gets none of its passwords. The test is skipped if LoopX
+// has just been run through the hook.
 func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.Report) {
 	h := &x.Health
 	if !h.Shared.Reach.ByHook() || h.Joined || h.Answer != yes || freshReport != nil && freshReport.Plain {
 		return
 	}
-	host, _ := x.f.Folder.LoadHost() // the state of the Goal reports a record that cannot be read
+	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
 	user := plain.CurrentUser()
 	login := user.FindLoginFault(ctx, host.Postgres)
 	if login.Fault == "" {
@@ -86,14 +88,15 @@ func (x examination) checkHookCanLogIn(ctx context.Context, freshReport *loopx.R
 	x.suggestNextStep(need, Request{Command: "status"})
 }
 
-// checkHookUsesThisServer reports whether it does. A command can be given another server than the agents', such
-// as a restored copy, and what it finds there says nothing about them.
+// checkHookUsesThisServer reports false, and adds a warning, if the hook connects to another PostgreSQL
+// server than this command does. That happens when the operator points the command at a restored copy, for
+// example. Findings on such a server say nothing about the agents.
 func (x examination) checkHookUsesThisServer() bool {
 	h := &x.Health
 	if !h.Shared.Reach.ByHook() || h.Joined || x.f.Server == "" {
 		return true
 	}
-	host, _ := x.f.Folder.LoadHost() // the state of the Goal reports a record that cannot be read
+	host, _ := x.f.Folder.LoadHost() // status reports an unreadable host record elsewhere
 	hooks := plain.CurrentUser().Server(host.Postgres)
 	address, err := pgurl.Parse(hooks)
 	if hooks == "" || err != nil || pgurl.SameDatabase(hooks, x.f.Server) {

@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkLoopXCanUseGoal examines whether the project's LoopX can use the Goal. checked, the report
-// of a check that was just made, takes precedence over the recorded one; it may be nil.
+// checkLoopXCanUseGoal examines whether the project's LoopX can use the Goal. freshReport is the result of a
+// check that the caller has just run, or nil. It takes precedence over the result of an earlier, saved check.
 func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.Head, freshReport *loopx.Report) {
 	h := &x.Health
 	if x.f.LoopX == nil {
@@ -83,10 +83,10 @@ func isLoopXKnownIncompatible(known *loopx.Report) bool {
 func (x examination) suggestLoopXFix(report *loopx.Report, recheck Request) {
 	steps := x.Position.Ways()
 	if report.Reason == loopx.LegacyReadOnly || report.Reason == loopx.JournalOutdated {
-		x.Next = steps // a migration solves the problem
+		x.Next = steps // suggest the usual migration, which solves these problems
 		return
 	}
-	if report.Remedy != "" { // a rollback would not help
+	if report.Remedy != "" { // suggest only the remedy: a rollback would not help
 		x.suggestNextStep(report.Remedy, Request{Command: "status"})
 		return
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// checkSharedGoal corrects the health on a host that has joined a shared Goal. Its selector
-// names PostgreSQL, but any failure there concerns the service, the network or this host's token.
-// On any other host it checks the hosts that have joined.
+// checkSharedGoal runs the health checks for a shared Goal. On a joined host, the selector names PostgreSQL
+// although the host talks to a service. A failure to read the store is therefore reported as a problem with
+// the service, the network or this host's token. On any other host, the function calls checkJoinedHosts.
 func (x examination) checkSharedGoal() {
 	h := &x.Health
 	if h.Joined = gateway.Joined(x.f.Place); !h.Joined {

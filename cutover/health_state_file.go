@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// checkStateFile examines the state file, which is either the authority itself or a display of the
-// given head.
+// checkStateFile examines the state file. For a Goal in Markdown files, that file is the authority. Otherwise
+// it only displays the Todos, and is compared with the store's head.
 func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	h, inStore := &x.Health, x.f.InStore(x.seen)
 	if x.seen.Verdict.Blocked || inStore && head.Cursor == 0 {
@@ -48,7 +48,8 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 		}
 		if (remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing) && h.err == nil {
 			h.err = &hold.Refusal{Kind: hold.KindUnproved, Reason: remark.Code, Sentence: remark.Detail, Err: errors.New(remark.Local)}
-			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" { // a migration would only be held by the same finding
+			// Do not suggest a migration, which the same finding would block.
+			if remark.Code == side.WorkOutside && x.Position.Row().ID == "not_migrated" {
 				x.suggestNextStep("copy the state file, if you want to repeat that work", Request{Command: CommandProject})
 			} else if remark.Code == hold.CommitsMissing {
 				x.suggestNextStep("put back a newer copy of the database if there is one, and run status; otherwise give those commits up", Request{Command: CommandProject})
@@ -57,9 +58,9 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	}
 }
 
-// reportMissingStore handles a Goal that only seems to be in Markdown files: its state file was
-// rendered from a store that is missing, or on another machine. A migration would start a second
-// history, so it is offered last.
+// reportMissingStore handles a Goal that only seems to be in Markdown files. Its state file was rendered from
+// a store that is now missing, or is on another machine. Migrating those files would start a second history,
+// so a migration is the last of the suggested steps.
 func (x examination) reportMissingStore() {
 	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
@@ -97,8 +98,8 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 	x.Idle = false
 }
 
-// checkStateFileIsCurrent warns if the state file is behind the store or LoopX cannot update it.
-// Agents can still commit in both cases. unread is the error from reading the file, if any.
+// checkStateFileIsCurrent warns if the state file is behind the store or LoopX cannot update it. Agents can
+// still commit in both cases. readErr is the error from reading the file, if any.
 func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, readErr error) {
 	h := &x.Health
 	d, project := h.Display, Request{Command: CommandProject}

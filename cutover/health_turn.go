@@ -15,11 +15,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// These checks find what keeps agents from getting a turn although the store takes writes.
+// The checks in this file find reasons why LoopX would not let an agent start a turn, although the store
+// takes writes.
 
 const commandJoin = "join"
 
-// markAgentsGetNoTurn records that LoopX would give no turn. need and then are the next step.
+// markAgentsGetNoTurn records that LoopX would not let an agent start a turn. It passes remedy and
+// nextCommand to suggestNextStep.
 func (x examination) markAgentsGetNoTurn(reason, cause, remedy string, nextCommand Request) {
 	h := &x.Health
 	if !h.downgradeAnswer(no, reason, cause) {
@@ -31,19 +33,21 @@ func (x examination) markAgentsGetNoTurn(reason, cause, remedy string, nextComma
 	x.suggestNextStep(remedy, nextCommand)
 }
 
-// runsLoopXDryRun is false for lists, which have to stay cheap.
+// runsLoopXDryRun reports whether this status may have LoopX do a dry run of a write, and may make other slow
+// checks. It is false when many Goals are listed, because a list must stay fast.
 func (x examination) runsLoopXDryRun() bool {
 	return x.f.LoopX != nil && x.f.LoopX.DryRuns == loopx.DryRunEachGoal
 }
 
 // findLoopXRelease returns the release of the project's LoopX, or "".
 func (x examination) findLoopXRelease(ctx context.Context) loopx.Release {
-	p, _ := x.f.LoopX.Find(ctx) // checkLoopXCanUseGoal reports that
+	p, _ := x.f.LoopX.Find(ctx) // checkLoopXCanUseGoal reports this error
 	return p.Release
 }
 
-// installOwnerDecisions installs the owner's decisions on a joined host, as any command of the agents would first.
-// It returns why their hook would then refuse a turn.
+// installOwnerDecisions copies the owner's decisions (such as the Goal's settings or a stop) from the serving
+// host to this joined host. The hook does the same before each of an agent's commands. The function returns
+// an error only if the hook would then refuse to start a turn.
 func (x examination) installOwnerDecisions(ctx context.Context) error {
 	if !x.Health.Joined || !x.runsLoopXDryRun() || x.f.LoopX.SkipCheck || x.Health.Shared.Reach.State == "" {
 		return nil
@@ -51,7 +55,7 @@ func (x examination) installOwnerDecisions(ctx context.Context) error {
 	if err := gateway.EnforceDecisions(ctx, x.f.Place); gateway.IsDecisionsPending(err) {
 		return err
 	}
-	return nil // the comparison that follows reports any other failure
+	return nil // sharedgoal.Check, which runs next, reports any other failure
 }
 
 func (x examination) reportPendingOwnerDecisions(obstacle error) {
@@ -65,8 +69,9 @@ func (x examination) reportPendingOwnerDecisions(obstacle error) {
 	x.markAgentsGetNoTurn(gateway.DecisionsPending, "the owner's decisions are not in force on this host: "+cause, need, Request{Command: then})
 }
 
-// checkRegistryOfJoinedHost finds the project of a joined host whose registry git has put back to the serving
-// host's. That one names another runtime root or project, so all other findings are about the wrong place.
+// checkRegistryOfJoinedHost reports whether a joined host's registry was replaced by the serving host's
+// version, as a git checkout can do. That version names another runtime root or project. All other findings
+// are then about the wrong place, so the function discards them.
 func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	at := x.f.Registration
 	dir := filepath.Dir(at.Path)
@@ -74,8 +79,8 @@ func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	if at.Path == "" || x.f.InStore(x.seen) && !namesOtherProject {
 		return false
 	}
-	home, _ := os.UserHomeDir()                                  // there is no default root then
-	root, _ := fence.DefaultRoot(fence.Surroundings{Home: home}) // nor with two of them
+	home, _ := os.UserHomeDir()                                  // without a home, there is no default runtime root
+	root, _ := fence.DefaultRoot(fence.Surroundings{Home: home}) // there is also none if both default folders are in use
 	root = pathname.Resolve(root, "")
 	own, err := authority.NewPlace(root, x.f.Place.GoalID())
 	if err != nil || !gateway.Joined(own) {
@@ -94,7 +99,9 @@ func (x examination) checkRegistryOfJoinedHost() (replaced bool) {
 	return true
 }
 
-// checkTodosFitLoopXRequest warns of more Todos than quota should-run can plan with. The size is an estimate.
+// checkTodosFitLoopXRequest checks whether the Goal has too many Todos for `loopx quota should-run`, which
+// sends them in one request of limited size. The size is only estimated, so the answer becomes "unknown"
+// rather than "no".
 func (x examination) checkTodosFitLoopXRequest(ctx context.Context, head authority.Head) {
 	const tooSmallToMatter = 256 << 10
 	if len(head.Projection) < tooSmallToMatter || !x.findLoopXRelease(ctx).LimitsRequests() {

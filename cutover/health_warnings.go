@@ -13,8 +13,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// findStatusWarnings returns the warnings of status on a Goal in a journal or database: work that
-// was written to the Markdown files instead of the store, and obstacles to a rollback.
+// findStatusWarnings returns the warnings that status shows for a Goal in a journal or database. They report
+// work that was written to the Markdown files instead of the store, and obstacles to a rollback.
 func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head authority.Head) []hold.Hold {
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil {
@@ -28,7 +28,7 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
-		case isStateFileMalformed(g): // neither LoopX nor project overwrites such a file
+		case isStateFileMalformed(g): // neither LoopX nor the project command overwrites such a file
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
@@ -42,8 +42,9 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 	return append(found, findRollbackObstacles(g, m)...)
 }
 
-// findCommitsThatOnlyStateFileShows returns a warning if the state file was rendered from this very database at a
-// later commit, as after a sync tool has replaced the database. A database's revision is its identity and a cursor.
+// findCommitsThatOnlyStateFileShows returns a warning if the state file was rendered from a later commit of
+// this database than the database now has. That happens when a file sync tool replaces the database with an
+// older copy. The check relies on a database's revisions having the form IDENTITY:CURSOR.
 func findCommitsThatOnlyStateFileShows(g *side.Goal, head authority.Head) []hold.Hold {
 	store, isDatabase := strings.CutSuffix(string(head.Revision), ":"+head.Cursor.String())
 	state, _ := legacy.ReadState(g.Registration.StateFile) // a file that cannot be read shows nothing

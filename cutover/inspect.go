@@ -92,9 +92,8 @@ func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
 	i.Next = i.Position.Ways()
 }
 
-// Foresee previews the first next command of an inspection, so that inspect reports the same
-// obstacles as that command would. The preview's holds are added to the inspection; any other
-// refusal is returned.
+// Foresee previews the command that an inspection suggests first, so that inspect reports the same obstacles
+// as that command would. It adds the preview's holds to the inspection, and returns any other refusal.
 func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	if err := f.dropHoldIfLoopXReadsFields(ctx, inspection); err != nil {
 		return err
@@ -118,7 +117,7 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	}
 	against := slices.Clone(refusal.Holds)
 	inspection.updateStateAndNextSteps(hold.OncePerRecord(append(against, inspection.Holds...)))
-	if next.Command == CommandRollback { // a rollback is optional, and its command already accepts these holds
+	if next.Command == CommandRollback { // a rollback is optional, and the suggested command accepts these holds
 		against = slices.DeleteFunc(against, func(h hold.Hold) bool { return h.Acceptable })
 	}
 	inspection.Holds = hold.OncePerRecord(append(against, inspection.Holds...))
@@ -126,9 +125,9 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	return nil
 }
 
-// isUnknownGoal reports whether nothing but the id is known of the Goal: no registry or flag
-// locates it, and the runtime root has no file of it. Such a Goal cannot be told from one in
-// Markdown files whose location was not given.
+// isUnknownGoal reports whether only the Goal's id is known: no registry or flag locates the Goal, and the
+// runtime root has none of its files. The id may be mistyped, or the Goal may be in Markdown files whose
+// location was not given. The two cases cannot be told apart.
 func (f *Flow) isUnknownGoal(o fence.Observation) (bool, error) {
 	if f.Registration.Path != "" || f.Registration.StateFile != "" || o.Journal || o.Database ||
 		o.Selector.State != fence.SelectorAbsent || o.WriterFence.State != fence.WriterFenceAbsent {
@@ -174,7 +173,7 @@ func (f *Flow) inspectStore(ctx context.Context, kind authority.Kind) (s StoreIn
 		return s, err
 	}
 	defer side.Closing(store, &err)
-	var last []byte // the last row of a verified history is its head
+	var last []byte // the state in the last row, which is the head once the history is verified
 	s.Lineage, s.Defect = f.Goal().Audit(ctx, store, nil, func(row authority.Row) error {
 		last = append(last[:0], row.Projection...)
 		s.NoKV.Add(row.Transaction)

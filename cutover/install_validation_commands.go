@@ -18,22 +18,24 @@ const (
 	validationOffered = "validation_offered"
 )
 
-// validationHoldSubject returns the name under which an offered validation command is accepted with
-// --accept. It is long enough that no host can craft two commands with the same name.
+// validationHoldSubject returns the name by which --accept refers to a validation command that another host
+// offers. The name is a prefix of the command's digest, long enough that no host can craft two commands with
+// the same name.
 func validationHoldSubject(digest string) string { return digest[:32] }
 
-// installValidationCommands is the project command on a host that lacks validation commands which
-// other hosts offer. LoopX runs a Todo's validation command when an agent completes that Todo. The plan
-// pins only those commands, so that new commits do not invalidate it while a person reviews them.
+// installValidationCommands previews or executes the project command on a host that lacks some validation
+// commands. It installs the ones that other hosts offer and the operator accepts. LoopX runs a Todo's
+// validation command when an agent completes that Todo. The plan digest covers only those commands, so new
+// commits do not invalidate the plan while a person reviews them.
 func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers []sharedgoal.Offer) (Result, error) {
 	plan, chosen, err := f.planInstallValidationCommands(r, offers)
 	if err != nil {
 		return Result{}, err
 	}
 	if !r.Execute {
-		r.Accept = stripVolatilePlanFields(plan).Accepted // by record, so that the execution leaves later offers out
+		r.Accept = stripVolatilePlanFields(plan).Accepted // name each command, so that none offered later is installed
 		result, err := f.PreviewCopy(r, plan)
-		if len(plan.Accepted) == 0 { // the next command names each offer, so that it accepts none that was not shown
+		if len(plan.Accepted) == 0 { // suggest one --accept for each offer, so that no unseen offer is accepted
 			for _, h := range plan.Holds {
 				r.Accept = append(r.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record})
 			}
@@ -52,13 +54,14 @@ func (f *Flow) installValidationCommands(ctx context.Context, r Request, offers 
 	return f.updateStateFileAfterInstall(ctx, r, "done", len(chosen)), nil
 }
 
-// alreadyInstalledValidationCommands reports whether r repeats an execution that has installed all its validation commands.
+// alreadyInstalledValidationCommands reports whether r repeats an execution that has already installed every
+// validation command that it accepted.
 func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID, Accepted: r.Accept}
 	if !r.Execute || len(r.Accept) == 0 || SamePlan(plan, r) != nil {
 		return false
 	}
-	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // the rendering reports that
+	installed, _ := validation.Installed(f.Place, f.Registration.StateFile) // renderStateFile reports this error
 	subjects := map[string]bool{}
 	for digest := range installed {
 		subjects[validationHoldSubject(digest)] = true
@@ -66,8 +69,9 @@ func (f *Flow) alreadyInstalledValidationCommands(r Request) bool {
 	return !slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return !subjects[a.Record] })
 }
 
-// updateStateFileAfterInstall cannot fail, because the commands are installed. The next project or
-// status explains a state file that stays stale.
+// updateStateFileAfterInstall tries to update the state file after validation commands were installed. It
+// returns no error, because the installation itself has succeeded. If the file stays out of date, the next
+// project or status command says why.
 func (f *Flow) updateStateFileAfterInstall(ctx context.Context, r Request, status string, installed int) Result {
 	result := Result{Command: r.Command, Status: status, OperationID: r.OperationID, Facts: map[string]string{"display": "stale"}}
 	if d, err := renderStateFile(ctx, f); err == nil && !d.after.Changed {

@@ -14,14 +14,14 @@ import (
 // LoopX's locks, and no writer has bypassed them.
 func (d direction) checkNoOtherWriter(ctx context.Context) error {
 	if err := d.run.locks.Check(); err != nil {
-		// The process that took the lock may be writing, so the undo waits for it, even beyond the
-		// stall limit.
+		// Another process has taken one of the locks and may be writing. Take the locks again, even beyond
+		// the stall limit, so that the undo begins only after that process has finished.
 		return errors.Join(err, d.run.releaseLoopXLocks(), d.run.takeLoopXLocks(context.WithoutCancel(ctx)))
 	}
 	switch traits := d.from.Traits(); {
 	case d.rollback:
 	case traits.Bare:
-		return d.from.Leave(ctx, d.retireTo) // refuses a journal that has reappeared
+		return d.from.Leave(ctx, d.retireTo) // fails if a writer has created the retired journal's file again
 	case traits.Files && d.run.request.Command == CommandCutover && d.run.resumedAt.IsZero():
 		live, err := d.run.g.LoadFiles()
 		if err != nil || live.Digest() == d.run.m.Kept.Files {

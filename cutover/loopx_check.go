@@ -29,9 +29,9 @@ func (f *Flow) LoopXStatus(ctx context.Context) (*loopx.Report, error) {
 	return f.lookUpLoopXCompatibility(ctx, seen, nil), ctx.Err()
 }
 
-// lookUpLoopXCompatibility says whether the installed LoopX can use the Goal, from the table of
-// releases and the latest recorded check, without running LoopX on the Goal. head is the
-// authority's head, or nil if it has not been read.
+// lookUpLoopXCompatibility says whether the installed LoopX can use the Goal, without running LoopX on it. It
+// uses the table of known releases and the latest saved check. head is the authority's head, or nil if it has
+// not been read.
 func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head authority.Canonical) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	c.Head = head
@@ -83,8 +83,8 @@ func (f *Flow) lookUpLoopXCompatibility(ctx context.Context, seen Seen, head aut
 	return report
 }
 
-// CheckLoopX has the installed LoopX list the Goal, compares its answer with the head, and records
-// the result for this host. A failed check returns its report and the refusal loopx_check_failed.
+// CheckLoopX has the installed LoopX read the Goal, compares its answer with the head, and records the result
+// for this host. A failed check returns its report and the refusal loopx_check_failed.
 func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	if f.LoopX == nil {
 		return nil, nil
@@ -146,8 +146,8 @@ func (f *Flow) areLocksBusy() bool {
 	return lockfile.Running(f.Folder.OperatorLock()).PID != 0 || len(f.StuckLocks()) > 0
 }
 
-// changedByOtherCommand reports whether another loopx-migrate command is running, or has changed
-// the selector or manifest since before. That command may then be the reason why LoopX was refused.
+// changedByOtherCommand reports whether another loopx-migrate command is running, or has changed the selector
+// or the manifest since oldState was read. If LoopX was refused, that command may be the reason.
 func (f *Flow) changedByOtherCommand(ctx context.Context, oldState Seen) bool {
 	if lockfile.Running(f.Folder.OperatorLock()).PID != 0 {
 		return true
@@ -167,7 +167,7 @@ func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	}
 	var report *loopx.Report
 	last, unread := c.Recorded(ctx)
-	if last != nil && !last.Passed { // repeat the full check, since a dry run would miss a failure to list the Goal
+	if last != nil && !last.Passed { // the last check failed, perhaps on a read, which a dry run does not test
 		report = f.testLoopXReadsGoal(ctx, c, seen)
 	} else if report = c.DryRun(ctx, seen.Verdict.Kind); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return nil
@@ -198,9 +198,9 @@ func (f *Flow) describeMove(result Result) string {
 	return "migrated " + f.Place.GoalID() + " to " + result.Authority().Called()
 }
 
-// addLoopXCompatibility adds to a move's result whether the installed LoopX can use the Goal. After
-// an execution it runs the check, once the outcome is stored and all locks are released. The check
-// is not part of the outcome, so a retry of the command checks again.
+// addLoopXCompatibility adds to the result of a migration or rollback whether the installed LoopX can use the
+// Goal. A preview gets a prediction. An execution gets a real check, which runs after the outcome is stored
+// and all locks are released. The check is not part of the outcome, so a retry of the command checks again.
 func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	_, moves := movingCommands[r.Command]
 	switch {

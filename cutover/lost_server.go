@@ -12,14 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Package beside gives up a lost server. This file has what other commands do about it afterwards.
+// The adopt command, in package beside, can give up a PostgreSQL server that was lost. This file handles such
+// a server in later commands.
 
-// givenUpServerWait is the least time that a status leaves a server that was given up for its answer.
+// givenUpServerWait is the minimum time for which status waits for an answer from a server that was given up.
 const givenUpServerWait = 500 * time.Millisecond
 
-// askGivenUpServers starts to ask the servers that were given up whether they have come back. The function
-// that it returns adds the answers to a status. It stops waiting when that status is ready, so that a server
-// which stays silent delays nothing.
+// askGivenUpServers checks in the background whether the servers that were given up are reachable again. Call
+// the returned function when the rest of the status is ready, to add the answers to it. That function waits
+// only until givenUpServerWait has passed since the start, so a silent server adds little or no delay.
 func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 	if listed, err := lostserver.List(f.Folder); err == nil && len(listed) == 0 {
 		return func(*Status) {}
@@ -69,16 +70,17 @@ func reportGivenUpServer(s *Status, server reconcile.GivenUpServer) {
 	}
 }
 
-// forgetLostServerAt takes a server off the list of lost ones when a migration begins to use its address. The
-// plan has shown that no open copy of the Goal is there.
+// forgetLostServerAt removes a server from the list of lost servers when a new migration uses its address.
+// That is safe because planning has checked that the server has no writable copy of the Goal.
 func (r *run) forgetLostServerAt(url string) error {
 	return lostserver.Remove(r.f.Folder, func(s lostserver.Server) bool { return s.IsAt(url, r.m.Target.Tenant) })
 }
 
-// skipLeaseEpochsOfLostStore raises the lease epochs of a new store above those that a lost store had issued
-// before the Goal returned to its Markdown files, which cannot skip epochs themselves.
+// skipLeaseEpochsOfLostStore applies to a Goal that returned to its Markdown files because its store was
+// lost. Agents may still hold leases from that store, and Markdown files cannot skip lease epochs. So the
+// next migration raises the new store's epochs above those that the lost store issued.
 func (d direction) skipLeaseEpochsOfLostStore(ctx context.Context) error {
-	seen, _ := d.run.f.Folder.Seen() // status reports a damaged file
+	seen, _ := d.run.f.Folder.Seen() // status reports a damaged seen.json
 	if !d.from.Traits().Files || seen.Identity != "" || len(seen.Epochs) == 0 {
 		return nil
 	}

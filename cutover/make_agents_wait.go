@@ -11,24 +11,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// maxIdleWait limits the wait for reads in flight, since a LoopX that serves other Goals may never
-// be idle.
+// maxIdleWait limits how long a freeze waits for LoopX's running reads to finish. A LoopX process that also
+// serves other Goals may never be idle.
 const maxIdleWait = 2 * time.Second
 
 // simulatedProbeSource is a test writer that offers a simulated substitute. The substitute never
 // blocks on the frozen selector or on LoopX's locks.
 type simulatedProbeSource interface{ Model() fence.Prober }
 
-// chooseTestWriter chooses the writer that tests the freeze, and decides whether agents wait for
-// this run instead of being refused. Waiting writers block on LoopX's locks, and readers on the
-// selector. A test write by LoopX itself would block too, so agents wait only if a simulated writer
-// can do the test.
+// chooseTestWriter chooses the writer that tests the freeze, and decides whether agents wait during the
+// downtime instead of being refused. To make agents wait, the run blocks writers on LoopX's locks and readers
+// on the selector. That would also block a test write by LoopX itself, so agents wait only if a simulated
+// writer can do the test.
 func (d direction) chooseTestWriter() (writer fence.Prober, agentsWait bool) {
 	writer = d.run.f.Probes(d.fromKind)
-	// Agents do not wait if a server is involved: a server can delay a run for a long time, and the
-	// hook in LoopX's processes does the waiting instead. Nor do they wait in a rollback to
-	// Markdown files, since a reader that has seen the writer fence cannot be sent back to the
-	// files.
+	// Do not block agents if either store is in PostgreSQL. A server can delay a run for a long time, and the
+	// hook in LoopX's processes waits for it instead. Do not block them in a rollback to Markdown files
+	// either: a reader that has seen the writer fence cannot be sent back to the files.
 	if to := d.to.Traits(); d.run.timer == nil || d.from.Traits().Fixed || to.Fixed || to.Files {
 		return writer, false
 	}
@@ -66,9 +65,9 @@ func isLoopXBackgroundProcess(args []byte) bool {
 	return bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) && !bytes.Contains(args, []byte("loopx-migrate-loopx-"))
 }
 
-// awaitProcessesIdle waits until each process has been idle once. A read by LoopX takes no lock and
-// opens the store by name several times, so it would fail if the store moved. A read never sleeps,
-// so an idle process has none in flight.
+// awaitProcessesIdle waits until each process has been idle once, which shows that its earlier reads have
+// finished: LoopX never sleeps during a read. The wait is needed because such a read takes no lock and opens
+// the store by name several times, so it would fail if the store moved.
 func awaitProcessesIdle(ctx context.Context, pids []int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

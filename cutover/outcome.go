@@ -14,9 +14,9 @@ import (
 
 func (f *Flow) outcomeStore() side.Outcomes { return side.Outcomes{Goal: f.Goal()} }
 
-// findCompletionInManifests returns the manifest that records this operation as completed, if any.
-// That finds a command that was killed before it stored its outcome. Earlier manifests are searched
-// too, since another migration may have begun since.
+// findCompletionInManifests returns the manifest that records this operation as completed, if any. A command
+// leaves such a manifest without an outcome if it is killed just before it stores the outcome. The manifests
+// of earlier migrations are searched too, since a new migration may have begun since.
 func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, error) {
 	if m := seen.Snapshot.Manifest; m != nil && m.StepOf(op.Principal, op.OperationID) != nil {
 		return seen.Snapshot, nil
@@ -30,9 +30,9 @@ func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, err
 	return manifest.Snapshot{}, nil
 }
 
-// storeCompletedOutcome stores and returns the outcome of a command that the manifest records as
-// completed in phase. After an abort, it first makes the previous migration's manifest current
-// again.
+// storeCompletedOutcome stores and returns the outcome of a command that the manifest records as completed.
+// After an abort, it first makes the previous migration's manifest current again, so that that migration can
+// still be rolled back.
 func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
 	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err
@@ -98,9 +98,8 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	return result, true, nil
 }
 
-// replayOutcomeOrRefuse handles a command that may not run in this runtime root. If the operation has
-// already run, here or on another host, it returns the stored outcome; otherwise it returns
-// refused.
+// replayOutcomeOrRefuse handles a command that may not run in this runtime root. If the operation has already
+// run, here or on another host, it returns the stored outcome. Otherwise it returns refusalErr.
 func (f *Flow) replayOutcomeOrRefuse(ctx context.Context, r Request, refusalErr error) (Result, error) {
 	if op, err := f.newOperation(r); r.Execute && err == nil && f.authorize() == nil {
 		if result, done, err := op.replayOutcome(ctx); done {

@@ -15,9 +15,9 @@ import (
 // PlanSchema is the schema version of a [Plan].
 const PlanSchema = "loopx_migrate_plan_v1"
 
-// Plan describes what a command will do. A preview shows the plan and its digest, and the execution
-// requires the same digest. For a live store, a plan pins one commit and the history up to it, so
-// later commits do not invalidate it. For a frozen Goal, it pins the manifest's digest.
+// Plan describes what a command will do. A preview shows the plan and its digest, and the execution requires
+// the same digest. For a live store, a plan pins (records) one commit and the history up to it, so later
+// commits do not invalidate the plan. For a frozen Goal, it pins the manifest's digest.
 type Plan struct {
 	SchemaVersion string              `json:"schema_version"`
 	Command       string              `json:"command"`
@@ -48,7 +48,7 @@ type Plan struct {
 	pinned        authority.Bookmark // the commit pinned in the live store's history; zero for Markdown files
 	stallLimit    time.Duration      // the longest downtime that a cutover may cause
 	clearsTarget  bool               // an earlier attempt left a copy at the target's location, which the command sets aside
-	leasesEnd     time.Time          // when the last of the leases ends that block the plan
+	leasesEnd     time.Time          // the latest expiry among the leases that block the plan
 	report        *Report            // the comparison's result, in a plan of compare
 }
 
@@ -62,9 +62,9 @@ type PlanSide struct {
 	Cursor    authority.Cursor   `json:"cursor,omitempty"`
 	Revision  authority.Revision `json:"revision,omitempty"`
 	Copied    authority.Cursor   `json:"copied,omitempty"` // the cursor that import --follow had reached at the preview
-	// Logical is the digest of a live history through Cursor, or as far as import --follow has
-	// copied it. Revision cannot pin the content, because a database's revision only counts
-	// commits.
+	// Logical is the digest of a live store's history through Cursor. After import --follow, it covers the
+	// history as far as that command has copied it. Revision alone cannot identify the content, because a
+	// database's revision only counts commits.
 	Logical authority.Digest `json:"logical_digest,omitzero"`
 }
 

@@ -136,8 +136,8 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	if m.Promotion != nil && !pl.f.isRefrozenAfterPromotion(m) {
 		p.Effects = []string{"move the target back and lift its fence", "move the rollback's copy to quarantine, where it is kept",
 			"publish the target's selector again", "the target stays the authority, with every commit it had"}
-		// A rollback to Markdown files is as good as published when only the writer fence is left
-		// to lift.
+		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
+		// not yet lifted the writer fence.
 		lifting := source.Files && m.Phase == manifest.PhaseExported && isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
 		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the source is already the authority again")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// leasesOfHead returns the leases of a head by Todo.
+// leasesOfHead returns the lease records in a head, keyed by Todo id.
 func leasesOfHead(projection authority.Canonical) map[string][]byte {
 	records := map[string][]byte{}
 	for _, lease := range head.Of(projection).Leases {
@@ -21,7 +21,7 @@ func leasesOfHead(projection authority.Canonical) map[string][]byte {
 	return records
 }
 
-// leasesOfMarkdownFiles returns the leases of Markdown files by Todo.
+// leasesOfMarkdownFiles returns the lease records in the Markdown files, keyed by Todo id.
 func leasesOfMarkdownFiles(goal *legacy.Goal) map[string][]byte {
 	records := map[string][]byte{}
 	for _, lease := range goal.Leases {
@@ -30,8 +30,9 @@ func leasesOfMarkdownFiles(goal *legacy.Goal) map[string][]byte {
 	return records
 }
 
-// describeRunningLeases adds LoopX's command that releases each lease among the holds, and a warning if --wait
-// ends first. They are notes, because the command has the holder's key, which a stored hold must not.
+// describeRunningLeases adds a note to the plan for each lease that blocks it, with the LoopX command that
+// releases the lease. It also warns if --wait ends before the leases do. The command contains the holder's
+// idempotency key, so it must not be part of a hold: holds are stored, and notes are not.
 func (pl planner) describeRunningLeases(p *Plan, holds []hold.Hold, leases map[string][]byte) {
 	for _, h := range holds {
 		if h.Code != hold.LeaseActive || leases[h.Record] == nil {

@@ -32,7 +32,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	if err := pl.resolveTargetIdentity(ctx, pl.r.To, &p); err != nil {
 		return p, err
 	}
-	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant} // no cursor: the whole history must fit the target, even if part is copied already
+	// The cursor is left out: the whole history must fit the target, even if part is copied already.
+	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
 	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
 		if p.clearsTarget = true; old.MigrationID != p.MigrationID {
 			p.Effects = append(p.Effects, "quarantine the copy that migration "+old.MigrationID+" left in "+target.Kind.Called()+"; it was never published")
@@ -159,9 +160,9 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	return holds, nil
 }
 
-// rehearsalHolds returns the holds for a required rehearsal that is missing or outdated. The source
-// was already verified by this command or at the freeze, so it only has to contain the rehearsed
-// commit.
+// rehearsalHolds returns the holds for a required rehearsal that is missing or outdated. It checks only that
+// the source contains the rehearsed commit, because this command or the freeze has already verified the
+// history.
 func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
 	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: pl.f.Program, At: pl.f.Now()}
 	return pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
@@ -181,9 +182,9 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 	})
 }
 
-// planFromMarkdownFiles plans a command whose source is the live Markdown files. They have no
-// history in which to pin a commit, so the plan pins their holds, and the command takes the files
-// as they are once fenced. A write after the preview is therefore migrated, unless it causes a new
+// planFromMarkdownFiles plans a command whose source is the live Markdown files. The files have no commits,
+// so the plan digest covers their holds instead of their content. The command migrates whatever the files
+// contain when they are fenced. A write after the preview is therefore migrated too, unless it causes a new
 // hold.
 func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, error) {
 	if pl.r.Command == CommandImport {
@@ -242,10 +243,10 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	return p, nil
 }
 
-// markdownHolds returns the holds that the Markdown files cause. An earlier migration's locks
-// overwrite the trace that an old LoopX release leaves in the lock file, and an acceptance counts
-// for one migration only. The hold about that release is therefore raised again until LoopX has
-// taken the lock anew.
+// markdownHolds returns the holds that the Markdown files cause. One of them, hold.OldRelease, depends on
+// what an old LoopX release wrote into the lock file. A migration overwrites that text when it takes the
+// lock, and the operator's acceptance counts for that migration only. So if an earlier migration accepted the
+// hold, it is raised again until LoopX rewrites the lock file.
 func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	id := pl.f.Place.GoalID()
 	holds := hold.Files(goal, id, pl.f.Registration)
@@ -269,9 +270,9 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	return hold.OncePerRecord(holds), nil
 }
 
-// verifyArchiveOfLastRollback returns the archive in which the last rollback to Markdown files kept
-// the history, or nil if there is none. The next migration starts from that history, so the archive
-// must match its recorded digest.
+// verifyArchiveOfLastRollback returns the archive of the history that the last rollback to Markdown files
+// wrote, or nil if there is none. The next migration starts from that history, so the function refuses an
+// archive that does not match its recorded digest.
 func (pl planner) verifyArchiveOfLastRollback(ctx context.Context, m *manifest.Manifest) (*manifest.Archive, error) {
 	archive := m.BroughtBack()
 	if archive == nil {
@@ -305,8 +306,8 @@ func (f *Flow) useRecordedStateFile(seen Seen, r Request) error {
 	return err
 }
 
-// strayFileHolds returns holds for stores that LoopX left although the Markdown files are the
-// authority, and for a state file outside the Goal's project.
+// strayFileHolds returns a hold for each journal, database or selector that LoopX left next to a Goal in
+// Markdown files. It adds one if the state file is outside the Goal's project.
 func (pl planner) strayFileHolds(p Plan) []hold.Hold {
 	cleared := map[authority.Kind]string{authority.KindFile: "journal_not_authority", authority.KindSQLite: "database_not_authority"}[p.Target.Kind]
 	found := slices.DeleteFunc(slices.Clone(pl.seen.Verdict.Findings), func(code string) bool { return p.clearsTarget && code == cleared })

@@ -16,7 +16,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// loopXOfProject returns the LoopX installation as it resolves in the Goal's project folder.
+// loopXOfProject returns the LoopX installation that a command would use if it ran in the Goal's project
+// folder.
 func (f *Flow) loopXOfProject() *loopx.Installation { return f.LoopX.In(f.Registration.Project) }
 
 // findLoopX locates the installed LoopX and returns a checker for it. The checker's Release is
@@ -64,9 +65,9 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
-// startLoopXEarly starts LoopX's background process for the check after a move, so that it starts
-// up while the history is verified and copied. It skips moves from or to Markdown files, which have
-// no history and move too quickly for an early start to save time.
+// startLoopXEarly starts LoopX's background process, which the check after a move needs. Its start-up then
+// overlaps with verifying and copying the history. Moves from or to Markdown files are skipped, because they
+// finish too quickly for an early start to save time.
 func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to authority.Kind) {
 	whole := pl.r.Command == CommandCutover || pl.r.Command == CommandRollback
 	target := c.Goal.Store(&manifest.Manifest{Source: manifest.Binding{Kind: to}}, side.Source)
@@ -76,8 +77,8 @@ func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to autho
 }
 
 // planImportFromLiveSource is planFromLiveSource for an import. No agent uses the copy yet, so an
-// incompatible LoopX causes no hold. A successful trial with LoopX still removes the hold about
-// unknown Todo fields.
+// incompatible LoopX causes no hold. If the plan has a hold about unknown Todo fields, the installed LoopX is
+// tried on a disposable copy, and the hold is removed if LoopX reads that copy.
 func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
 	p, err := pl.planFromLiveSource(ctx)
 	if err != nil || !slices.ContainsFunc(p.Holds, isUnknownFieldsHold) {
@@ -100,8 +101,8 @@ func isUnknownFieldsHold(h hold.Hold) bool {
 	return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted
 }
 
-// dropHoldIfLoopXReadsFields removes the hold about unknown Todo fields from an inspection if the
-// installed LoopX reads them in a trial, as planning would.
+// dropHoldIfLoopXReadsFields removes the hold about unknown Todo fields from an inspection if the installed
+// LoopX can read those fields in a disposable copy. Planning does the same.
 func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspection) error {
 	live := slices.IndexFunc(inspection.Stores, func(s StoreInspection) bool { return s.Authority })
 	if live < 0 || !slices.ContainsFunc(inspection.Holds, isUnknownFieldsHold) {
@@ -172,9 +173,9 @@ func (pl planner) addRollbackLoopXHolds(ctx context.Context, c check.Checker, p 
 	return err
 }
 
-// findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind
-// of store, or nil. It relies on what is known of the release, and tries an untested release on a
-// disposable copy. That trial may add notes to p, and remove its hold about unknown Todo fields.
+// findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind of store,
+// or nil. A known release is judged by the table of releases. An untested release is also run on a disposable
+// copy of the head. That trial may add notes to p, and may remove p's hold about unknown Todo fields.
 func findLoopXProblem(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical, imported bool) (*loopx.Problem, error) {
 	problem, err := c.Planned(ctx, layout, projection)
 	if problem != nil || err != nil || projection == nil {
@@ -221,9 +222,9 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	hold.Sort(p.Holds)
 }
 
-// loopXHoldSubject returns the name under which a hold about LoopX is accepted. It is the release,
-// so that accepting one release accepts no other. The hold about read-only Markdown files uses the
-// Goal id, because existing scripts accept it by that name.
+// loopXHoldSubject returns the RECORD in "--accept CODE:RECORD" for a hold about LoopX. It is normally the
+// LoopX release, so that accepting one release accepts no other. The hold about read-only Markdown files uses
+// the Goal id instead, because operators' existing scripts pass that value.
 func loopXHoldSubject(code string, release loopx.Release, goal string) string {
 	if code == loopx.LegacyReadOnly {
 		return goal
@@ -231,8 +232,8 @@ func loopXHoldSubject(code string, release loopx.Release, goal string) string {
 	return string(release)
 }
 
-// isLoopXHoldAccepted reports whether a hold about a LoopX release was accepted for the migration
-// or, if it was rolled back, for the rollback.
+// isLoopXHoldAccepted reports whether the operator accepted a hold about a LoopX release during migration m.
+// Once a rollback has begun, only the rollback's own acceptances count.
 func isLoopXHoldAccepted(m *manifest.Manifest, release loopx.Release, code string) bool {
 	return m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool {
 		return a.Hold == code && a.Record == loopXHoldSubject(code, release, m.GoalID) && (m.Rollback == nil || a.OperationID == m.Rollback.OperationID)

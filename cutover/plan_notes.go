@@ -16,7 +16,8 @@ var findingNotes = map[string]Note{
 	legacy.CodeLeaseExpired:  {"Leases", "some expired without release; stop their agents too"},
 }
 
-// clonesNote is for a state file that git tracks. Each clone that migrated it would get a Goal of its own.
+// clonesNote is shown if git tracks the state file. If several clones of the repository each migrated the
+// Goal, each would get a separate Goal.
 var clonesNote = Note{"git", "clones stop sharing the Goal: migrate one; invite and join the rest"}
 
 // previewNotesOnMarkdown returns a preview's notes about Markdown files: findings that do not block

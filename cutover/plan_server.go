@@ -12,8 +12,9 @@ import (
 
 const foreignObject = "foreign_object"
 
-// serverHolds checks the server that a move leaves or enters, if there is one. It refuses a server in which
-// the Goal could not be fenced, and returns holds for foreign objects that may disturb the move.
+// serverHolds checks the PostgreSQL server that the Goal leaves or enters, if there is one. It returns an
+// error if the Goal could not be fenced there. It returns holds for database objects, such as triggers, that
+// belong to neither LoopX nor loopx-migrate and may disturb the move.
 func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (holds []hold.Hold, err error) {
 	server := to
 	if to.Tenant == "" {
@@ -25,7 +26,7 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 	if err := pl.checkServerCanFence(ctx, server); err != nil {
 		return nil, err
 	}
-	server.Identity = "" // the plan compares identities
+	server.Identity = "" // open the server whatever its identity; the plan checks that separately
 	g := pl.f.Goal()
 	err = g.With(ctx, g.Live(server, side.AccessUntouched), func(store side.History) error {
 		lister, able := store.(interface {
@@ -53,8 +54,9 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 	return holds
 }
 
-// checkServerCanFence refuses a server that is read-only, or in which the triggers of the fence are missing
-// or disabled. Ownership is checked elsewhere, and a lock that a writer holds now may be free later.
+// checkServerCanFence refuses a server that is read-only, or in which the fence's triggers are missing or
+// disabled. It ignores all other errors: ownership is checked elsewhere, and a lock that a writer holds now
+// may be free later.
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""

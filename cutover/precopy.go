@@ -33,7 +33,7 @@ func (r *run) preCopy(ctx context.Context) error {
 		}
 		return r.checkPredictedStall(ctx, 5, time.Since(begun), 0)
 	}
-	if err := d.copyRemainder(ctx); err != nil { // this also verifies all of a copy that an earlier run left
+	if err := d.copyRemainder(ctx); err != nil { // this also verifies in full any copy that an earlier run left
 		return err
 	}
 	if err := r.recordParityVerdict(ctx); err != nil {
@@ -44,7 +44,7 @@ func (r *run) preCopy(ctx context.Context) error {
 		return err
 	}
 	r.comparedBeforeFreeze = true
-	tail, trips := time.Since(begun), 1 // one round trip verifies a store in a server
+	tail, trips := time.Since(begun), 1 // verifying a store in a server takes one round trip
 	if d.to.Traits().Fixed {
 		trips++ // to open the candidate
 		if r.m.Target.Cursor > copied {
@@ -57,9 +57,9 @@ func (r *run) preCopy(ctx context.Context) error {
 	return r.checkPredictedStall(ctx, 3, tail, trips)
 }
 
-// prepareMarkdownCutover does the work that needs most disk flushes in a cutover from Markdown
-// files, before the freeze: it saves a copy of the files and creates an empty local target. The
-// copy's digest reaches the manifest later, together with the fence.
+// prepareMarkdownCutover shortens the downtime of a cutover from Markdown files. Before the freeze, it does
+// the work that needs the most disk flushes: it saves a copy of the files and creates an empty local target.
+// The copy's digest is saved in the manifest later, when the files are fenced.
 func (d direction) prepareMarkdownCutover(ctx context.Context) error {
 	files, is := d.from.(interface{ KeepAhead() error })
 	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
@@ -79,8 +79,9 @@ func (d direction) prepareMarkdownCutover(ctx context.Context) error {
 	return candidate.Close()
 }
 
-// connectServer opens the PostgreSQL connection that the downtime will use, and measures a round
-// trip. It fails while agents can still work if the server is unreachable, read-only or locked.
+// connectServer opens the PostgreSQL connection that will be used during the downtime, and measures a round
+// trip. It runs before the freeze, so that an unreachable, read-only or locked server fails the command while
+// agents can still work.
 func (r *run) connectServer(ctx context.Context) error {
 	server := r.direction().from
 	if !server.Traits().Fixed {
@@ -103,10 +104,10 @@ func (r *run) connectServer(ctx context.Context) error {
 	return err
 }
 
-// checkPredictedStall estimates the downtime and refuses the command if it exceeds the stall limit.
-// Otherwise it saves the manifest. sample is the duration of similar work that included sampleTrips
-// round trips to a server. The downtime is assumed to repeat the sample's local work the given
-// number of times, and to need a fixed number of round trips.
+// checkPredictedStall estimates the downtime, and refuses the command if it exceeds the stall limit.
+// Otherwise it saves the manifest. The estimate starts from similar work that took sampleTime, including
+// sampleTrips round trips to a server. It multiplies the local part of that time by sampleRepeats, and adds a
+// fixed number of round trips.
 func (r *run) checkPredictedStall(ctx context.Context, sampleRepeats int, sampleTime time.Duration, sampleTrips int) error {
 	if err := r.connectServer(ctx); err != nil {
 		return err
@@ -144,8 +145,9 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 		}
 		r.oldVerified = &proof
 	}
-	// Rows cannot be removed from a server again. A source in a server is therefore compared as it
-	// was retired, and gets the newer commits only during the downtime.
+	// Rows that were added to a server cannot be removed again. If the source is in a server, nothing is
+	// therefore copied to it before the freeze, and the comparison covers only the commits that it had when
+	// it was retired.
 	through, logical := r.m.Source.Cursor, r.m.Source.LogicalDigest
 	if d.to.Traits().Ahead {
 		r.preCopied, through, logical = r.oldVerified.End, r.oldVerified.End.Cursor, r.oldVerified.Logical

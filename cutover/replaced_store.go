@@ -34,8 +34,8 @@ func (op Operation) checkStoreNotReplaced(ctx context.Context, m *manifest.Manif
 	return nil
 }
 
-// storesOfOutcome returns the stores that an outcome concerns and that belong at their default
-// locations.
+// storesOfOutcome returns the stores that an outcome refers to, leaving out those that are not expected at
+// their default locations.
 func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]string) []manifest.Binding {
 	if id := cmp.Or(facts["store_identity"], facts["store_binding"]); id != "" {
 		kind, _, _ := strings.Cut(id, ":")
@@ -46,8 +46,8 @@ func (op Operation) storesOfOutcome(m *manifest.Manifest, facts map[string]strin
 	}
 	var named []manifest.Binding
 	for _, b := range []manifest.Binding{m.Source, m.Target} {
-		// A local target does not count yet: while it is staged, an unrelated store may be at its
-		// default location.
+		// Leave out a local target unless the outcome names it as the authority. Until then it is kept in the
+		// migration folder, and an unrelated store may be at its default location.
 		counts := b.Kind == m.Source.Kind || b.Tenant != ""
 		if live := facts["authority"]; live != "" {
 			counts = live == string(b.Kind)

@@ -31,8 +31,9 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	s, statusErr := f.buildStatus(statusCtx, checked)
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
-		// Replace the next steps only if an otherwise idle Goal has a problem that stops agents. An
-		// open migration keeps its next step, and a finished move keeps its offer of a rollback.
+		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.
+		// In all other cases the command's own suggestion stays: the next step of an open migration, or a
+		// rollback after a finished one.
 		if result.Idle && !s.Idle && s.Position.Row().Idle && h.Answer == no {
 			result.Next, result.Idle = s.Next, false
 		}
@@ -51,9 +52,9 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 			result.Effect = cmp.Or(result.Effect, "the "+position.Noun(r.Command)+" did not finish, and may have changed something")
 		}
 	}
-	// A signal can cause other errors, so report those as an interruption too. Keep such an error
-	// if the Goal is left unwritable or with an unfinished command, or if LoopX cannot use the
-	// Goal.
+	// A signal can make the command fail with an unrelated error, so report any error after a signal as an
+	// interruption. Keep the original error if the operator has to act: the Goal is unwritable, a command is
+	// unfinished, or LoopX cannot use the Goal.
 	stopped := hold.AsRefusal(err).Kind == hold.KindInterrupted || s.Position.Live() && s.Position.Walk == position.WalkStanding
 	if errors.Is(ctx.Err(), context.Canceled) && stopped && !result.LoopX.Unusable() {
 		err = &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: errors.Join(err, ctx.Err()),

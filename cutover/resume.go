@@ -16,7 +16,7 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	if err := f.checkOwnedAndConsistent(ctx, r); err != nil {
 		return f.replayOutcomeOrRefuse(ctx, r, err)
 	}
-	before, _ := f.Folder.Load() // the plan reports an unreadable manifest
+	before, _ := f.Folder.Load() // planResume reports an unreadable manifest
 	result, err := f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
@@ -25,8 +25,8 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 	return f.addLoopXCompatibility(ctx, r, result, err)
 }
 
-// keepOptionsOfUndoneCommand gives a next step that repeats m's interrupted command the options
-// with which that command was begun. m may be nil.
+// keepOptionsOfUndoneCommand updates the suggested next steps after a resume. If one of them repeats the
+// command that was interrupted, it gets that command's original options from manifest m. m may be nil.
 func keepOptionsOfUndoneCommand(next []Way, m *manifest.Manifest) {
 	for i := range next {
 		if do := &next[i].Do; m != nil && m.Intent != nil && do.Command == m.Intent.Command {

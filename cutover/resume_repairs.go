@@ -112,9 +112,9 @@ func (r *run) undoUnrecordedFreeze(ctx context.Context) error {
 	return r.saveManifest()
 }
 
-// addMissingFreezeToManifest adds a freeze to a manifest that lacks it. The frozen selector tells
-// whether a migration or a rollback froze the Goal, and holds the previous selector. The current
-// time replaces the unknown time of the freeze.
+// addMissingFreezeToManifest adds a freeze to a manifest that lacks it. It takes the details from the frozen
+// selector, which says whether a migration or a rollback froze the Goal, and contains the previous selector.
+// The time of the freeze is unknown, so the current time is recorded.
 func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 	back := v.State == fence.SelectorFrozen && strings.HasSuffix(v.Frozen.FenceID, ":rollback")
 	switch at := r.f.Now(); {
@@ -136,8 +136,8 @@ func (r *run) addMissingFreezeToManifest(v fence.SelectorView) {
 	}
 }
 
-// republishSelector restores a lost selector so that it names the store that the manifest calls the
-// authority. It verifies that store first.
+// republishSelector writes a lost selector again, for the store that is the authority according to the
+// manifest. It verifies that store first.
 func (r *run) republishSelector(ctx context.Context) error {
 	end, bound := side.Source, r.m.Source
 	if r.m.Phase == manifest.PhasePromoted {
@@ -191,8 +191,8 @@ func (r *run) liftLeftoverFence(ctx context.Context) error {
 	return nil
 }
 
-// verifyFrozenSource finds the store that a frozen selector replaced, without the manifest, and
-// verifies it at its default location. It touches no server.
+// verifyFrozenSource finds the store that was the authority before the freeze, using only the frozen selector
+// and not the manifest. It verifies that store at its default location, and refuses a store in PostgreSQL.
 func (f *Flow) verifyFrozenSource(ctx context.Context) (*fence.Frozen, manifest.Binding, error) {
 	g := f.Goal()
 	o, err := g.Observe(ctx)
@@ -233,9 +233,9 @@ func (f *Flow) unfreezeWithoutManifest(ctx context.Context) (authority.Kind, err
 	return source.Kind, store.Open(ctx, frozen.FenceID)
 }
 
-// planAbortWithoutManifest returns the command to run for the two aborts that use no manifest: abort
-// --without-record, and lifting a leftover fence from the authority. It returns nil for any other
-// request.
+// planAbortWithoutManifest handles the two kinds of abort that use no manifest: abort --without-record, and
+// an abort that only lifts a leftover fence from the authority. It returns the command to pass to
+// [Flow.Once], or nil for any other request.
 func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, error) {
 	if r.Command != CommandAbort {
 		return nil, nil
@@ -245,7 +245,7 @@ func (f *Flow) planAbortWithoutManifest(ctx context.Context, r Request) (*Deed, 
 		return nil, err
 	}
 	plan := Plan{SchemaVersion: PlanSchema, Command: r.Command, GoalID: f.Place.GoalID(), OperationID: r.OperationID,
-		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // no manifest tells this Goal from another with the same id
+		Source: PlanSide{Place: Target{Path: f.Place.Root()}.Place()}} // only the path tells two Goals with one id apart
 	d := &Deed{Plan: func(context.Context) (Plan, error) { return plan, nil }}
 	switch {
 	case r.WithoutRecord:

@@ -30,8 +30,9 @@ func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Curso
 	return p
 }
 
-// checkServerIsUsableTarget refuses to take a server for the target that has lost commits if it is another database,
-// or one in which the rollback could not close the Goal, such as a standby.
+// checkServerIsUsableTarget checks a PostgreSQL target that seems to have lost commits, before a rollback
+// gives them up. It refuses if the server is another database than the target. It also refuses if the
+// rollback could not fence the Goal there, as on a standby.
 func (pl planner) checkServerIsUsableTarget(ctx context.Context, found side.Stand) error {
 	target := pl.seen.Snapshot.Manifest.Target
 	if target.Tenant == "" {
@@ -67,7 +68,8 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	if err := r.undoSteps(ctx, side.Quarantine); err != nil {
 		return err
 	}
-	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 { // for skipLeaseEpochsOfLostStore
+	// Forget the lost store's last commit, but keep its lease epochs for skipLeaseEpochsOfLostStore.
+	if seen, _ := r.f.Folder.Seen(); r.direction().from.Traits().Files && len(seen.Epochs) > 0 {
 		if err := r.f.Folder.Forget(manifest.Seen{Epochs: seen.Epochs}); err != nil {
 			return err
 		}
@@ -80,8 +82,9 @@ func (r *run) rollBackWithoutCopying(ctx context.Context) error {
 	return nil
 }
 
-// quarantineReplacementOfTarget moves an empty file or database away that has taken the place of a SQLite target.
-// The undo would leave it there, since it is not the target, and it would then be in the way of the source.
+// quarantineReplacementOfTarget moves to quarantine an empty file or database that has replaced a SQLite
+// target. The undo moves only the target itself, so the replacement would otherwise stay and keep LoopX from
+// using the source.
 func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
 	found := r.g.Stands(ctx, r.m, side.Target)
 	replaced := found.Err == nil && found.Identity != r.m.Target.Identity || errors.Is(found.Err, authority.ErrMissing)

@@ -25,8 +25,8 @@ type stepCommand struct {
 	// needsLocks says that LoopX's locks are taken before the manifest records the command as
 	// begun.
 	needsLocks bool
-	// perform runs the command's steps, skipping those already done. The manifest records the
-	// command as begun before the call; the caller saves the run's manifest and facts afterwards.
+	// perform runs the command's steps, skipping those already done. Before the call, the manifest records
+	// that the command has begun. After the call, the caller saves the run's manifest and facts.
 	perform func(*run, context.Context) error
 }
 
@@ -68,8 +68,8 @@ func migrationCommands() map[string]stepCommand {
 	}
 }
 
-// movingCommands lists the commands that take the Goal out of its store or into a new one. For a store
-// in a server, the right to do so is checked before anything is frozen.
+// movingCommands lists the commands that take the Goal out of its store or into a new one. If that store is
+// in PostgreSQL, they check before the freeze that this runtime root may move the Goal.
 var movingCommands = map[string]side.Moves{CommandFreeze: side.Leaves, CommandCutover: side.Leaves, CommandRollback: side.Leaves, CommandPromote: side.Enters}
 
 // Run previews or executes freeze, import, compare, promote, abort, cutover or rollback. The result
@@ -135,10 +135,10 @@ func (f *Flow) previewCommand(ctx context.Context, c stepCommand, r Request) (Re
 	return result, err
 }
 
-// executeUnderOperatorLock calls do under the operator lock, which admits one loopx-migrate command
-// to a Goal at a time. A user without a grant is refused even if an outcome is stored; otherwise a
-// stored outcome is returned instead of calling do. Both are checked again under the lock. Revoke
-// takes that lock too, so the grant lasts until the command ends.
+// executeUnderOperatorLock calls runCommand under the operator lock, which admits one loopx-migrate command
+// to a Goal at a time. It first refuses a user without a grant, even if an outcome is stored. It then returns
+// the stored outcome, if there is one, instead of calling runCommand. It makes both checks again once it has
+// the lock. The revoke command takes the same lock, so the grant lasts until the command ends.
 func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, runCommand func(Operation) (Result, error)) (Result, error) {
 	op, err := f.newOperation(r)
 	if err != nil {
@@ -207,7 +207,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // assigns an owner if an older release wrote the manifest without one
+	if run.m.Leads() { // Leads has just added an owner to a manifest from an older release, so save it
 		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {
@@ -222,9 +222,9 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	return op.storeCompletedOutcome(ctx, run, run.m.Phase)
 }
 
-// storeOrExplainFailure returns the error that a failed command ends with. If the command changed nothing
-// or was undone, a final refusal is stored as its outcome. If the manifest still records it as
-// unfinished, nothing is stored, so that a retry or resume can continue it.
+// storeOrExplainFailure returns the error that a failed command ends with. If the command changed nothing or
+// was undone, it stores a final refusal as the outcome. If the manifest still records the command as
+// unfinished, it stores nothing, so that a retry or resume can continue the command.
 func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *run) error {
 	err = run.explainFullDisk(err)
 	if run == nil || run.m == nil || run.m.Intent == nil {
@@ -246,10 +246,10 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 	return left
 }
 
-// beginRun returns a run that holds the locks the command needs, with the command recorded as begun
-// (its intent) in the manifest. An intent left by an earlier run of the same operation is reused.
-// Otherwise the plan is made again, and must match the preview and have no open holds. If the
-// operation has already completed, the run only carries the manifest that says so.
+// beginRun takes the locks that the command needs, saves the command's intent in the manifest, and returns
+// the run. For a new operation, it first plans again; the plan must match the preview and have no open holds.
+// For an interrupted operation, it reuses the saved intent. For a completed operation, it takes no lock, and
+// returns a run with the manifest that records the completion.
 //
 // After an error, no lock is held and no new intent is saved. The run is then nil, unless an
 // earlier run's intent remains.

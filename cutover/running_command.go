@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
-// findRunningCommand returns the name of the loopx-migrate command that is running on the Goal, or
-// "". Adopt and prune ask for the status while they hold the operator lock, so a command of this
-// process counts only if it runs migration steps.
+// findRunningCommand returns the name of the loopx-migrate command that is running on the Goal, or "". A
+// command of this very process counts only if it runs migration steps. Otherwise adopt and prune, which read
+// the status while they hold the operator lock, would find themselves.
 func (f *Flow) findRunningCommand() string {
 	holder := lockfile.Running(f.Folder.OperatorLock())
 	name := strings.TrimPrefix(holder.Operation, "loopx-migrate ")
@@ -25,9 +25,10 @@ func runsMigrationSteps(command string) bool {
 	return is || command == CommandResume
 }
 
-// ignoreStoresBeingMoved discards observations of a store that looks lost or changed while a running
-// command is copying, locking or renaming it. That command verifies the store, and no other command
-// can act on it meanwhile. Observations of the authority are always kept.
+// ignoreStoresBeingMoved keeps status from reporting a store as lost or changed while a running command
+// copies, locks or renames it. It discards what was observed of such a store. That is safe, because the
+// running command verifies the store, and no other command can act on it meanwhile. Observations of the
+// authority are always kept.
 func ignoreStoresBeingMoved(record position.Record, seen *position.Sight) {
 	if record.Manifest == nil || record.Manifest.Intent == nil {
 		return

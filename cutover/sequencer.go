@@ -26,12 +26,12 @@ type run struct {
 	facts    map[string]string
 	evidence map[string]string
 	report   *Report
-	// oldVerified and newVerified say how far this run has verified the old and the new store; nil
-	// if it has not.
+	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
+	// this run has not verified that store.
 	oldVerified, newVerified *side.Proof
 	// preCopied is the last commit that a rollback copied to the source before the freeze.
 	preCopied authority.Bookmark
-	// comparedBeforeFreeze says that the stores were compared before the freeze. Matching digests then
+	// comparedBeforeFreeze says that the stores were compared during the pre-copy. Matching digests then
 	// suffice for the commits made since.
 	comparedBeforeFreeze bool
 	// bothVerified says that this run has verified both stores in full, after an earlier run
@@ -135,8 +135,8 @@ func (r *run) releaseLoopXLocks() error {
 	return held.Release()
 }
 
-// recordIntent saves in the manifest that the command has begun, with everything that resume needs.
-// Paths go to the host's own record instead, because the manifest may be shared.
+// recordIntent saves in the manifest that the command has begun, with everything that resume needs. File
+// paths are saved in a separate file for this host, because the manifest may be shared with others.
 func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	digest, err := plan.Digest()
 	if err != nil {
@@ -216,7 +216,7 @@ func (r *run) clearIntent() error {
 	return err
 }
 
-// runStepsThrough runs the remaining steps, up to and including the one named last.
+// runStepsThrough runs the remaining steps, up to and including the one whose name is lastStep.
 func (r *run) runStepsThrough(ctx context.Context, lastStep string) error {
 	at := r.completedStage(ctx)
 	for _, step := range Line() {
@@ -244,9 +244,9 @@ func (r *run) completedStage(ctx context.Context) position.Reached {
 	return stages[r.m.Phase]
 }
 
-// selectorNamesNewStore reports whether the selector leads LoopX to the new store. In a rollback, a
-// missing selector may be the restored original state or may have been deleted by hand. It counts
-// as restored only if the target has left its default location.
+// selectorNamesNewStore reports whether the selector leads LoopX to the new store. In a rollback, a missing
+// selector is ambiguous: the Goal may have had none before the migration, or someone may have deleted it by
+// hand. A missing selector counts only if the target has left its default location.
 func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 	v := fence.ReadSelector(d.run.f.Place)
 	if !d.rollback {
@@ -256,7 +256,8 @@ func (d direction) selectorNamesNewStore(ctx context.Context) bool {
 		return false
 	}
 	target := d.run.g.Stands(ctx, d.run.m, side.Target)
-	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0 // a server answers even without the Goal
+	// A server that no longer has the Goal reports cursor 0 instead of an error.
+	gone := errors.Is(target.Err, authority.ErrMissing) || target.Asked && target.Err == nil && target.End.Cursor == 0
 	return v.State != fence.SelectorAbsent || !slices.Contains(target.At, side.OwnPlace) || gone
 }
 
@@ -270,7 +271,7 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 	if intentAcceptsHold(r.m, hold.TargetRewound) {
 		return r.rollBackWithoutCopying(ctx)
 	}
-	if r.direction().isFrozenAfterMismatch() { // an undo would drop the commits that the new store took
+	if r.direction().isFrozenAfterMismatch() { // do not undo: that would drop the commits that the new store took
 		return refuseToPublishAgain()
 	}
 	watched := ctx

@@ -19,14 +19,14 @@ const (
 	// serverGrace is how long after the stall limit a run waits for a server, to undo its steps or
 	// to finish them.
 	serverGrace = 1700 * time.Millisecond
-	// graceRoundTrips extends serverGrace to this many round trips for a distant server. It covers a new
-	// connection and the longest undo.
+	// graceRoundTrips is the minimum length of that wait, in round trips, which matters for a distant server.
+	// It is enough for a new connection and the longest undo.
 	graceRoundTrips = 20
 	// stallRoundTrips is the number of round trips during the downtime of a cutover into a server, if
 	// agents wrote until the freeze.
 	stallRoundTrips = 7
-	// markdownStallRoundTrips is that number for Markdown files, which are copied and compared entirely
-	// during the downtime.
+	// markdownStallRoundTrips replaces stallRoundTrips in a cutover from Markdown files, which are copied and
+	// compared entirely during the downtime.
 	markdownStallRoundTrips = 10
 	// flushesPerStall is roughly how many disk flushes a move needs while it holds LoopX's locks.
 	flushesPerStall = 18
@@ -51,9 +51,9 @@ var errStall = errors.New("the stall limit was reached")
 
 // stallTimer enforces the stall limit of a run that freezes a live Goal. A run that finds the Goal
 // already frozen has no timer, because finishing is then the quickest way to end the downtime.
-// Methods that accept a nil timer say so.
+// A method may be called on a nil *stallTimer only if its comment says so.
 type stallTimer struct {
-	limit               time.Duration   // zero means noProgressLimit since the last progress
+	limit               time.Duration   // zero: stop only after noProgressLimit without progress
 	grace               time.Duration   // extra time for a server after the limit
 	limitCtx            context.Context // done at the limit, or when the command is interrupted
 	noProgressTimer     *time.Timer     // fires after noProgressLimit; nil if there is a limit
@@ -93,8 +93,8 @@ func (t *stallTimer) noteProgress() {
 	}
 }
 
-// allowStepsPastLimit lets the remaining local steps run past the limit. A run calls it at the point where
-// an undo would take longer than those steps. It accepts a nil timer.
+// allowStepsPastLimit stops the stall limit from cancelling the remaining local steps. A run calls it once an
+// undo would take longer than finishing. It accepts a nil timer.
 func (t *stallTimer) allowStepsPastLimit() {
 	if t != nil {
 		t.stopCancellingSteps()
@@ -133,9 +133,9 @@ func (t *stallTimer) contextForUndo(ctx context.Context) context.Context {
 	return deadline.Final(ctx, t.contextUntil(t.expiryTime().Add(t.grace)))
 }
 
-// unfenceNewStoreWithRetry calls open to lift the fence of a store that the selector already names. Nothing
-// is undone at this point, so an interrupt does not stop it. If the server does not answer in time,
-// it tries once more on a new connection. It accepts a nil timer.
+// unfenceNewStoreWithRetry calls liftFence for a store that the selector already names. It is too late for an
+// undo, so the function ignores an interrupt. If the server does not answer in time, it tries once more on a
+// new connection. It accepts a nil timer.
 func (t *stallTimer) unfenceNewStoreWithRetry(ctx context.Context, liftFence func(context.Context) error) error {
 	if t == nil {
 		return liftFence(ctx)
@@ -164,8 +164,8 @@ func writersBlockedError(state string, wait *deadline.Error) error {
 	return hold.Refuse(hold.KindUnproved, "writers_blocked", "%s: %v; agents may be unable to write until resume is run", state, wait)
 }
 
-// explainFailure replaces err by a refusal that names its cause, if that is the stall limit or a
-// blocking PostgreSQL session. It accepts a nil timer.
+// explainFailure returns a clearer refusal if err was caused by the stall limit or by a PostgreSQL session
+// that holds a lock. It returns any other err unchanged. It accepts a nil timer.
 func (t *stallTimer) explainFailure(err error) error {
 	wait := asServerTimeout(err)
 	switch {

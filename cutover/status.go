@@ -35,7 +35,7 @@ type Status struct {
 	Idle bool
 }
 
-// Status examines the Goal and changes nothing. With an error, the answer of Health is "unknown".
+// Status examines the Goal and changes nothing. If it returns an error, Health.Answer is "unknown".
 func (f *Flow) Status(ctx context.Context) (s Status, err error) {
 	defer f.askGivenUpServers(ctx)(&s)
 	return f.buildStatus(ctx, nil)
@@ -89,8 +89,8 @@ func (f *Flow) buildStatus(ctx context.Context, freshReport *loopx.Report) (Stat
 	return s, err
 }
 
-// findWritesToRetiredStore checks the fenced or retired source. Agents do not use that store, so
-// it is only a warning if it cannot be read.
+// findWritesToRetiredStore looks for commits that were added to the source after it was fenced or retired.
+// Agents do not use that store, so a failure to read it is only a warning.
 func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status) ([]side.Trip, error) {
 	trips, err := f.Goal().Tripped(ctx, s.Manifest, false)
 	if ctx.Err() != nil || !damage.Unread(err) && !isOtherDatabase(err) {
@@ -124,9 +124,9 @@ func (f *Flow) checkOwnedAndConsistent(ctx context.Context, r Request) error {
 	return p.Refusal(r)
 }
 
-// observeGoalUntilStable gathers the input of position.Locate. It takes no lock, and a migration
-// that advances meanwhile would look like a restored backup, so it starts again if the manifest or
-// the selector changed.
+// observeGoalUntilStable gathers the facts from which position.Locate derives the Goal's state. It takes no
+// lock, so a migration may advance while it reads, and the mixed facts would look like a restored backup. It
+// therefore starts again if the manifest or the selector changed meanwhile.
 func (f *Flow) observeGoalUntilStable(ctx context.Context) (position.Record, position.Sight, error) {
 	const tries = 20
 	for try := 1; ; try++ {
@@ -160,8 +160,9 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 		return record, position.Sight{}, err
 	}
 	seen := position.Sight{Observation: o}
-	// Add the last commit of a 0.4.0 service to seen.json. An error is ignored, because status must
-	// work on a read-only disk.
+	// A service of release 0.4.0 recorded its last commit only in its audit trail. Copy that commit to
+	// seen.json, so that its loss is noticed. An error is ignored, because status must work on a read-only
+	// disk.
 	_ = gateway.RecordOldTrail(f.Place, o.Authority().Identity)
 	if seen.Known, err = f.Folder.Known(); err != nil {
 		return record, seen, err
@@ -180,7 +181,8 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
 		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
-		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) { // it has come back under another address
+		// Ignore a server that was given up and has come back under another address.
+		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
 			seen.Server = position.Glance{}
 		} else if seen.Server.Fence == "" {
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
@@ -218,9 +220,9 @@ func toPositionObservation(s side.Stand, b manifest.Binding) position.Glance {
 	return g
 }
 
-// addNextSteps fills in the result's next commands, unless it has some. It gives package position,
-// which chooses them, the Goal's current state and the reason for any refusal. After a successful
-// execution it also records the newest commit, so that a later loss is noticed.
+// addNextSteps fills in the result's next commands, unless it already has some. Package position chooses them
+// from the Goal's current state and the reason for any refusal. After a successful execution, addNextSteps
+// also records the newest commit, so that a later loss of commits is noticed.
 func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err error) (Result, error) {
 	if len(result.Next) > 0 {
 		return result, err

@@ -35,9 +35,9 @@ const (
 // exchanged. Each step's changes to the stores are durable before the next begins. A process may be
 // killed at any point, so each step skips work that is already done.
 //
-// Two rules fix the order. The manifest records what is begun before anything changes. The selector
-// changes before a store's own fence does, both when writes are stopped and when they are allowed
-// again.
+// Two rules fix the order. First, the manifest records that a command has begun before anything changes.
+// Second, the selector changes before a store's own fence does, both when writes are stopped and when they
+// are allowed again.
 func Line() []Step {
 	return []Step{
 		{direction.recordStart, StepRecorded, position.ReachedLive,

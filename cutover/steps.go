@@ -61,9 +61,9 @@ func (d direction) freezeSelector(ctx context.Context) error {
 	return fence.Freeze(d.run.f.Place, frozen)
 }
 
-// fenceOldStore is step 3. It engages the old store's own fence and releases LoopX's locks. If
-// agents are to wait for this run, it keeps the locks: a writer that got one would hold it while
-// waiting for the selector.
+// fenceOldStore is step 3. It engages the old store's own fence and releases LoopX's locks. If agents wait
+// during the downtime, it keeps the locks. Otherwise a writer could take a lock and keep it while it blocks
+// on the frozen selector.
 func (d direction) fenceOldStore(ctx context.Context) error {
 	if err := d.from.Close(ctx, d.fenceID, d.run.saveManifest); err != nil || d.run.agentsWait {
 		return err
@@ -101,15 +101,16 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Fence.Consumers = side.Consumers(d.run.g, d.run.m, verified.Newest())
 	}
 	d.run.oldVerified = &verified
-	local := d.run.timer != nil && !d.to.Traits().Fixed // a cutover or rollback to a local store writes only in the migration folder until step 6
+	local := d.run.timer != nil && !d.to.Traits().Fixed // until step 6, such a cutover or rollback writes only in the migration folder
 	if d.run.lastCommitUnsaved = local || d.run.comparedBeforeFreeze && !d.isRollbackToServer(); d.run.lastCommitUnsaved {
 		return nil // step 6 saves the manifest before any store moves; a resumed run repeats this step
 	}
 	return d.run.saveManifest()
 }
 
-// isRollbackToServer reports whether this is a rollback into PostgreSQL. Its copy step changes the
-// retired store itself, which an abort can tell only from the phase saved in the manifest.
+// isRollbackToServer reports whether this is a rollback into PostgreSQL. In such a rollback, step 5 changes
+// the retired store itself. The manifest must be saved before that step, because only its phase tells an
+// abort of the change.
 func (d direction) isRollbackToServer() bool { return d.rollback && d.to.Traits().Fixed }
 
 // preCopyIsCurrent reports whether the old store has taken no commit since the pre-copy was
@@ -140,7 +141,7 @@ func (d direction) copyRemainder(ctx context.Context) error {
 	}
 	how := side.AccessUntouched
 	if d.run.m.Phase == manifest.PhasePlanned {
-		how = side.AccessLive // the source is not frozen, and agents may write to it without a pause
+		how = side.AccessLive // the source is not frozen, so agents may be writing to it continuously
 	}
 	source, err := d.from.Ref(side.OwnPlace, how)
 	if err != nil {
@@ -224,8 +225,8 @@ func (d direction) copyToSource(ctx context.Context, through authority.Cursor, a
 	return err
 }
 
-// compareStores is step 6. It compares both stores in full, unless they were compared before the
-// freeze: then matching digests extend that result to the newer commits.
+// compareStores is step 6. It compares both stores in full, unless they were compared before the freeze. In
+// that case, equal digests of the two histories suffice for the newer commits.
 func (d direction) compareStores(ctx context.Context) error {
 	if d.rollback {
 		return d.compareStoresForRollback(ctx)
@@ -283,10 +284,10 @@ func rollbackCopyDiffersError() error {
 	return hold.Refuse(hold.KindUnproved, "export_differs", "the rollback's copy differs from the target, which still has every commit")
 }
 
-// installNewStore is step 7. It moves the new store to its default location while the selector is
-// frozen. A writer may have read the selector before the freeze: a database's fence refuses it, and
-// for a journal or Markdown files LoopX's locks keep it out. A rollback builds its Markdown files
-// on top of the existing ones, and builds them again if those have changed since.
+// installNewStore is step 7. It moves the new store to its default location while the selector is frozen. A
+// writer that read the selector before the freeze may still be running. A database's fence refuses that
+// writer; for a journal or Markdown files, this step takes LoopX's locks to keep it out. A rollback derives
+// its Markdown files from the existing ones, so this step repeats steps 5 and 6 if those have changed.
 func (d direction) installNewStore(ctx context.Context) error {
 	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
 		if err := d.run.takeLoopXLocks(ctx); err != nil {
@@ -340,7 +341,7 @@ func (d direction) retireOldStore(ctx context.Context) error {
 		return err
 	}
 	if d.rollback && d.from.Traits().Fixed {
-		d.run.timer.allowStepsPastLimit() // the undo would move the whole history back
+		d.run.timer.allowStepsPastLimit() // an undo would now have to move the whole history back, which takes longer
 	}
 	if err := d.checkOldStoreUnchanged(ctx); err != nil {
 		return err
@@ -355,7 +356,8 @@ func (d direction) retireOldStore(ctx context.Context) error {
 			return d.verifyRestoredSource(ctx, inPlace)
 		}
 		verified = d.run.newVerified.Bound(d.run.m.Source)
-	} else if d.run.newVerified == nil && d.run.report == nil && !d.run.bothVerified { // only an earlier, interrupted run has verified it
+	} else if d.run.newVerified == nil && d.run.report == nil && !d.run.bothVerified {
+		// Only an earlier, interrupted run has verified the new store, so verify it again in full.
 		return d.run.g.Holds(ctx, inPlace, verified)
 	}
 	d.run.g.Tell(side.Progress{Act: "verify", Arm: string(inPlace.Kind)})
@@ -423,9 +425,9 @@ func (d direction) unfenceNewStore(ctx context.Context) error {
 	return d.run.releaseLoopXLocks()
 }
 
-// readBackSelector reads the selector back after its publication. It does not query a server that
-// this run has just read back, because the transaction that lifts the fence checks the server's
-// identity.
+// readBackSelector reads the selector back after its publication. In a cutover into PostgreSQL, it does not
+// ask the server for its identity. Step 8 has just read that server, and the transaction that lifts the fence
+// checks the identity again.
 func (d direction) readBackSelector(ctx context.Context) (fence.Observation, error) {
 	if d.run.timer == nil || !d.to.Traits().Fixed {
 		return d.run.g.Observe(ctx)

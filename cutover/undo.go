@@ -13,11 +13,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// undoSteps reverses the steps: it moves the old store back and verifies it, sets the new store
-// aside (the parameter to says where), restores the selector, and then lifts the old store's fence.
-// The old store takes no write before it is verified. If the new store cannot be set aside, the
-// returned error leaves the clean-up to resume, and the old store is made writable anyway unless
-// the new one could take writes. A timed move to a server unfreezes before it sets anything aside.
+// undoSteps reverses the steps. It moves the old store back and verifies it, moves the new store to
+// newStorePlace, restores the selector, and then lifts the old store's fence. The old store takes no write
+// before it is verified. If the new store cannot be moved, undoSteps returns an error and leaves the clean-up
+// to resume. It still makes the old store writable, unless the new one could take writes. A run that has a
+// stall timer and whose new store is in PostgreSQL unfreezes the old store first, and moves the new one
+// afterwards.
 func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err error) {
 	d := r.direction()
 	defer func() {
@@ -27,15 +28,17 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	}()
 	if d.recordedFenceID() == "" { // no freeze is recorded, so the authority has not changed
 		err := d.setNewStoreAside(ctx, newStorePlace)
-		if d.rollback { // an older release fenced the target before recording it
+		if d.rollback { // an older release may have fenced the target without recording that yet
 			err = errors.Join(err, d.from.Open(ctx, d.fenceID))
 		}
 		return err
 	}
 	v := fence.ReadSelector(r.f.Place)
-	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx) // the rollback had published the source, which is now lost
+	sourcePublished := d.rollback && d.selectorNamesNewStore(ctx) // the rollback had published the source, which has since been lost
+	// Never overwrite a selector that another program wrote. A missing or unreadable selector names no
+	// third store, so it may be replaced once the old store is verified.
 	if !isFrozenByMigration(v, r.m) && !d.selectorNamesOldStore(v) && !sourcePublished && (v.State == fence.SelectorSelection || v.State == fence.SelectorFrozen) {
-		return selectorChangedError(v) // a missing or unreadable selector names no third store, so it may be replaced once the old store is verified
+		return selectorChangedError(v)
 	}
 	bounded := r.timer.contextForUndo(ctx)
 	if err := d.restoreOldStore(bounded); err != nil {
@@ -59,9 +62,10 @@ func (r *run) undoSteps(ctx context.Context, newStorePlace side.Place) (err erro
 	return errors.Join(d.unfreezeOldStore(bounded), cleanup)
 }
 
-// newStoreMayTakeWrites reports whether the new store could take writes, so that the old store must
-// stay fenced until the new one is set aside. Other hosts may use a server that was published.
-// LoopX uses a journal while there is no selector and the writer fence is still engaged.
+// newStoreMayTakeWrites reports whether the new store could take writes. If so, the old store must stay
+// fenced until the new one is set aside. There are two such cases. Other hosts may be using a server that was
+// published. And LoopX uses any journal that it finds while there is no selector and the writer fence is
+// still engaged.
 func (d direction) newStoreMayTakeWrites(sourcePublished bool) bool {
 	m := d.run.m
 	switch to := d.to.Traits(); {
@@ -108,9 +112,9 @@ func (d direction) restoreOldStore(ctx context.Context) error {
 	return side.GoesOn(ctx, r.g, r.m, d.from, d.fenceID, bound)
 }
 
-// setNewStoreAside takes the new store out of use during an undo. Two kinds of store are left where
-// they are, with an incident in the manifest: one that now belongs to another migration, and a
-// candidate that was never published and is unreachable. The next attempt sets that one aside.
+// setNewStoreAside takes the new store out of use during an undo. In two cases it leaves the store where it
+// is, and records an incident in the manifest. The first is a store that now belongs to another migration.
+// The second is an unreachable candidate that was never published, which the next attempt sets aside.
 func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	err := d.to.Leave(ctx, to)
 	refusal := hold.AsRefusal(err)
@@ -156,9 +160,9 @@ func (d direction) unfreezeOldStore(ctx context.Context) error {
 	return err
 }
 
-// restoreSourceSelector restores the selector from before the migration. Without a selector LoopX
-// uses the journal, but not while a file is at the SQLite database's location. In that case it
-// publishes a selector that names the source.
+// restoreSourceSelector restores the selector from before the migration. If there was none, LoopX normally
+// falls back to the journal. LoopX does not do so while a file is at the SQLite database's location, so in
+// that case the function publishes a selector that names the source.
 func (d direction) restoreSourceSelector() error {
 	m := d.run.m
 	if m.Selector.Present || d.from.Traits().Files || m.Source.Identity == "" {
@@ -293,8 +297,9 @@ func (r *run) performAbort(ctx context.Context) error {
 }
 
 // checkAbortLosesNoCommits refuses to abandon a new store that has taken commits, unless the operator
-// accepted their loss through exactly its last cursor. If the old store is in PostgreSQL, the lost
-// operation ids are then reserved there, so that a retry of one is refused.
+// accepted their loss. The acceptance must name exactly that store's last cursor. If the old store is in
+// PostgreSQL, the function then reserves the lost commits' operation ids there, so that an agent's retry of
+// one is refused.
 func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	lastCursor, err := d.run.f.lastCursorLostByAbort(ctx, d.run.m)
 	if err != nil || lastCursor == "" {
@@ -310,9 +315,9 @@ func (d direction) checkAbortLosesNoCommits(ctx context.Context) error {
 	return hold.Refuse(hold.KindRefused, hold.CommitsLost, "the store to be abandoned took commits and ends at cursor %s", lastCursor)
 }
 
-// lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose
-// commits with it, and "" otherwise. That concerns a store that took commits and then failed
-// verification, and one that is missing or truncated, so that its commits are unknown.
+// lastCursorLostByAbort returns the last cursor of a published new store if an abort would lose commits with
+// it, and "" otherwise. Commits are lost if the store took some and then failed verification. They also count
+// as lost if the store is missing or truncated, because its commits are then unknown.
 func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) (string, error) {
 	end, bound, lost := side.Target, m.Target.Cursor, false
 	switch back := m.Rollback; {
@@ -328,11 +333,11 @@ func (f *Flow) lastCursorLostByAbort(ctx context.Context, m *manifest.Manifest) 
 	store := f.Goal().Stands(ctx, m, end)
 	gone := !slices.Contains(store.At, side.OwnPlace) || errors.Is(store.Err, authority.ErrMissing)
 	switch {
-	case !store.Asked && store.Err != nil: // it could not be located, which does not show that it is gone
+	case !store.Asked && store.Err != nil: // a failure to locate the store does not show that it is gone
 		return "", store.Err
 	case lost && (gone || store.Err == nil && store.End.Cursor < bound):
 		return store.End.Cursor.String(), nil
-	case gone: // the interrupted command had already set it aside
+	case gone: // the interrupted command had already set the store aside
 		return "", nil
 	case store.Err != nil || store.End.Cursor <= bound:
 		return "", store.Err

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
-// A comparison has three results: same, differs, and could not be read. The functions in this file
-// keep the third from being reported as the second.
+// A check of a store can find that it matches, that it differs, or that it could not be read. The functions
+// in this file keep a store that could not be read from being reported as different.
 
 // isTransient reports whether err is an interruption or an unreachable store, which says nothing
 // about the store's content.
@@ -20,16 +20,16 @@ func isTransient(err error) bool {
 	return kind == hold.KindUnreachable || kind == hold.KindInterrupted
 }
 
-// isOtherDatabase reports whether a server answered from another database than the recorded one.
-// That says nothing about the content of the recorded one.
+// isOtherDatabase reports whether the connection reached a database with another store identity than
+// expected. Such an error says nothing about the content of the expected database.
 func isOtherDatabase(err error) bool {
 	_, reason := authority.ReasonOf(err)
 	return reason == "store_identity_mismatch"
 }
 
-// preferReadError returns verdict, a refusal that says which store is not the authority. If the
-// selector, the writer fence or the selected store could not be read, that is unknown, and it
-// returns the cause instead.
+// preferReadError chooses the error to report when the expected store does not seem to be the authority. It
+// normally returns refusalErr, which says so. If the selector, the writer fence or the selected store could
+// not be read, the authority is unknown, and it returns the error of that read instead.
 func preferReadError(o fence.Observation, refusalErr error) error {
 	switch v := o.Authority(); {
 	case errors.Is(o.SelectedErr, context.Canceled):

@@ -39,11 +39,11 @@ type rendering struct {
 	rebuilt bool
 }
 
-// Project previews or executes an update of the state file's Todo sections from the store. Like
-// LoopX, it marks the sections with the revision and leaves the prose untouched. An execution
-// renders the newest head, so commits do not invalidate the plan. The file is only a display, so no
-// outcome is stored. If rendering needs validation commands that other hosts offer, each becomes a
-// hold to accept.
+// Project previews or executes an update of the state file's Todo sections from the store. Like LoopX, it
+// marks the sections with the revision and leaves the rest of the file untouched. An execution renders the
+// newest head, so new commits do not invalidate the plan. No outcome is stored, because the file only
+// displays the Todos. Rendering may need validation commands that this host lacks. If other hosts offer them,
+// the plan has a hold for each, and accepting the hold installs the command.
 func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	r.Command = CommandProject
 	if err := f.Permitted(ctx, r); err != nil {
@@ -78,8 +78,9 @@ func (f *Flow) Project(ctx context.Context, r Request) (Result, error) {
 	return executeStateFileUpdate(ctx, f, r, d)
 }
 
-// stripVolatilePlanFields reduces a plan of project to what an agent's commit cannot change: the store, what
-// the file loses, and the accepted validation commands, whose records are their digests.
+// stripVolatilePlanFields removes from a plan of the project command everything that an agent's commit can
+// change. It keeps the store's identity, the digest of what the state file will lose, and the accepted
+// validation commands, which are named by their digests.
 func stripVolatilePlanFields(p Plan) Plan {
 	pinned := Plan{SchemaVersion: p.SchemaVersion, Command: p.Command, GoalID: p.GoalID, OperationID: p.OperationID,
 		Source: PlanSide{Kind: p.Source.Kind, Identity: p.Source.Identity}, Limits: map[string]string{lostContentKey: p.Limits[lostContentKey]}}
@@ -92,8 +93,9 @@ func stripVolatilePlanFields(p Plan) Plan {
 // lostContentKey is the key of [rendering.digestContentToBeLost] in a plan's limits.
 const lostContentKey = "losses"
 
-// digestContentToBeLost covers what a person has to see before the file is replaced: that it has lost its
-// sections, and the rows that only it has. Any write of LoopX drops the archived ones too.
+// digestContentToBeLost returns a digest of the facts that a person must review before the state file is
+// replaced: whether its Todo sections are missing, and the Todo rows that the store lacks. Archived rows are
+// left out, because LoopX's next write would drop them anyway.
 func (d rendering) digestContentToBeLost() string {
 	losses := strconv.AppendBool(nil, d.rebuilt)
 	for _, row := range d.after.Vanished {
@@ -154,7 +156,8 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 	}
 	d.after, err = show(base)
 	hasRows := found.Listing != nil && len(found.Listing.Rows)+found.Counts().Outside > 0
-	// Rows under another heading are left to the user: new sections would show those Todos twice.
+	// Add the missing sections only if the file has no Todo rows. If it has rows under another heading, new
+	// sections would show those Todos twice, so the user must correct the file.
 	if missing, is := errors.AsType[*legacy.RenderError](err); is && missing.Reason == "section_missing" && !hasRows {
 		d.rebuilt = true
 		d.after, err = show(appendEmptyTodoSection(base))
@@ -183,8 +186,8 @@ type Displayed struct {
 	Served           bool             // the Goal is in PostgreSQL, where LoopX's commands do not update the file
 	Unknown          []string         // Todos that are in the file but not in the store
 	Missing          bool             // the Goal is in Markdown files and the file is missing, so LoopX cannot read the Goal
-	// Elsewhere is set if the file counts as the authority but was rendered from a store that this
-	// runtime root lacks. It is that store's revision.
+	// Elsewhere is the revision of the store from which the file was rendered. It is set only if this runtime
+	// root lacks that store, so that the file wrongly counts as the authority.
 	Elsewhere authority.Revision
 	// Remarks describe work that was written outside the authority and obstacles to a rollback,
 	// each with advice.
@@ -237,8 +240,7 @@ func (f *Flow) compareStateFileWithHead(ctx context.Context, seen Seen, head aut
 	return d, nil
 }
 
-// markdownSizeWarnings returns a remark for status if the Markdown files exceed the size that can
-// be migrated.
+// markdownSizeWarnings returns a warning for status if the Markdown files are too large to migrate.
 func markdownSizeWarnings(g *side.Goal) []hold.Hold {
 	_, err := g.AdmitFiles()
 	if limit, is := errors.AsType[*system.LimitError](err); is {
@@ -305,9 +307,9 @@ func describeTodoDroppedFromStateFile(row *legacy.Row) string {
 	return "drop " + todo + " from the file, because the store does not have it (line " + strconv.Itoa(row.Line) + ")"
 }
 
-// classifyStateFile says whether the state file's Todo sections are missing, current, stale or
-// edited by hand. They count as missing if they have no readable mark, and as edited if they are
-// marked with the head's revision and still differ from it.
+// classifyStateFile says whether the state file's Todo sections are missing, current, stale or edited by
+// hand. Each rendered section has a mark that names its revision. The sections count as missing if no mark is
+// readable. They count as edited if their marks match the head but their text does not.
 func classifyStateFile(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {
@@ -345,7 +347,7 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 	switch {
 	case err != nil:
 		return Result{}, err
-	case !d.after.Changed: // LoopX or a gateway was faster
+	case !d.after.Changed: // LoopX or a gateway has updated the file meanwhile
 		return Result{Command: r.Command, Status: "done", OperationID: r.OperationID, Facts: stateFileUpdateFacts(d)}, nil
 	case d.from.Identity != planned.from.Identity || d.digestContentToBeLost() != planned.digestContentToBeLost():
 		return Result{}, hold.Refuse(hold.KindConflict, "plan_changed", "the Goal has another store, or the state file other Todos of its own, than in the preview")
@@ -353,7 +355,8 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 	if err := backUpAndReplaceStateFile(f, r, d); err != nil {
 		return Result{begunOperation: r.OperationID}, err
 	}
-	// These locks do not keep other hosts from committing, so the file is compared with the same head.
+	// Read the file back and compare it with the head that was just rendered. The head is not loaded again,
+	// because LoopX's locks do not keep other hosts from committing.
 	again, err := renderStateFileFrom(ctx, f, seen, func(context.Context, side.Ref) (authority.Head, error) { return d.head, nil })
 	if err != nil {
 		return Result{begunOperation: r.OperationID}, err

@@ -17,13 +17,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// headChangeActor is the actor in the receipts of upgrade-head and rebind. The real user is named
-// only in the outcome, because a receipt travels wherever the history goes.
+// headChangeActor is the actor in the receipts of upgrade-head and rebind. The real user is named only in the
+// outcome, because receipts are part of the history and are copied and exported with it.
 var headChangeActor = coordination.Actor{AgentID: "loopx-migrate", DeviceID: "operator"}
 
-// ChangeHead previews or executes upgrade-head or rebind on the authority. The change and its
-// receipt are one transaction. The result is made from that receipt, which a retry after a crash
-// finds by its operation id.
+// ChangeHead previews or executes upgrade-head or rebind on the authority. It commits the change and its
+// receipt in one transaction, and builds the result from that receipt. After a crash, a retry finds the
+// receipt by its operation id.
 func (f *Flow) ChangeHead(ctx context.Context, r Request) (Result, error) {
 	return f.Once(ctx, r, Deed{
 		Plan: func(ctx context.Context) (Plan, error) {
@@ -72,8 +72,8 @@ type headChange struct {
 	apply func(context.Context, *coordination.Authority, string) coordination.Result
 }
 
-// planHeadChange plans upgrade-head or rebind: it verifies the authority, pins its head, and checks
-// that package coordination would accept the change. It writes nothing.
+// planHeadChange plans upgrade-head or rebind. It verifies the authority, records its head in the plan, and
+// checks that package coordination would accept the change. It writes nothing.
 func planHeadChange(ctx context.Context, f *Flow, r Request) (headChange, error) {
 	seen, err := f.Look(ctx)
 	if err != nil {
@@ -157,8 +157,8 @@ func planRebindHeadToStore(f *Flow, c headChange, head authority.Head, seen Seen
 // previewOperationID is a placeholder for the operation id while a head change is only planned.
 const previewOperationID = "loopx-migrate:preview"
 
-// headChangeOperationID returns the operation id that a head change has in the store. It is derived
-// from the user and the request's fingerprint too, because a store has no fields for them.
+// headChangeOperationID returns the operation id under which a head change is committed to the store. A store
+// has no fields for the user or the request's fingerprint, so both are hashed into the id.
 func headChangeOperationID(op Operation) string {
 	var text []byte
 	for _, part := range []string{op.Principal, op.GoalID, op.OperationID, op.Fingerprint.String()} {

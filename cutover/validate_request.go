@@ -17,12 +17,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// autoMode asks for the handoff mode (soft claims or hard leases on Todos) that a preview suggests.
-// A Goal that has chosen one keeps it.
+// autoMode is the value of --handoff-mode that lets loopx-migrate choose between soft_claim and hard_lease
+// (see hold.SuggestMode). A Goal that already has one of these modes keeps it.
 const autoMode = "auto"
 
-// Validate refuses a request that no state of the Goal could make valid. It reads no file.
-// [Flow.Run], [Flow.Resume] and [Flow.Once] call it before they change anything.
+// Validate refuses a request that is invalid whatever the Goal's state is. It reads no file. [Flow.Run],
+// [Flow.Resume] and [Flow.Once] call it before they change anything.
 func (f *Flow) Validate(r Request) error {
 	switch {
 	case r.MaxStall < 0 || r.Wait < 0 || r.For < 0 || r.Demand.MaxAge < 0:
@@ -50,8 +50,9 @@ func checkOperationID(id string) error {
 	return hold.Refuse(hold.KindUsage, "operation_id_invalid", "an operation id is 1 to 128 letters, digits, dots, colons, dashes and underscores")
 }
 
-// checkLabelsHaveNoPrivateText refuses an actor, owner or reason with private text, such as a path.
-// Once in the manifest, it would make every later evidence report of the migration fail.
+// checkLabelsHaveNoPrivateText refuses a value of --actor, --owner or --reason that contains private text,
+// such as a path. These values are stored in the manifest, where such text would make every later evidence
+// report of the migration fail.
 func (f *Flow) checkLabelsHaveNoPrivateText(accepted []manifest.Accepted) error {
 	if f.Actor == "" && len(accepted) == 0 {
 		return nil

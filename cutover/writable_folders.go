@@ -49,8 +49,9 @@ func (d direction) listRenameRoutes() (routes []renameRoute, err error) {
 	return routes, err
 }
 
-// testRenamesBetweenFolders moves a test file along each rename route while agents still work. It leaves the
-// folders that it creates, because creating them during the downtime would cost a flush each.
+// testRenamesBetweenFolders renames a test file between each pair of folders that the steps will use. It runs
+// before the freeze, so that a failure causes no downtime. It keeps the folders that it creates, because
+// creating each of them during the downtime would cost a disk flush.
 func (d direction) testRenamesBetweenFolders() error {
 	routes, err := d.listRenameRoutes()
 	if err != nil {
@@ -105,7 +106,8 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+": put both on one file system")
 		}
 	}
-	// Previews are also made on read-only snapshots. An execution there fails at its first lock.
+	// A preview may run on a read-only snapshot, where unwritable folders are expected and cause no hold. An
+	// execution there fails when it takes its first lock.
 	snapshot := system.ReadOnlyMount(pl.f.Place.Root())
 	for _, folder := range folders {
 		path := nearestExistingPath(folder)

@@ -33,9 +33,9 @@ func checkAcceptanceHasRecord(a manifest.Accepted) error {
 		"the hold %s must be accepted together with its record, as --accept %s:RECORD", a.Hold, a.Hold)
 }
 
-// Accept marks the requested holds as accepted, and returns the acceptances to store in the plan
-// and the manifest: one for each hold, even if a whole code was accepted. It refuses a request that
-// matches no hold, or only holds that cannot be accepted.
+// Accept marks the holds that the operator named with --accept as accepted. It returns the acceptances to
+// store in the plan and the manifest: one for each hold, even if --accept named only a code. It refuses a
+// value of --accept that matches no hold, or matches only holds that cannot be accepted.
 //
 // Each acceptance carries the code's summary from the error catalogue, or else the hold's detail.
 // That text is part of the plan digest.
@@ -56,8 +56,8 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 				accepted = append(accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: a.Owner, Reason: a.Reason, Detail: cmp.Or(reason.Of(h.Code).Summary, h.Detail)})
 			}
 		}
-		// Scripts may accept a hold that only some hosts or releases raise, or one that has since
-		// become a note.
+		// An operator's script may pass the same --accept everywhere. So ignore an unmatched value if only
+		// some hosts or releases raise that hold, or if its code now causes only a note.
 		if entry := reason.Of(a.Hold); !matched && (entry.Conditional || entry.Class == reason.Note) {
 			continue
 		}
@@ -102,9 +102,9 @@ func Standing(holds []Hold) []Hold {
 	return slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool { return h.Accepted })
 }
 
-// Unaccepted returns those holds, found during a migration, that its stored acceptances do not
-// cover. With evenUnacceptable, which is used for Markdown files, an acceptance still counts if its
-// hold can no longer be accepted.
+// Unaccepted returns the holds that the stored acceptances do not cover. It is for holds that are found while
+// a migration runs. An acceptance normally counts only for a hold that is still acceptable. With
+// evenUnacceptable, which is used for Markdown files, it counts for any hold with the same code and record.
 func Unaccepted(holds []Hold, accepted []manifest.Accepted, evenUnacceptable bool) []Hold {
 	known := map[[2]string]bool{}
 	for _, a := range accepted {

@@ -50,8 +50,9 @@ func (g Group) Examples() string {
 	return fmt.Sprintf("%d: %s, …", len(g.Holds), strings.Join(records, ", "))
 }
 
-// Means describes a group in one sentence: the detail that its holds share, or else the code's
-// summary, or else the first detail as an example.
+// Means describes a group in one sentence. If all its holds have the same detail, it returns that detail.
+// Otherwise it returns the code's summary from the error catalogue or, without one, the first detail as an
+// example.
 func (g Group) Means() string {
 	first := g.Holds[0].Detail
 	if !slices.ContainsFunc(g.Holds, func(h Hold) bool { return h.Detail != first }) {

@@ -47,9 +47,9 @@ func ChangeOfMode(goal *legacy.Goal) *manifest.Mode {
 	return nil
 }
 
-// handoffModeHolds returns the holds against the handoff mode that the Goal would have in the
-// store. The rules are those of LoopX's own import: claims on open Todos are kept, so their owners
-// must be registered agents, and soft_claim allows no leases.
+// handoffModeHolds returns the holds against the handoff mode that the Goal would have in the store. It
+// applies the two rules of LoopX's own import. Each agent that has claimed an open Todo must be registered,
+// because the claims are kept. And the mode soft_claim allows no leases.
 func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds []Hold) {
 	change := ChangeOfMode(goal)
 	if from, _ := goal.Document.HandoffMode(legacy.Later); from == modeLegacy && change == nil {

@@ -22,17 +22,18 @@ const (
 	// WritersRunning blocks a migration until the operator confirms that no writer of the Markdown
 	// files is running.
 	WritersRunning = "writers_not_stopped"
-	// ConsumerBehind means that a consumer which follows the Goal's commits would miss some after
-	// the migration.
+	// ConsumerBehind means that a consumer, which is a program that reads the Goal's commits in order, would
+	// miss some of them after the migration.
 	ConsumerBehind = "consumer_behind"
 	// LeaseActive means that an agent has a running lease which cannot be carried over to the new
 	// store.
 	LeaseActive = "lease_active"
 	// Denied means that the user has no grant for commands that change the Goal.
 	Denied = "permission_denied"
-	// LedElsewhere, NotLed, Outdated and Unsealed are the reasons why this runtime root cannot move
-	// a Goal in PostgreSQL: another root owns it; no root owns it; the manifest is older than the
-	// server's last change; or some commits have no checksum. The adopt command accepts them.
+	// LedElsewhere, NotLed, Outdated and Unsealed are the reasons why this runtime root cannot move a Goal in
+	// PostgreSQL. In that order: another root owns it; no root owns it; the manifest is older than the
+	// server's last change; some commits have no checksum. The operator can accept each as a hold of the
+	// adopt command.
 	LedElsewhere = "led_elsewhere"
 	NotLed       = "not_led"
 	Outdated     = "record_outdated"
@@ -45,16 +46,16 @@ const (
 	// IdentityRotated means that the database has a new identity, and this runtime root still knows
 	// the old one.
 	IdentityRotated = "identity_rotated"
-	// TargetRewound and CommitsLost block a command that would give up commits which no other store
-	// has. They are accepted together with the store's last cursor, so that an acceptance never
-	// covers later commits.
+	// TargetRewound and CommitsLost block a command that would give up commits which no other store has. The
+	// operator must name the store's last cursor in --accept, so that an acceptance never covers later
+	// commits.
 	TargetRewound = "target_rewound"
 	CommitsLost   = "commits_lost"
 )
 
-// Sort puts holds into a fixed order, so that equal holds give equal plan digests. Holds that
-// cannot be accepted come first, because a refusal takes its code from the first hold and accepting
-// another one would not help.
+// Sort puts holds into a fixed order, so that equal holds give equal plan digests. Holds that cannot be
+// accepted come first. A refusal takes its code from the first hold, and should not point the operator to a
+// hold whose acceptance would not unblock the command.
 func Sort(holds []Hold) {
 	slices.SortFunc(holds, func(a, b Hold) int {
 		if a.Acceptable != b.Acceptable {
@@ -64,8 +65,8 @@ func Sort(holds []Hold) {
 	})
 }
 
-// Gone returns a clause for a message, which says to which kind of store the owner moved a Goal
-// from PostgreSQL. It returns "" if the kind is unknown.
+// Gone returns a clause for a message about a Goal that its owner has moved out of PostgreSQL. The clause
+// names the kind of store that has the Goal now, and is empty if that kind is unknown.
 func Gone(to authority.Kind) string {
 	switch to {
 	case "":

@@ -59,8 +59,8 @@ func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	return OncePerRecord(holds)
 }
 
-// OfFinding converts a finding in the Markdown files to a hold. Its stored fields omit the
-// finding's value, so that the hold can be shared as evidence.
+// OfFinding converts a finding in the Markdown files to a hold. The finding's value is text from the user's
+// files, so it is left out of the hold's stored fields, which can be shared as evidence.
 func OfFinding(finding legacy.Finding, id string) Hold {
 	record := finding.TodoID
 	switch {
@@ -122,8 +122,8 @@ func Inexpressible(err error, goal string) []Hold {
 	return []Hold{{Code: legacy.CodeStateUnreadable, Record: goal, Detail: err.Error()}}
 }
 
-// ForeignHolder returns the holder record of a lock file, or nil if loopx-migrate itself wrote the
-// record.
+// ForeignHolder takes the content of a lock file, which names the lock's last holder. It returns nil if that
+// holder was loopx-migrate itself, and the content unchanged otherwise.
 func ForeignHolder(record []byte) []byte {
 	var holder struct {
 		Operation string `json:"operation"`

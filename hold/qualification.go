@@ -2,8 +2,8 @@ package hold
 
 import "github.com/loopx-project/loopx-migrate/authority"
 
-// Codes of the holds for a missing or unsuitable qualification, the result of the qualify command.
-// Both can be accepted.
+// Codes of the holds for a missing or unsuitable qualification. A qualification is the result of the qualify
+// command, which measures whether a kind of store is fast enough on a machine. Both holds can be accepted.
 const (
 	QualificationMissing    = "qualification_missing"
 	QualificationUnsuitable = "qualification_unsuitable"

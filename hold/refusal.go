@@ -33,9 +33,8 @@ const (
 	KindInterrupted Kind = 130
 )
 
-// Decided reports whether a refusal of this kind is final. Such a refusal is stored as the
-// operation's outcome and returned again on a retry; after any other, a retry runs the command
-// again.
+// Decided reports whether a refusal of this kind is final. A final refusal is stored as the operation's
+// outcome, and a retry gets it again. After any other refusal, a retry runs the command again.
 func (k Kind) Decided() bool { return k == KindRefused || k == KindDiffers || k == KindConflict }
 
 // Refusal is the error that an operator sees when a command does not do what was asked.
@@ -68,9 +67,9 @@ func Unreachable(reason, sentence string, err error) *Refusal {
 	return &Refusal{Kind: KindUnreachable, Reason: reason, Sentence: sentence, Err: err}
 }
 
-// AsRefusal converts any error to a Refusal with a kind and a reason code. Errors of lower layers
-// get their exit status here and nowhere else, except that view.Refusal classifies those of package
-// evidence.
+// AsRefusal converts any error to a Refusal with a kind and a reason code. It is the only place where errors
+// of lower layers get their exit status. The one exception is view.Refusal, which classifies the errors of
+// package evidence.
 func AsRefusal(err error) *Refusal {
 	if limit, ok := errors.AsType[*system.LimitError](err); ok {
 		return &Refusal{Kind: KindRefused, Reason: "file_too_large", Sentence: limit.Sentence(), Err: limit}
@@ -144,8 +143,8 @@ func classifyStoreError(err error) *Refusal {
 	if !ok {
 		return nil
 	}
-	// LoopX's NoKV helper has no reason code for a missing workbench, and the NoKV store answers as
-	// LoopX's does, so the error is recognized by its text.
+	// A missing workbench has no reason code, because LoopX's NoKV helper has none and our NoKV store returns
+	// the same errors as LoopX's. The error is therefore recognized by its text.
 	if e.Kind == authority.KindNoKV && e.Detail == "workbench did not resolve to one incarnation identity" {
 		return Refuse(KindRefused, "nokv_workbench_missing", "the workbench was not found in NoKV")
 	}

@@ -39,8 +39,8 @@ type Demand struct {
 	// Rehearsed is the result given with --rehearsal, or nil. File is that flag's value.
 	Rehearsed *Rehearsed
 	File      string
-	// Required makes a missing rehearsal a hold that cannot be accepted, for any target. Without
-	// it, only a promotion to PostgreSQL raises that hold, and it can be accepted.
+	// Required means that every promotion needs a rehearsal, and that the hold for a missing one cannot be
+	// accepted. Otherwise only a promotion to PostgreSQL raises that hold, and it can be accepted.
 	Required bool
 	// MaxAge is the limit on the rehearsal's age; zero means RehearsalMaxAge.
 	MaxAge time.Duration
@@ -107,9 +107,9 @@ type Promotion struct {
 	At       time.Time
 }
 
-// Holds returns the holds for a missing or unsuitable rehearsal or qualification. inSourceHistory
-// reports whether the source still has the rehearsed commit. It reads a store, so it is called only
-// if the rehearsal passes every other check.
+// Holds returns the holds for a missing or unsuitable rehearsal or qualification. The callback
+// inSourceHistory reports whether the source still has the rehearsed commit. That callback reads a store, so
+// Holds calls it only if the rehearsal passes every other check.
 func (d Demand) Holds(p Promotion, inSourceHistory func(*Rehearsed) (bool, error)) ([]Hold, error) {
 	holds, err := d.rehearsalHolds(p, inSourceHistory)
 	return append(holds, d.qualificationHolds(p)...), err
@@ -149,8 +149,8 @@ var outdatedRehearsalDetails = map[string]string{
 	"another_history": "the source's history does not contain the commit that was rehearsed",
 }
 
-// whyRehearsalIsOutdated returns the key in outdatedRehearsalDetails of the reason why the rehearsal does
-// not apply to p, or "". It makes only the checks that need no store.
+// whyRehearsalIsOutdated returns why the rehearsal does not apply to p, as a key of outdatedRehearsalDetails,
+// or "" if it applies. It makes only the checks that need no store.
 func (d Demand) whyRehearsalIsOutdated(p Promotion) string {
 	rehearsal, maxAge := d.Rehearsed, d.MaxAge
 	maxAge = cmp.Or(maxAge, RehearsalMaxAge)

@@ -9,16 +9,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// RequestLimit is the code of the hold for a Goal with more Todos than LoopX can plan with in a
-// store.
+// RequestLimit is the code of the hold for a Goal with too many Todos. Once a Goal is in a store, LoopX sends
+// its Todos in one request to plan a turn, and that request has a size limit.
 const RequestLimit = "loopx_request_limit"
 
 // maxLoopXRequestBytes is the largest request that LoopX 2.1.1 sends to its own runtime, in bytes. For
 // `quota should-run` and `ready-score`, one request contains all unarchived Todos of a role.
 const maxLoopXRequestBytes = 2 << 20
 
-// Measured bytes that LoopX's request takes in addition to the Todo records. The request contains
-// each open Todo twice.
+// These constants estimate the bytes that LoopX's request needs in addition to the Todo records. The
+// overheads were measured. The request contains each open Todo twice.
 const (
 	requestOverhead                    = 10_000 // includes a third copy of the first few open Todos
 	openTodoOverhead, doneTodoOverhead = 790, 407
