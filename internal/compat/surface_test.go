@@ -79,7 +79,7 @@ func TestRoutesRemain(t *testing.T) {
 }
 
 func TestReasonCodesRemain(t *testing.T) {
-	const code = `(?:Refuse\((?:hold\.)?Kind\w+, |usage\(|Unreachable\()"([a-z0-9_]+)",`
+	const code = `(?:Refuse\((?:hold\.)?Kind\w+, |usage(?:Error)?\(|Unreachable\()"([a-z0-9_]+)",`
 	for _, commit := range released.Commits[1:] {
 		source := released.Source(t, commit)
 		requireAll(t, commit, append(grep(t, source+"/*/*.go", code), grep(t, source+"/*/*/*.go", code)...), reason.Codes())
