@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -132,12 +133,21 @@ func (f *Flow) testLoopXReadsGoal(ctx context.Context, c check.Checker, seen See
 	}
 	if f.areLocksBusy() {
 		c.Installation = c.Installation.With(loopx.NoDryRun)
+	} else if movedWithRepeatedSection(m) {
+		c.Installation = c.Installation.With(loopx.DryRunEachGoal) // also asks whether an agent would get a turn
 	}
 	report := c.List(ctx, seen.Authority())
 	if report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return c.NotChecked("another command was changing the Goal meanwhile")
 	}
 	return report
+}
+
+// movedWithRepeatedSection reports whether the Goal left a state file with two Todo sections of one role. LoopX
+// lists and commits to such a Goal, so only the question for a turn shows that agents cannot work.
+func movedWithRepeatedSection(m *manifest.Manifest) bool {
+	return m != nil && m.Rollback == nil &&
+		slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == legacy.CodeSectionRepeated })
 }
 
 // areLocksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a
