@@ -31,8 +31,8 @@ func (op Operation) findCompletionInManifests(seen Seen) (manifest.Snapshot, err
 }
 
 // storeCompletedOutcome stores and returns the outcome of a command that the manifest records as completed.
-// After an abort, it first makes the previous migration's manifest current again, so that that migration can
-// still be rolled back.
+// After an abort, it first makes the previous migration's manifest current again, which can then
+// still be used for a rollback.
 func (op Operation) storeCompletedOutcome(ctx context.Context, run *run, phase manifest.Phase) (Result, error) {
 	if err := op.f.Folder.Reinstate(run.m); err != nil {
 		return Result{}, err

@@ -128,7 +128,7 @@ func (m *markdown) handoffMode() (string, error) {
 	return "", fileDefect("format", "handoff_mode", "it is none that LoopX knows")
 }
 
-// todoRow is one Todo in the state file. It occupies the lines from from up to, but not including, to.
+// todoRow is one Todo in the state file. Its lines are the range [from, to).
 type todoRow struct {
 	from, to int
 	role     string // of its section
