@@ -12,7 +12,7 @@ import (
 // What an adoption accepts, and what a way of package position accepts by itself, speaks of commits
 // that may be lost or of which store is the right one. Nobody accepts that by its kind.
 func TestWhatMayLoseCommitsIsAcceptedByRecord(t *testing.T) {
-	accepting := map[string]string{"beside": "addHold", "position": "accepting"}
+	accepting := map[string]string{"beside": "addHold", "position": "withAcceptedHold"}
 	var codes []string
 	for _, p := range packages(t) {
 		for _, file := range p.files {
