@@ -96,7 +96,7 @@ func TestMistypedPlans_Slow(t *testing.T) {
 		"plan spring --to file --waves some":         {2, "waves_invalid"},
 		"start spring --plan-digest x --execute":     {3, "plan_unknown"},
 		"pause":                                      {2, "argument_missing"},
-		"approve spring":                             {2, "Give --digest"},
+		"approve spring":                             {2, "approve needs --digest"},
 		"pause spring":                               {3, "loopx-fleet status\n"},
 	} {
 		if out := ada.types(want.exit, strings.Fields(line)...); !strings.Contains(out, want.part) {
