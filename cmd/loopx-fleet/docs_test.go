@@ -15,7 +15,7 @@ import (
 
 // The program understands every line that the README and the page about fleets show.
 func TestDocumentedLines(t *testing.T) {
-	program := words.Describe((&env{}).newApp(), nil)
+	program := words.Describe((&env{}).app(), nil)
 	shown := regexp.MustCompile(`(?m)^ *(?:\$ )?loopx-fleet (.*)$`)
 	word := regexp.MustCompile(`(?:'[^']*'|[^\s'])+`)
 	for _, page := range []string{"README.md", "docs/fleet.md"} {
@@ -41,7 +41,7 @@ func TestDocumentedLines(t *testing.T) {
 
 // Every command is under one task, and each task begins with a line that the program understands.
 func TestTasks(t *testing.T) {
-	program := words.Describe((&env{}).newApp(), nil)
+	program := words.Describe((&env{}).app(), nil)
 	listed := map[string]int{}
 	for _, task := range tasks {
 		for _, name := range task.Commands {

@@ -23,7 +23,9 @@ type env struct {
 	answer         *answer
 }
 
-func (e *env) newApp() *cli.App {
+// app builds the commands and flags.
+// The compatibility test calls it by this name in every release.
+func (e *env) app() *cli.App {
 	return &cli.App{
 		Name:  "loopx-fleet",
 		Usage: "Move many LoopX Goals on many hosts, in waves.",
@@ -77,7 +79,7 @@ var tasks = []cmdline.Task{
 
 // run parses the arguments, runs the command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
-	app := e.newApp()
+	app := e.app()
 	program := words.Describe(app, nil)
 	line, err := cmdline.Read(program, args, nil)
 	e.typedGlobals = line.Globals

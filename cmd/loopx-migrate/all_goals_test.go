@@ -145,7 +145,7 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 }
 
 func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
-	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
 		for _, command := range []string{"soak start --store ", "canary --store "} {
 			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !slices.Contains(line.Words, "--store="+want) {

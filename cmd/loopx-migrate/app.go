@@ -21,9 +21,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// newApp defines all commands and flags. The app expects arguments in the order in which package cmdline
+// app defines all commands and flags. The app expects arguments in the order in which package cmdline
 // returns them.
-func (e *env) newApp() *cli.App {
+// The compatibility test calls it by this name in every release.
+func (e *env) app() *cli.App {
 	return &cli.App{
 		Name:  "loopx-migrate",
 		Usage: "Move a LoopX Goal from one store to another, and back.",

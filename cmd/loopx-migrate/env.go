@@ -153,7 +153,7 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 // run parses the arguments, runs the command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
 	if len(args) > 0 && args[0] == completionArgument {
-		_ = e.printCompletions(describeProgram(e.newApp()), args[1:]) // shell completion must not print errors
+		_ = e.printCompletions(describeProgram(e.app()), args[1:]) // shell completion must not print errors
 		return 0
 	}
 	a := e.parseAndRun(ctx, args)
@@ -165,7 +165,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 
 // parseAndRun parses the arguments, runs the command, and returns its answer, which may describe a failure.
 func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
-	app := e.newApp()
+	app := e.app()
 	program := describeProgram(app)
 	if opener, is := e.stores.(store.Opener); is && !e.asSubcommand.isReadOfOneGoalInBatch() {
 		pooled := opener.Pooled()

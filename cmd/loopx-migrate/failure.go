@@ -35,7 +35,7 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 // findCommandName returns the first argument that names a command, for a command line that could not be run.
 func findCommandName(e *env, args []string) string {
 	for _, arg := range args {
-		if command := e.newApp().Command(arg); command != nil {
+		if command := e.app().Command(arg); command != nil {
 			return command.Name
 		}
 	}

@@ -40,7 +40,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
-	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	word, tail := regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'"])+`), regexp.MustCompile(` [>|#] .*`)
 	for _, page := range pages {
 		for _, command := range shownCommands(t, filepath.Base(page)) {

@@ -49,7 +49,7 @@ func TestEveryOperationIsReplayedOrAnException_Slow(t *testing.T) {
 	takesID := func(c cmdline.Command) bool {
 		return slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == "operation-id" })
 	}
-	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).newApp()).Commands {
+	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).app()).Commands {
 		if (takesID(c) || slices.ContainsFunc(c.Commands, takesID)) && !slices.Contains(covered, c.Name) && !strings.Contains(exceptions, "`"+c.Name+"`") {
 			t.Errorf("%s takes an operation id, and is neither repeated here nor among the manual's exceptions", c.Name)
 		}

@@ -44,7 +44,7 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 		}
 	}
 	want.Backup = "" // it takes the place of To
-	set, app := flag.NewFlagSet("all", flag.ContinueOnError), newEnv("loopx-migrate", io.Discard, io.Discard).newApp()
+	set, app := flag.NewFlagSet("all", flag.ContinueOnError), newEnv("loopx-migrate", io.Discard, io.Discard).app()
 	flags := app.Flags
 	for _, command := range app.Commands {
 		flags = append(flags, command.Flags...)

@@ -34,7 +34,7 @@ func TestJargonPattern(t *testing.T) {
 }
 
 func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
-	program := describeProgram(newEnv("loopx-migrate", nil, nil).newApp())
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	plainWords(t, "--help", helpText(program, nil)+helpText(program, []string{flagsTopic}))
 	for _, command := range program.Commands {
 		for _, sub := range append(command.Commands, cmdline.Command{}) {
