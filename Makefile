@@ -207,8 +207,10 @@ LONG_INTEROP := TestLong.* \
 	TestInterop(SharingThroughPostgreSQL|ValidationCommandsAreOffered|DayOnPostgreSQL|ExecByRelease|OneAgentReplacesNodeOptions) \
 	TestInteropRehearsalFromPostgreSQL TestRehearsalWithLoopX TestRehearsalNamesALoopXThatDiffers \
 	TestVerdictOnSharedGoals TestPastedRowIsAHoldAndNoFailedCheck TestStatusKeepsTheEvidenceInMarkdown \
-	TestEachProjectKeepsItsRelease TestUnknownReleaseIsTriedOnACopy TestShadowHoldsUntilLoopXPromotesIt
-LONG_INTEROP_CASES := ^TestInteropForward$$/^v0|^TestReleaseMatrix$$/^(promoted|markdown)$$/^1.2.0$$
+	TestEachProjectKeepsItsRelease TestUnknownReleaseIsTriedOnACopy TestShadowHoldsUntilLoopXPromotesIt \
+	TestInterop(Written|WriterAllTheTime|AgentsAtWork|GatewaysOfOneHost) TestAllChecksBesideLaterMoves \
+	TestCompletionByOldLoopXIsNoticedAndKept TestTheTableOfPartsKnowsEveryFileAndKey
+LONG_INTEROP_CASES := ^TestInteropForward$$/^v0|^TestReleaseMatrix$$/^(promoted|imported)$$|^TestReleaseMatrix$$/^markdown$$/^1
 interop-short: INTEROP_FLAGS := -skip '^($(shell tr ' ' '|' <<<'$(LONG_INTEROP)'))$$|$(LONG_INTEROP_CASES)'
 crash interop: TIMEOUT := 120m
 interop interop-short: $(GOTESTSUM)

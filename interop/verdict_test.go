@@ -65,7 +65,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "mounted state file", answer: "yes", code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
 	{store: "sqlite", name: "read-only project", answer: "yes", code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
 
-	{store: "sqlite", name: "broken LoopX", short: true, hidden: true, answer: "no", exit: 6, code: "loopx_check_failed", cause: func(s *scene) { s.wrap(failsOnTodos) }},
+	{store: "sqlite", name: "broken LoopX", hidden: true, answer: "no", exit: 6, code: "loopx_check_failed", cause: func(s *scene) { s.wrap(failsOnTodos) }},
 	{store: "sqlite", name: "replaced broken LoopX", answer: "yes", cause: func(s *scene) {
 		s.wrap(failsOnTodos)
 		s.tool("status", "--check-loopx")
@@ -91,7 +91,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "exclusive connection", hidden: true, answer: "no", exit: 6, code: checkFailed,
 		cause: keptOpen("PRAGMA locking_mode = exclusive; BEGIN EXCLUSIVE; COMMIT")},
 	{store: "sqlite", name: "open reader", answer: "yes", cause: keptOpen("BEGIN; SELECT count(*) FROM commits")},
-	{store: "sqlite", name: "torn record of LoopX", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "shadow_management_state_invalid",
+	{store: "sqlite", name: "torn record of LoopX", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "shadow_management_state_invalid",
 		cause: func(s *scene) { s.write(filepath.Join(filepath.Dir(s.maintenance()), "state.json"), `{"schema_ver`) }},
 	{store: "sqlite", name: "lock that does not expire", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *scene) {
 		s.write(s.maintenance(), fmt.Sprintf(`{"pid":%d,"token":"0f8fad5b-d9cb-469f-a165-70867728950e"}`, os.Getpid()))
@@ -114,7 +114,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "append-only trigger", answer: "yes", cause: inSQLite("CREATE TRIGGER kept BEFORE DELETE ON commits BEGIN SELECT RAISE(ABORT, 'append only'); END")},
 	{store: "sqlite", name: "row above the marker", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "stands between a Todo heading and LoopX's marker",
 		cause: func(s *scene) { s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n") }},
-	{store: "sqlite", name: "unmounted runtime root", short: true, answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *scene) {
+	{store: "sqlite", name: "unmounted runtime root", answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *scene) {
 		must(s.t, os.Rename(s.runtime(), s.runtime()+"-unmounted"))
 		must(s.t, os.Mkdir(s.runtime(), 0o700))
 	}},
