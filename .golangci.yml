@@ -5,7 +5,7 @@ version: "2"
 run:
   # With these tags all tests are read; the files they leave out are two short ones.
   build-tags: [compat, faultinject, installed, interop, live, scale, torture]
-  timeout: 10m
+  timeout: 0 # CI runs it at the lowest priority, beside the tests
 
 linters:
   default: none
