@@ -198,7 +198,8 @@ golden:
 	done
 
 # Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
-# releases, and Goals that take the same path as another. A failed installation or a skip is a failure.
+# releases, and further slow tests, so that CI ends in time: only make interop runs those. A failed
+# installation or a skip is a failure.
 LONG_INTEROP := TestLong.* \
 	TestInterop(UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|Contradictions) \
 	TestInterop(RollbackDiesBeforeItFroze|RollbackDiesFrozen|TamperedArchives) \
