@@ -147,7 +147,6 @@ func (p Plan) workloadSize() workload.Size {
 func (p Plan) storeRef(dir, suffix string) side.Ref {
 	ref := side.Ref{Kind: p.Kind, Goal: p.Goal(), Server: p.Server, Access: side.AccessWrite}
 	if p.Kind == authority.KindPostgreSQL {
-		ref.Tenant = p.Tenant
 		ref.Tenant, ref.CandidateID = p.Tenant+suffix, p.Goal()
 		return ref
 	}

@@ -12,7 +12,6 @@ import (
 var (
 	metaLine  = lazyRegexp(`^_B_*<!--_B_*loopx:(?:todo_B_+)?(.*?)_B_*-->_B_*$`)
 	metaToken = lazyRegexp(`(?:^|_B_)([a-z_][a-z0-9_]*)=([^<>\t-\r\x1c-\x20\x{85}\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}]+)`)
-	badEscape = lazyRegexp(`%(?:[^0-9A-Fa-f]|[0-9A-Fa-f][^0-9A-Fa-f]|.?$)`)
 )
 
 // parseMetadata parses a metadata line. It returns the values, and the keys whose values this reader cannot parse
@@ -30,7 +29,7 @@ func parseMetadata(line string) (values map[string]*value, unsure []string) {
 			continue
 		}
 		decoded, err := url.PathUnescape(raw)
-		if err != nil && !badEscape().MatchString(raw) || !utf8.ValidString(decoded) || err != nil {
+		if err != nil || !utf8.ValidString(decoded) {
 			unsure = append(unsure, key)
 			continue
 		}
