@@ -3,6 +3,7 @@ package coordination_test
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -254,5 +255,16 @@ func TestMutationEventIsLoopXs(t *testing.T) {
 	head := r.head()
 	if !bytes.Equal(fixture.Canonical(head["todo_read_model"]), fixture.Canonical(readModel(head["todos"].([]any)))) {
 		t.Errorf("read model %v", head["todo_read_model"])
+	}
+}
+
+// LoopX limits a write scope to 160 characters, whatever their length in UTF-8.
+func TestAWriteScopeIsMeasuredInCharacters(t *testing.T) {
+	for characters, valid := range map[int]bool{160: true, 161: false} {
+		e := claimRequest("goal", "op-0", 0, 0, 0)
+		e.Command.Scopes = []string{strings.Repeat("文", characters)}
+		if _, err := coordination.ParseEnvelope(e.Canonical()); (err == nil) != valid {
+			t.Errorf("%d characters: %v", characters, err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -274,10 +275,10 @@ func isRepository(s string) bool {
 
 func isCodeRevision(s string) bool { return codePattern.MatchString(s) && !drivePattern.MatchString(s) }
 
-// isScope reports whether s is a write scope by LoopX's rules: relative, at most 160 bytes, and without
-// ".." segments or blanks.
+// isScope reports whether s is a write scope by LoopX's rules: relative, at most 160 characters, and
+// without ".." segments or blanks.
 func isScope(s string) bool {
-	return s != "" && len(s) <= 160 && !strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "~") && !hasParentSegment(s) &&
+	return s != "" && utf8.RuneCountInString(s) <= 160 && !strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "~") && !hasParentSegment(s) &&
 		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '<' || r == '>' || r == 0x7f })
 }
 
