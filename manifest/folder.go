@@ -227,7 +227,7 @@ func (f *Folder) WriteTranslation(migration string, list []byte) error {
 	return atomicfile.Replace(path, 0o600, list)
 }
 
-// Verify checks the documents that a command does not normally read in full: earlier manifests, outcomes,
+// Verify checks all documents in the folder except the current manifest: earlier manifests, outcomes,
 // grants.json, host.json and seen.json. It returns their number, and an error for each one that is damaged
 // or was edited.
 func (f *Folder) Verify() (documents int, err error) {

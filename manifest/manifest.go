@@ -64,7 +64,7 @@ type Manifest struct {
 	Source      Binding       `json:"source"`
 	Target      Binding       `json:"target"`
 	Selector    Selector      `json:"original_selector"`
-	Lead        *Lead         `json:"lead,omitempty"` // set if the source or the target is in a database server
+	Lead        *Lead         `json:"lead,omitempty"` // set once the Goal has used a database server; later migrations keep it
 	Mode        *Mode         `json:"handoff_mode,omitempty"`
 	Kept        *Kept         `json:"kept_files,omitempty"`
 	Retained    *Archive      `json:"retained_history,omitempty"`

@@ -12,7 +12,7 @@ type Undone struct {
 	At          time.Time `json:"at"`                 // when agents could write again
 }
 
-// GivenUp is the value of Undone.Why for an interrupted command that a later command replaced.
+// GivenUp is the value of Undone.Why for an interrupted command that a later command aborted or replaced.
 const GivenUp = "given_up"
 
 // Begin records the intent of a new command. If an interrupted command has left an intent, that command is
@@ -39,7 +39,7 @@ func (m *Manifest) TurnBack(back bool, undone Undone) {
 		}
 		m.Phase, m.Fence, m.Selector = PhasePlanned, nil, Selector{}
 	}
-	// Update the entry that Begin added.
+	// If Begin has already recorded the interrupted command that is being given up, update that entry.
 	if last := len(m.Undone) - 1; last >= 0 && m.Intent != nil && m.Undone[last].At.Equal(m.Intent.At) {
 		m.Undone[last].FrozenAt, m.Undone[last].At = undone.FrozenAt, undone.At
 		return
