@@ -81,6 +81,14 @@ type Row struct {
 }
 
 // Lineage is the result of auditing a whole history: its format, identity, counts and digest.
+//
+// After an audit from a bookmark, Logical and End still cover the whole history, but Findings and Bytes may cover
+// only the rows that were read. The counts depend on the store:
+//
+//   - A journal, SQLite and PostgreSQL count the whole history. They take the earlier Events and Receipts from
+//     Bookmark.Position, and start them at zero if a bookmark of an earlier release lacks them.
+//   - NoKV counts all Transactions, but only the Events and Receipts after the bookmark.
+//   - The Markdown files count only the rows after the bookmark.
 type Lineage struct {
 	Format       Format
 	Identity     Identity

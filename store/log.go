@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// Logged wraps stores so that each use of a store is logged at debug level.
+// Logged wraps stores so that Open, Glance and Candidate are logged at debug level.
 func Logged(stores side.Stores, log *slog.Logger) side.Stores { return loggingStores{stores, log} }
 
 type loggingStores struct {

@@ -24,10 +24,10 @@ func leaseEpoch(lease canonical.Map) int64 {
 	return 1
 }
 
-// PassOver raises lease epochs above the given ones, which another store has issued, so that the holders of those
-// leases are refused. It applies to running leases too, and reports whether it changed anything. A Todo without a
-// lease gets a released one, because LoopX stores the epoch nowhere else. Archived Todos are skipped, because
-// LoopX keeps no epoch for them.
+// PassOver makes each Todo's next lease have a higher epoch than the given one, which another store has issued. A
+// lease with a lower epoch, even a running one, is raised above the given epoch; one with the same or a higher
+// epoch is left unchanged. A Todo without a lease gets a released one, because LoopX stores the epoch nowhere else.
+// Archived Todos are skipped, because LoopX keeps no epoch for them. PassOver reports whether it changed anything.
 func (h *Head) PassOver(epochs map[string]int64, at time.Time) (changed bool) {
 	for _, todo := range h.Todos {
 		epoch, given := epochs[todo.TodoID]

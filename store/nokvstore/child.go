@@ -157,7 +157,7 @@ func (c *client) start(ctx context.Context) error {
 	return err
 }
 
-// notReadyError is the reply of a child that could not connect to the server.
+// notReadyError is the reply of a child that cannot serve requests, with its reason.
 type notReadyError struct{ reply }
 
 // Error returns the child's reason.

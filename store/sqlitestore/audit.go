@@ -78,7 +78,6 @@ func newAudit(from *authority.Bookmark, visit func(authority.Row) error) (*audit
 
 // formatPosition encodes Bookmark.Position: the numbers of events and receipts so far, and the commit digest. The
 // digest is needed because a SQLite revision is only a counter, and a different commit may lead to the same state.
-
 func formatPosition(l authority.Lineage, mark string) string {
 	return strings.TrimSpace(fmt.Sprintf("%d events, %d receipts %s", l.Events, l.Receipts, mark))
 }
