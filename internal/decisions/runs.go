@@ -47,7 +47,7 @@ func (r run) isIgnoredForStatus() bool {
 
 // runSummary summarizes a run index.
 type runSummary struct {
-	newest       *run // ignoring neutral runs
+	newest       *run // among the runs that LoopX does not skip; see isIgnoredForStatus
 	newestAt     time.Time
 	lastFollowed string // the last gate that was copied from the serving host
 	size         int64

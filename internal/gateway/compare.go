@@ -73,7 +73,8 @@ func (g *servedGoal) answerCompare(ctx context.Context, body io.Reader, out io.W
 }
 
 // Lacks returns the part of the work that the service's Goal does not have, and leaves the
-// invitation valid. With a service of 0.4.0 it fails with errors.ErrUnsupported.
+// invitation valid. It fails with errors.ErrUnsupported if the service is of release 0.4.0, or if the request exceeds
+// maxWork or maxWorkCommits. In both cases join then compares with its token; see Link.Lacks.
 func (i Invitation) Lacks(ctx context.Context, w Work) (lacked Work, err error) {
 	text, err := json.Marshal(w)
 	if err != nil {

@@ -18,7 +18,7 @@ const (
 	contactsSchema = "loopx_migrate_service_contacts_v1"
 	// contactEvery is how often a host's calls are recorded.
 	contactEvery = time.Minute
-	// runningName is the file that a service keeps locked while it runs.
+	// runningName is the target of the kernel lock that a service holds while it runs.
 	runningName = "running"
 )
 

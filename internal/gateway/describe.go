@@ -93,7 +93,7 @@ type outdatedHosts struct {
 	Hosts []string `json:"hosts"`
 }
 
-// recordHostOutdated records whether a hostruns a release that does not install the owner's decisions.
+// recordHostOutdated records whether a host runs a release that does not install the owner's decisions.
 func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
 	g.recordsMu.Lock()
 	defer g.recordsMu.Unlock()

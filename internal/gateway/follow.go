@@ -75,7 +75,7 @@ func refreshStateFile(ctx context.Context, place authority.Place, registry strin
 // stateFileUpdater keeps one state file up to date.
 type stateFileUpdater struct {
 	pending bool
-	// stamp is the localFilesStamp at the end of the last refresh.
+	// stamp is the localFilesStamp from before the last refresh, or from after it if it wrote the file.
 	stamp string
 	// failure is why the last refresh failed, and failedAt when.
 	failure  error

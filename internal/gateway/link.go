@@ -36,7 +36,7 @@ const (
 	linkSchema     = "loopx_migrate_service_link_v1"
 	connectTimeout = 5 * time.Second
 	idleTimeout    = 30 * time.Second // half the service's, so that it never closes a connection about to be reused
-	// commitTimeout is longer than all of the service's waits together, and shorter than the hook's own timeout.
+	// commitTimeout covers all of the service's waits together, and is shorter than the hook's own timeout.
 	commitTimeout = 25 * time.Second
 )
 
@@ -203,7 +203,8 @@ func (e Endpoint) unreachableError(cause error) error {
 	return &authority.Error{Class: authority.ClassUnavailable, Reason: "gateway_unreachable", Detail: "the service at " + e.Address + " does not answer", Err: cause}
 }
 
-// postAndRead calls post and reads the whole answer. timeout limits each pause in the transfer, not its total duration.
+// postAndRead calls post and reads the whole answer. timeout limits each pause in the transfer; the whole transfer
+// may take transferTimeouts times as long.
 func (e Endpoint) postAndRead(ctx context.Context, goal, endpoint, secret string, body []byte, timeout time.Duration) (text []byte, sent bool, err error) {
 	ctx, progress, stop := withIdleTimeout(ctx, timeout)
 	defer stop()

@@ -53,7 +53,8 @@ func chooseBackupPath(f *cutover.Flow, r cutover.Request, handOver bool) (string
 	return file, nil
 }
 
-// unportableChars matches the characters that some file systems refuse in a name, and a leading dot or dash.
+// unportableChars matches the characters that some file systems refuse in a name, and a leading dash or dot.
+// A leading dot would hide the file.
 var unportableChars = regexp.MustCompile(`^[.-]|[^\pL\pN._-]`)
 
 // datedSuffix returns the end of the file name that export generates in a folder. It depends on the operation id,
