@@ -207,7 +207,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 		run.facts = step.Facts
 		return op.storeCompletedOutcome(ctx, run, step.Phase)
 	}
-	if run.m.Leads() { // Leads has just added an owner to a manifest from an older release, so save it
+	if run.m.Leads() { // it has added Manifest.Lead, which an older release did not write
 		err = errors.Join(run.saveHostPaths(), run.saveManifest())
 	}
 	if err == nil {

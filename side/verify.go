@@ -134,10 +134,10 @@ func isAnotherDatabase(err error) bool {
 }
 
 // joinHistorySummaries combines the lineage of a verified prefix with that of the rest of the
-// history. An audit that starts at a bookmark counts only the commits that it read.
+// history. An audit of Markdown files that starts at a bookmark counts only the commits after it.
 func joinHistorySummaries(before, tail authority.Lineage) authority.Lineage {
 	if tail.Transactions == uint64(tail.End.Cursor) {
-		return tail // the audit read the whole history after all
+		return tail // the store counted the whole history
 	}
 	tail.Transactions += before.Transactions
 	tail.Events += before.Events

@@ -84,7 +84,7 @@ func (f goalFolder) eachFile(ctx context.Context, stateFile string, visit func(s
 			trusted = filepath.Join(f.target, path.Base(file.part.Path(f.id)))
 		}
 		switch {
-		case err == nil && info.IsDir() && !hasLinkBelow(trusted, file.target) && containsOnlyFiles(file.target, func(string) bool { return false }):
+		case err == nil && info.IsDir() && !hasLinkBelow(trusted, file.target) && allFilesMatch(file.target, func(string) bool { return false }):
 			file.emptyFolder = true
 		case hasLinkBelow(trusted, file.target), errors.Is(err, syscall.ENOTDIR), err == nil && !info.Mode().IsRegular():
 			file.blocked = true
@@ -225,11 +225,11 @@ func (x *restore) removesBlockingPaths(f goalFolder, file stagedFile) bool {
 			return true
 		}
 	}
-	return !hasLinkBelow(f.linkBoundary, file.target) && containsOnlyFiles(file.target, func(rest string) bool { return x.removes[toValidUTF8(file.name+rest)] })
+	return !hasLinkBelow(f.linkBoundary, file.target) && allFilesMatch(file.target, func(rest string) bool { return x.removes[toValidUTF8(file.name+rest)] })
 }
 
-// containsOnlyFiles reports whether accepts returns true for every file below dir, given its path relative to dir.
-func containsOnlyFiles(dir string, accepts func(rest string) bool) bool {
+// allFilesMatch reports whether accepts returns true for every file below dir, given its path relative to dir.
+func allFilesMatch(dir string, accepts func(rest string) bool) bool {
 	return filepath.WalkDir(dir, func(inner string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && !accepts(filepath.ToSlash(inner[len(dir):])) {
 			return fs.ErrExist

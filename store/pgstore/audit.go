@@ -27,7 +27,7 @@ import (
 func (s *Store) Audit(ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error) (authority.Lineage, error) {
 	a, err := newAudit(from, visit)
 	if err == nil {
-		err = s.runner.withReadTx(ctx, streamingTx, func(in *session) error {
+		err = s.runner.withRolledBackTx(ctx, streamingTx, func(in *session) error {
 			in.options.singleFlush = true
 			return a.run(ctx, in)
 		})

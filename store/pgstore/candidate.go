@@ -75,7 +75,7 @@ func CreateCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) {
 	c, err := newCandidate(o)
 	if err == nil {
-		err = c.runner.withReadTx(ctx, snapshotTx, func(in *session) error { return c.resume(ctx, in) })
+		err = c.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error { return c.resume(ctx, in) })
 	}
 	if err != nil {
 		return nil, c.closeWithError(err, defaultReadError)

@@ -29,7 +29,7 @@ func encodeOperation(o authority.Operation) string {
 func (s *Store) Entry(ctx context.Context, principal, operation string) (*authority.Entry, error) {
 	e := authority.Entry{Goal: s.options.GoalID, Operation: authority.Operation{Principal: principal, ID: operation}}
 	var fingerprint string
-	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err := s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&e.Command, &fingerprint, &e.Migration, &e.At, &e.Exit, &e.Reason, &e.Phase, &e.Facts, &e.User, &e.Root, &e.Host},
 			`SELECT o.command, o.fingerprint, o.migration_id, coalesce(o.answered_at, o.begun_at), o.exit_status,
 				coalesce(o.reason_code, ''), coalesce(o.phase, ''), o.facts, o.database_user, o.root, o.host
@@ -101,7 +101,7 @@ func (s *Store) Reserve(ctx context.Context, operations []string) (n int, err er
 
 // Newest returns the operation ids of the last commits, at most limit, the newest first.
 func (s *Store) Newest(ctx context.Context, limit int) (operations []string, err error) {
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&operations}, `SELECT ARRAY(SELECT c.operation_id FROM loopx_control_plane.authority_commits AS c
 			WHERE c.tenant_id = $1 AND c.goal_id = $2 ORDER BY c.cursor DESC LIMIT $3)`, in.tenant, in.goal, limit)
 	})

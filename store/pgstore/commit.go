@@ -208,7 +208,7 @@ func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, ex
 	wait, cancel := s.ambiguousCommitContext(ctx)
 	defer cancel()
 	for {
-		err := s.runner.withReadTx(wait, writeTx, func(in *session) error { return in.checkCommitApplied(wait, o, expected) })
+		err := s.runner.withRolledBackTx(wait, writeTx, func(in *session) error { return in.checkCommitApplied(wait, o, expected) })
 		if err == nil {
 			return expected, nil
 		}

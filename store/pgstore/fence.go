@@ -28,7 +28,7 @@ type Standing struct {
 // Standing reads the Goal's fence row. If this tool's objects are not installed, the state is FenceOpen.
 func (s *Store) Standing(ctx context.Context) (Standing, error) {
 	now := Standing{State: FenceOpen}
-	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) (err error) {
+	err := s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) (err error) {
 		now, err = in.readFenceRow(ctx)
 		return err
 	})
@@ -162,7 +162,7 @@ func (s *Store) resolveAmbiguousFenceChange(ctx context.Context, want Standing, 
 	defer cancel()
 	for {
 		var now Standing
-		err := s.runner.withReadTx(wait, writeTx, func(in *session) (err error) {
+		err := s.runner.withRolledBackTx(wait, writeTx, func(in *session) (err error) {
 			in.queueHeadRow("NULL::text", " FOR UPDATE")
 			now, err = in.readFenceRow(wait)
 			return err

@@ -35,7 +35,7 @@ func (s *session) queueForeignObjectsQuery(visit func(name string, interceptsDel
 // belong neither to LoopX nor to this tool. onDelete lists those that can refuse or redirect a DELETE,
 // and could therefore prevent moving a Goal to quarantine.
 func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err error) {
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		all, onDelete = nil, nil
 		in.queueForeignObjectsQuery(func(name string, interceptsDelete bool) {
 			if all = append(all, name); interceptsDelete {

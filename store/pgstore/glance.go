@@ -50,7 +50,7 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 	now := Standing{State: FenceOpen}
 	var changed time.Time
 	var optional []string // SQLSTATEs that only mean that the remaining details are unavailable
-	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
 		head := in.queueHeadRow("NULL::text", "")
 		in.queueCheck(func() error {
 			g.Identity, g.End, g.Standby = in.identity, head.toApplied(in.identity), in.standby
@@ -86,7 +86,7 @@ func (s *Store) glance(ctx context.Context) (g authority.Glance, err error) {
 // readDestinationKind returns the kind of store to which the fence's migration moved the Goal. It is
 // empty in an older installation, and for a role that may not read the log of commands.
 func (s *Store) readDestinationKind(ctx context.Context, fence string) (kind authority.Kind) {
-	_ = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
+	_ = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&kind}, destinationQuery, in.tenant, in.goal, fence)
 	})
 	return kind
@@ -96,7 +96,7 @@ func (s *Store) readDestinationKind(ctx context.Context, fence string) (kind aut
 // one request. It needs no round trip if a transaction began within the last minute.
 func (s *Store) ClockSkew(ctx context.Context) (time.Duration, error) {
 	if time.Since(s.runner.lastObservation().at) > time.Minute {
-		if err := s.runner.withReadTx(ctx, glanceTx, func(*session) error { return nil }); err != nil {
+		if err := s.runner.withRolledBackTx(ctx, glanceTx, func(*session) error { return nil }); err != nil {
 			return 0, s.wrapError("glance", err, defaultReadError)
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Store) Use(ctx context.Context, uses bool) error {
 // Users lists the runtime roots that use the Goal, other than its owner. It fails as Use does.
 func (s *Store) Users(ctx context.Context) (names []string, err error) {
 	var all string
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&all}, `SELECT coalesce(string_agg(h.name, E'\n' ORDER BY h.name COLLATE "C"), '')
 			FROM loopx_control_plane.loopx_migrate_hosts AS h JOIN loopx_control_plane.loopx_migrate_fences AS f USING (tenant_id, goal_id)
 			WHERE h.tenant_id = $1 AND h.goal_id = $2 AND h.root <> f.lead`, in.tenant, in.goal)
@@ -46,7 +46,7 @@ func (s *Store) Users(ctx context.Context) (names []string, err error) {
 // Tenants lists the other tenants that have a writable Goal with this id, limited to the tenants that
 // this role may use. The result is empty if there is none. It fails as Use does.
 func (s *Store) Tenants(ctx context.Context) (names string, err error) {
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&names}, "SELECT loopx_control_plane.loopx_migrate_tenants($1)", in.goal)
 	})
 	return names, s.wrapError("tenants", translateHostsAccessError(err), defaultReadError)

@@ -67,7 +67,7 @@ func (s *session) queueOwnerCheck() *Standing {
 // Leads checks that this runtime root and role may change the Goal's fence. It returns the refusal that
 // such a change would get now, and changes nothing.
 func (s *Store) Leads(ctx context.Context) error {
-	err := s.runner.withReadTx(ctx, writeTx, func(in *session) error {
+	err := s.runner.withRolledBackTx(ctx, writeTx, func(in *session) error {
 		in.options.singleFlush = true
 		in.requireTriggers()
 		in.queueOwnerCheck()
@@ -83,7 +83,7 @@ func (s *Store) Leads(ctx context.Context) error {
 
 // Had reports whether id is one of the database's former identities.
 func (s *Store) Had(ctx context.Context, id authority.Identity) (had bool, err error) {
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&had}, "SELECT EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_identities WHERE store_identity = $1)", string(id))
 	})
 	return had, s.wrapError("identity", err, defaultReadError)
@@ -92,7 +92,7 @@ func (s *Store) Had(ctx context.Context, id authority.Identity) (had bool, err e
 // Aside returns the quarantine id under which the Goal's rows were last set aside under its current
 // fence, or "" if there is none. The rows stay in quarantine until BringBack.
 func (s *Store) Aside(ctx context.Context) (id string, err error) {
-	err = s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		return in.queryRow(ctx, []any{&id}, `SELECT coalesce((SELECT q.quarantine_id
 			FROM loopx_control_plane.loopx_migrate_quarantine AS q JOIN loopx_control_plane.loopx_migrate_fences AS f
 				USING (tenant_id, goal_id, fence_id)

@@ -73,7 +73,7 @@ func TestWritingTransactionSetsWhatItDependsOn(t *testing.T) {
 	s := b.store(t, freshGoal())
 	commitHistory(t, s, 1)
 	var got string
-	err := s.runner.withReadTx(t.Context(), writeTx, func(in *session) error {
+	err := s.runner.withRolledBackTx(t.Context(), writeTx, func(in *session) error {
 		return in.queryRow(t.Context(), []any{&got}, `SELECT concat_ws(' ', current_setting('synchronous_commit'), current_setting('lock_timeout'),
 			current_setting('idle_in_transaction_session_timeout'), current_setting('statement_timeout'))`)
 	})

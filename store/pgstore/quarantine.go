@@ -130,7 +130,7 @@ func (s *session) rewriteQuery(text string) string {
 func (s *Store) LastSeal(ctx context.Context) (authority.Cursor, authority.Digest, error) {
 	var cursor int64
 	var made []byte
-	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err := s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		err := in.queryRow(ctx, []any{&cursor, &made}, `SELECT s.cursor, s.seal FROM loopx_control_plane.loopx_migrate_seals AS s
 			WHERE s.tenant_id = $1 AND s.goal_id = $2 ORDER BY s.cursor DESC LIMIT 1`, s.options.Tenant, s.options.GoalID)
 		if errors.Is(err, pgx.ErrNoRows) {
@@ -147,7 +147,7 @@ func (s *Store) LastSeal(ctx context.Context) (authority.Cursor, authority.Diges
 // or adding a row changes it, even if triggers are bypassed, because PostgreSQL writes an edited row anew
 // with a later transaction id.
 func (s *Store) Versions(ctx context.Context) (mark string, err error) {
-	err = s.runner.withReadTx(ctx, txOptions{singleFlush: true, silenceLimit: historyWait}, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, txOptions{singleFlush: true, silenceLimit: historyWait}, func(in *session) error {
 		tables := []string{"commits", "events", "receipts"}
 		if in.format == FormatV1 {
 			tables = append(tables, "checkpoints")

@@ -12,7 +12,7 @@ import (
 // schema is ClassFailed with ReasonIdentityInvalid.
 func (s *Store) Identity(ctx context.Context) (authority.Identity, error) {
 	var id authority.Identity
-	err := s.runner.withReadTx(ctx, snapshotTx, func(in *session) error {
+	err := s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		if err := in.flush(ctx); err != nil {
 			return err
 		}
@@ -34,7 +34,7 @@ func (s *Store) Load(ctx context.Context) (authority.Head, error) {
 
 // withSnapshot runs work on a new read-only snapshot.
 func (s *Store) withSnapshot(ctx context.Context, work func(*session) error) error {
-	return s.runner.withReadTx(ctx, snapshotTx, work)
+	return s.runner.withRolledBackTx(ctx, snapshotTx, work)
 }
 
 func loadHead(ctx context.Context, s *session) (authority.Head, error) {
@@ -129,7 +129,7 @@ func (s *session) readReceipt(ctx context.Context, operationID string) (authorit
 func (s *session) readOperation(ctx context.Context, id string) (t authority.Transaction, err error) {
 	if s.format == FormatV1 {
 		receipts := map[string]authority.Receipt{}
-		err := s.readAuditedReceipts(ctx, []string{id}, receipts)
+		err := s.readUnverifiedReceipts(ctx, []string{id}, receipts)
 		found, there := receipts[id]
 		if err == nil && !there {
 			err = authority.Missing()

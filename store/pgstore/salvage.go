@@ -23,7 +23,7 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 	}
 	joint := int64(lineage.End.Cursor)
 	a.states.cursor = joint
-	return s.wrapError("salvage", s.runner.withReadTx(ctx, streamingTx, func(in *session) error {
+	return s.wrapError("salvage", s.runner.withRolledBackTx(ctx, streamingTx, func(in *session) error {
 		in.options.singleFlush = true
 		a.seal = initialSeal(in.tenant, in.goal)
 		in.queueQueryWithVisitor(func(values [][]byte) error {

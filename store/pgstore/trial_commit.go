@@ -51,7 +51,7 @@ func (s *Store) dryRunCommit(ctx context.Context, guards []string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	err = s.runner.withReadTx(ctx, writeTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, writeTx, func(in *session) error {
 		in.queue("SET CONSTRAINTS ALL IMMEDIATE")
 		_, err := in.appendCommit(ctx, offered)
 		return err

@@ -269,8 +269,8 @@ func (s *session) checkMetadata(schema, identity *string, expected authority.Ide
 	return nil
 }
 
-// withReadTx runs work in a transaction and then rolls it back.
-func (l *txRunner) withReadTx(ctx context.Context, how txOptions, work func(*session) error) error {
+// withRolledBackTx runs work in a transaction and then rolls it back.
+func (l *txRunner) withRolledBackTx(ctx context.Context, how txOptions, work func(*session) error) error {
 	_, leave, err := l.run(ctx, how, work)
 	if err == nil {
 		leave()

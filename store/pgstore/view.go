@@ -106,7 +106,7 @@ func (v *view) Receipt(ctx context.Context, operationID string) (authority.Recei
 	err := checkReceiptID(operationID)
 	found := map[string]authority.Receipt{}
 	if err == nil {
-		err = v.withSnapshot(ctx, func(in *session) error { return in.readAuditedReceipts(ctx, []string{operationID}, found) })
+		err = v.withSnapshot(ctx, func(in *session) error { return in.readUnverifiedReceipts(ctx, []string{operationID}, found) })
 	}
 	receipt, there := found[operationID]
 	if err == nil && !there {
@@ -118,12 +118,12 @@ func (v *view) Receipt(ctx context.Context, operationID string) (authority.Recei
 // Receipts looks up many operations at once. The result omits ids that are unknown or invalid.
 func (v *view) Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error) {
 	found := make(map[string]authority.Receipt, len(operationIDs))
-	err := v.withSnapshot(ctx, func(in *session) error { return in.readAuditedReceipts(ctx, operationIDs, found) })
+	err := v.withSnapshot(ctx, func(in *session) error { return in.readUnverifiedReceipts(ctx, operationIDs, found) })
 	return found, v.store.wrapError("receipt", err, defaultReadError)
 }
 
-// readAuditedReceipts adds the receipts of the given operations to found. It does not verify their commits.
-func (s *session) readAuditedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
+// readUnverifiedReceipts adds the receipts of the given operations to found. It does not verify their commits.
+func (s *session) readUnverifiedReceipts(ctx context.Context, operationIDs []string, found map[string]authority.Receipt) error {
 	asked := slices.DeleteFunc(slices.Clone(operationIDs), func(id string) bool { return checkReceiptID(id) != nil })
 	read := func(values [][]byte) error {
 		var r commitRow

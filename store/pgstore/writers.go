@@ -111,7 +111,7 @@ func (s *Store) Writers(ctx context.Context, patience time.Duration) (able, obst
 func (s *Store) readRolesAndBlockers(ctx context.Context) (roles []writerRole, held blocker, guards []string, err error) {
 	var foreign []string
 	read := false
-	err = s.runner.withReadTx(ctx, glanceTx, func(in *session) error {
+	err = s.runner.withRolledBackTx(ctx, glanceTx, func(in *session) error {
 		roles, foreign, guards = nil, nil, nil
 		in.queueQueryWithVisitor(func(v [][]byte) error {
 			roles = append(roles, writerRole{string(v[0]), v[1][0] == 1, v[2][0] == 1, v[3][0] == 1, string(v[4])})
