@@ -210,7 +210,7 @@ func (s *server) keepJoinedGoalCurrent(ctx context.Context, place authority.Plac
 			}
 		}
 	})()
-	w := warningLogger{log: s.Log, message: "cannot install the owner's decisions", goal: place.GoalID()}
+	w := warningLogger{log: s.Log, message: "cannot synchronize decisions and agents with the serving host", goal: place.GoalID()}
 	repeatEvery(ctx, followEvery, func() {
 		if !Joined(place) || isJoiningOrLeaving(place) { // keep polling: the Goal may be joined again
 			return
