@@ -1,6 +1,7 @@
 package sharing
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -35,4 +36,26 @@ func TestOnlyAnImportIsJudgedByItsTodos(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func TestAStateFileWithTodosOfItsOwnIsNotReplaced(t *testing.T) {
+	j := &joinRun{f: emptyFlow(t), stateFileTodos: []string{"todo_oven", "todo_till"}}
+	must(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
+	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{Todos: []string{"todo_till"}}); reasonOf(err) != "goal_is_here" || !strings.Contains(err.Error(), "(todo_till)") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// The old service does not answer, so it may still have the Goal.
+func TestAProjectOfAnotherServiceMustLeaveFirst(t *testing.T) {
+	old := httptest.NewServer(nil)
+	old.Close()
+	j := &joinRun{f: emptyFlow(t)}
+	j.oldLink.Alias, j.oldLink.Address, j.oldLink.Pin = alias, old.Listener.Addr().String(), authority.DigestOf([]byte("old"))
+	j.description.Glance.Identity = "postgresql:ffffffffffffffffffffffffffffffff"
+	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{}); reasonOf(err) != "goal_is_here" || !strings.Contains(err.Error(), "leave first") {
+		t.Errorf("got %v", err)
+	}
+	j.seen.Mark = "a commit that the new service has"
+	must(t, j.refuseUnsharedWork(t.Context(), gateway.Work{}))
 }

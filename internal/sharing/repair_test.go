@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -86,6 +87,59 @@ func TestARepairRecallsTheProjectsOwnEntry(t *testing.T) {
 	p, err = findProject("shop", goals.Choice{RuntimeRoot: t.TempDir()}, j.Around)
 	if must(t, err); reasonOf(p.recoverEntry(j.member)) != "two_runtime_roots" {
 		t.Error("another runtime root is not refused")
+	}
+}
+
+// repairOfShop returns a join without an invitation, as it stands after the comparison with the service.
+func repairOfShop(t *testing.T, home string) *joinRun {
+	j := &joinRun{Join: Join{OperationID: "join", Around: fence.Surroundings{Home: home, Folder: filepath.Join(home, "shop")}}}
+	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	var err error
+	j.project, err = findProject("shop", j.Choice, j.Around)
+	must(t, errors.Join(err, j.project.recoverEntry(j.member)))
+	j.f, j.link, j.keptDir = emptyFlow(t), j.member.link, filepath.Join(home, "kept")
+	j.f.Place, j.f.Folder = j.project.Place, manifest.Open(j.project.Place)
+	return j
+}
+
+func TestARepairKeepsThisHostsFiles(t *testing.T) {
+	const pulled = `{"goals": [{"id": "shop", "repo": "/home/teammate/shop", "state_file": "other.md"}]}`
+	home := joinedHome(t)
+	must(t, put(registryIn(home, "shop"), pulled))
+	j := repairOfShop(t, home)
+	followed := filepath.Join(filepath.Dir(gateway.LinkPath(j.f.Place)), decisions.RecordName)
+	must(t, put(followed, "this host's own stop"))
+	must(t, j.switchToService(t.Context(), []byte("a new state file")))
+	for path, want := range map[string]string{
+		filepath.Join(home, "shop", "docs", "goal.md"): "prose",
+		filepath.Join(home, "kept", "goal.md"):         "prose",
+		filepath.Join(home, "kept", "registry.json"):   pulled,
+		followed: "this host's own stop",
+	} {
+		if got, err := os.ReadFile(path); string(got) != want {
+			t.Errorf("%s has %q, want %q: %v", path, got, want, err)
+		}
+	}
+}
+
+// The machine's registry has one entry for a Goal, which another project may have replaced.
+func TestARepairTakesNoEntryOfAnotherProject(t *testing.T) {
+	home := joinedHome(t)
+	must(t, errors.Join(os.Remove(registryIn(home, "shop")), put(filepath.Join(home, ".loopx", "registry.global.json"),
+		fmt.Sprintf(`{"goals": [{"id": "shop", "repo": %q, "state_file": "docs/goal.md", "source_registry": %q}]}`, filepath.Join(home, "blog"), registryIn(home, "blog")))))
+	if p := repairOfShop(t, home).project; p.recoveredEntry != nil || p.Registration.Project != filepath.Join(home, "shop") {
+		t.Errorf("the project %s got the entry %s", p.Registration.Project, p.recoveredEntry.JSON())
+	}
+
+	// A project that was deleted, and cloned again into another folder, starts with a new entry.
+	home = joinedHome(t)
+	clone := filepath.Join(home, "clone")
+	must(t, errors.Join(os.RemoveAll(filepath.Join(home, "shop")), os.Mkdir(clone, 0o700)))
+	j := Join{Choice: goals.Choice{GoalID: "shop"}, Around: fence.Surroundings{Home: home, Folder: clone}}
+	must(t, j.UseToken(FindMemberships(j.Choice, j.Around)))
+	p, err := findProject("shop", j.Choice, j.Around)
+	if must(t, errors.Join(err, p.recoverEntry(j.member))); p.recoveredEntry != nil {
+		t.Errorf("the clone got the entry %s", p.recoveredEntry.JSON())
 	}
 }
 
