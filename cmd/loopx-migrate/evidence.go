@@ -83,7 +83,7 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 	a := &answer.Answer{Status: answer.Done, Sentence: "Every byte of every file is what was written, and what the files say agrees. No database was asked."}
 	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,
 		"steps_proved", checked.Steps, "rehearsal", string(checked.Rehearsal), "seal", seal)
-	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format("2006-01-02 15:04:05 MST"),
+	a.Show(screen.Pairs("EVIDENCE of "+checked.Index.GoalID, "folder", filepath.Base(c.Args().First()), "made", checked.Index.MadeAt.Format(screen.TimeLayout),
 		"files", fmt.Sprintf("%d, %d bytes", len(checked.Index.Entries)+1, checked.Bytes), "steps verified", fmt.Sprint(checked.Steps),
 		"rehearsal", string(checked.Rehearsal), "seal", seal))
 	return a, nil

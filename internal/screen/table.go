@@ -49,8 +49,8 @@ func Pairs(title string, cells ...string) Table {
 	return b
 }
 
-// TimeLayout is the format of a time in tables. It shows no time zone; stored times are in UTC.
-const TimeLayout = "2006-01-02 15:04:05"
+// TimeLayout is the format of a time in tables. It names the zone, because some times are local and others in UTC.
+const TimeLayout = "2006-01-02 15:04:05 MST"
 
 // Width is the number of columns to which terminal output is wrapped.
 const Width = 80
