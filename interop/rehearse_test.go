@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -71,6 +73,9 @@ func TestRehearsalWithLoopX(t *testing.T) {
 			if back := checked(report, "loopx_reads_after_rollback"); slices.Contains(back, "postgresql") != strings.Contains(c.arms, "postgresql") {
 				t.Errorf("after the rollback LoopX read %v", back)
 			}
+			if !slices.ContainsFunc(report.NotChecked, func(n evidence.NotChecked) bool { return strings.HasPrefix(n.What, "filtered Todo lists") }) {
+				t.Errorf("the omitted comparison is not among %v", report.NotChecked)
+			}
 		})
 	}
 }
@@ -90,4 +95,37 @@ func TestRehearsalNamesALoopXThatDiffers(t *testing.T) {
 			t.Errorf("%s: %d %s", name, a.exit, a.text)
 		}
 	}
+}
+
+// LoopX's read commands run in the background. One that hangs must not outlive an interrupted rehearsal.
+func TestLongRehearsalInterruptedWhileLoopXReads(t *testing.T) {
+	t.Parallel()
+	dir, tmp, scripts := fixture.Copy(t, "goal-file-v1"), t.TempDir(), t.TempDir()
+	hanging, pids, out := filepath.Join(scripts, "loopx"), filepath.Join(scripts, "pids"), filepath.Join(scripts, "rehearsal.json")
+	script := "#!/bin/sh\ncase \"$*\" in *--role=user*) echo $$ >>'" + pids + "'; exec sleep 900;; esac\nexec '" + installed.loopx + "' \"$@\"\n"
+	must(t, os.WriteFile(hanging, []byte(script), 0o700))
+	before := fixture.TreeHash(t, dir)
+	p := start(t, []string{"TMPDIR=" + tmp}, program(t, built), "--goal-id", goalID, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
+		"--loopx", hanging, "--output", "json", lockWait, "rehearse", "--operations", "1", "--arms", "sqlite", "--out", out)
+	readers := func() []string {
+		text, _ := os.ReadFile(pids)
+		return strings.Fields(string(text))
+	}
+	awaitThat(t, "a read command hangs", func() bool { return len(readers()) > 0 })
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	if a := p.wait(t); a.exit != 130 || a.reason() != "interrupted" {
+		t.Errorf("%d %s", a.exit, a.text)
+	}
+	for _, reader := range readers() {
+		if pid, _ := strconv.Atoi(reader); syscall.Kill(pid, 0) == nil {
+			t.Errorf("the read command %d still runs", pid)
+		}
+	}
+	if left, err := filepath.Glob(filepath.Join(tmp, "loopx-migrate-rehearsal-*")); err != nil || len(left) > 0 {
+		t.Errorf("copies are left: %v, %v", left, err)
+	}
+	if _, err := os.Stat(out); !os.IsNotExist(err) {
+		t.Errorf("a result was written: %v", err)
+	}
+	fixture.Unchanged(t, dir, before)
 }

@@ -150,6 +150,9 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 			r.Watch(side.Progress{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
 		}
 		asked := p.forQuestion(q)
+		if len(asked.pairs) < len(p.pairs) {
+			r.noteUncheckedOnce("filtered Todo lists of two stores without their state file", "their full lists were compared, and so were the filters with the file")
+		}
 		found, err := check.Ask(ctx, q, drivers, asked.pairs)
 		if err != nil {
 			return err
