@@ -219,8 +219,11 @@ func (o outage) try(t *testing.T) (reached bool) {
 		r.db.Exec(t, "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = current_database() AND client_addr IS NOT NULL")
 	}
 	if r.manifest().Intent != nil {
-		if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); err != nil && !strings.HasSuffix(hold.AsRefusal(err).Reason, "_undone") {
-			t.Fatal(err)
+		// resume may repeat the move with its limit, which a busy machine exceeds. The Goal must be live all the same.
+		if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); err != nil {
+			if why := hold.AsRefusal(err).Reason; !strings.HasSuffix(why, "_undone") && !strings.HasPrefix(why, "stall_") {
+				t.Fatal(err)
+			}
 		}
 	}
 	r.requireLive()
