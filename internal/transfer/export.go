@@ -88,7 +88,7 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	work := workFolder(s.File, s.ID)
 	removeAbandonedWork(f, filepath.Dir(work))
 	var incomplete error
-	release, err := makeLockedWorkFolder(work)
+	release, err := makeLockedWorkFolder(work, f.LockWait)
 	if err == nil {
 		if incomplete, err = writeBackup(ctx, f, &s.Record, s.omissions); err == nil {
 			err = publishBackup(ctx, &s.Record)

@@ -144,24 +144,29 @@ func removeWorkFolder(work string) error {
 }
 
 // makeLockedWorkFolder creates a work folder and, where the drive has locks, locks it to show other exports that
-// it is in use. Until it is locked they may remove it as abandoned; it is then created again.
-func makeLockedWorkFolder(work string) (release func(), err error) {
-	const attempts = 100
-	for range attempts {
+// it is in use. Until it is locked they may remove it as abandoned; it is then created again. They remove it by its
+// path, so it must not be replaced while one of them holds its lock.
+func makeLockedWorkFolder(work string, wait time.Duration) (release func(), err error) {
+	const leastAttempts = 100
+	for attempt, end := 0, time.Now().Add(wait); attempt < leastAttempts || time.Now().Before(end); attempt++ {
+		locked, known, unlock := tryLockFolder(work)
+		if locked {
+			err = faultio.RemoveAll(work)
+		}
+		if unlock(); err != nil {
+			return nil, err
+		}
+		if known && pathname.Exists(work) {
+			time.Sleep(time.Millisecond) // another export is removing the folder
+			continue
+		}
 		if err := makeWorkFolder(work); err != nil {
 			return nil, err
 		}
-		dir, err := system.Open(work)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return func() {}, nil // without locks, only the folder's age shows whether it is abandoned
-		} else if err != nil {
-			continue
+		if locked, known, unlock = tryLockFolder(work); locked || !known {
+			return unlock, nil // without locks, only the folder's age shows whether it is abandoned
 		}
-		if locked, unsupported := system.TryLock(dir.Fd()); unsupported != nil || locked && pathname.Exists(work) {
-			return func() { _ = dir.Close() }, nil
-		}
-		_ = dir.Close()
-		time.Sleep(time.Millisecond) // another export is removing the folder
+		unlock()
 	}
 	return nil, hold.Refuse(hold.KindUnreachable, "lock_timeout", "another export holds the folder %s", work)
 }
@@ -186,13 +191,25 @@ func removeAbandonedWork(f *cutover.Flow, dir string) {
 	}
 }
 
+// tryLockFolder locks the folder at a path without waiting. known is false if it cannot be locked at all.
 func tryLockFolder(work string) (locked, known bool, unlock func()) {
 	dir, err := system.Open(work)
 	if err != nil {
-		return false, false, func() {}
+		return false, errors.Is(err, fs.ErrNotExist), func() {}
 	}
-	locked, err = system.TryLock(dir.Fd())
+	locked, err = tryLockIfStillAt(dir, work)
 	return locked, err == nil, func() { _ = dir.Close() }
+}
+
+// tryLockIfStillAt locks an open folder. It returns false if the folder has been removed or replaced since it was
+// opened, because its lock then says nothing about the path.
+func tryLockIfStillAt(dir *os.File, path string) (bool, error) {
+	if locked, err := system.TryLock(dir.Fd()); !locked {
+		return false, err
+	}
+	opened, err := dir.Stat()
+	current, missing := os.Stat(path)
+	return err == nil && missing == nil && os.SameFile(opened, current), err
 }
 
 // checkDestinationWritable writes, renames and removes a small file, to check that a hand-over can write its own. The work

@@ -1,0 +1,48 @@
+//go:build unix
+
+package transfer
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+)
+
+// An export that removes abandoned work holds the folder's lock, and would remove a replacement too.
+func TestALockedWorkFolderIsNotReplaced(t *testing.T) {
+	work := filepath.Join(t.TempDir(), "work")
+	old := filepath.Join(work, "partial")
+	if err := os.MkdirAll(old, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, _, unlock := tryLockFolder(work)
+	if _, err := makeLockedWorkFolder(work, 0); hold.AsRefusal(err).Reason != "lock_timeout" || !pathname.Exists(old) {
+		t.Fatalf("while another export holds it: %v", err)
+	}
+	unlock()
+	release, err := makeLockedWorkFolder(work, 0)
+	if err != nil || pathname.Exists(old) {
+		t.Fatalf("once it is free: %v", err)
+	}
+	defer release()
+	locked, _, unlock := tryLockFolder(work)
+	if unlock(); locked {
+		t.Error("the new folder is not locked")
+	}
+}
+
+func TestTheLockOfAReplacedWorkFolderDoesNotCount(t *testing.T) {
+	work := t.TempDir()
+	dir, err := os.Open(work)
+	if err = errors.Join(err, os.Remove(work), os.Mkdir(work, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	if locked, err := tryLockIfStillAt(dir, work); locked || err != nil {
+		t.Errorf("locked: %v, %v", locked, err)
+	}
+}
