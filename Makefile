@@ -3,7 +3,7 @@
 #   make test          the ordinary tests, except the slow ones; needs only Go
 #   make test-slow     the tests whose names end in _Slow: the ladder, the soak, exhaustive matrices
 #   make test-long     both, with exhaustive repetitions
-#   make check         test, test-slow, vet, lint, race and crash-short
+#   make check         test, test-slow, lint, race and crash-short
 #   make compat        compatibility with the released commits (CI: compat-short)
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
 #   make crash         break every durable effect in turn (CI: crash-short)
@@ -76,7 +76,7 @@ dist:
 .PHONY: check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
 	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
-check: test test-slow vet lint race crash-short
+check: test test-slow lint race crash-short
 
 build:
 	$(GO) build ./...
@@ -96,11 +96,12 @@ platforms:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./internal/system
 
 vet:
-	$(GO) mod tidy -diff
 	$(GO) vet -tags compat,faultinject,installed,interop,live,torture,scale ./...
-	$(GO) vet -tags brokenimport ./bootstrap
 
+# The linter includes go vet, so only the build that it does not read is vetted here.
 lint: $(LINT)
+	$(GO) mod tidy -diff
+	$(GO) vet -tags brokenimport ./bootstrap
 	$(LINT) run ./...
 	scripts/check-js.sh
 	scripts/check-python.sh
@@ -152,6 +153,7 @@ test-windows-short:
 # The detector makes everything ten times slower. What compares answers one after the other, in
 # hundreds of reads or on long histories, is left to test and test-slow.
 SEQUENTIAL := ^(TestLoopX|TestAnswersOf|TestDefects|TestDamaged|TestSpellings|TestFormatsHold|TestAppendMakes|TestMovedJournal|TestResume|TestRandomHistories)
+SEQUENTIAL := $(SEQUENTIAL)|^(TestRandomCommitsFind|TestGlanceReads|TestHugeCommit|TestDoctor|TestCases|TestADatabaseThatIsClosed)
 LONG := (documents|capacity|production_size|long_history)
 race: $(GOTESTSUM)
 	CGO_ENABLED=1 $(GOTEST) -race -short \

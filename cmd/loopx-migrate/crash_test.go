@@ -335,7 +335,7 @@ func TestEveryEffectBroken(t *testing.T) {
 					continue
 				}
 				published.effects = append(published.effects, name)
-				if testing.Short() && !changesStoredState(name) && i%shortStride != 0 {
+				if testing.Short() && (!changesStoredState(name) && i%shortStride != 0 || c.sampled && len(published.effects)%sampledStride != 0) {
 					published.left = append(published.left, remains{untried: true})
 					continue
 				}
@@ -365,7 +365,11 @@ func TestEveryEffectBroken(t *testing.T) {
 	}
 }
 
-const shortStride = 41
+const (
+	shortStride = 41
+	// sampledStride thins out the sampled scenarios, whose steps the others share, in a short run.
+	sampledStride = 3
+)
 
 // aPart is the kill, which the published page shows, and at every second effect one of the other faults.
 func aPart(faults []string, effect int) []string {

@@ -72,7 +72,7 @@ func (a answer) namesTheNextHoldOf(earlier answer) bool {
 
 func TestAnswersKeepTheirFields(t *testing.T) {
 	t.Parallel()
-	for _, r := range routes[:3] {
+	for _, r := range routes[fixture.Scale(1, 0):3] { // the first route combines the source and target of the others
 		t.Run(r.source+"-"+r.target, func(t *testing.T) {
 			t.Parallel()
 			now := collectAnswers(t, fixture.Program(t, "loopx-migrate"), r)
