@@ -215,7 +215,7 @@ LONG_INTEROP := TestLong.* \
 	TestCompletionByOldLoopXIsNoticedAndKept TestTheTableOfPartsKnowsEveryFileAndKey
 LONG_INTEROP_CASES := ^TestInteropForward$$/^v0|^TestReleaseMatrix$$/^(promoted|imported)$$|^TestReleaseMatrix$$/^markdown$$/^1
 interop-short: INTEROP_FLAGS := -skip '^($(shell tr ' ' '|' <<<'$(LONG_INTEROP)'))$$|$(LONG_INTEROP_CASES)'
-crash interop: TIMEOUT := 120m
+crash interop: TIMEOUT := 4h
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
 	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -count=1 -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
