@@ -135,7 +135,8 @@ compat compat-short: $(GOTESTSUM)
 	$(GOTEST) -count=1 -tags compat -run '^($(call tests_with_tag,compat))$$' $(call with_tag,compat)
 
 # The short run compares the order of all effects with testdata/crash, and breaks those that change
-# a store, the selector or the manifest, and a few others. Both runs include five seconds of torture.
+# a store, the selector or the manifest, and a few others. In scenarios that share their steps with
+# others it breaks a third of them. Both runs include five seconds of torture.
 # To cache a result, go test reads a log of every file that the tests opened. After the full run that log has
 # 4 GB and exhausts the memory. -count=1 turns it off, here and in the other long targets.
 crash: CRASH_FLAGS := -count=1

@@ -319,6 +319,7 @@ func undisturbed(t *testing.T, c crashScenario, from *site) []string {
 // what is seen from outside holds, status says it, and the Goal can be led out.
 // In a short run the order of all effects is still compared with the published one; broken
 // are those that change a store, the selector or the record, and one of shortStride others.
+// A sampled scenario breaks only one of sampledStride of them.
 func TestEveryEffectBroken(t *testing.T) {
 	for _, c := range append(crossings, between...) {
 		t.Run(c.name, func(t *testing.T) {
