@@ -220,6 +220,9 @@ func TestLongSharingWithRelease040(t *testing.T) {
 		stop()
 		desk.serve(old, address)
 		laptop.run(underExec + "todo add --role agent --text Downgraded" + onShop + " && loopx-migrate status")
-		desk.expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 1") // it refused one patch, and the host sent the whole state
+		// The old service refuses one patch, and the host sends the whole state. It also counts a poll that hangs up as a refusal.
+		if out := desk.expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 "); strings.Count(out, "invalid_commit_request") != 1 {
+			t.Errorf("want one refused patch:\n%s", out)
+		}
 	})
 }
