@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -122,24 +123,40 @@ func recordSeenCursor(ctx context.Context, place authority.Place, c *client, cur
 	}
 }
 
-// recordSeenCommit records a commit on a joined host, if the service still has the previous one.
-// After a failure the previous one stays, and the next commit tries again.
+// recordSeenCommit records a commit on a joined host, if the service still has the previous one. If the service
+// does not answer, only the commit's lease epochs are added, and the next commit tries again.
 func recordSeenCommit(ctx context.Context, place authority.Place, c *client, newest manifest.Seen) {
-	folder := manifest.Open(place)
-	seen, err := folder.Seen()
+	seen, err := manifest.Open(place).Seen()
 	if err != nil {
 		return
 	}
 	if seen.Identity == newest.Identity && seen.Mark != "" {
-		if mark, err := c.operationMarkAt(ctx, seen.Cursor); err != nil || mark != seen.Mark {
+		switch mark, err := c.operationMarkAt(ctx, seen.Cursor); {
+		case err != nil:
+			newest.Cursor, newest.Mark = 0, ""
+		case mark != seen.Mark:
 			return
 		}
+	}
+	_ = mergeSeenCommit(ctx, place, newest)
+}
+
+// mergeSeenCommit keeps the later commit and the higher lease epochs in seen.json. The background poll and relayCommit
+// record an agent's commit at the same time, possibly in two gateways, and only relayCommit knows its lease epochs.
+func mergeSeenCommit(ctx context.Context, place authority.Place, newest manifest.Seen) (err error) {
+	lock, err := lockfile.AcquireKernel(context.WithoutCancel(ctx), LinkPath(place), lockWait, "loopx-migrate gateway")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	folder := manifest.Open(place)
+	seen, err := folder.Seen()
+	if err != nil {
+		return err
 	}
 	if seen.Identity != newest.Identity {
 		seen = manifest.Seen{}
 	}
-	// Merge the epochs: the background poll can record an agent's commit before relayCommit does, and only
-	// relayCommit knows the commit's lease epochs.
 	epochs := map[string]int64{}
 	maps.Copy(epochs, seen.Epochs)
 	for todo, epoch := range newest.Epochs {
@@ -149,7 +166,7 @@ func recordSeenCommit(ctx context.Context, place authority.Place, c *client, new
 		newest = seen
 	}
 	newest.Epochs = epochs
-	_ = folder.Forget(newest)
+	return folder.Forget(newest)
 }
 
 // linkedStores read a joined Goal from its service.

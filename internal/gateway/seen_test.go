@@ -3,6 +3,7 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -177,4 +179,60 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 	must(t, err)
 	_, err = linked.Commit(t.Context(), authority.CommitRequest{OperationID: "upgrade-head"})
 	expectRefusal(t, "led_elsewhere", err)
+}
+
+// The background poll and the relay record the same commit, and only the relay knows its lease epochs.
+func TestAJoinedHostKeepsTheEpochsOfItsOwnCommit(t *testing.T) {
+	t.Parallel()
+	for name, interleave := range map[string]func(poll func(meanwhile func()), relay func(answers bool)){
+		"the relay overtakes the poll":     func(poll func(func()), relay func(bool)) { poll(func() { relay(true) }) },
+		"the service stops after the poll": func(poll func(func()), relay func(bool)) { poll(func() {}); relay(false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newServiceRig(t, time.Minute)
+			place, _ := r.joined()
+			service := Linked(store.Opener{}, place).(linkedStores).client
+			recordSeenCursor(t.Context(), place, service, 1)
+			r.commitLocally("leases")
+			commit := manifest.Seen{Identity: r.alias(), Cursor: 2, Mark: OperationMark("leases")}
+
+			interleave(func(meanwhile func()) {
+				slow := *service
+				slow.send = func(ctx context.Context, request []byte) ([]byte, error) {
+					meanwhile()
+					return service.send(ctx, request)
+				}
+				recordSeenCommit(t.Context(), place, &slow, commit)
+			}, func(answers bool) {
+				relayed, c := commit, *service
+				if !answers {
+					c.send = func(context.Context, []byte) ([]byte, error) { return nil, io.ErrUnexpectedEOF }
+				}
+				relayed.Epochs = map[string]int64{"t": 4}
+				recordSeenCommit(t.Context(), place, &c, relayed)
+			})
+			if seen := seenAt(t, place); seen.Cursor != 2 || seen.Mark != commit.Mark || seen.Epochs["t"] != 4 {
+				t.Errorf("the host remembers %+v", seen)
+			}
+		})
+	}
+}
+
+func TestGatewaysOfOneHostKeepEachOthersEpochs(t *testing.T) {
+	t.Parallel()
+	r := newServiceRig(t, time.Minute)
+	place, _ := r.joined()
+	other, err := lockfile.AcquireKernel(t.Context(), LinkPath(place), 0, "another gateway")
+	must(t, err)
+	merged := make(chan error)
+	go func() {
+		merged <- mergeSeenCommit(t.Context(), place, manifest.Seen{Identity: r.alias(), Cursor: 2, Epochs: map[string]int64{"ours": 1}})
+	}()
+	time.Sleep(100 * time.Millisecond) // a merge that ignores the lock is then overwritten
+	must(t, manifest.Open(place).Forget(manifest.Seen{Identity: r.alias(), Cursor: 3, Epochs: map[string]int64{"theirs": 2}}))
+	must(t, other.Release())
+	must(t, <-merged)
+	if seen := seenAt(t, place); seen.Cursor != 3 || !maps.Equal(seen.Epochs, map[string]int64{"ours": 1, "theirs": 2}) {
+		t.Errorf("the host remembers %+v", seen)
+	}
 }
