@@ -16,8 +16,12 @@ func (h *host) followsThePage(flags ...string) answer {
 	h.t.Helper()
 	result := filepath.Join(h.t.TempDir(), "rehearsal.json")
 	rehearsed := h.operate("rehearse", "--arms", "postgresql", "--operations=1", "--out", result).done(h.t)
-	h.operate(append([]string{"cutover", "--to", "postgres", "--rehearsal", result, "--accept", "needs_service_runtime:acme",
-		"--owner", "ops", "--reason", "agents use exec", "--max-stall=5m", "--yes"}, flags...)...).done(h.t).saysOfLoopX(h.t, "checked", "exec")
+	moved := h.operate(append([]string{"cutover", "--to", "postgres", "--rehearsal", result, "--accept", "needs_service_runtime:acme",
+		"--owner", "ops", "--reason", "agents use exec", "--max-stall=5m", "--yes"}, flags...)...).done(h.t)
+	moved.saysOfLoopX(h.t, "checked", "checked with LoopX")
+	if summary := moved.is("facts", "health", "summary"); !strings.Contains(summary, "through loopx-migrate exec") {
+		h.t.Errorf("the result does not say that agents need exec: %s", summary)
+	}
 	h.asAgent("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] On the server").done(h.t)
 	if !strings.Contains(rehearsed.text, "loopx_works") || !strings.Contains(rehearsed.text, "loopx_quota_without_state_file") {
 		h.t.Errorf("the rehearsal passed without LoopX: %s", rehearsed.text)
