@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -189,6 +190,27 @@ func TestMoveIsFollowedByADryRun(t *testing.T) {
 		r.flow.LoopX.DryRuns = policy
 		if _, err := r.try(cutoverAccepting()); err == nil || strings.Contains(commands(), "--dry-run") != want {
 			t.Errorf("policy %d: %v, after %q", policy, err, commands())
+		}
+	}
+}
+
+func TestAMoveNamesARegistryThatGitTracks(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is not installed")
+	}
+	r := registeredRig(t)
+	r.installLoopX("2.1.1", acceptsAll)
+	for _, step := range []struct{ git, answer string }{{"init", "yes"}, {"add -f registry.json", "no"}, {"rm --cached registry.json", "yes"}} {
+		git := exec.Command("git", strings.Fields(step.git)...)
+		git.Dir = filepath.Dir(r.flow.Registration.Path)
+		if out, err := git.CombinedOutput(); err != nil {
+			t.Fatalf("git %s: %v\n%s", step.git, err, out)
+		}
+		moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked}}
+		result, err := r.flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
+		if h := result.Health; err != nil || h.Answer != step.answer || strings.Contains(h.Summary, "git tracks its registry") != (step.answer == "no") {
+			t.Errorf("after git %s: %q, %v", step.git, h.Summary, err)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -31,6 +32,17 @@ func (x examination) markAgentsGetNoTurn(reason, cause, remedy string, nextComma
 		h.err = hold.Refuse(hold.KindUnproved, reason, "%s", cause)
 	}
 	x.suggestNextStep(remedy, nextCommand)
+}
+
+// checkRegistryIsUntracked is for the result of a move, whose check does not ask LoopX for a turn. Teams that share
+// a Goal through git often commit the registry too.
+func (x examination) checkRegistryIsUntracked(ctx context.Context) {
+	if x.Health.Answer != yes {
+		return
+	}
+	if cause, remedy := check.FindTrackedRegistry(ctx, x.f.Goal()); cause != "" {
+		x.markAgentsGetNoTurn(loopx.CheckFailed, "LoopX gives no turn: "+cause, remedy, Request{Command: "status"})
+	}
 }
 
 // runsLoopXDryRun reports whether this status may have LoopX do a dry run of a write, and may make other slow

@@ -29,6 +29,9 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		checked = nil // a preview's report describes the planned store, not the current one
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
+	if checked != nil {
+		examination{Status: &s, f: f}.checkRegistryIsUntracked(statusCtx)
+	}
 	h := s.Health
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.

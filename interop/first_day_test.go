@@ -136,7 +136,7 @@ func TestLongFirstDay(t *testing.T) {
 
 	// Upgrade, migrate, invite, join.
 	desk.expect(loopx+addsTodo+"Refused", 1, "Canonical authority is required")
-	desk.expect(migrates, 0, "invite and join")
+	desk.expect(migrates, 0, "invite and join", "Agents cannot work on "+shop, "git tracks its registry", "git rm --cached")
 	laptop.expect(migrates, 0, "invite and join")
 	c.serve()
 	for _, m := range []teammate{laptop, bench} {
@@ -254,4 +254,16 @@ func TestLongJoinWithoutInvitation(t *testing.T) {
 	desk.run("loopx-migrate revoke laptop --yes")
 	laptop.expect("rm .loopx/registry.json && loopx-migrate join", 3, "token_refused")
 	laptop.expect("test -e .loopx/registry.json", 1)
+}
+
+// Outside its project, and with --all, a Goal is found through the machine's registry, which git does not track.
+func TestLongATrackedRegistryIsFoundFromAnywhere(t *testing.T) {
+	t.Parallel()
+	desk := newClones(t).desk
+	desk.expect(migrates+" --all", 0, "Agents cannot work on "+shop, "git tracks its registry")
+	desk.expect("loopx quota should-run"+onShop+" || true", 0, "contract health is not ok")
+	desk.expect("cd && loopx-migrate status"+onShop, 6, "git tracks its registry", filepath.Join(desk.project, ".loopx", "registry.json"))
+	desk.followsGitRecipe("owner")
+	desk.expect("cd && loopx-migrate status"+onShop, 0, "agents can work")
+	desk.expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "Agents can work on "+shop)
 }

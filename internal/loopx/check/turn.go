@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -39,7 +38,7 @@ type quotaPlan struct {
 // checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns
 // a suffix for the report's summary, which is empty if the answer has an unknown form.
 func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner) (string, error) {
-	if err := cmp.Or(c.checkSourceRegistry(), c.checkRunHistory()); err != nil {
+	if err := cmp.Or(c.checkSourceRegistry(ctx), c.checkRunHistory()); err != nil {
 		return "", err
 	}
 	reply, err := run(ctx, c.goal(), "quota", "plan")
@@ -99,8 +98,7 @@ func (c Checker) findHealthFault(ctx context.Context, run runner) error {
 	_ = json.Unmarshal(reply.Text, &status) // members of another type stay empty
 	if faults := status.Contract.Errors; len(faults) > 0 {
 		if strings.Contains(faults[0], "registry_tracked_but_not_push_allowed") {
-			return noTurnError{"git tracks its registry", "run `git rm --cached` on " + filepath.Base(c.Goal.Registration.Path) + ", and add it to .gitignore. " +
-				"Pulling that commit deletes the file in other clones, so have their owners save it"}
+			return trackedRegistryError(filepath.Base(c.Goal.Registration.Path))
 		}
 		return noTurnError{cause: faults[0]}
 	}
@@ -110,18 +108,6 @@ func (c Checker) findHealthFault(ctx context.Context, run runner) error {
 		}
 	}
 	return noTurnError{"its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: "), "correct what `loopx status` reports"}
-}
-
-// checkSourceRegistry finds a Goal that only the machine's registry still has. quota plan does not detect that.
-func (c Checker) checkSourceRegistry() error {
-	if filepath.Base(c.Goal.Registration.Path) != registry.Global {
-		return nil
-	}
-	global, _ := registry.Read(c.Goal.Registration.Path) // LoopX reports a registry that cannot be read
-	if source := global.Entry(c.Goal.Place.GoalID()).Text("source_registry"); filepath.IsAbs(source) && !pathname.Exists(source) {
-		return noTurnError{"the project's registry is missing", "restore " + source}
-	}
-	return nil
 }
 
 // checkRunHistory finds a partial line that a crash left in the run history. quota plan skips such a line, but
