@@ -88,6 +88,7 @@ func TestLongGoalWithAcceptanceChecks(t *testing.T) {
 // Each wrapper changes what one reader answers on the SQLite arm. The stores are equal, so no other check sees it,
 // and with two arms neither is blamed.
 func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
+	t.Parallel()
 	for check, c := range map[string]struct{ command, edit, field string }{
 		"loopx_todo_list": {`sqlite/*" todo list --agent-id="`, `s/"status":"open"/"status":"blocked"/`, "todos[0].status"},
 		"loopx_leases":    {`sqlite/*" task-lease inspect "`, `s/"lease_epoch":1/"lease_epoch":2/`, "lease.lease_epoch"},
@@ -96,7 +97,8 @@ func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
 
 		"loopx_todo_list_without_state_file": {`sqlite-bare/*" todo list "`, `s/"todo_count":1/"todo_count":0/`, "todo_count"},
 	} {
-		t.Run(check, func(t *testing.T) { // one after the other, since each looks for copies that are left
+		t.Run(check, func(t *testing.T) {
+			t.Parallel()
 			d := newDesk(t, newest)
 			for todo := range d.todos {
 				d.takeLease(todo).done(t)

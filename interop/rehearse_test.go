@@ -25,13 +25,13 @@ func earlier(version string) string {
 // left alone to the byte. The report is nil without one.
 func rehearse(t *testing.T, dir, goal, loopx string, words ...string) (answer, *evidence.Rehearsal) {
 	t.Helper()
-	out := filepath.Join(t.TempDir(), "rehearsal.json")
+	out, tmp := filepath.Join(t.TempDir(), "rehearsal.json"), t.TempDir() // other tests rehearse meanwhile
 	line := append([]string{program(t, built), "--goal-id", goal, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
 		"--loopx", loopx, "--output", "json", lockWait, "rehearse", "--operations", "1", "--out", out}, words...)
 	before := fixture.TreeHash(t, dir)
-	a := command(t, nil, line...)
+	a := command(t, []string{"TMPDIR=" + tmp}, line...)
 	fixture.Unchanged(t, dir, before)
-	if left, err := filepath.Glob(filepath.Join(installed.home, "tmp", "loopx-migrate-rehearsal-*")); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(filepath.Join(tmp, "loopx-migrate-rehearsal-*")); err != nil || len(left) > 0 {
 		t.Errorf("copies are left: %v, %v", left, err)
 	}
 	text, err := os.ReadFile(out)
@@ -62,7 +62,8 @@ func TestRehearsalWithLoopX(t *testing.T) {
 		"goal-file-v1":   {goalID, "sqlite,postgresql", "source file sqlite postgresql sqlite", "file sqlite postgresql"},
 		"legacy/complex": {"demo-complex", "file,sqlite", "source legacy file sqlite file sqlite", "file sqlite"},
 	} {
-		t.Run(name, func(t *testing.T) { // one after the other, since each looks for copies that are left
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			a, report := rehearse(t, fixture.Copy(t, name), c.goal, installed.loopx, "--arms", c.arms)
 			if a.exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != "2.1.1" {
 				t.Fatalf("%d %s", a.exit, a.text)
@@ -83,6 +84,7 @@ func TestRehearsalWithLoopX(t *testing.T) {
 // A LoopX that lists something else, and one that knows no stores, make the rehearsal fail, by
 // arm and field.
 func TestRehearsalNamesALoopXThatDiffers(t *testing.T) {
+	t.Parallel()
 	spoilt := filepath.Join(t.TempDir(), "loopx")
 	script := "#!/bin/sh\n'" + installed.loopx + "' \"$@\" | sed 's/\"claimed_by\":\"agent-south\"/\"claimed_by\":\"agent-north\"/g'\n"
 	must(t, os.WriteFile(spoilt, []byte(script), 0o700))
