@@ -297,7 +297,11 @@ func signalRuntime(signal syscall.Signal) func(*scene) {
 			must(s.t, errors.Join(err, json.Unmarshal(text, &locator)))
 			return locator.PID
 		}
-		must(s.t, syscall.Kill(pid(), signal))
+		signaled := pid()
+		must(s.t, syscall.Kill(signaled, signal))
+		if signal == syscall.SIGKILL { // LoopX takes a zombie for a running process, and fails
+			awaitThat(s.t, "init has reaped the process", func() bool { return syscall.Kill(signaled, 0) != nil })
+		}
 		s.t.Cleanup(func() { _ = syscall.Kill(pid(), syscall.SIGKILL) })
 	}
 }
