@@ -47,13 +47,21 @@ func TestBackupsOfRelease040(t *testing.T) { testBackupsOf(t, "cdcd3163") }
 
 func TestBackupsOfRelease050(t *testing.T) { testBackupsOf(t, "dedd2185") }
 
+func TestBackupsOfRelease060(t *testing.T) { testBackupsOf(t, firstWithBackupV3) }
+
+const firstWithBackupV3 = "d93e460b" // release 0.6.0
+
 func testBackupsOf(t *testing.T, release string) {
 	t.Helper()
 	t.Parallel()
 	old, now := released.Program(t, release, "loopx-migrate"), fixture.Program(t, "loopx-migrate")
 	desk := homeWithShop(t, old)
 	inHome(t, desk, now, inProject+"export --to backup:new.tar.gz --yes", 0, "")
-	inHome(t, t.TempDir(), old, "restore "+filepath.Join(desk, "new.tar.gz"), 3, "format_newer")
+	if release == firstWithBackupV3 {
+		inHome(t, t.TempDir(), old, "verify "+filepath.Join(desk, "new.tar.gz"), 0, "")
+	} else {
+		inHome(t, t.TempDir(), old, "restore "+filepath.Join(desk, "new.tar.gz"), 3, "format_newer")
+	}
 
 	inHome(t, desk, old, inProject+"export --to backup:plain.tar.gz --yes", 0, "")
 	inHome(t, desk, old, inProject+"export --to backup:away.tar.gz --hand-over --yes", 0, "")
