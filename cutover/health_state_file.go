@@ -98,17 +98,10 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 	x.Idle = false
 }
 
-// checkStateFileIsCurrent warns if the state file is behind the store or LoopX cannot update it. Agents can
-// still commit in both cases. readErr is the error from reading the file, if any.
+// checkStateFileIsCurrent examines the state file of a Goal in a store. readErr is the error from reading the
+// file, if any.
 func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, readErr error) {
 	h := &x.Health
-	d, project := h.Display, Request{Command: CommandProject}
-	stale := func(code, why, need string) {
-		h.warn(code, "LoopX cannot update the state file: "+why)
-		if h.Answer == yes && h.err == nil {
-			x.suggestNextStep(need, project)
-		}
-	}
 	if errors.Is(readErr, fs.ErrNotExist) && x.findLoopXRelease(ctx).NeedsStateFile() {
 		need, then := "restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", "status"
 		if h.Joined {
@@ -123,40 +116,12 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		return
 	}
 	if f := writable.StateFile(x.f.Goal()); f != nil {
-		stale(f.Code, f.Cause, f.Remedy)
+		x.warnOfStateFile(f.Code, cannotUpdate+f.Cause, f.Remedy)
 		return
 	}
 	if readErr != nil {
-		stale(legacy.CodeStateUnreadable, hold.AsRefusal(readErr).Sentence, "make the state file readable")
+		x.warnOfStateFile(legacy.CodeStateUnreadable, cannotUpdate+hold.AsRefusal(readErr).Sentence, "make the state file readable")
 		return
 	}
-	if d.Committed != 0 && !d.Pending() {
-		return
-	}
-	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
-	syntax, malformed := errors.AsType[*legacy.SyntaxError](err)
-	switch r := hold.AsRefusal(err); {
-	case err == nil && rendered.rebuilt:
-		stale("section_missing", "it has no Todo sections", "")
-	case r.Reason == legacy.CodeStateConflict:
-		stale(r.Reason, r.Sentence, "take either side of the conflict")
-	case r.Reason == validationMissing && h.Shared.HasOffers():
-		stale(r.Reason, r.Sentence, "")
-	case r.Reason == validationMissing:
-		stale(r.Reason, r.Sentence, "get the command from the host that added the Todo")
-	case malformed:
-		stale(r.Reason, syntax.Error(), "correct that in the state file")
-	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // these stop only the project command, not LoopX
-	case r.Kind == hold.KindRefused:
-		stale(r.Reason, r.Sentence, "repair the state file, or restore it from version control")
-	case err != nil:
-		h.warn(r.Reason, "the state file could not be compared with the store: "+r.Sentence)
-	case d.Pending():
-		next := "LoopX's next write shows them, or "
-		if d.Served {
-			next = ""
-		}
-		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+". "+
-			next+"`loopx-migrate project --confirm` updates the file")
-	}
+	x.checkTodoSections(ctx, head)
 }

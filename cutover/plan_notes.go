@@ -34,5 +34,5 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, h := range side.Irreplaceable(g) {
 		notes = append(notes, Note{"Warning", h.Detail + ", so LoopX will not update it and a rollback may be refused. " + reason.Of(h.Code).Remedy})
 	}
-	return notes
+	return append(notes, previewNotesOnCopies(goal)...)
 }

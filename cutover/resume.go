@@ -21,6 +21,9 @@ func (f *Flow) Resume(ctx context.Context, r Request) (Result, error) {
 		Plan: func(ctx context.Context) (Plan, error) { return f.planResume(ctx, r) },
 		Do:   func(ctx context.Context, _ Operation) (Result, error) { return f.executeResume(ctx, r) },
 	})
+	if err == nil && before.Manifest != nil && before.Manifest.Intent != nil && before.Manifest.Rollback == nil {
+		result.Notes = append(result.Notes, f.renderStateFileAfterImport(ctx, r, result)...)
+	}
 	keepOptionsOfUndoneCommand(result.Next, before.Manifest)
 	return f.addLoopXCompatibility(ctx, r, result, err)
 }

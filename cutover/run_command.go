@@ -101,6 +101,9 @@ func (f *Flow) Run(ctx context.Context, r Request) (Result, error) {
 	} else {
 		result, err = f.previewCommand(ctx, c, r)
 	}
+	if err == nil && (r.Command == CommandCutover || r.Command == CommandPromote) {
+		result.Notes = append(result.Notes, f.renderStateFileAfterImport(ctx, r, result)...)
+	}
 	result, err = f.addNextSteps(ctx, r, result, err)
 	f.extendWaitPastLeases(result)
 	result, err = f.addLoopXCompatibility(ctx, r, result, err)

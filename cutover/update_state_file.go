@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -37,10 +38,12 @@ type rendering struct {
 	// rebuilt is set if the Todo sections had to be added, because the file was missing, empty or
 	// truncated.
 	rebuilt bool
+	// copies are the rows outside the sections that are removed.
+	copies []legacy.Copy
 }
 
 // Project previews or executes an update of the state file's Todo sections from the store. Like LoopX, it
-// marks the sections with the revision and leaves the rest of the file untouched. An execution renders the
+// marks the sections with the revision and keeps all prose. It removes any [legacy.Copy]. An execution renders the
 // newest head, so new commits do not invalidate the plan. No outcome is stored, because the file only
 // displays the Todos. Rendering may need validation commands that this host lacks. If other hosts offer them,
 // the plan has a hold for each, and accepting the hold installs the command.
@@ -94,7 +97,7 @@ func stripVolatilePlanFields(p Plan) Plan {
 const lostContentKey = "losses"
 
 // digestContentToBeLost returns a digest of the facts that a person must review before the state file is
-// replaced: whether its Todo sections are missing, and the Todo rows that the store lacks. Archived rows are
+// replaced: whether its Todo sections are missing, the copies, and the rows that the store lacks. Archived rows are
 // left out, because LoopX's next write would drop them anyway.
 func (d rendering) digestContentToBeLost() string {
 	losses := strconv.AppendBool(nil, d.rebuilt)
@@ -102,6 +105,9 @@ func (d rendering) digestContentToBeLost() string {
 		if !row.Archived {
 			losses = strconv.AppendQuote(losses, row.Text)
 		}
+	}
+	for _, c := range d.copies {
+		losses = append(strconv.AppendQuote(losses, c.Status+" "+c.Text), c.Fields.Spell()...)
 	}
 	return authority.DigestOf(losses).String()
 }
@@ -139,28 +145,65 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, loadHead func(
 	if err := side.OtherProject(f.Goal(), seen.Snapshot.Manifest); err != nil && len(side.StrayWork(ctx, f.Goal(), seen.Authority(), d.head)) > 0 {
 		return d, err
 	}
-	return d, d.renderTodoSections(f.Goal())
+	err = d.renderTodoSections(f.Goal())
+	if d.isCurrentForLaterLoopX(ctx, f) {
+		d.after.State, d.after.Changed = d.before.State, false
+		return d, nil
+	}
+	return d, err
 }
 
-// renderTodoSections computes the new state file, and refuses if the old one could not be replaced.
-func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
-	base := d.before.State
-	found := legacy.Inspect(legacy.Files{State: base}, time.Time{})
-	for _, finding := range found.Findings {
+// isCurrentForLaterLoopX reports whether the state file shows the head in a form of a later LoopX. That release would
+// undo our rendering with its next write.
+func (d rendering) isCurrentForLaterLoopX(ctx context.Context, f *Flow) bool {
+	found, err := legacy.CheckDisplay(d.before.State, d.head)
+	if err != nil || !found.Shortened && found.Foreign == 0 || found.Edited != 0 || len(d.copies) > 0 || findMergeConflict(d.before.State) != nil {
+		return false
+	}
+	program, _ := f.LoopX.Find(ctx) // without a LoopX, nothing is known to refuse the file
+	if program.Release.Known() || program.Release == "" && !found.Shortened {
+		return false
+	}
+	_, all, _ := legacy.Shows(d.before.State, d.head.Projection) // CheckDisplay has parsed the file
+	return all && reconcile.ShownCursor(d.before.State) <= d.head.Cursor
+}
+
+// findMergeConflict returns a refusal if a state file has the markers of a merge conflict.
+func findMergeConflict(state []byte) error {
+	for _, finding := range legacy.Inspect(legacy.Files{State: state}, time.Time{}).Findings {
 		if finding.Code == legacy.CodeStateConflict {
 			return hold.Refuse(hold.KindRefused, legacy.CodeStateConflict, "a merge conflict begins in line %d of the state file", finding.Line)
 		}
 	}
-	show := func(base []byte) (legacy.Shown, error) {
-		return legacy.Display(base, d.head.Projection, d.head.Revision, d.before.Declarations())
+	return nil
+}
+
+// renderTodoSections computes the new state file, and refuses if the old one could not be replaced.
+func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
+	if err := findMergeConflict(d.before.State); err != nil {
+		return err
 	}
-	d.after, err = show(base)
-	hasRows := found.Listing != nil && len(found.Listing.Rows)+found.Counts().Outside > 0
-	// Add the missing sections only if the file has no Todo rows. If it has rows under another heading, new
-	// sections would show those Todos twice, so the user must correct the file.
-	if missing, is := errors.AsType[*legacy.RenderError](err); is && missing.Reason == "section_missing" && !hasRows {
+	var base []byte
+	base, d.copies = legacy.RemoveCopies(d.before.State, d.head.Projection)
+	known := d.before.Declarations()
+	for _, c := range d.copies { // a copy may be all that has its validation command
+		known = append(known, c.Validation())
+	}
+	show := func(base []byte) (legacy.Shown, error) {
+		return legacy.Display(base, d.head.Projection, d.head.Revision, known)
+	}
+	// The file is first rendered with its copies, so that errors and vanished rows have the lines that the user sees.
+	d.after, err = show(d.before.State)
+	missing, is := errors.AsType[*legacy.RenderError](err)
+	switch {
+	case is && missing.Reason == "section_missing" && !hasActiveRows(base):
+		// With rows under another heading, new sections would show those Todos twice, so the user must correct the file.
 		d.rebuilt = true
 		d.after, err = show(appendEmptyTodoSection(base))
+	case err == nil && len(d.copies) > 0:
+		vanished := d.after.Vanished
+		d.after, err = show(base)
+		d.after.Vanished, d.after.Changed = vanished, true
 	}
 	if err != nil || !d.after.Changed {
 		return classifyRenderError(err)
@@ -169,6 +212,13 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
 	}
 	return nil
+}
+
+// hasActiveRows reports whether a state file has Todo rows outside an archive.
+func hasActiveRows(state []byte) bool {
+	found := legacy.Inspect(legacy.Files{State: state}, time.Time{})
+	return found.Listing != nil && slices.ContainsFunc(found.Listing.Rows, func(r *legacy.Row) bool { return !r.Archived }) ||
+		slices.ContainsFunc(found.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeRowsUnlisted })
 }
 
 // appendEmptyTodoSection appends an empty Todo section to a state file.
@@ -288,14 +338,19 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String(),
 			lostContentKey: d.digestContentToBeLost()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
-	if d.rebuilt {
+	if d.rebuilt && len(d.copies) == 0 {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
 	for _, row := range d.after.Vanished {
 		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))
 	}
+	stays := "every byte outside the sections stays"
+	if len(d.copies) > 0 {
+		planRemovalOfCopies(&p, d.copies)
+		stays = "all prose stays"
+	}
 	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.backupPath))
-	p.Effects = append(p.Effects, "every byte outside the sections stays; the store is not touched")
+	p.Effects = append(p.Effects, stays+"; the store is not touched")
 	return p
 }
 
@@ -318,10 +373,14 @@ func classifyStateFile(d rendering) string {
 	case !d.after.Changed:
 		return "current"
 	}
+	found, _ := legacy.CheckDisplay(d.before.State, d.head) // Watermarks has parsed the file
 	for _, mark := range marks {
-		if mark.Revision != d.head.Revision || mark.Records != d.after.Sections[mark.Role] {
+		if mark.Revision != d.head.Revision || mark.Records != d.after.Sections[mark.Role] && !found.Shortened {
 			return "stale"
 		}
+	}
+	if found.Edited == 0 && (found.Shortened || len(d.copies) > 0) {
+		return "current"
 	}
 	return "edited by hand"
 }

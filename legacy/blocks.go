@@ -10,12 +10,9 @@ type Block struct {
 }
 
 // Blocks splits the file into blocks that, concatenated, equal the file. A heading inside a code fence or
-// a comment does not start a block. The error is a *SyntaxError.
+// a comment does not start a block, and a marked Todo section may hold any line. The error is a *SyntaxError.
 func (d *Document) Blocks() (blocks []Block, err error) {
-	if err := d.checkReadable(Later); err != nil {
-		return nil, err
-	}
-	regions, err := d.findRegions()
+	regions, err := d.findRegionsByMarkers()
 	if err != nil {
 		return nil, err
 	}

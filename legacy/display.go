@@ -59,9 +59,10 @@ func Display(state []byte, head authority.Canonical, revision authority.Revision
 	if err != nil {
 		return Shown{}, err
 	}
+	stored := indexTodos(todos)
 	out := replaceSections(d.src, d.byteRangesOf(regions), sections)
 	shown := Shown{State: out, Changed: !bytes.Equal(out, state), Narrative: d.narrativeDigest(regions), Todos: len(todos),
-		Sections: r.digests, Vanished: rowsNotInHead(before, todos)}
+		Sections: r.digests, Vanished: slices.DeleteFunc(before, func(row *Row) bool { return stored.find(row) != nil })}
 	if err := verifyRenderedStateFile(shown, todos, sections); err != nil {
 		return Shown{}, err
 	}
@@ -326,41 +327,50 @@ type Watermark struct {
 var watermarkPattern = lazyRegexp(`^<!-- loopx:todo-section-projection-v0 role=(user|agent|archive) provider_revision=([A-Za-z0-9_.:-]+) records_sha256=([a-f0-9]{64}) -->$`)
 
 // Watermarks reads the watermarks of a state file's displayed sections. Comparing them with Display's
-// result shows whether the display is missing, stale or edited. The error is a *SyntaxError.
+// result shows whether the display is missing, stale or edited. The error is a *SyntaxError. It comes with
+// all watermarks of the file, because a broken marker must not hide which commit the file has shown.
 func Watermarks(state []byte) ([]Watermark, error) {
 	d := Parse(state)
-	if err := d.checkReadable(Later); err != nil {
-		return nil, err
-	}
-	regions, err := d.findRegions()
+	regions, err := d.findRegionsByMarkers()
 	if err != nil {
-		return nil, err
+		return d.watermarksIn(section{bodyEnd: len(d.lines)}), err
 	}
-	var marks []Watermark
-	for _, r := range regions {
-		for i := r.start; i < r.bodyEnd; i++ {
-			if m := watermarkPattern().FindStringSubmatch(d.lineText(i)); m != nil && Role(m[1]) == r.role {
-				marks = append(marks, Watermark{Role: r.role, Revision: authority.Revision(m[2]), Records: m[3]})
+	return d.watermarksIn(regions...), nil
+}
+
+// watermarksIn returns the watermarks in some sections. In a section with a role, only that role's count.
+func (d *Document) watermarksIn(sections ...section) (marks []Watermark) {
+	for _, s := range sections {
+		for i := s.start; i < s.bodyEnd; i++ {
+			m := watermarkPattern().FindStringSubmatch(d.lineText(i))
+			if m != nil && d.isVisible(Later, i) && (s.role == RoleUnknown || s.role == Role(m[1])) {
+				marks = append(marks, Watermark{Role: Role(m[1]), Revision: authority.Revision(m[2]), Records: m[3]})
 			}
 		}
 	}
-	return marks, nil
+	return marks
 }
 
 // Shows returns a state file's watermarks, and whether the file displays all Todos of a head. It compares
 // the digests of the records and not the revision, because LoopX does not rewrite the file after a commit
-// that only changed a lease.
+// that only changed a lease. The digests of a shortened display are not the head's, so its rows are compared.
 func Shows(state []byte, head authority.Canonical) (marks []Watermark, all bool, err error) {
-	marks, err = Watermarks(state)
+	d := Parse(state)
+	regions, err := d.findRegionsByMarkers()
+	marks = d.watermarksIn(regions...)
 	if err != nil || len(marks) == 0 {
 		return nil, false, err
 	}
 	sections := groupBySection(todosOf(head))
-	for _, mark := range marks {
-		if mark.Records != sectionDigest(sections[mark.Role]) {
-			return marks, false, nil
+	for _, r := range regions {
+		for _, mark := range d.watermarksIn(r) {
+			todos := sections[r.role]
+			current := mark.Records == sectionDigest(todos) || d.isShortened() && d.showsInShort(r, todos)
+			if !current {
+				return marks, false, nil
+			}
+			delete(sections, r.role)
 		}
-		delete(sections, mark.Role)
 	}
 	return marks, len(sections) == 0, nil
 }

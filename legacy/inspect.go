@@ -76,6 +76,11 @@ func (g *Goal) inspectTodos() {
 		g.addFinding(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.Error()})
 		return
 	}
+	if line := g.Document.firstLineBetweenMarkers(later.sections, g.Document.isLaterComment); line != 0 {
+		g.addFinding(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: "region_foreign_content", Line: line,
+			Detail: "LoopX has shortened these Todos, and only their store has them in full. Join or restore that store; if it is gone, delete each such line to import what is left"})
+		return
+	}
 	g.Listing = later
 	g.inspectEncodingAndHandoffMode()
 	g.inspectTodoIDs()
@@ -122,6 +127,13 @@ func (g *Goal) inspectEncodingAndHandoffMode() {
 // awaited Todos exist.
 func (g *Goal) inspectTodoIDs() {
 	places := map[string][]string{}
+	regions := sync.OnceValues(g.Document.findRegions)
+	describeFate := func(row *Row) string {
+		if replaced, err := regions(); err == nil && !(&Listing{sections: replaced}).hasLine(row.Line-1) {
+			return "stays in the state file as text"
+		}
+		return "LoopX's next write erases it from the state file; only the saved copy keeps it"
+	}
 	for _, row := range g.Listing.Rows {
 		if len(places[row.TodoID]) < 10 { // limit the list, because each duplicate's finding repeats it
 			places[row.TodoID] = append(places[row.TodoID], decimal(row.Line))
@@ -139,11 +151,11 @@ func (g *Goal) inspectTodoIDs() {
 		case row.Derived:
 			f.Code, f.Detail = CodeTodoIDMissing, "this Todo has no written id, and keeps the one that LoopX derives from its place and text"
 		case row.TodoID == "":
-			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and LoopX's next write erases it from the state file; only the saved copy keeps it"
+			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and "+describeFate(row)
 		case !known && row.Fields["decision_outcome"] != nil:
 			f.Code, f.Weight, f.Detail = CodeArchivedDecision, Acceptable, "this decision would not be copied, and what it revokes would be valid again; add role= to the line"
 		case !known:
-			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and LoopX's next write erases it from the state file; add role= to the line"
+			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and "+describeFate(row)+"; add role= to the line"
 		default:
 			continue
 		}

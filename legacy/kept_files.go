@@ -136,7 +136,7 @@ func (d *Document) narrativeText() ([]byte, bool) {
 	var told []byte
 	for i := range d.lines {
 		line := d.lineText(i)
-		shown := d.isVisible(Later, i) && (hasPrefix(line, watermarkPrefix) || hasPrefix(line, regionPrefix) ||
+		shown := d.isVisible(Later, i) && (hasPrefix(line, watermarkPrefix) || hasPrefix(line, regionPrefix) || d.isLaterComment(i) ||
 			line == "## "+HeadingUser || line == "## "+HeadingAgent || line == "## "+HeadingArchive)
 		if !machine[i] && !shown && strip(line) != "" {
 			told = append(append(told, line...), '\n')

@@ -4,13 +4,18 @@ import "github.com/loopx-project/loopx-migrate/authority"
 
 // Undisplayed removes the displayed sections from the state file shown. Each section that LoopX or
 // Display rendered gets back its text from before, the file as it was when it was first displayed.
+// The rows that RemoveCopies took return to their places, unless the prose of their section was edited.
 // Everything else is unchanged. It returns shown as it is if that has no displayed section, or if the
 // sections of the two files cannot be matched.
 func Undisplayed(before, shown []byte) []byte {
 	old, now := Parse(before), Parse(shown)
 	was, errWas := old.findRegions()
 	is, errIs := now.findRegions()
-	if errWas != nil || errIs != nil || checkOneSectionPerRole(was) != nil || checkOneSectionPerRole(is) != nil {
+	if errWas != nil || errIs != nil || checkOneSectionPerRole(is) != nil {
+		return shown
+	}
+	addedBesideAlteredHeadings := len(was) == 0 && len(now.findHeadedSections(Later)) > len(is)
+	if checkOneSectionPerRole(was) != nil && !addedBesideAlteredHeadings {
 		return shown
 	}
 	texts := map[Role][]byte{}
@@ -25,10 +30,10 @@ func Undisplayed(before, shown []byte) []byte {
 			at = s.end
 		}
 	}
-	return append(out, now.src[at:]...)
+	return old.restoreCopies(append(out, now.src[at:]...))
 }
 
-// Unmarked returns a state file without the markers and watermarks of its displayed sections. Otherwise
+// Unmarked returns a state file without the generated comments of its displayed sections. Otherwise
 // LoopX 0.5 would write new Todos after an end marker, where later releases do not read them.
 func Unmarked(state []byte) []byte {
 	d := Parse(state)
@@ -41,7 +46,7 @@ func Unmarked(state []byte) []byte {
 	for _, r := range regions {
 		for i := r.start + 1; i < r.end; i++ {
 			text, l := d.lineText(i), d.lines[i]
-			if !hasPrefix(text, regionPrefix) && !hasPrefix(text, watermarkPrefix) {
+			if !hasPrefix(text, regionPrefix) && !hasPrefix(text, watermarkPrefix) && !d.isLaterComment(i) {
 				continue
 			}
 			out = append(out, d.src[at:l.start]...)

@@ -35,7 +35,11 @@ func (d *Document) findSections(reading Reading) ([]section, error) {
 			}
 		}
 	}
-	var found []section
+	return d.findHeadedSections(reading), nil
+}
+
+// findHeadedSections returns the sections whose headings name a role. Each runs to the next heading.
+func (d *Document) findHeadedSections(reading Reading) (found []section) {
 	for i := range d.lines {
 		text := d.lineText(i)
 		if !d.isVisible(reading, i) || !hasPrefix(text, "## ") {
@@ -52,7 +56,7 @@ func (d *Document) findSections(reading Reading) ([]section, error) {
 	if n := len(found); n > 0 && found[n-1].end == 0 {
 		found[n-1].end, found[n-1].bodyEnd = len(d.lines), len(d.lines)
 	}
-	return found, nil
+	return found
 }
 
 var headingMarks = []struct {
@@ -89,6 +93,20 @@ var exactHeadings = map[string]Role{
 // exact heading, and runs to its end marker or, without markers, to the first line that LoopX could not
 // have generated. A marker anywhere else is an error, because someone has edited a generated region.
 func (d *Document) findRegions() ([]section, error) {
+	return d.scanRegions(func(i int) bool { return d.isGeneratedLine(i, false) || d.isLaterComment(i) })
+}
+
+// findRegionsByMarkers is findRegions for callers that neither import nor replace a region. It accepts any line
+// between two markers, since a later LoopX may have written it.
+func (d *Document) findRegionsByMarkers() ([]section, error) {
+	if err := d.checkReadable(Later); err != nil {
+		return nil, err
+	}
+	return d.scanRegions(func(int) bool { return true })
+}
+
+// scanRegions finds the regions. mayBeMarked reports whether a line may be between two markers.
+func (d *Document) scanRegions(mayBeMarked func(i int) bool) ([]section, error) {
 	var found []section
 	for i := 0; i < len(d.lines); i++ {
 		text := d.lineText(i)
@@ -106,7 +124,7 @@ func (d *Document) findRegions() ([]section, error) {
 		if !known {
 			continue
 		}
-		r, err := d.parseRegion(i, role)
+		r, err := d.parseRegion(i, role, mayBeMarked)
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +136,7 @@ func (d *Document) findRegions() ([]section, error) {
 }
 
 // parseRegion finds the end of the region whose heading is in line start.
-func (d *Document) parseRegion(start int, role Role) (section, error) {
+func (d *Document) parseRegion(start int, role Role, mayBeMarked func(i int) bool) (section, error) {
 	r := section{role: role, start: start}
 	i := start + 1
 	if i < len(d.lines) && d.lineText(i) == regionMarker(role, "begin") {
@@ -135,7 +153,10 @@ func (d *Document) parseRegion(start int, role Role) (section, error) {
 		if strings.Contains(text, regionPrefix) {
 			return r, &SyntaxError{Reason: "region_mismatched", Line: i + 1, above: d.lineBeforeMarker(i)}
 		}
-		if !d.isGeneratedLine(i, !r.marked && folding) {
+		if r.marked && mayBeMarked(i) {
+			continue
+		}
+		if r.marked || !d.isGeneratedLine(i, folding) {
 			break
 		}
 		switch {
@@ -175,7 +196,7 @@ func (d *Document) lineBeforeMarker(i int) (line int) {
 	return 0
 }
 
-// isGeneratedLine reports whether LoopX could have written line i inside a region. If folded is set, an
+// isGeneratedLine reports whether LoopX 2.1.1 could have written line i inside a region. If folded is set, an
 // indented line counts as the continuation of a Todo.
 func (d *Document) isGeneratedLine(i int, folded bool) bool {
 	if !d.isVisible(Later, i) {
@@ -186,6 +207,28 @@ func (d *Document) isGeneratedLine(i int, folded bool) bool {
 		return true
 	}
 	return hasUsableMetadata(Later, text) || folded && isIndented(text)
+}
+
+var namedCommentPattern = lazyRegexp(`^<!-- loopx:todo(-[a-z0-9]+)+ .*-->$`)
+
+// isLaterComment reports whether line i is a comment on Todos that only a LoopX after 2.1.1 generates. The one that is
+// known, todo-archive-pointer, stands for what a shortened display leaves out.
+func (d *Document) isLaterComment(i int) bool {
+	text := d.lineText(i)
+	return d.isVisible(Later, i) && hasPrefix(text, "<!--") && !hasPrefix(text, regionPrefix) && !hasPrefix(text, watermarkPrefix) &&
+		namedCommentPattern().MatchString(text)
+}
+
+// firstLineBetweenMarkers returns the first matching line of the marked regions, counted from 1, or 0.
+func (d *Document) firstLineBetweenMarkers(regions []section, matches func(i int) bool) int {
+	for _, r := range regions {
+		for i := r.start + 2; r.marked && i < r.bodyEnd; i++ {
+			if matches(i) {
+				return i + 1
+			}
+		}
+	}
+	return 0
 }
 
 func isIndented(text string) bool { return hasPrefix(text, " ") || hasPrefix(text, "\t") }

@@ -56,6 +56,11 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	}
 	r.live.FirstRules = s.importedByFirstRelease()
 	known := append(r.live.Declarations(), kept.Files.Declarations()...)
+	if imported, err := legacy.Parse(kept.Files.State).Read(legacy.Later); err == nil {
+		for _, row := range imported.Rows { // the live file may no longer have these rows
+			known = append(known, row.Validation())
+		}
+	}
 	base := r.live
 	base.Mode = kept.Files.Mode
 	base.State, base.StateMissing, r.holds = s.chooseStateFileToRenderInto(kept.Files, r.live, head, known)

@@ -68,7 +68,7 @@ func (g *Goal) findWorkOnlyInMarkdown(ctx context.Context, live manifest.Binding
 
 // lastRenderedCursor returns the commit from which a state file was last rendered, or 0.
 func lastRenderedCursor(state []byte) (cursor authority.Cursor) {
-	marks, _ := legacy.Watermarks(state) // an unreadable file counts as never rendered
+	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
 	for _, mark := range marks {
 		cursor = max(cursor, cursorOfRevision(mark.Revision))
 	}

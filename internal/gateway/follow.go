@@ -54,6 +54,9 @@ func refreshStateFile(ctx context.Context, place authority.Place, registry strin
 	if len(legacy.Unknown(files.State, head.Projection)) > 0 {
 		return false, errors.New("it has Todos that the Goal lacks; see loopx-migrate project")
 	}
+	if found, err := legacy.CheckDisplay(files.State, head); err != nil || found.Shortened && found.Edited != 0 {
+		return false, err // it differs from the head by an edit, which status reports
+	}
 	shown, err := legacy.Display(files.State, head.Projection, head.Revision, files.Declarations())
 	if err != nil || !shown.Changed {
 		return false, err

@@ -63,7 +63,7 @@ func init() {
 			"The priority label may be misread.",
 			"Use ASCII."),
 		acceptableHold("archived_without_identity archived_without_role archived_decision_without_role",
-			"An archived Todo will not move, and LoopX will erase its row; only the saved copy keeps it. What such a decision revoked would count again.",
+			"An archived Todo will not move. LoopX will erase its row if that is directly under `## Completed Work Archive`. What such a decision revoked would count again.",
 			"Give its metadata a `todo_id` and `role=agent` or `role=user`, or move the row under a heading of your own."),
 		acceptableHold("metadata_key_unknown metadata_value_invalid metadata_value_dropped metadata_unindented",
 			"LoopX ignores part of the metadata, and will erase it from the state file.",

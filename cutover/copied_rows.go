@@ -1,0 +1,93 @@
+package cutover
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// LoopX's first write would show some imported Todos twice; see [legacy.Copy]. A migration prevents that, status
+// reports it, and project repairs it.
+
+const stateFileLabel = "State file"
+
+// previewNotesOnCopies says that a migration will render the state file, if it will.
+func previewNotesOnCopies(goal *legacy.Goal) []Note {
+	projection, err := goal.Projection()
+	if err != nil {
+		return nil // a hold says why
+	}
+	_, copies := legacy.RemoveCopies(goal.Files.State, projection)
+	if len(copies) == 0 {
+		return nil
+	}
+	return []Note{{stateFileLabel, "LoopX would not update " + describeCopies(copies) +
+		", below prose or an altered heading. The migration moves such rows into LoopX's sections, and keeps all prose"}}
+}
+
+func describeCopies(copies []legacy.Copy) string {
+	return screen.Count(len(copies), "row") + " from line " + strconv.Itoa(copies[0].Line)
+}
+
+// renderStateFileAfterImport removes the copies from the state file after a migration from Markdown. It runs when the
+// Goal already takes writes, and no step depends on it: after a failure or a crash, status leads to project.
+func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result Result) []Note {
+	if !r.Execute || result.Phase != manifest.PhasePromoted {
+		return nil
+	}
+	saved, err := f.removeImportedCopies(ctx, r, result)
+	switch {
+	case err != nil:
+		return []Note{{"Warning", "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); `loopx-migrate project --confirm` updates it"}}
+	case saved != "":
+		return []Note{{stateFileLabel, "its rows are now in LoopX's sections; the old file is saved in the migration folder"}}
+	}
+	return nil
+}
+
+// removeImportedCopies returns where it saved the old state file, or "" if it changed nothing.
+func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Result) (saved string, err error) {
+	now, err := f.Folder.Load()
+	m := now.Manifest
+	if err != nil || m == nil || m.Kept == nil || m.MigrationID != result.MigrationID || m.Phase != manifest.PhasePromoted {
+		return "", err
+	}
+	state, _ := legacy.ReadState(f.Registration.StateFile) // the result's health reports an unreadable file
+	if result.Status == "replayed" && authority.DigestOf(state) != m.Kept.State {
+		return "", nil
+	}
+	head, err := f.loadHead(ctx, side.Beside(f.Goal(), m.Target))
+	if err != nil {
+		return "", err
+	}
+	if _, copies := legacy.RemoveCopies(state, head.Projection); len(copies) == 0 {
+		return "", nil
+	}
+	d, err := renderStateFile(ctx, f)
+	if err != nil {
+		return "", err
+	}
+	if stray := side.StrayWork(ctx, f.Goal(), m.Target, d.head); len(stray) > 0 { // no preview has shown it
+		return "", hold.Refuse(hold.KindRefused, side.WorkOutside, "%s", stray[0].Detail)
+	}
+	done, err := executeStateFileUpdate(ctx, f, r, d)
+	return done.Facts["kept"], err
+}
+
+// planRemovalOfCopies adds the copies to a plan of project. Their values are in notes, because a plan must not contain
+// Todo text.
+func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
+	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; the sections show these Todos")
+	for _, c := range copies {
+		if len(c.Differences) > 0 {
+			p.Notes = append(p.Notes, Note{"Line " + strconv.Itoa(c.Line), c.TodoID + ": " + strings.Join(c.Differences, "; ")})
+		}
+	}
+}

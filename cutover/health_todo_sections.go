@@ -1,0 +1,151 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const cannotUpdate = "LoopX cannot update the state file: "
+
+// warnOfStateFile adds a warning that ends once the user has done what need says, and has run project.
+func (x examination) warnOfStateFile(code, summary, need string) {
+	h := &x.Health
+	h.warn(code, summary)
+	if h.Answer == yes && h.err == nil {
+		x.suggestNextStep(need, Request{Command: CommandProject})
+	}
+}
+
+// checkTodoSections reports Todo sections that are malformed, behind the store or edited, and Todos that are shown
+// twice. Each is confirmed by rendering the file, so that project is suggested only where it helps.
+func (x examination) checkTodoSections(ctx context.Context, head authority.Head) {
+	h, d := &x.Health, x.Health.Display
+	state, err := legacy.ReadState(x.f.Registration.StateFile)
+	if err != nil {
+		return // it is too large, as a remark says
+	}
+	shown, err := x.loadShownCommit(ctx, state, head)
+	if err != nil {
+		h.warn(hold.AsRefusal(err).Reason, "the state file could not be checked for edits: "+hold.AsRefusal(err).Sentence)
+	}
+	found, err := legacy.CheckDisplay(state, shown)
+	if x.checkStateFileSyntax(ctx, state, found, err) {
+		return
+	}
+	_, copies := legacy.RemoveCopies(state, head.Projection)
+	if d.Committed != 0 && !d.Pending() && found.Edited == 0 && len(copies) == 0 {
+		return
+	}
+	rendered, err := renderStateFileFrom(ctx, x.f, x.seen, func(context.Context, side.Ref) (authority.Head, error) { return head, nil })
+	if err != nil {
+		x.reportRenderError(err)
+		return
+	}
+	hasStrayWork := slices.ContainsFunc(d.Remarks, func(r hold.Hold) bool { return r.Code == side.WorkOutside })
+	switch {
+	case len(copies) > 0:
+		x.warnOfStateFile(legacy.CodeTodoIDTwice, "LoopX does not update "+describeCopies(copies)+" of the state file, so agents may read a Todo twice, once with an old status", "")
+	case rendered.rebuilt:
+		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
+	case found.Edited != 0 && !hasStrayWork:
+		x.warnOfStateFile("state_file_edited", "the Todos in the state file were edited near line "+strconv.Itoa(found.Edited)+", and LoopX's next write erases the edit",
+			"repeat the edit with `loopx todo`, if you want to keep it")
+	case d.Pending():
+		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
+			". `loopx-migrate project --confirm` updates the file")
+	}
+}
+
+// loadShownCommit returns the commit that the state file would show if nobody had edited it. It is zero if that is
+// unknown, or if the file is exactly as it was imported.
+func (x examination) loadShownCommit(ctx context.Context, state []byte, head authority.Head) (authority.Head, error) {
+	cursor, m := x.Health.Display.Shown, x.seen.Snapshot.Manifest
+	marks, _ := legacy.Watermarks(state) // the caller reports a syntax error
+	if len(marks) == 0 {
+		if cursor != 0 || m == nil || m.Kept == nil {
+			return authority.Head{}, nil
+		}
+		cursor = m.Source.Cursor
+	}
+	return loadCommit(ctx, x.f.Goal(), x.seen, head, cursor)
+}
+
+// loadCommit returns the authority's state after a commit, or zero if it has no such commit.
+func loadCommit(ctx context.Context, g *side.Goal, seen Seen, head authority.Head, cursor authority.Cursor) (at authority.Head, err error) {
+	if cursor == head.Cursor {
+		return head, nil
+	}
+	if cursor == 0 || cursor > head.Cursor {
+		return at, nil
+	}
+	err = g.With(ctx, side.Beside(g, seen.Authority()), func(store side.History) error {
+		page, err := store.Scan(ctx, cursor-1, 1)
+		for _, commit := range page.Transactions {
+			at = authority.Head{Cursor: commit.Cursor, Revision: commit.Revision, Projection: commit.Projection}
+		}
+		return err
+	})
+	return at, err
+}
+
+// checkStateFileSyntax reports a file that LoopX 2.1.1 cannot parse, and returns whether it did. Our parser speaks
+// only for tested releases: another one may have written what it does not know.
+func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, found legacy.DisplayCheck, broken error) (reported bool) {
+	if broken == nil && found.Foreign == 0 {
+		return false
+	}
+	release := x.findLoopXRelease(ctx)
+	untested := release != "" && !release.Known()
+	_, unparsed := legacy.Parse(state).Read(legacy.Later)
+	code, why, need := legacy.CodeStateUnreadable, "", "correct that in the state file"
+	switch conflict := findMergeConflict(state); {
+	case conflict != nil:
+		code, why, need = legacy.CodeStateConflict, hold.AsRefusal(conflict).Sentence, "take either side of the conflict"
+	case broken == nil && untested, unparsed == nil && release == "":
+		return false
+	case unparsed == nil:
+		why, need = "a later release has shortened it, and wrote line "+strconv.Itoa(found.Foreign), ""
+	default:
+		why = unparsed.Error()
+	}
+	switch {
+	case untested:
+		x.warnOfStateFile(code, "loopx-migrate cannot parse the state file: "+why, need)
+	case release.NeedsStateFile():
+		x.markAgentsGetNoTurn(code, "LoopX cannot read its state file: "+why, need, Request{Command: CommandProject})
+	default:
+		x.warnOfStateFile(code, cannotUpdate+why, need)
+	}
+	if broken != nil {
+		x.Health.warn(code, "until it can be parsed, the state file may hold unnoticed work that the store lacks")
+	}
+	return true
+}
+
+// reportRenderError says why a state file that needs rendering cannot be rendered.
+func (x examination) reportRenderError(err error) {
+	h, r := &x.Health, hold.AsRefusal(err)
+	stale := func(need string) { x.warnOfStateFile(r.Reason, cannotUpdate+r.Sentence, need) }
+	switch syntax, malformed := errors.AsType[*legacy.SyntaxError](err); {
+	case r.Reason == legacy.CodeStateConflict:
+		stale("take either side of the conflict")
+	case r.Reason == validationMissing && h.Shared.HasOffers():
+		stale("")
+	case r.Reason == validationMissing:
+		stale("get the command from the host that added the Todo")
+	case malformed:
+		x.warnOfStateFile(r.Reason, "the state file differs from the store, and loopx-migrate cannot update it: "+syntax.Error(), "move that line out of the section")
+	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // these stop only the project command, not LoopX
+	case r.Kind == hold.KindRefused:
+		stale("repair the state file, or restore it from version control")
+	default:
+		h.warn(r.Reason, "the state file could not be compared with the store: "+r.Sentence)
+	}
+}
