@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
@@ -78,7 +79,7 @@ func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := transfer.FindGoals(g.Choice, around)
+	all, err := discovery.FindGoals(g.Choice, around)
 	if err == nil && len(all) == 0 {
 		err = hold.Refuse(hold.KindRefused, "goal_not_registered", "no Goal was found, so no backup was written; if this user's home folder is not the agents', give --runtime-root")
 	}

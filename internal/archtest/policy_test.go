@@ -106,6 +106,7 @@ var layers = []layer{
 	{"interop", "", "holds tests alone, and they drive the built program"},
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
+	{"internal/discovery", nouns + base + "internal/registry internal/transfer/record manifest fence hold goals", "the one search for all Goals of a machine; it changes nothing"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
 	{"view", nouns + "internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures internal/plain", "puts results into words and tables: it is handed them, and opens nothing"},
 	{"answer", nouns + "internal/diagnosis internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
@@ -124,7 +125,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/discovery internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
 }
 
 const (

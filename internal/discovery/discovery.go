@@ -1,4 +1,5 @@
-package transfer
+// Package discovery finds the Goals of a machine, for every command that takes --all.
+package discovery
 
 import (
 	"cmp"
@@ -54,7 +55,7 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 	} else if root == "" {
 		root, _ = fence.DefaultRoot(around) // on failure, the error of OpenAll is returned below
 	}
-	if err != nil && !isFolder(root) {
+	if err != nil && !pathname.Exists(root) {
 		return nil, err
 	}
 	machine := filepath.Join(root, registry.Global)
@@ -183,7 +184,7 @@ func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 		info, err := os.Stat(path)
 		project, _ := registry.Read(path) // an unreadable registry may be an unrelated project's
 		entry := project.Entry(place.GoalID())
-		if err != nil || system.Foreign(path, info) || entry == nil || !belongsToProject(entry, pathname.Resolve(projectOf(path), "")) {
+		if err != nil || system.Foreign(path, info) || entry == nil || !namesOwnProject(path, entry) {
 			continue
 		}
 		if set, err := goals.Open(goals.Choice{Registry: path}, s.surroundings); err == nil && pathname.Same(set.Root, place.Root()) {
@@ -191,4 +192,10 @@ func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 			return
 		}
 	}
+}
+
+// namesOwnProject reports whether an entry of a project's registry is about the project that holds that registry.
+func namesOwnProject(path string, entry registry.Object) bool {
+	project := pathname.Resolve(filepath.Dir(filepath.Dir(path)), "")
+	return pathname.Same(pathname.Resolve(entry.Text("repo"), project), project)
 }
