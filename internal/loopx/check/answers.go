@@ -164,6 +164,10 @@ func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 			}
 			return absent{}
 		}
+		if name == "index" && c.across == FromMarkdown && want["archive_state"] == "archive" && want[name] != got[name] {
+			c.noteException(exceptArchivedIndex)
+			continue
+		}
 		label := name
 		if !plainName.MatchString(name) { // it may be the user's text
 			label = authority.DigestOf([]byte(name)).String()[:12]

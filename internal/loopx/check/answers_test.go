@@ -9,6 +9,9 @@ func TestWhichDifferencesCount(t *testing.T) {
 	const open, other = `{"todo_id":"a","status":"open"}`, `{"todo_id":"b","status":"open"}`
 	const done, doneLater = `{"todo_id":"c","status":"done"}`, `{"todo_id":"d","status":"done"}`
 	todos := func(items ...string) string { return `{"todos":[` + strings.Join(items, ",") + `]}` }
+	indexed := func(state, index string) string {
+		return `{"todo":{"archive_state":"` + state + `","index":` + index + `}}`
+	}
 	sum := func(digit string) string { return `{"basis":"sha256:` + strings.Repeat(digit, 64) + `"}` }
 	selected := func(id, complete string) string {
 		return `{"selected_todo":{"todo_id":"` + id + `"},"agent_todo_summary":{"work_counts":{"complete":` + complete + `}}}`
@@ -25,6 +28,9 @@ func TestWhichDifferencesCount(t *testing.T) {
 		"a lost Todo":                 {TodoList, FromMarkdown, todos(open, other), todos(open), "todos"},
 		"an exclusion":                {TodoList, FromMarkdown, todos(`{"excluded_agents":["x"]}`), todos(`{}`), "todos[0].excluded_agents"},
 		"archived without a role":     {TodoList, FromMarkdown, `{"not_found":true,"todo":null}`, `{"todo":{"archive_state":"archive"}}`, ""},
+		"an archived index":           {TodoList, FromMarkdown, indexed("archive", "1"), indexed("archive", "2"), ""},
+		"the same, in stores":         {TodoList, BetweenStores, indexed("archive", "1"), indexed("archive", "2"), "todo.index"},
+		"an active index":             {TodoList, FromMarkdown, indexed("active", "1"), indexed("active", "2"), "todo.index"},
 		"lost from the archive":       {TodoList, FromMarkdown, `{"todo":{"archive_state":"archive"}}`, `{"not_found":true,"todo":null}`, "todo"},
 		"any member of a listing":     {TodoList, WithoutStateFile, `{"hint":1}`, `{"hint":2}`, "hint"},
 		"an epoch":                    {Leases, FromMarkdown, `{"lease":{"lease_epoch":1}}`, `{"lease":{"lease_epoch":2}}`, "lease.lease_epoch"},

@@ -24,6 +24,7 @@ const (
 	exceptDigests          = "digests: they cover the copy's paths, its state file or its revision"
 	exceptDoneOrder        = "the order of completed Todos: LoopX lists those of a store by time"
 	exceptNoRole           = "archived Todos without a role: LoopX does not find them in Markdown files"
+	exceptArchivedIndex    = "the index of an archived Todo: in a store, LoopX counts the active Todos too"
 	exceptSummaries        = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView      = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	exceptMissingStateFile = "health and prose: LoopX reports the missing state file"
