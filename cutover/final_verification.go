@@ -51,6 +51,9 @@ func (d direction) verifyAndFinish(ctx context.Context) error {
 	if err != nil { // the target has passed; only the retired source failed verification
 		return d.finishPromotionWithoutSource(err)
 	}
+	if err := d.run.f.installImportedValidations(d.run.m); err != nil {
+		return err
+	}
 	d.run.m.Translation = &manifest.Revisions{Rule: describeRevisionFormat(d.run.m.Target, d.to), Count: uint64(d.run.m.Source.Cursor), Digest: authority.DigestOf(list)}
 	if err := d.run.f.Folder.WriteTranslation(d.run.m.MigrationID, list); err != nil {
 		return err

@@ -52,6 +52,8 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 	switch {
 	case len(copies) > 0:
 		x.warnOfStateFile(legacy.CodeTodoIDTwice, "LoopX does not update "+describeCopies(copies)+" of the state file, so agents may read a Todo twice, once with an old status", "")
+	case len(rendered.recovered) > 0:
+		x.warnOfStateFile(validationMissing, cannotUpdate+"a validation command is only in the Markdown files that the migration saved", "")
 	case rendered.rebuilt:
 		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
 	case found.Edited != 0 && !hasStrayWork:

@@ -16,8 +16,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -40,6 +42,8 @@ type rendering struct {
 	rebuilt bool
 	// copies are the rows outside the sections that are removed.
 	copies []legacy.Copy
+	// recovered are validation commands from the saved originals, which are installed first.
+	recovered []validation.Command
 }
 
 // Project previews or executes an update of the state file's Todo sections from the store. Like LoopX, it
@@ -146,6 +150,9 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, loadHead func(
 		return d, err
 	}
 	err = d.renderTodoSections(f.Goal())
+	if hold.AsRefusal(err).Reason == validationMissing || err == nil && len(d.copies) > 0 {
+		err = d.renderWithRecoveredValidations(f, seen)
+	}
 	if d.isCurrentForLaterLoopX(ctx, f) {
 		d.after.State, d.after.Changed = d.before.State, false
 		return d, nil
@@ -344,6 +351,9 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	for _, row := range d.after.Vanished {
 		p.Effects = append(p.Effects, describeTodoDroppedFromStateFile(row))
 	}
+	if len(d.recovered) > 0 {
+		p.Effects = append(p.Effects, "recover "+screen.Count(len(d.recovered), "validation command")+" from the Markdown files that the migration saved")
+	}
 	stays := "every byte outside the sections stays"
 	if len(d.copies) > 0 {
 		planRemovalOfCopies(&p, d.copies)
@@ -433,6 +443,9 @@ func executeStateFileUpdate(ctx context.Context, f *Flow, r Request, planned ren
 func backUpAndReplaceStateFile(f *Flow, r Request, d rendering) error {
 	before := legacy.Files{Goal: f.Place.GoalID(), State: d.before.State}
 	if _, err := f.Goal().WriteKept(d.backupPath, legacy.Kept{Files: before, OperationID: r.OperationID}); err != nil {
+		return err
+	}
+	if err := f.installValidations(d.recovered); err != nil {
 		return err
 	}
 	return side.PutFile(f.Registration.StateFile, d.after.State)

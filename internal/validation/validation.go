@@ -183,3 +183,20 @@ func Install(place authority.Place, c Command) error {
 	}
 	return atomicfile.Replace(filepath.Join(dir, file.Name), 0o600, file.Bytes)
 }
+
+// InRows returns the commands in the rows of a state file, each once.
+func InRows(state []byte) (commands []Command) {
+	listing, err := legacy.Parse(state).Read(legacy.Later)
+	if err != nil {
+		return nil
+	}
+	listed := map[string]bool{"": true}
+	for _, row := range listing.Rows {
+		declared := row.Validation()
+		if digest := declared.Digest(); !listed[digest] {
+			listed[digest] = true
+			commands = append(commands, commandFromDeclaration(declared))
+		}
+	}
+	return commands
+}
