@@ -88,7 +88,7 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	} else if summarize && a.sentenceFirst {
 		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
-	if err := screen.Tables(out, a.Tables, terminal, screen.WantColor(a.Color, terminal)); err != nil || !summarize {
+	if err := screen.Tables(out, a.Tables, p.Stdout, screen.WantColor(a.Color, terminal)); err != nil || !summarize {
 		return err
 	}
 	if a.Sentence != "" && !a.sentenceFirst && a.Headline == "" {

@@ -92,7 +92,7 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 	if e.answer.headlines != nil && e.answer.tables != nil {
 		out.WriteByte('\n')
 	}
-	if err := screen.Tables(out, e.answer.tables, screen.Terminal(e.stdout), false); err != nil {
+	if err := screen.Tables(out, e.answer.tables, e.stdout, false); err != nil {
 		return err
 	}
 	if refusal != nil {

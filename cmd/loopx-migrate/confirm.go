@@ -225,7 +225,7 @@ func (d *dialog) printNewRows(tables ...screen.Table) {
 	}
 	var text bytes.Buffer
 	terminal := screen.Terminal(d.out)
-	if err := screen.Tables(&text, fresh, terminal, screen.WantColor(d.color, terminal)); err != nil {
+	if err := screen.Tables(&text, fresh, d.out, screen.WantColor(d.color, terminal)); err != nil {
 		d.printLine(err.Error())
 	} else if text.Len() > 0 {
 		d.write(text.String() + "\n")

@@ -3,11 +3,19 @@ package screen
 import (
 	"bytes"
 	"io"
+	"os"
 	"strings"
+
+	"golang.org/x/term"
 )
 
-// Tables renders tables with their titles, separated by empty lines.
-func Tables(out *bytes.Buffer, tables []Table, fancy, color bool) error {
+// Tables renders tables with their titles, separated by empty lines, as suits the stream to.
+func Tables(out *bytes.Buffer, tables []Table, to io.Writer, color bool) error {
+	columns := Width
+	if file, isFile := to.(*os.File); isFile {
+		width, _, _ := term.GetSize(int(file.Fd())) // it fails unless the file is a terminal
+		columns = max(columns, width)
+	}
 	for i, t := range tables {
 		if i > 0 {
 			out.WriteByte('\n')
@@ -15,7 +23,7 @@ func Tables(out *bytes.Buffer, tables []Table, fancy, color bool) error {
 		if t.Title != "" {
 			out.WriteString(Paint(Bold, Clean(t.Title), color) + "\n")
 		}
-		if err := t.Render(out, fancy); err != nil {
+		if err := t.render(out, Terminal(to), columns); err != nil {
 			return err
 		}
 	}

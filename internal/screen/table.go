@@ -24,6 +24,9 @@ type Table struct {
 // ReleaseLabel is the label of a note whose text is LoopX's command that releases a lease.
 const ReleaseLabel = "Release"
 
+// RepairLabel is the label of a note whose text is LoopX's command that clears another hold.
+const RepairLabel = "Repair"
+
 // Row is one line of a table. Failing rows are printed first, in their order.
 type Row struct {
 	Cells   []string
@@ -57,16 +60,19 @@ const Width = 80
 
 // Render prints a table. If fancy is set, as for a terminal, the table has borders and wrapped cells.
 // Otherwise each row is one plain line, so that the output can be searched line by line.
-func (b Table) Render(out *bytes.Buffer, fancy bool) error {
+func (b Table) Render(out *bytes.Buffer, fancy bool) error { return b.render(out, fancy, Width) }
+
+// render lets a table with headings use that many columns. Other tables are prose, which is wrapped at Width.
+func (b Table) render(out *bytes.Buffer, fancy bool, columns int) error {
 	const indent, gap, rule = 2, 2, 3
 	head, rows, ruled, fits := b.Head, b.sortedCleanRows(), false, true
 	switch {
 	case !fancy, b.Commands:
 	case b.Head == nil:
-		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap)
+		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap, Width)
 	default: // drop the borders if the longest words do not fit with them
-		if head, rows, ruled = wrapCellsToFit(b.Head, rows, 1, rule); !ruled {
-			head, rows, fits = wrapCellsToFit(b.Head, b.sortedCleanRows(), -gap, gap)
+		if head, rows, ruled = wrapCellsToFit(b.Head, rows, 1, rule, columns); !ruled {
+			head, rows, fits = wrapCellsToFit(b.Head, b.sortedCleanRows(), -gap, gap, columns)
 		}
 	}
 	if !fits {
@@ -124,10 +130,10 @@ func (b Table) sortedCleanRows() [][]string {
 	return append(failing, fine...)
 }
 
-// wrapCellsToFit wraps cells at spaces so that the table is at most Width wide, narrowing the widest column
+// wrapCellsToFit wraps cells at spaces so that the table is at most limit wide, narrowing the widest column
 // first. whole is the extra width of the table, and each that of every column. It reports false if the
 // longest words alone are too wide.
-func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, [][]string, bool) {
+func wrapCellsToFit(head []string, rows [][]string, whole, each, limit int) ([]string, [][]string, bool) {
 	var widths, least []int
 	for _, cells := range append([][]string{head}, rows...) {
 		for column, cell := range cells {
@@ -147,7 +153,7 @@ func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, 
 	if last := len(least) - 1; head == nil && last >= 0 { // without a right border, a long path in the last column may overflow
 		least[last] = min(least[last], Width/3)
 	}
-	for ; total > Width; total-- {
+	for ; total > limit; total-- {
 		widest := -1
 		for column, w := range widths {
 			if w > least[column] && (widest < 0 || w > widths[widest]) {
@@ -168,7 +174,7 @@ func wrapCellsToFit(head []string, rows [][]string, whole, each int) ([]string, 
 	for i := range rows {
 		rows[i] = wrapped(rows[i])
 	}
-	return wrapped(head), rows, total <= Width
+	return wrapped(head), rows, total <= limit
 }
 
 // renderExpanded prints each row as pairs of heading and cell, as psql does with \x.
