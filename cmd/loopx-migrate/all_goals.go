@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -78,27 +79,31 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	if c.Command.Name == migrate.Export {
 		return e.exportAll(ctx, c, g)
 	}
-	set, err := goals.OpenAll(g.Choice, e.readSurroundings)
+	selected, others, err := e.selectGoals(g.Choice)
 	if err != nil {
 		return nil, err
 	}
-	if wording.Moves(c.Command.Name) {
-		return e.moveAll(ctx, c, g, e.newGoalRows(set))
+	var a *answer.Answer
+	switch rows := e.newGoalRows(selected); {
+	case wording.Moves(c.Command.Name):
+		a, err = e.moveAll(ctx, c, g, rows)
+	case c.Command.Name == "prune":
+		a, err = e.pruneAll(ctx, c, g, rows)
+	default:
+		a, err = e.examineAllGoals(ctx, rows)
 	}
-	if c.Command.Name == "prune" {
-		return e.pruneAll(ctx, c, g, e.newGoalRows(set))
-	}
-	return e.examineAllGoals(ctx, e.newGoalRows(set))
+	e.nameOtherGoals(a, others)
+	return a, err
 }
 
-// newGoalRows creates a row for each Goal of a set. Its command is the typed one, without the flags that are
+// newGoalRows creates a row for each Goal. Its command is the typed one, without the flags that are
 // decided separately for each Goal.
-func (e *env) newGoalRows(set *goals.Set) []*goalRow {
-	rows := make([]*goalRow, len(set.IDs))
-	for i, id := range set.IDs {
-		s := e.newSubcommand(set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
-		s.choice.GoalID, s.set = id, set
-		rows[i] = &goalRow{Goal: id, command: s}
+func (e *env) newGoalRows(all []discovery.Found) []*goalRow {
+	rows := make([]*goalRow, len(all))
+	for i, found := range all {
+		s := e.newSubcommand(found.Set.Choice, "all", "since", "confirm", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason")
+		s.choice.GoalID, s.set = found.ID, found.Set
+		rows[i] = &goalRow{Goal: found.ID, command: s}
 	}
 	return rows
 }
@@ -138,6 +143,9 @@ func (e *env) examineAllGoals(ctx context.Context, rows []*goalRow) (*answer.Ans
 	case len(failing) > 0:
 		first := slices.Concat(stopped, failing)[0]
 		a.Next = first.commandForGoal(first.command.words...)
+		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
+			a.Follow(answer.Way{Argv: a.Next}, answer.Way{Argv: e.commandForBlockedGoals(migrating, rows)})
+		}
 	}
 	if len(failing) == 0 {
 		return a, nil
@@ -177,21 +185,31 @@ func showInspections(a *answer.Answer, rows []*goalRow) {
 	a.Show(table, problems.table("Needs attention"))
 }
 
-// commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If all such
+// needsCutover reports whether agents cannot work on the Goal only because it has not been migrated.
+func (r *goalRow) needsCutover() bool {
+	return healthOf(r.answer).Answer == "no" && r.answer.Refusal == nil && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
+}
+
+// commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
 // Goals need a cutover, and cutover --all would move no other Goal, it returns that command instead.
 func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	first := stopped[0]
-	migrates := func(r *goalRow) bool {
-		return slices.Contains(stopped, r) && len(r.answer.Next) > 0 && r.answer.Next[0] == cutover.CommandCutover
+	shouldStay := func(r *goalRow) bool {
+		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.answer.Refusal != nil
+		return !r.needsCutover() && r.store != authority.KindSQLite && !isBlocked
 	}
-	if len(stopped) == 1 || !migrates(first) || slices.ContainsFunc(all, func(r *goalRow) bool { return !migrates(r) && r.store != authority.KindSQLite }) {
+	if len(stopped) == 1 || !first.needsCutover() || slices.ContainsFunc(all, shouldStay) {
 		if goal, err := migrate.Open(e.optionsWithLocation(e.globals)); err == nil && goal.Found == first.command.choice {
 			return first.answer.Next // the command selects that Goal without further flags
 		}
 		return first.commandForGoal(first.answer.Next...)
 	}
 	next := []string{cutover.CommandCutover, "--all", "--to", "sqlite"}
-	if set, err := goals.OpenAll(e.globals.Choice, e.readSurroundings); err != nil || set.Choice.Registry != first.command.choice.Registry {
+	selected, _, err := e.selectGoals(e.globals.Choice)
+	isListed := func(found discovery.Found, r *goalRow) bool {
+		return found.Set.Choice.Registry == r.command.choice.Registry
+	}
+	if err != nil || !slices.EqualFunc(selected, all, isListed) {
 		return append([]string{"--registry=" + first.command.choice.Registry}, next...)
 	}
 	return next

@@ -86,9 +86,7 @@ func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 	for _, found := range all {
 		row := &goalRow{Goal: found.ID}
 		if rows = append(rows, row); found.Set != nil {
-			only := *found.Set
-			only.IDs = []string{found.ID}
-			row.command = e.newGoalRows(&only)[0].command
+			row.command = e.newGoalRows([]discovery.Found{found})[0].command
 			continue
 		}
 		failed := &answer.Answer{}

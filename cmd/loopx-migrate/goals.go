@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -72,11 +73,22 @@ func (e *env) flowOpener(g globals, set *goals.Set) goals.Flows {
 }
 
 func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	set, err := e.openGoalSet(g)
+	selected, others, err := e.selectGoals(g.Choice)
 	if err != nil {
-		return nil, err
+		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
+		return nil, cmp.Or(unopened, err)
 	}
-	all, err := beside.AdoptAll(ctx, set.IDs, e.flowOpener(g, set), r)
+	var ids []string
+	sets := map[string]*goals.Set{}
+	for _, found := range selected {
+		if sets[found.ID] != nil {
+			found.Excluded = "another Goal has the same id"
+			others = append(others, found)
+			continue
+		}
+		ids, sets[found.ID] = append(ids, found.ID), found.Set
+	}
+	all, err := beside.AdoptAll(ctx, ids, func(id string) (*cutover.Flow, error) { return e.flowOpener(g, sets[id])(id) }, r)
 	if all == nil {
 		return nil, err
 	}
@@ -87,6 +99,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		b.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
 	}
 	a.Show(b)
+	e.nameOtherGoals(a, others)
 	if err != nil && all.Adopted > 0 {
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
 	}

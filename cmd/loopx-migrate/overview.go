@@ -19,18 +19,22 @@ func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.
 		return nil, usageError("command_required", "no command was given; see loopx-migrate --help")
 	}
 	g.GoalID, g.StateFile = "", ""
-	set, err := goals.Open(e.defaultToEnclosingProject(g.Choice), e.readSurroundings)
+	selected, others, err := e.selectGoals(e.defaultToEnclosingProject(g.Choice))
 	if err != nil && hold.AsRefusal(err).Reason != goals.RootOpen {
 		return nil, err
 	}
-	if err != nil || len(set.IDs) == 0 {
-		return &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
-			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}, nil
-	}
 	e.words = []string{"status"}
-	a, err := e.examineAllGoals(ctx, e.newGoalRows(set))
+	if len(selected) == 0 {
+		a := &answer.Answer{Status: answer.Done, Next: []string{"demo"}, Alone: true,
+			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry."}
+		e.nameOtherGoals(a, others)
+		return a, nil
+	}
+	set := selected[0].Set
+	a, err := e.examineAllGoals(ctx, e.newGoalRows(selected))
 	if a != nil && len(a.Tables) > 0 {
 		a.Tables[0].Title = fmt.Sprint("Goals of ", e.shortenPath(cmp.Or(set.Choice.Registry, set.Root)))
 	}
+	e.nameOtherGoals(a, others)
 	return a, err
 }

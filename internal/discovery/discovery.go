@@ -21,11 +21,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Found is a Goal that export --all has to back up. If Set is nil, Err says why it cannot, and ID may be the name of a file.
+// Found is a Goal. If Set is nil, it cannot be opened, and ID may be the name of a file.
 type Found struct {
 	ID  string
 	Set *goals.Set
 	Err error
+	// Excluded says why SelectGoals did not select it, unless Err does.
+	Excluded string
+
+	inTransfer bool // it was handed over, or is being restored
 }
 
 // goalSearch collects the Goals of a machine.
@@ -39,7 +43,7 @@ type goalSearch struct {
 // FindGoals lists every Goal that has a store or a registry entry, or only those of a project's registry
 // that c names. The machine's registry is not enough: loopx project register does not write it.
 func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
-	s := goalSearch{surroundings: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
+	s := newSearch(around)
 	first, err := goals.OpenAll(c, s.surroundings)
 	root := pathname.Resolve(c.RuntimeRoot, around.Folder)
 	if named := cmp.Or(c.Registry, around.Registry); named != "" && filepath.Base(named) != registry.Global {
@@ -58,24 +62,34 @@ func FindGoals(c goals.Choice, around fence.Surroundings) ([]Found, error) {
 	if err != nil && !pathname.Exists(root) {
 		return nil, err
 	}
+	s.addMachine(root, c, around)
+	return s.found, nil
+}
+
+func newSearch(around fence.Surroundings) *goalSearch {
+	return &goalSearch{surroundings: func() (fence.Surroundings, error) { return around, nil }, opened: map[string]bool{}, listed: map[[3]string]bool{}}
+}
+
+// addMachine adds the Goals of a runtime root, and of the enclosing project unless c names a location.
+func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surroundings) {
 	machine := filepath.Join(root, registry.Global)
 	s.addRegistry(machine, root, c.RuntimeRoot)
+	if c.Registry == "" && c.RuntimeRoot == "" {
+		s.addRegistry(registry.Enclosing(around.Folder), "", "")
+	}
 	entries, _ := registry.Read(machine) // addRegistry has reported any error
 	for _, entry := range entries.Entries {
 		if own := entry.Text("source_registry"); own != "" { // the project's registry may have Goals that the machine's lacks
 			s.addRegistry(pathname.Resolve(own, entry.Text("repo")), root, "")
 		}
 	}
-	if own := registry.Enclosing(around.Folder); c.Registry+c.RuntimeRoot == "" {
-		s.addRegistry(own, "", "")
-	}
 	s.addStores(root, around)
-	return s.found, nil
 }
 
 func (s *goalSearch) add(set *goals.Set) {
+	s.opened[set.Choice.Registry] = true
 	for _, id := range set.IDs {
-		home, _ := set.Home(id) // the Goal's export reports the error
+		home, _ := set.Home(id) // the Goal's command reports the error
 		if key := [3]string{set.Root, id, home.Registration.Project}; !s.listed[key] {
 			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
 			s.found = append(s.found, Found{ID: id, Set: set})
@@ -97,8 +111,8 @@ func (s *goalSearch) addRegistry(path, root, given string) {
 	}
 }
 
-// addStores adds the Goals that have a store or a selector, as a Goal that was handed over does, but that were not
-// found in any registry.
+// addStores adds the Goals that have files in the runtime root, but were not found in any registry so far. One
+// whose project is not found either counts only if it has a store or a selector, as a Goal that was handed over does.
 func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 	stores := map[string]bool{}
 	for _, pattern := range []string{"authority/sqlite-v0/authority-*.sqlite", "authority/file-v0/authority-store-*.json", "authority/provider-*.json"} {
@@ -117,22 +131,24 @@ func (s *goalSearch) addStores(root string, around fence.Surroundings) {
 		for _, path := range []string{place.Database(), place.Journal(), place.Selector()} {
 			delete(stores, path)
 		}
-		if !hasStore || s.listed[[3]string{root, id}] {
+		if s.listed[[3]string{root, id}] {
 			continue
 		}
-		if open, _ := record.Open(manifest.Open(place)); open == nil { // export reports a damaged record
+		transfer, _ := record.Open(manifest.Open(place)) // the Goal's command reports a damaged record
+		if transfer == nil {
 			if projects == nil {
 				projects = registriesInHome(around.Home)
 			}
 			s.addProjectOf(place, projects)
 		}
-		if !s.listed[[3]string{root, id}] {
+		if hasStore && !s.listed[[3]string{root, id}] {
 			s.add(&goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{id}})
+			s.found[len(s.found)-1].inTransfer = transfer != nil
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(stores)) {
 		s.found = append(s.found, Found{ID: filepath.Base(path), Err: hold.Refuse(hold.KindRefused, "goal_not_registered",
-			"nothing says which Goal %s belongs to; run export in its project, or move the file away", path)})
+			"nothing says which Goal %s belongs to; run this command in its project, or move the file away", path)})
 	}
 }
 
@@ -196,6 +212,10 @@ func (s *goalSearch) addProjectOf(place authority.Place, registries []string) {
 
 // namesOwnProject reports whether an entry of a project's registry is about the project that holds that registry.
 func namesOwnProject(path string, entry registry.Object) bool {
-	project := pathname.Resolve(filepath.Dir(filepath.Dir(path)), "")
+	project := projectOf(path)
 	return pathname.Same(pathname.Resolve(entry.Text("repo"), project), project)
+}
+
+func projectOf(registryPath string) string {
+	return pathname.Resolve(filepath.Dir(filepath.Dir(registryPath)), "")
 }

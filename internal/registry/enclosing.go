@@ -10,16 +10,19 @@ import (
 // Enclosing returns the registry of the nearest project at or above a folder, or "". Like git, it stops at a
 // project that belongs to another user, because a project determines which LoopX program is run.
 func Enclosing(folder string) string {
-	for below := ""; folder != below; below, folder = folder, filepath.Dir(folder) {
-		path := filepath.Join(folder, ".loopx", "registry.json")
-		info, err := os.Stat(path)
-		switch {
-		case err != nil || !info.Mode().IsRegular():
-		case system.Foreign(path, info):
-			return ""
-		default:
-			return path
-		}
+	if path, isForeign := Nearest(folder); !isForeign {
+		return path
 	}
 	return ""
+}
+
+// Nearest is like Enclosing, but also returns a registry that belongs to another user.
+func Nearest(folder string) (path string, isForeign bool) {
+	for below := ""; folder != below; below, folder = folder, filepath.Dir(folder) {
+		path := filepath.Join(folder, ".loopx", "registry.json")
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			return path, system.Foreign(path, info)
+		}
+	}
+	return "", false
 }

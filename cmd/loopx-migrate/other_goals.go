@@ -1,0 +1,54 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+)
+
+// selectGoals returns the Goals that a command with --all acts on, and the others that were found.
+func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Found, err error) {
+	around, err := e.readSurroundings()
+	if err != nil {
+		return nil, nil, err
+	}
+	return discovery.SelectGoals(choice, around)
+}
+
+// otherGoal is a Goal that a command with --all has left alone.
+type otherGoal struct {
+	Goal     string   `json:"goal_id,omitempty"` // empty if its registry was not read
+	Sentence string   `json:"sentence"`
+	Argv     []string `json:"argv,omitempty"`
+}
+
+// nameOtherGoals lists the Goals that a command has left alone, each with the same command for that Goal.
+func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found) {
+	if a == nil || len(others) == 0 {
+		return
+	}
+	words := withoutFlags(e.words, "all", "since", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
+	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
+	for _, found := range others {
+		other := otherGoal{Sentence: found.Excluded}
+		if found.Err != nil {
+			other.Sentence = hold.AsRefusal(found.Err).Sentence
+		}
+		table.Add(found.ID + ": " + other.Sentence)
+		if found.Set != nil {
+			location := "--registry=" + found.Set.Choice.Registry
+			if found.Set.Choice.Registry == "" {
+				location = "--runtime-root=" + found.Set.Root
+			}
+			other.Goal, other.Argv = found.ID, e.commandFormatter().Line(slices.Concat([]string{"--goal-id=" + found.ID, location}, words))
+			table.Add(screen.Shell(other.Argv))
+		}
+		facts = append(facts, other)
+	}
+	a.Show(table)
+	a.Fact("other_goals", facts)
+}

@@ -1,0 +1,59 @@
+package discovery
+
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+)
+
+// SelectGoals divides the Goals of FindGoals. A command may change those of the machine's registry and of the
+// enclosing project, and has to name the others. A registry or runtime root that the user names is the whole scope.
+func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []Found, err error) {
+	s := newSearch(around)
+	first, err := goals.OpenAll(c, s.surroundings)
+	isNamed := c.Registry != "" || c.RuntimeRoot != "" || around.Registry != ""
+	project, isForeign := registry.Nearest(around.Folder)
+	if !isNamed && err != nil && hold.AsRefusal(err).Reason == goals.RootOpen && project != "" && !isForeign {
+		first, err = goals.Open(goals.Choice{Registry: project}, s.surroundings) // in a subfolder, on a machine without a registry
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if first.Choice.Registry == "" && !isNamed && !isForeign {
+		s.addRegistry(project, "", "") // it knows more about its Goals than a bare runtime root does
+	}
+	s.add(first)
+	if isNamed {
+		return s.found, nil, nil
+	}
+	s.addMachine(first.Root, c, around)
+	for _, found := range slices.DeleteFunc(s.found, func(f Found) bool { return f.inTransfer }) {
+		switch {
+		case found.Err != nil:
+		case found.Set.Choice.Registry == project && project != "" && isCopyFromElsewhere(found, around.Home):
+			found.Excluded = "this project's registry has the paths of another machine or folder"
+		case found.Set == first, found.Set.Choice.Registry == project && project != "" && !isForeign:
+			selected = append(selected, found)
+			continue
+		default:
+			found.Excluded = "the machine's registry does not list it"
+		}
+		others = append(others, found)
+	}
+	if isForeign && !s.opened[project] {
+		others = append(others, Found{ID: project, Excluded: "it belongs to another user, so it was not read; run this command as that user"})
+	}
+	return selected, others, nil
+}
+
+// isCopyFromElsewhere reports whether a Goal's registry was written for another folder, as in a git clone.
+func isCopyFromElsewhere(found Found, home string) bool {
+	path, root := found.Set.Choice.Registry, found.Set.Root
+	entries, _ := registry.Read(path) // the set was read from it
+	isRootLocal := pathname.Exists(root) || pathname.Within(root, home) || pathname.Within(root, projectOf(path))
+	return !isRootLocal || !namesOwnProject(path, entries.Entry(found.ID))
+}
