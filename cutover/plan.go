@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -100,13 +101,12 @@ func Held(p Plan) error {
 	if len(left) == 0 {
 		return nil
 	}
-	sentence := "the plan needs an answer to %s"
-	if slices.ContainsFunc(left, func(h hold.Hold) bool {
-		return !h.Acceptable && h.Code != hold.WritersRunning && h.Code != hold.ModeUnsaid
-	}) {
-		sentence = "the plan is blocked by %s"
+	sentence, named := "the plan needs an answer to %s", left
+	blocking := slices.DeleteFunc(slices.Clone(left), func(h hold.Hold) bool { return h.Acceptable || reason.Of(h.Code).Question })
+	if len(blocking) > 0 {
+		sentence, named = "the plan is blocked by %s", blocking
 	}
-	r := hold.Refuse(hold.KindRefused, left[0].Code, sentence, screen.Count(len(left), "hold"))
+	r := hold.Refuse(hold.KindRefused, named[0].Code, sentence, screen.Count(len(named), "hold"))
 	r.Holds = left
 	return r
 }

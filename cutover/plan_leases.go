@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
@@ -34,10 +35,12 @@ func leasesOfMarkdownFiles(goal *legacy.Goal) map[string][]byte {
 // releases the lease. It also warns if --wait ends before the leases do. The command contains the holder's
 // idempotency key, so it must not be part of a hold: holds are stored, and notes are not.
 func (pl planner) describeRunningLeases(p *Plan, holds []hold.Hold, leases map[string][]byte) {
+	described := map[string]bool{}
 	for _, h := range holds {
-		if h.Code != hold.LeaseActive || leases[h.Record] == nil {
+		if !reason.Of(h.Code).EndsWithLease || leases[h.Record] == nil || described[h.Record] {
 			continue
 		}
+		described[h.Record] = true
 		lease := canonical.MapOf(leases[h.Record])
 		if ends, err := time.Parse(time.RFC3339, lease.Text("expires_at")); err == nil && ends.After(p.leasesEnd) {
 			p.leasesEnd = ends

@@ -240,6 +240,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 	}
 	p.Holds = append(hold.OncePerRecord(append(holds, others...)), attested)
 	hold.Sort(p.Holds)
+	pl.addRepairCommands(&p, goal)
 	return p, nil
 }
 
@@ -250,6 +251,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	id := pl.f.Place.GoalID()
 	holds := hold.Files(goal, id, pl.f.Registration)
+	pl.locateMarkdownHolds(holds, goal)
 	if len(goal.Files.LockHolder) > 0 {
 		return holds, nil
 	}

@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -26,6 +27,9 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, f := range goal.Findings {
 		if f.Code == legacy.CodeRowsUnlisted {
 			notes = append(notes, Note{"Not migrated", f.Detail})
+		}
+		if f.Code == "box_contradicts_status" {
+			notes = append(notes, Note{"Box", f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail})
 		}
 		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {
 			notes = append(notes, note)

@@ -1,7 +1,6 @@
 package hold
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -59,8 +58,14 @@ func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds [
 	if change == nil {
 		return nil
 	}
+	staysBehind := map[string]bool{}
+	for _, f := range goal.Findings {
+		if f.Code == legacy.CodeLeaseOutside {
+			staysBehind[f.TodoID] = true
+		}
+	}
 	for _, lease := range goal.Leases {
-		if change.To == softClaim && lease.Status() == "active" {
+		if change.To == softClaim && lease.Status() == "active" && !staysBehind[lease.TodoID] {
 			holds = append(holds, Hold{Code: "lease_in_soft_claim", Record: lease.TodoID,
 				Detail: "the lease was never released, so under soft_claim no agent could update its Todo"})
 		}
@@ -71,22 +76,14 @@ func handoffModeHolds(goal *legacy.Goal, registered fence.Registration) (holds [
 	return append(holds, unregisteredOwnerHolds(goal, registered.Agents)...)
 }
 
-// unregisteredOwnerHolds returns a hold for each open Todo that an unregistered agent has claimed.
-// The suggested command names all agents, because loopx configure-goal replaces the whole list.
+// unregisteredOwnerHolds returns a hold for each open Todo that an unregistered agent has claimed. The claim moves
+// as it is, so only the owner can say whether that matters.
 func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
-	var claims []*legacy.Row
-	all := slices.Clone(agents)
 	for _, row := range goal.Listing.Rows {
 		if owner := row.Fields.Text("claimed_by"); owner != "" && !row.Archived && !row.Done && !slices.Contains(agents, owner) {
-			claims, all = append(claims, row), append(all, owner)
+			holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID, Acceptable: true,
+				Detail: owner + " claimed this Todo but is not an agent of the Goal; the claim stays, and keeps other agents from the Todo"})
 		}
-	}
-	slices.Sort(all)
-	flags := strings.Join(slices.Compact(all), " --registered-agent ")
-	for _, row := range claims {
-		holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID,
-			Detail: fmt.Sprintf("%s claimed this Todo but is not an agent of the Goal: loopx configure-goal --goal-id %s --registered-agent %s --execute",
-				row.Fields.Text("claimed_by"), goal.Files.Goal, flags)})
 	}
 	return holds
 }
@@ -99,7 +96,7 @@ func ModeMeans(m *manifest.Mode) []string {
 	}
 	means := map[string]string{
 		softClaim: "claims are kept, and agents can no longer take leases",
-		hardLease: "claims are kept, and an agent must take the lease of a claimed Todo before it changes or completes it",
+		hardLease: "claims are kept, and an agent must take the lease of a Todo before it claims, changes or completes it",
 	}
 	return []string{"after the promotion agents hand over work in mode " + m.To + " instead of " + m.From + ": " + means[m.To]}
 }

@@ -26,7 +26,7 @@ func Outside(registration fence.Registration, id string) []Hold {
 	if !registration.Outside() {
 		return nil
 	}
-	return []Hold{{Code: StateOutside, Record: id,
+	return []Hold{{Code: StateOutside, Record: id, Local: "[" + registration.StateFile + "]",
 		Detail: "the state file is outside the project's folder, and a rollback would write it: move it into the project"}}
 }
 
@@ -37,7 +37,7 @@ func Beside(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
 		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store would briefly become the authority during a rollback: " +
-			"finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away"})
+			"finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away", Local: "[" + paths[finding] + "]"})
 	}
 	return holds
 }

@@ -92,6 +92,6 @@ const (
 	CodeLeaseOverlap       = "lease_scopes_overlap"
 	CodeLeaseResidue       = "lease_residue" // left by a crashed writer; LoopX ignores it
 	CodeLeaseStranger      = "lease_stranger"
-	CodeLeaseFenceHeld     = "lifecycle_fence_held"
-	CodeLeaseFenceReadable = "lifecycle_fence_unreadable"
+	CodeLeaseFenceHeld     = "lifecycle_fence_held"       // no longer raised
+	CodeLeaseFenceReadable = "lifecycle_fence_unreadable" // no longer raised
 )

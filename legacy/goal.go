@@ -1,8 +1,8 @@
 package legacy
 
 import (
-	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -27,22 +27,7 @@ type Goal struct {
 func Inspect(files Files, now time.Time) *Goal {
 	g := &Goal{Files: files, Clock: now}
 	g.inspectStateFile()
-	g.Leases, g.Findings = parseAndCheckLeases(g.Findings, files)
-	active, claimants := g.activeIDs(), g.claimants()
-	for _, lease := range g.Leases {
-		if f := activeLeaseFinding(lease, now); f != nil {
-			g.Findings = append(g.Findings, *f)
-			if claimant := claimants[lease.TodoID]; claimant != "" && claimant != lease.Owner() {
-				g.addFinding(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
-					Detail: "one agent claimed the Todo and another one holds its lease: the claim blocks what the holder does"})
-			}
-		}
-		if g.Listing != nil && !active[lease.TodoID] {
-			g.addFinding(Finding{Code: CodeLeaseOutside, File: lease.File, TodoID: lease.TodoID,
-				Detail: "its Todo is archived or gone; the file stays where it is and keeps its epoch"})
-		}
-	}
-	g.Findings = append(g.Findings, findOverlaps(g.Leases)...)
+	g.inspectLeases()
 	for _, log := range files.EventLogs {
 		if log.Size > 0 {
 			g.addFinding(Finding{Code: CodeEventLog, Weight: Blocking, Key: log.Name,
@@ -66,33 +51,32 @@ func (g *Goal) claimants() map[string]string {
 	return claimants
 }
 
-func parseAndCheckLeases(findings []Finding, files Files) ([]Lease, []Finding) {
-	leases, found := parseLeases(files.Goal, files.Leases)
-	findings = append(findings, found...)
-	for _, e := range files.LifecycleFences {
-		if code, detail := checkLifecycleFence(e); code != "" {
-			findings = append(findings, Finding{Code: code, Weight: Blocking, File: ".lifecycle-fences/" + e.Name, Detail: detail})
+// inspectLeases checks the lease folder. LoopX's lifecycle receipts there are not read: a refused command leaves one
+// open, and a writer that is inside a change holds the locks that a freeze waits for.
+func (g *Goal) inspectLeases() {
+	var unparsed []Finding
+	g.Leases, unparsed = parseLeases(g.Files.Goal, g.Files.Leases)
+	active, claimants := g.activeIDs(), g.claimants()
+	moves := func(todoID string) bool { return g.Listing == nil || active[todoID] }
+	for _, f := range unparsed {
+		if f.Weight == Blocking && !moves(strings.TrimSuffix(f.File, ".json")) {
+			f.Weight, f.Detail = Acceptable, f.Detail+"; no active Todo has this name, so the file stays behind"
+		}
+		g.addFinding(f)
+	}
+	for _, lease := range g.Leases {
+		if !moves(lease.TodoID) {
+			g.addFinding(Finding{Code: CodeLeaseOutside, File: lease.File, TodoID: lease.TodoID,
+				Detail: "its Todo is archived or gone; the file stays where it is and keeps its epoch"})
+		} else if f := activeLeaseFinding(lease, g.Clock); f != nil {
+			g.addFinding(*f)
+			if claimant := claimants[lease.TodoID]; claimant != "" && claimant != lease.Owner() {
+				g.addFinding(Finding{Code: CodeLeaseNotClaimant, File: lease.File, TodoID: lease.TodoID,
+					Detail: "one agent claimed the Todo and another one holds its lease: the claim blocks what the holder does"})
+			}
 		}
 	}
-	return leases, findings
-}
-
-// checkLifecycleFence reports a task_lease_fence_receipt_v0 that is unreadable or not closed. An open one
-// means that a writer has checked its lease but has not finished changing its Todo.
-func checkLifecycleFence(e LeaseEntry) (code, detail string) {
-	if residueName().MatchString(e.Name) || lockName().MatchString(e.Name) {
-		return "", ""
-	}
-	var receipt struct {
-		State string `json:"state"`
-	}
-	switch err := json.Unmarshal(e.Bytes, &receipt); {
-	case err != nil || receipt.State == "":
-		return CodeLeaseFenceReadable, "a lifecycle fence that cannot be read"
-	case receipt.State == "closed":
-		return "", ""
-	}
-	return CodeLeaseFenceHeld, "a writer holds a lease for a change that is not finished: " + receipt.State
+	g.Findings = append(g.Findings, findOverlaps(g.Leases)...)
 }
 
 func (g *Goal) addFinding(f Finding) { g.Findings = append(g.Findings, f) }

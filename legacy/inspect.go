@@ -106,7 +106,7 @@ func isLockUnreleased(text []byte) bool {
 func (g *Goal) inspectEncodingAndHandoffMode() {
 	d := g.Document
 	if bytes.HasPrefix(d.src, []byte("\ufeff")) {
-		g.addFinding(Finding{Code: CodeByteOrderMark, Weight: Blocking, Line: 1, Detail: "a byte order mark hides the first line from LoopX; remove it"})
+		g.addFinding(Finding{Code: CodeByteOrderMark, Weight: Acceptable, Line: 1, Detail: "a byte order mark hides the first line from LoopX, and with it any handoff mode in the front matter"})
 	}
 	if bytes.Contains(d.src, []byte("\r")) {
 		g.addFinding(Finding{Code: CodeCarriageReturns, Detail: "lines end with CR; LoopX 0.5.1 rewrites the whole file to LF"})
@@ -116,7 +116,7 @@ func (g *Goal) inspectEncodingAndHandoffMode() {
 		g.addFinding(Finding{Code: CodeModeInvalid, Weight: Blocking, Key: "handoff_mode", Value: mode, Detail: "LoopX does not know this handoff mode"})
 	}
 	if old, _ := d.HandoffMode(Release051); old != mode {
-		g.addFinding(Finding{Code: CodeModeDiffers, Weight: Blocking, Key: "handoff_mode", Detail: "LoopX 0.5.1 reads another mode than later releases, as the front matter holds three hyphens inside a value or a value in another spelling"})
+		g.addFinding(Finding{Code: CodeModeDiffers, Weight: Acceptable, Key: "handoff_mode", Detail: "LoopX 0.5.1 reads another mode than later releases, as the front matter holds three hyphens inside a value or a value in another spelling"})
 	}
 	if d.unclosedLine >= 0 {
 		g.addFinding(Finding{Code: CodeOpenFence, Line: d.unclosedLine + 1, Detail: "this fence or comment is never closed: LoopX does not see what follows"})
@@ -182,6 +182,9 @@ func (g *Goal) inspectRow(row *Row) {
 	}
 	if role := row.Fields.Text("role"); !row.Archived && role != "" && role != string(row.Role) {
 		add(CodeRoleContradicts, Note, "the line says "+role+"; the section counts")
+	}
+	if box, _ := parseTask(g.Document.lineText(row.Line - 1)); box.status() == "done" && !row.Done || box.status() == "open" && row.Status == "done" {
+		add("box_contradicts_status", Note, "its box disagrees with status="+row.Status+"; LoopX goes by the status, and its next write resets the box")
 	}
 	for _, line := range row.metadataReadAsText {
 		g.addFinding(Finding{Code: CodeMetadataIsText, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})
@@ -257,8 +260,10 @@ func (g *Goal) inspectSections() {
 		}
 	}
 	switch {
-	case len(seen) == 0:
+	case len(seen) == 0 && len(g.unlisted) > 0: // every Todo would stay behind
 		g.addFinding(g.missingSectionFinding(Blocking, "there is no Todo section"))
+	case len(seen) == 0:
+		g.addFinding(g.missingSectionFinding(Acceptable, "there is no Todo section"))
 	case !seen[RoleAgent]:
 		g.addFinding(g.missingSectionFinding(Acceptable, "there is no section of agent Todos"))
 	}
@@ -298,13 +303,13 @@ func (d *Document) todoLookAlikeFinding(i int, t task, old *Row) Finding {
 	f.TodoID = old.TodoID
 	hidden := d.kinds[i] == kindProse || d.inDoubtfulFence[i] || d.unclosedLine >= 0 && i > d.unclosedLine
 	if hidden {
-		f.Code, f.Weight = CodeHiddenTodo, Blocking
-		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: move it into its section"
+		f.Code, f.Weight = CodeHiddenTodo, Acceptable
+		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: unless you move it into its section, it stays behind as text"
 	}
 	return f
 }
 
-// criticalFields are the fields that block a migration if the two grammars read them differently.
+// criticalFields are the fields that raise a hold if the two grammars read them differently.
 var criticalFields = []string{"todo_id", "role", "status", "claimed_by", "archive_state"}
 
 // compareRow reports the fields of one Todo that the two grammars read differently. It ignores the index,
@@ -329,7 +334,7 @@ func (g *Goal) compareRow(later, old *Row) {
 		}
 		weight := Note
 		if slices.Contains(criticalFields, name) {
-			weight = Blocking
+			weight = Acceptable
 		}
 		g.addFinding(Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID, Line: later.Line, Key: name,
 			Detail: "LoopX 0.5.1 and later releases read this field differently"})

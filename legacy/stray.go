@@ -50,7 +50,9 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 	written, _ := parseLeases(files.Goal, files.Leases)
 	for _, lease := range written {
 		ends, _ := lease.Expires()
-		if !leases[lease.acquisitionKey()] && (stray[lease.TodoID] || lease.Status() == "active" && ends.After(now)) {
+		stored := todos[lease.TodoID]
+		isForActiveTodo := len(stored) > 0 && stored[0].Text("archive_state") != "archive" // other leases are not imported
+		if !leases[lease.acquisitionKey()] && (stray[lease.TodoID] || isForActiveTodo && lease.Status() == "active" && ends.After(now)) {
 			s.Leased = append(s.Leased, lease.TodoID)
 		}
 	}

@@ -27,7 +27,11 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 	table := screen.Table{Title: title}
 	for _, kind := range hold.ByKind(holds) {
 		h := kind.Holds[0]
-		table.Mark(!h.Accepted, h.Code, describeHoldAcceptance(h, "may be accepted", "must be resolved")+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+formatHoldAdvice(h))
+		isQuestion, needs := reason.Of(h.Code).Question, "must be resolved"
+		if isQuestion {
+			needs = "needs your answer"
+		}
+		table.Mark(!h.Accepted && !isQuestion, h.Code, describeHoldAcceptance(h, "may be accepted", needs)+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+formatHoldAdvice(h))
 	}
 	return table
 }

@@ -32,15 +32,7 @@ func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
 	} else if len(holds) > 0 {
 		tables = append(tables, Holds(holds, false))
 	}
-	releases := screen.Table{Title: "If its agent has ended, release a lease with", Commands: true}
-	for _, note := range p.Notes {
-		if note.Label == screen.ReleaseLabel {
-			releases.Add(note.Text)
-		}
-	}
-	if len(releases.Rows) > 0 {
-		tables = append(tables, releases)
-	}
+	tables = append(tables, wording.CommandTables(p)...)
 	numbered := screen.Table{Title: "Steps"}
 	for i, effect := range p.Effects {
 		numbered.Add(fmt.Sprintf("%d.", i+1), effect)
@@ -69,7 +61,7 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 		t.Add("Copy", "copied through cursor "+p.Target.Copied.String())
 	}
 	for _, note := range p.Notes {
-		if note.Label != screen.ReleaseLabel {
+		if !wording.IsCommand(note) {
 			t.Add(note.Label, note.Text)
 		}
 	}

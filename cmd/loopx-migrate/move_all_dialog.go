@@ -196,7 +196,12 @@ func (b *batch) describePlan(r *goalRow) string {
 
 // overviewTables returns the preview of the whole batch.
 func (b *batch) overviewTables() []screen.Table {
-	return []screen.Table{b.goalsTable(), b.holdsTable(), b.notesTable(slices.Concat(b.rowsWithStatus(goalReady), b.rowsShownAs(goalWaiting), b.rowsShownAs(goalUnconfirmed)))}
+	var held []cutover.Plan
+	for _, row := range b.rowsWithStatus(goalBlocked) {
+		held = append(held, planOf(row.answer))
+	}
+	notes := b.notesTable(slices.Concat(b.rowsWithStatus(goalReady), b.rowsShownAs(goalWaiting), b.rowsShownAs(goalUnconfirmed)))
+	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, wording.CommandTables(held...), []screen.Table{notes})
 }
 
 // holdsTable says why Goals are not ready, with one row for each kind of hold. It omits holds that a question
@@ -249,6 +254,7 @@ func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 
 func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	notes, _ := row.Facts["notes"].([]cutover.Note)
+	notes = slices.DeleteFunc(slices.Clone(notes), wording.IsCommand)
 	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
 		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
 	}

@@ -32,7 +32,7 @@ func canResolveInteractively(holds []hold.Hold) bool {
 		if reason.Of(h.Code).EndsWithLease {
 			return !running
 		}
-		return h.Code != hold.ModeUnsaid && h.Code != hold.WritersRunning && (!h.Acceptable || hold.ByRecord(h.Code))
+		return !reason.Of(h.Code).Question && (!h.Acceptable || hold.ByRecord(h.Code))
 	})
 }
 

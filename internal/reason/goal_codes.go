@@ -39,8 +39,8 @@ func init() {
 		hold("state_file_shared",
 			"Two Goals name one state file.",
 			"Correct the registry."),
-		hold("second_state_file",
+		acceptableHold("second_state_file",
 			"The Goal has a state file that the registry does not name.",
-			"Decide which is current and remove the other."),
+			"Accept if the registry names the current one; the other stays as it is."),
 	)
 }

@@ -20,6 +20,8 @@ type Policy struct {
 	Recheck bool
 	// EndsWithLease holds go away when a running lease ends, so a command can wait for that.
 	EndsWithLease bool
+	// Question holds are no obstacle: a flag or a reply at the terminal answers them.
+	Question bool
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
@@ -41,3 +43,5 @@ func (e Entry) recheckedByFleet() Entry { e.Recheck = true; return e }
 func (e Entry) endsWithLease() Entry { e.EndsWithLease = true; return e }
 
 func (e Entry) clearedByPlanFlags(flags ...string) Entry { e.PlanFlags = flags; return e }
+
+func (e Entry) question() Entry { e.Question = true; return e }

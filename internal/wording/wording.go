@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 var actions = map[string]string{
@@ -58,11 +59,37 @@ func Store(kind authority.Kind) string {
 func Mode(mode string) string {
 	return map[string]string{
 		"soft_claim": "agents claim Todos and take no leases",
-		"hard_lease": "agents must lease a Todo to change or complete it",
+		"hard_lease": "agents must lease a Todo to claim, change or complete it",
 	}[mode]
 }
 
 // Hold explains a group of holds. The text may include a local path, so it is for the terminal only.
 func Hold(group hold.Group) string {
 	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
+}
+
+// IsCommand reports whether a note's text is a command of LoopX, which CommandTables shows.
+func IsCommand(note cutover.Note) bool {
+	return note.Label == screen.ReleaseLabel || note.Label == screen.RepairLabel
+}
+
+// CommandTables shows the commands of LoopX that clear the holds of blocked plans.
+func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
+	for _, kind := range []struct{ label, title string }{
+		{screen.ReleaseLabel, "If its agent has ended, release a lease with"},
+		{screen.RepairLabel, "To clear a hold with LoopX"},
+	} {
+		table := screen.Table{Title: kind.title, Commands: true}
+		for _, p := range plans {
+			for _, note := range p.Notes {
+				if note.Label == kind.label && cutover.Held(p) != nil {
+					table.Add(note.Text)
+				}
+			}
+		}
+		if len(table.Rows) > 0 {
+			tables = append(tables, table)
+		}
+	}
+	return tables
 }

@@ -1,0 +1,95 @@
+package cutover
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// addRepairCommands adds a note for each LoopX command that clears a hold on Markdown files. Unlike the text of a
+// hold, such a note is never wrapped, so it can be pasted into a shell.
+func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
+	has := func(code string) bool {
+		return slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == code })
+	}
+	add := func(words ...string) {
+		p.Notes = append(p.Notes, Note{screen.RepairLabel, screen.Shell(append([]string{"loopx"}, words...))})
+	}
+	onGoal, at := "--goal-id="+p.GoalID, pl.f.Registration
+	if has(legacy.CodeStateMissing) && filepath.Base(at.Path) == registry.Global && !pathname.Exists(at.Project) {
+		add("retire-global-goal", onGoal, "--execute")
+	}
+	if has("shadow_outbox_pending") {
+		add("authority-shadow", "drain", onGoal) // it changes the revision that the rollback has to name
+	} else if has("shadow_capture_active") {
+		if revision := pl.readShadowRevision(); revision != "" {
+			add("coordination-shadow", "rollback", onGoal, "--provider-revision="+revision, "--execute")
+		}
+	}
+	if has("claim_owner_not_registered") {
+		words := []string{"configure-goal", onGoal}
+		for _, agent := range agentsAndClaimants(goal, at.Agents) { // the command replaces the whole list
+			words = append(words, "--registered-agent="+agent)
+		}
+		add(append(words, "--execute")...)
+	}
+}
+
+// readShadowRevision returns the revision of the journal that LoopX's shadow capture writes, or "".
+func (pl planner) readShadowRevision() string {
+	text, err := system.ReadFile(filepath.Join(pl.f.Place.Root(), "authority-shadow", "file-v0", filepath.Base(pl.f.Place.Journal())))
+	if err != nil {
+		return ""
+	}
+	journal, err := canonical.Append(nil, text)
+	if err != nil {
+		return ""
+	}
+	return canonical.Text(canonical.Member(journal, "provider_revision"))
+}
+
+func agentsAndClaimants(goal *legacy.Goal, registered []string) []string {
+	agents := slices.Clone(registered)
+	for _, row := range goal.Listing.Rows {
+		if owner := row.Fields.Text("claimed_by"); owner != "" && !row.Archived && !row.Done && !slices.Contains(agents, owner) {
+			agents = append(agents, owner)
+		}
+	}
+	return agents
+}
+
+// locateMarkdownHolds gives each hold on the files the path, and if possible the line, that the user has to open.
+func (pl planner) locateMarkdownHolds(holds []hold.Hold, goal *legacy.Goal) {
+	places := map[[2]string]string{}
+	for _, f := range slices.Backward(goal.Holds()) {
+		places[[2]string{f.Code, hold.OfFinding(f, goal.Files.Goal).Record}] = pl.locateFinding(f)
+	}
+	for i, h := range holds {
+		if place := places[[2]string{h.Code, h.Record}]; place != "" && h.Code != hold.LeaseActive {
+			holds[i].Local = strings.TrimSpace(h.Local + " [" + place + "]")
+		}
+	}
+}
+
+func (pl planner) locateFinding(f legacy.Finding) string {
+	at := pl.f.Registration
+	switch {
+	case f.Code == legacy.CodeEventLog:
+		return cmp.Or(at.EventLogs[f.Key], filepath.Join(filepath.Dir(at.StateFile), f.Key))
+	case f.File != "":
+		return filepath.Join(pl.f.Place.LeaseDir(), f.File)
+	case f.Line > 0:
+		return at.StateFile + ":" + strconv.Itoa(f.Line)
+	}
+	return at.StateFile
+}
