@@ -48,8 +48,9 @@ type Health struct {
 	Rollback side.Room         `json:"-"`
 	Shared   sharedgoal.Report `json:"-"`
 
-	goal string
-	err  error
+	goal      string
+	needsExec bool
+	err       error
 }
 
 // Warning is a finding that does not decide whether agents can work.
@@ -133,6 +134,14 @@ func (h *Health) downgradeAnswer(answer, reason, cause string) (decides bool) {
 	return true
 }
 
+// describeGoal names the Goal, and how agents reach it if plain LoopX does not.
+func (h *Health) describeGoal() string {
+	if h.needsExec {
+		return h.goal + " through loopx-migrate exec"
+	}
+	return h.goal
+}
+
 func (h *Health) warn(reason, summary string) {
 	h.Warnings = append(h.Warnings, Warning{Reason: reason, Summary: summary})
 }
@@ -193,7 +202,8 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
 	x.checkTodosFitLoopXRequest(ctx, head)
 	if h.Answer == yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
-		h.Summary += " through loopx-migrate exec"
+		h.needsExec = true
+		h.Summary = "agents can work on " + h.describeGoal()
 	}
 	s.Idle = (s.Idle || x.needsNoMigration()) && h.err == nil && h.Answer != no && h.Running.PID == 0
 }

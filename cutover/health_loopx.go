@@ -24,6 +24,7 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	if freshReport == nil && x.runsLoopXDryRun() && h.Answer == yes && !isLoopXKnownIncompatible(known) {
 		freshReport = x.f.testLoopXCanWrite(ctx, x.seen)
 	}
+	defer x.reportRefusedTurn(ctx, freshReport) // any other finding comes first
 	if known != nil && known.Remedy != "" && freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable() {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -34,14 +33,27 @@ func (x examination) markAgentsGetNoTurn(reason, cause, remedy string, nextComma
 	x.suggestNextStep(remedy, nextCommand)
 }
 
-// checkRegistryIsUntracked is for the result of a move, whose check does not ask LoopX for a turn. Teams that share
-// a Goal through git often commit the registry too.
-func (x examination) checkRegistryIsUntracked(ctx context.Context) {
-	if x.Health.Answer != yes {
+// reportRefusedTurn reports that LoopX gave no turn after a move, or when this host last asked. No check has failed
+// in either case, so the exit status stays.
+func (x examination) reportRefusedTurn(ctx context.Context, freshReport *loopx.Report) {
+	h := &x.Health
+	if h.Answer == no || !x.Position.Live() {
 		return
 	}
-	if cause, remedy := check.FindTrackedRegistry(ctx, x.f.Goal()); cause != "" {
-		x.markAgentsGetNoTurn(loopx.CheckFailed, "LoopX gives no turn: "+cause, remedy, Request{Command: "status"})
+	var turn loopx.Turn
+	if freshReport != nil && freshReport.Passed() {
+		turn = freshReport.Turn
+	} else if c, err := x.f.findLoopX(ctx); err == nil && c.Release != "" {
+		last, err := c.RecordedNoTurn()
+		if err != nil {
+			h.downgradeAnswer(unknown, "record_unreadable", "the record of a refused turn cannot be read: "+hold.AsRefusal(err).Sentence)
+		} else if last != nil && (last.Store == authority.KindLegacy || x.f.InStore(x.seen)) { // some rules apply only in stores
+			turn.Refusal = "as of " + last.At.Format("2006-01-02 15:04 MST") + ", " + last.Summary
+		}
+	}
+	if turn.Refusal != "" {
+		h.downgradeAnswer(no, loopx.CheckFailed, turn.Refusal)
+		x.suggestNextStep(turn.Remedy, Request{Command: "status"})
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -108,7 +107,7 @@ func (f *Flow) CheckLoopX(ctx context.Context) (*loopx.Report, error) {
 	}
 	if report.Status != loopx.NotChecked {
 		report.CheckedAt = f.Now()
-		if err := c.Save(ctx, seen.Verdict.Kind, report); err != nil {
+		if err := errors.Join(c.Save(ctx, seen.Verdict.Kind, report), c.SaveTurn(seen.Verdict.Kind, report)); err != nil {
 			report.Summary += "; the result could not be recorded (" + hold.AsRefusal(err).Sentence + ")"
 		}
 	}
@@ -133,21 +132,12 @@ func (f *Flow) testLoopXReadsGoal(ctx context.Context, c check.Checker, seen See
 	}
 	if f.areLocksBusy() {
 		c.Installation = c.Installation.With(loopx.NoDryRun)
-	} else if movedWithRepeatedSection(m) {
-		c.Installation = c.Installation.With(loopx.DryRunEachGoal) // also asks whether an agent would get a turn
 	}
 	report := c.List(ctx, seen.Authority())
-	if report.Unusable() && f.changedByOtherCommand(ctx, seen) {
+	if (report.Unusable() || report.Turn.Refusal != "") && f.changedByOtherCommand(ctx, seen) {
 		return c.NotChecked("another command was changing the Goal meanwhile")
 	}
 	return report
-}
-
-// movedWithRepeatedSection reports whether the Goal left a state file with two Todo sections of one role. LoopX
-// lists and commits to such a Goal, so only the question for a turn shows that agents cannot work.
-func movedWithRepeatedSection(m *manifest.Manifest) bool {
-	return m != nil && m.Rollback == nil &&
-		slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == legacy.CodeSectionRepeated })
 }
 
 // areLocksBusy reports whether another command is running or a lock is stuck. LoopX's dry run of a
@@ -168,8 +158,8 @@ func (f *Flow) changedByOtherCommand(ctx context.Context, oldState Seen) bool {
 }
 
 // testLoopXCanWrite has the installed LoopX test the Goal, normally by a dry run of a write. It
-// returns nil if LoopX was not run or the result is inconclusive. A failure is not recorded, since
-// it may occur only in this user's environment.
+// returns nil if LoopX was not run or the result is inconclusive. Of failures, only a missing turn is
+// recorded, since any other may occur only in this user's environment.
 func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	c, err := f.findLoopX(ctx)
 	if err != nil || c.Release == "" || f.areLocksBusy() || isLoopXHoldAccepted(seen.Snapshot.Manifest, c.Release, loopx.TrialFailed) {
@@ -179,7 +169,7 @@ func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 	last, unread := c.Recorded(ctx)
 	if last != nil && !last.Passed { // the last check failed, perhaps on a read, which a dry run does not test
 		report = f.testLoopXReadsGoal(ctx, c, seen)
-	} else if report = c.DryRun(ctx, seen.Verdict.Kind); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
+	} else if report = c.DryRun(ctx, seen.Authority()); report.Unusable() && f.changedByOtherCommand(ctx, seen) {
 		return nil
 	}
 	if report == nil || !report.Tells() {
@@ -189,9 +179,10 @@ func (f *Flow) testLoopXCanWrite(ctx context.Context, seen Seen) *loopx.Report {
 		return report
 	}
 	report.CheckedAt = f.Now()
-	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // status must not create the migration folder
+	if _, err := os.Stat(f.Folder.Dir()); err == nil && unread == nil && !report.Unusable() { // a pass is not worth a new migration folder
 		_ = c.Save(ctx, seen.Verdict.Kind, report) // status must work on a read-only disk
 	}
+	_ = c.SaveTurn(seen.Verdict.Kind, report) // likewise
 	return report
 }
 

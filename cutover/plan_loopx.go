@@ -62,6 +62,9 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addLoopXProblemHold(&p, c.Release, problem)
+	if files && projection != nil && problem == nil && err == nil {
+		err = pl.forecastTurn(ctx, c, &p, layout, projection)
+	}
 	return p, err
 }
 

@@ -29,10 +29,10 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		checked = nil // a preview's report describes the planned store, not the current one
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
-	if checked != nil {
-		examination{Status: &s, f: f}.checkRegistryIsUntracked(statusCtx)
-	}
 	h := s.Health
+	if checked != nil && !checked.Turn.Given && h.Answer == yes { // LoopX was not asked about a turn, or did not tell
+		h.Summary = "agents can write to " + h.describeGoal()
+	}
 	if result.Health, result.Agents = &h, h.Agents; err == nil {
 		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.
 		// In all other cases the command's own suggestion stays: the next step of an open migration, or a

@@ -69,8 +69,8 @@ func (j *journey) travel() {
 	j.migrate()
 	j.work()
 	j.checkStateFile()
-	j.checkStatus()
 	worked := j.observe()
+	j.checkStatus(worked)
 	j.backUpAndRestore(worked)
 	j.rollBack(worked)
 	j.migrate()
@@ -101,7 +101,7 @@ func (j *journey) tool(words ...string) answer {
 	return j.inProject(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
 }
 
-var printedLoopXCommand = regexp.MustCompile(`loopx (task-lease release|configure-goal) [^"]*?(--expected-version=\d+|--execute)`)
+var releaseCommand = regexp.MustCompile(`loopx task-lease release [^"]*`)
 
 // followPreview does only what a preview prints, until it prints the command to execute.
 func (j *journey) followPreview(words ...string) (execute []string) {
@@ -112,7 +112,7 @@ func (j *journey) followPreview(words ...string) (execute []string) {
 		if a.exit == 0 {
 			return a.signed(j.t)
 		}
-		repairs := printedLoopXCommand.FindAllString(a.text, -1)
+		repairs := releaseCommand.FindAllString(a.text, -1)
 		for _, repair := range slices.Compact(slices.Sorted(slices.Values(repairs))) {
 			j.ask(strings.Fields(repair)[1:]...).done(j.t)
 		}
@@ -166,10 +166,13 @@ func (j *journey) migrate() {
 	}
 	after := j.observe()
 	if strings.Contains(strings.Join(execute, " "), "loopx_no_turn") {
-		before.turns = after.turns // the preview has said that they change
+		if reflect.DeepEqual(before.turns, after.turns) {
+			j.t.Errorf("the preview held the move, and LoopX decides %v as before", after.turns)
+		}
+		before.turns = after.turns
 	}
 	j.compare("the migration", before, after)
-	if says := result.is("facts", "health", "agents_can_work"); j.server == nil && (says == "yes") != after.isHealthy {
+	if says := result.is("facts", "health", "agents_can_work"); (says == "yes") != after.isHealthy {
 		j.t.Errorf("the move answers %q, and LoopX decides %v: %v", says, after.turns, result.at("facts", "health"))
 	}
 }
@@ -226,7 +229,7 @@ func (j *journey) observe() observation {
 	}
 	for _, agent := range j.agents {
 		a := j.askForTurn(agent)
-		o.turns[agent] = map[string]any{"ok": a.at("ok"), "should_run": a.at("should_run"), "decision": a.at("decision")}
+		o.turns[agent] = map[string]any{"ok": a.at("ok"), "should_run": a.at("should_run"), "decision": a.at("decision"), "health": a.at("status_health_ok")}
 		o.isHealthy = o.isHealthy || a.exit == 0
 	}
 	return o
@@ -301,18 +304,21 @@ func (j *journey) checkStateFile() {
 	}
 }
 
-func (j *journey) checkStatus() {
+func (j *journey) checkStatus(judged observation) {
 	a := j.tool("status")
-	warnings, _ := a.at("facts", "health", "warnings").([]any)
-	if a.exit != 0 {
-		warnings = append(warnings, a.fields)
+	health := a.at("facts", "health")
+	if (a.exit == 0) != judged.isHealthy {
+		j.t.Errorf("status exits with %d, and LoopX decides %v: %v", a.exit, judged.turns, health)
 	}
+	// A journal that has no turn is as easy to mend after the move, so its preview does not ask.
+	if !judged.isHealthy && !j.isPromoted() && !strings.Contains(j.announced, "no turn") {
+		j.t.Errorf("no preview announced that agents get no turn: %v", health)
+	}
+	warnings, _ := a.at("facts", "health", "warnings").([]any)
 	for _, warning := range warnings {
 		fields, _ := warning.(map[string]any)
-		code := answer{fields: fields}.reason()
-		isAnnounced := strings.Contains(j.announced, code) || code == "loopx_check_failed" && strings.Contains(j.announced, "no turn")
-		if !isAnnounced {
-			j.t.Errorf("status reports %s, which no preview announced: %v", code, a.at("facts", "health"))
+		if code := (answer{fields: fields}).reason(); code == "" || !strings.Contains(j.announced, code) {
+			j.t.Errorf("no preview announced the warning %v", warning)
 		}
 	}
 }

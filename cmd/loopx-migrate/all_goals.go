@@ -14,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -70,12 +69,8 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	if c.Command.Name == migrate.Restore {
 		return e.restoreAll(ctx, c, g)
 	}
-	ctx, endLoopX := check.Share(ctx)
-	defer func() {
-		if err := endLoopX(); err != nil {
-			e.progress.Warn("Warning: could not clean up after LoopX: " + hold.FirstLine(err))
-		}
-	}()
+	ctx, endLoopX := e.shareLoopX(ctx)
+	defer endLoopX()
 	if c.Command.Name == migrate.Export {
 		return e.exportAll(ctx, c, g)
 	}

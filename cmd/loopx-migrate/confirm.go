@@ -73,6 +73,8 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	if err != nil {
 		return nil, err
 	}
+	ctx, endLoopX := e.shareLoopX(ctx)
+	defer endLoopX()
 	s := e.newSubcommand(g.Choice, "confirm", "yes", "owner", "reason")
 	if c.IsSet("accept") {
 		s.addFlags(d.ownerAndReasonFlags...)

@@ -106,6 +106,9 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, rows []*go
 	}
 	if moved := b.rowsWithStatus(goalMoved); len(moved) > 0 {
 		a.Show(b.notesTable(moved))
+		if repairs := repairsTable(moved); len(repairs.Rows) > 0 {
+			a.Show(repairs)
+		}
 	}
 	return a, b.summarize(a)
 }

@@ -265,3 +265,14 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	return slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
 		Several: true, Shorten: b.shortenPath}.Consequences())
 }
+
+// repairsTable says what gives agents their turns back, for each moved Goal that has none.
+func repairsTable(moved []*goalRow) screen.Table {
+	t := screen.Table{Title: "To give agents their turns back"}
+	for _, row := range moved {
+		if report, ok := row.Facts["loopx"].(*loopx.Report); ok && report.Turn.Refusal != "" {
+			t.Add(row.Goal, report.Turn.Remedy)
+		}
+	}
+	return t
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
 // subcommand is a command that --confirm or --all runs for the operator. It goes through the same code as a
@@ -112,4 +113,14 @@ func holdsOf(a *answer.Answer) []hold.Hold {
 		return nil
 	}
 	return hold.Standing(a.Refusal.Holds)
+}
+
+// shareLoopX lets the subcommands under a context share LoopX's background process and its answers.
+func (e *env) shareLoopX(ctx context.Context) (_ context.Context, end func()) {
+	ctx, endLoopX := check.Share(ctx)
+	return ctx, func() {
+		if err := endLoopX(); err != nil {
+			e.progress.Warn("Warning: could not clean up after LoopX: " + hold.FirstLine(err))
+		}
+	}
 }

@@ -97,6 +97,7 @@ func (a *agent) checkLiveInTarget(ctx context.Context, g goal, item fleet.Item, 
 	case item.Verb == fleet.Cutover && f.Authority.Kind != "" && f.Authority.Kind != plan.Target:
 		// This happens after a manual rollback, or one that a restored database has forgotten.
 		return child.Answer{Exit: int(hold.KindRefused), Code: "moved_elsewhere", Sentence: "the Goal is in " + f.Authority.Kind + " now, and not in " + plan.Target}
+	case f.Health.Code == "loopx_check_failed": // with exit status 0 it is a missing turn, which the board shows and no gate waits for
 	case f.Health.Answer == "no" && !isHoldAccepted(item, f.Health.Code):
 		return child.Answer{Exit: int(hold.KindUnproved), Code: f.Health.Code, Sentence: f.Health.Summary}
 	}

@@ -16,7 +16,7 @@ import sys
 import threading
 import traceback
 
-SCRIPT = sys.argv[1]
+SCRIPT, *PRELOAD = sys.argv[1:]
 LONGEST_REQUEST = 1 << 20
 
 
@@ -67,27 +67,35 @@ def run_command(args: list[str], stdout: int, stderr: int, pipe: int) -> None:
         print(json.dumps({"exit": status, "imports": imports}), file=report)
 
 
+def import_modules(names: list[str]) -> None:
+    gc.disable()  # imports leave hardly any garbage
+    for name in names:
+        with contextlib.suppress(Exception):  # the command that needs it reports the error
+            importlib.import_module(name)
+    gc.freeze()
+    gc.enable()
+
+
 def serve(requests: socket.socket) -> None:
     if not sys.flags.safe_path:
         sys.path[0] = os.path.dirname(os.path.realpath(SCRIPT))
     if run_script(["--version"]) != 0:  # the script may say where the package is
         return
     sys.stdout.flush()
+    import_modules(PRELOAD)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     while True:
         text, descriptors, _, _ = socket.recv_fds(requests, LONGEST_REQUEST, 3)
         if not text:
             return
         request = json.loads(text)
-        for name in request["imports"] or []:
-            with contextlib.suppress(Exception):  # the command that needs it reports the error
-                importlib.import_module(name)
+        import_modules(request["imports"] or [])
         if threading.active_count() > 1:  # a fork would lose that thread, and keep its locks
             return
-        gc.freeze()
         if os.fork() == 0:
             try:
                 requests.close()
+                os.chdir(request["folder"])
                 run_command(request["args"], *descriptors)
             finally:
                 os._exit(0)

@@ -28,7 +28,7 @@ type forkServer struct {
 }
 
 // startForkServer starts a forkServer. python is the interpreter, its options and LoopX's script.
-func (s *Session) startForkServer(python []string) (*forkServer, error) {
+func (s *Session) startForkServer(python, preload []string) (*forkServer, error) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_SEQPACKET|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (s *Session) startForkServer(python []string) (*forkServer, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	script := len(python) - 1
-	cmd := s.newCommand(ctx, slices.Concat(python[:script], []string{"-c", forkServerScript, python[script]}))
+	cmd := s.newCommand(ctx, slices.Concat(python[:script], []string{"-c", forkServerScript, python[script]}, preload))
 	cmd.ExtraFiles = []*os.File{theirs}
 	if err := cmd.Start(); err != nil {
 		cancel()
@@ -54,8 +54,8 @@ func (s *Session) startForkServer(python []string) (*forkServer, error) {
 }
 
 // run runs a command until it or ctx ends. If it reports false, LoopX was not started.
-func (f *forkServer) run(ctx context.Context, args []string, out *output) (started bool) {
-	pipes, err := f.sendRequest(args)
+func (f *forkServer) run(ctx context.Context, folder string, args []string, out *output) (started bool) {
+	pipes, err := f.sendRequest(folder, args)
 	if err != nil {
 		return false
 	}
@@ -94,7 +94,7 @@ func (f *forkServer) run(ctx context.Context, args []string, out *output) (start
 
 // sendRequest asks the server to run a command. It returns the pipes of the command's standard output, standard error
 // and report.
-func (f *forkServer) sendRequest(args []string) (pipes []*os.File, err error) {
+func (f *forkServer) sendRequest(folder string, args []string) (pipes []*os.File, err error) {
 	var descriptors []int
 	for range 3 {
 		read, write, err := os.Pipe()
@@ -110,7 +110,7 @@ func (f *forkServer) sendRequest(args []string) (pipes []*os.File, err error) {
 	imports := f.imports[:min(len(f.imports), mostImports)]
 	f.imports = f.imports[len(imports):]
 	f.mu.Unlock()
-	text, err := json.Marshal(map[string]any{"args": args, "imports": imports})
+	text, err := json.Marshal(map[string]any{"folder": folder, "args": args, "imports": imports})
 	if err == nil {
 		_, _, err = f.requests.WriteMsgUnix(text, syscall.UnixRights(descriptors...), nil)
 	}

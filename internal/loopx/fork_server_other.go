@@ -10,8 +10,10 @@ import (
 // forkServer exists on Linux only. Windows cannot fork, and on macOS a fork of Python can crash in system libraries.
 type forkServer struct{}
 
-func (*Session) startForkServer([]string) (*forkServer, error) { return nil, errors.ErrUnsupported }
+func (*Session) startForkServer(_, _ []string) (*forkServer, error) {
+	return nil, errors.ErrUnsupported
+}
 
-func (*forkServer) run(context.Context, []string, *output) (started bool) { return false }
+func (*forkServer) run(context.Context, string, []string, *output) (started bool) { return false }
 
 func (*forkServer) stop() {}

@@ -25,7 +25,7 @@ type DryRuns int
 
 // The values of DryRuns.
 const (
-	DryRunAfterMove DryRuns = iota // with the listing of the first Goal that a command has moved to a kind of store
+	DryRunAfterMove DryRuns = iota // with the listing after each move
 	DryRunEachGoal                 // with every listing, and in every status
 	NoDryRun
 )

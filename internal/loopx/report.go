@@ -24,6 +24,14 @@ type Report struct {
 	TimedOut bool `json:"-"`
 	// Plain is set if LoopX ran as the user would start it, and not in a session with a gateway of its own.
 	Plain bool `json:"-"`
+	Turn  Turn `json:"-"`
+}
+
+// Turn is LoopX's answer to whether a Goal is healthy enough for a turn. It is zero if LoopX was not asked, or did
+// not tell.
+type Turn struct {
+	Given           bool // unless the Goal's own rules withhold it, as a gate does
+	Refusal, Remedy string
 }
 
 // Values of Report.Status.

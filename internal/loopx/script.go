@@ -31,11 +31,12 @@ func (s *Session) consoleScript() []string {
 	return append(python, script)
 }
 
-// ShareImports makes an isolated session run its commands as forks of one Python process. It has no effect if LoopX
-// is behind a wrapper, or if the system cannot fork. Env must not change afterwards.
-func (s *Session) ShareImports() {
+// ShareImports makes a session run its commands as forks of one Python process. It has no effect if LoopX
+// is behind a wrapper, or if the system cannot fork. Env must not change afterwards. The modules in preload are
+// imported at once, as far as this LoopX has them.
+func (s *Session) ShareImports(preload ...string) {
 	if python := s.consoleScript(); python != nil {
-		s.forks, _ = s.startForkServer(python) // on failure, commands are only slower
+		s.forks, _ = s.startForkServer(python, preload) // on failure, commands are only slower
 	}
 }
 

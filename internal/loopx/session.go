@@ -213,7 +213,7 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	defer cancel()
 	out := &output{stdout: boundedBuffer{left: answerLimit}, stderr: boundedBuffer{left: stderrLimit}}
 	var err error
-	if s.forks == nil || !s.forks.run(limited, args, out) {
+	if s.forks == nil || !s.forks.run(limited, s.workDir, args, out) {
 		err = s.execute(limited, args, out)
 	}
 	if err != nil || out.exit != 0 || limited.Err() != nil {

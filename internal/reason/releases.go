@@ -6,6 +6,8 @@ func init() {
 			"Upgrade to the release that the hold names, or accept it if agents use another installation.").dependsOnHostOrRelease().causedByInstalledLoopX(),
 		acceptableHold("loopx_trial_failed", "A LoopX release that is not tested with this program failed on a disposable copy of the migrated Goal.",
 			"Repair what LoopX's message names, or use a newer loopx-migrate.").dependsOnHostOrRelease().causedByInstalledLoopX(),
+		acceptableHold("loopx_no_turn", "LoopX gives agents turns in the Markdown files, but none on a copy of the migrated Goal.",
+			"Mend the named row now: LoopX cannot update an archived Todo in a store.").dependsOnHostOrRelease(),
 		acceptableHold("journal_format_outdated", "LoopX 1.2.1 and later cannot open a journal in format v0.",
 			"Migrate the Goal to SQLite, or run `loopx authority-archive upgrade --execute`.").causedByInstalledLoopX(),
 		acceptableHold("shadow_state_moved", "LoopX promoted the Goal under another runtime root, and refuses writes in this one.",

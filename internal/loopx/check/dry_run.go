@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -21,8 +22,9 @@ const gatewayVariable = "LOOPX_MIGRATE_GATEWAY"
 
 // DryRun has LoopX run a write without committing it, and asks whether it would give an agent a turn. It returns nil
 // if a dry run is not possible.
-func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report {
-	if !c.canDryRun(kind) {
+func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Report {
+	kind := live.Kind
+	if !c.canDryRun() {
 		return nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
@@ -40,27 +42,26 @@ func (c Checker) DryRun(ctx context.Context, kind authority.Kind) *loopx.Report 
 			run = l.session.Run
 		}
 	}
-	passed, err := c.dryRunAndCheckTurn(ctx, run, kind)
-	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+passed)
-	if err != nil {
-		report = c.failureReport(ctx, kind, err)
+	found := c.dryRunAndCheckTurn(ctx, run, run, live)
+	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+found.passed+found.turn)
+	if found.refused != nil {
+		report = c.failureReport(ctx, kind, found.refused)
+	} else {
+		report = c.addTurn(ctx, report, kind, found.turn, found.noTurn)
 	}
 	report.Plain = asUser
 	return report
 }
 
 // canDryRun reports whether a dry run would show what the agents experience. It must run as their user, since another
-// user would also leave locks that they cannot read; root can switch to their user. After a move to PostgreSQL, an
-// enclosing exec may not know that server yet.
-func (c Checker) canDryRun(kind authority.Kind) bool {
+// user would also leave locks that they cannot read; root can switch to their user.
+func (c Checker) canDryRun() bool {
 	info, err := os.Stat(c.Goal.Place.Root())
 	if err != nil || c.Installation.SkipCheck || c.Installation.DryRuns == loopx.NoDryRun || c.Goal.Registration.Path == "" {
 		return false
 	}
-	if file, known := system.Of(info); known && file.UID != os.Geteuid() && os.Geteuid() > 0 {
-		return false
-	}
-	return kind != authority.KindPostgreSQL || c.Installation.DryRuns == loopx.DryRunEachGoal
+	file, known := system.Of(info)
+	return !known || file.UID == os.Geteuid() || os.Geteuid() <= 0
 }
 
 // usesAgentsRuntime reports whether a dry run uses the agents' own background process. If none is running, LoopX
@@ -69,6 +70,9 @@ func (c Checker) canDryRun(kind authority.Kind) bool {
 func (c Checker) usesAgentsRuntime(ctx context.Context, kind authority.Kind) bool {
 	owner := loopx.Owner(c.Goal.Place.Root())
 	if kind == authority.KindPostgreSQL {
+		if c.Installation.DryRuns != loopx.DryRunEachGoal {
+			return false // after a move, an enclosing exec may not know that server yet
+		}
 		if reach := plain.FindReach(ctx, c.Installation); owner != nil || !reach.UnderExec && !reach.ByHook() {
 			return false
 		}
@@ -96,27 +100,31 @@ func (c Checker) goal() loopx.Goal {
 	return loopx.Goal{Registry: c.Goal.Registration.Path, Place: c.Goal.Place}
 }
 
-// dryRunAndCheckTurn makes the dry run. With DryRunEachGoal, as in status, it also asks concurrently whether agents
-// would get a turn. passed describes what LoopX did, for the report.
-func (c Checker) dryRunAndCheckTurn(ctx context.Context, run runner, kind authority.Kind) (passed string, err error) {
-	run = c.withTimeLimit(run)
-	var turn string
-	var noTurn error
+// workCheck is the result of the two questions that an agent's work depends on.
+type workCheck struct {
+	passed, turn    string // what LoopX did and said, for the report
+	refused, noTurn error
+}
+
+// dryRunAndCheckTurn makes a dry run with write, unless that is nil, and concurrently asks about a turn with read.
+func (c Checker) dryRunAndCheckTurn(ctx context.Context, write, read runner, live manifest.Binding) (found workCheck) {
 	var asking sync.WaitGroup
-	if c.Installation.DryRuns == loopx.DryRunEachGoal {
-		asking.Go(func() { turn, noTurn = c.checkAgentsGetTurn(ctx, run) })
-	}
+	asking.Go(func() { found.turn, found.noTurn = c.checkAgentsGetTurn(ctx, read, live) })
 	args := []string{"todo", "add", "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] loopx-migrate dry run"}
 	passed, failed := "passed a dry run of a write", "fails a dry run of a write"
-	if kind == authority.KindLegacy && !c.mayReplaceLockHolder() {
+	if live.Kind == authority.KindLegacy && !c.mayReplaceLockHolder() {
 		args, passed, failed = []string{"todo", "list"}, "listed this Goal", "cannot list the Goal"
 	}
-	err = c.dryRun(ctx, run, args)
-	asking.Wait()
-	if _, known := errors.AsType[noTurnError](noTurn); err == nil || known && timedOut(err) {
-		return passed + turn, noTurn
+	var err error
+	if write != nil {
+		err = c.dryRun(ctx, c.withTimeLimit(write), args)
 	}
-	return "", dryRunError{err, failed}
+	asking.Wait()
+	found.passed = passed
+	if _, known := errors.AsType[noTurnError](found.noTurn); err != nil && (!known || !timedOut(err)) {
+		found.refused = dryRunError{err, failed}
+	}
+	return found
 }
 
 // dryRun returns why LoopX would refuse a write, or nil.

@@ -66,7 +66,9 @@ func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err err
 		return failed(lacks, remedy)
 	}
 	if noTurn, is := errors.AsType[noTurnError](err); is {
-		return failed(c.Name()+" gives no turn: "+noTurn.cause, cmp.Or(noTurn.remedy, "correct what `loopx status` reports"))
+		report := failed(c.Name()+" gives no turn: "+noTurn.cause, cmp.Or(noTurn.remedy, "correct what `loopx status` reports"))
+		report.Turn = loopx.Turn{Refusal: report.Summary, Remedy: report.Remedy}
+		return report
 	}
 	dryRun, dry := errors.AsType[dryRunError](err)
 	var fault, remedy string

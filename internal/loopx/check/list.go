@@ -16,8 +16,8 @@ import (
 // maxListings limits the attempts to list Markdown files that keep changing.
 const maxListings = 3
 
-// List has LoopX list the Goal, and compares the answer with the head at the revision that LoopX read. It also makes
-// a dry run if Installation.DryRuns asks for one. It commits nothing.
+// List has LoopX list the Goal, and compares the answer with the head at the revision that LoopX read. It also asks
+// about a turn, and makes a dry run unless Installation.DryRuns forbids it. It commits nothing.
 func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report {
 	if c.Goal.Registration.Path == "" {
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
@@ -27,7 +27,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	if err != nil {
 		report = c.failureReport(ctx, live.Kind, err)
 	}
-	report.Plain = live.Kind == authority.KindPostgreSQL && c.canDryRun(live.Kind) && c.usesAgentsRuntime(ctx, live.Kind)
+	report.Plain = live.Kind == authority.KindPostgreSQL && c.canDryRun() && c.usesAgentsRuntime(ctx, live.Kind)
 	return report
 }
 
@@ -44,28 +44,36 @@ func (c Checker) listInSharedProcess(ctx context.Context, live manifest.Binding)
 	if routine, is := ctx.Value(routineKey{}).(func()); is && passed {
 		routine()
 	}
-	var refused error
-	var dryRun sync.WaitGroup
-	if run := c.dryRunner(ctx, r.lister, live.Kind); run != nil && (!passed || c.Installation.DryRuns == loopx.DryRunEachGoal) {
-		dryRun.Go(func() { _, refused = c.dryRunAndCheckTurn(ctx, run, live.Kind) })
+	var found workCheck
+	var asking sync.WaitGroup
+	if r.unusableReason == "" {
+		write, read := c.chooseRunners(ctx, r.lister, live.Kind, passed)
+		asking.Go(func() { found = c.dryRunAndCheckTurn(ctx, write, read, live) })
 	}
 	report, err = c.listAndCompare(ctx, r.lister, live)
-	dryRun.Wait()
-	if alone := p.release(r, live.Kind, report); err == nil || alone || ctx.Err() != nil {
-		return report, cmp.Or(err, refused)
+	asking.Wait()
+	if alone := p.release(r, live.Kind, report); err != nil && !alone && ctx.Err() == nil {
+		return c.listInSharedProcess(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
 	}
-	return c.listInSharedProcess(context.WithValue(ctx, poolKey{}, (*pool)(nil)), live)
+	if err := cmp.Or(err, found.refused); err != nil {
+		return nil, err
+	}
+	return c.addTurn(ctx, report, live.Kind, found.turn, found.noTurn), nil
 }
 
-// dryRunner returns the runner for the dry run that accompanies a listing, or nil if none is made.
-func (c Checker) dryRunner(ctx context.Context, l *lister, kind authority.Kind) runner {
+// chooseRunners returns the runners for the dry run, nil if none is made, and for the question about a turn. Using
+// the agents' own background process costs a new Python, so moves do that only until one listing has passed.
+func (c Checker) chooseRunners(ctx context.Context, l *lister, kind authority.Kind, hasPassed bool) (write, read runner) {
+	shared, isStatus := l.session.For(c.Installation).Run, c.Installation.DryRuns == loopx.DryRunEachGoal
 	switch {
-	case l.unusableReason != "" || !c.canDryRun(kind):
-		return nil
-	case c.usesAgentsRuntime(ctx, kind):
-		return c.runAsUser
+	case !c.canDryRun():
+		return nil, shared
+	case hasPassed && !isStatus, !c.usesAgentsRuntime(ctx, kind):
+		return shared, shared
+	case isStatus:
+		return c.runAsUser, c.runAsUser
 	}
-	return l.session.For(c.Installation).Run
+	return c.runAsUser, shared
 }
 
 type routineKey struct{}

@@ -46,8 +46,13 @@ func (c Checker) openLister(ctx context.Context, kind authority.Kind) (*lister, 
 			return nil, errors.Join(err, s.Close())
 		}
 	}
+	s.ShareImports(checkModules...)
 	return l, nil
 }
+
+// checkModules are what the commands of a check import in LoopX 2, in their order. Importing takes most of their time.
+var checkModules = []string{"loopx.cli_runtime", "loopx.usage_ping", "loopx.cli_commands.quota_registration", "loopx.cli_commands.quota", "loopx.chat_agent",
+	"loopx.cli_commands.todo_registration", "loopx.cli_commands.todo_list", "loopx.capabilities.periodic_report.post_writeback_hook", "loopx.cli_commands.todo"}
 
 // start starts the background process once, and does not wait for it.
 func (l *lister) start(ctx context.Context, p loopx.Program) {

@@ -19,6 +19,8 @@ type pool struct {
 	mu      sync.Mutex
 	listers []*pooledLister // the one that was used last comes last
 	failed  error           // errors from closing listers
+
+	forecasts sync.Map // TurnForecast by forecastKey
 }
 
 type pooledLister struct {
@@ -106,6 +108,22 @@ func (p *pool) acquire(ctx context.Context, c Checker, kind authority.Kind) (_ *
 	r.users, r.uses = r.users+1, r.uses+1
 	r.stores.Store(c.Goal.Place.GoalID(), c.Goal.Stores)
 	return r, slices.Contains(r.passed, kind), nil
+}
+
+// borrow returns the lister for commands on a copy, which do not count as a listing.
+func (p *pool) borrow(ctx context.Context, c Checker, kind authority.Kind) (_ *lister, giveBack func(), err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r, err := p.findOrOpen(ctx, c, kind)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.users++
+	return r.lister, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		r.users--
+	}, nil
 }
 
 // release ends a listing; report is nil if it failed. It reports whether this was the lister's only listing.

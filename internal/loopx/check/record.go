@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
 
@@ -51,4 +53,39 @@ func (c Checker) Recorded(ctx context.Context) (*Record, error) {
 		return nil, nil
 	}
 	return &r, nil
+}
+
+var noTurnFormat = versioned.Format{Schema: "loopx_migrate_no_turn_v1", Encoding: versioned.Canonical}
+
+// NoTurnRecord says that LoopX gave no turn when this host last asked. It is kept apart from the Record, because the
+// fault is the Goal's: no check has failed, and it outlasts an upgrade of LoopX.
+type NoTurnRecord struct {
+	SchemaVersion string         `json:"schema_version"`
+	Store         authority.Kind `json:"store"`
+	At            time.Time      `json:"at"`
+	Summary       string         `json:"summary"`
+}
+
+func (c Checker) noTurnPath() string { return filepath.Join(c.Goal.Folder.Dir(), "loopx-no-turn.json") }
+
+// SaveTurn records a refused turn. It removes that record once a check has passed without such a refusal.
+func (c Checker) SaveTurn(store authority.Kind, report *loopx.Report) error {
+	path := c.noTurnPath()
+	switch {
+	case report.Turn.Refusal != "":
+		return noTurnFormat.Write(path, NoTurnRecord{noTurnFormat.Schema, store, report.CheckedAt, report.Turn.Refusal})
+	case report.Passed() && pathname.Exists(path):
+		return atomicfile.Remove(path)
+	}
+	return nil
+}
+
+// RecordedNoTurn returns the record of a refused turn, or nil if there is none.
+func (c Checker) RecordedNoTurn() (*NoTurnRecord, error) {
+	var r NoTurnRecord
+	err := noTurnFormat.Read(c.noTurnPath(), &r)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return &r, err
 }

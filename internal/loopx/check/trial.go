@@ -91,7 +91,7 @@ func (c Checker) trialFromError(ctx context.Context, l loopx.Layout, err error) 
 
 func (c Checker) runCommandsOnCopy(ctx context.Context, s *loopx.Session, l loopx.Layout, projection authority.Canonical) (Work, error) {
 	dir := filepath.Join(s.Dir, string(l.Kind))
-	goal, err := c.copyProject(dir, l)
+	goal, err := c.copyProject(dir, l, Agent)
 	if err != nil {
 		return Work{}, err
 	}
@@ -114,7 +114,7 @@ func (c Checker) runCommandsOnCopy(ctx context.Context, s *loopx.Session, l loop
 }
 
 // copyProject writes the copy's registry, state file and writer fence.
-func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err error) {
+func (c Checker) copyProject(dir string, l loopx.Layout, extraAgents ...string) (goal loopx.Goal, err error) {
 	from := c.Goal
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), from.Place.GoalID())
 	if err != nil {
@@ -127,7 +127,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 	if err != nil {
 		return goal, err
 	}
-	copied := loopx.Copy{Project: filepath.Join(dir, "project"), Place: place, Agents: []string{Agent}}
+	copied := loopx.Copy{Project: filepath.Join(dir, "project"), Place: place, Agents: extraAgents}
 	if goal, err = copied.Register(registry); err != nil {
 		return goal, err
 	}
@@ -144,7 +144,7 @@ func (c Checker) copyProject(dir string, l loopx.Layout) (goal loopx.Goal, err e
 		return goal, err
 	}
 	switch writers := (fence.ColdImport{OperationID: Agent}); {
-	case fence.ReadWriterFence(place).State != fence.WriterFenceAbsent:
+	case l.Kind == authority.KindLegacy, fence.ReadWriterFence(place).State != fence.WriterFenceAbsent:
 		return goal, nil
 	case l.Fence == fence.WriterFenceSchema:
 		return goal, writers.EngageOldest(place)

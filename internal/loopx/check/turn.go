@@ -6,20 +6,29 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Agents ask quota should-run before each turn. That command appends to LoopX's event log, so it is not run here.
 // quota plan is run instead: it writes nothing, and finds most of the same faults.
 
 // noTurnError says why LoopX would give no agent a turn.
-type noTurnError struct{ cause, remedy string }
+type noTurnError struct {
+	cause, remedy string
+	further       []string // LoopX's other complaints about the Goal
+}
 
 // Error is the cause.
 func (e noTurnError) Error() string { return e.cause }
@@ -37,24 +46,51 @@ type quotaPlan struct {
 
 // checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns
 // a suffix for the report's summary, which is empty if the answer has an unknown form.
-func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner) (string, error) {
-	if err := cmp.Or(c.checkSourceRegistry(ctx), c.checkRunHistory()); err != nil {
+func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manifest.Binding) (string, error) {
+	goal, err := c.goalInProject()
+	if err := cmp.Or(err, c.checkRunHistory()); err != nil {
 		return "", err
 	}
-	reply, err := run(ctx, c.goal(), "quota", "plan")
+	turn, err := askAboutTurn(ctx, c.withTimeLimit(run), goal)
+	if noTurn, is := errors.AsType[noTurnError](err); is && findTodoID(noTurn.cause) != "" && c.givesRepairTurn(ctx, live) {
+		return ", and would first have an agent repair a Todo (" + noTurn.cause + ")", nil
+	}
+	return turn, err
+}
+
+// goalInProject returns the Goal with the registry that agents use in its project. With the machine's registry,
+// quota plan would miss the faults of that one.
+func (c Checker) goalInProject() (loopx.Goal, error) {
+	goal := c.goal()
+	if filepath.Base(goal.Registry) != registry.Global {
+		return goal, nil
+	}
+	global, _ := registry.Read(goal.Registry) // LoopX reports a registry that cannot be read
+	if source := global.Entry(goal.Place.GoalID()).Text("source_registry"); filepath.IsAbs(source) {
+		goal.Registry = source
+	}
+	if !pathname.Exists(goal.Registry) {
+		return goal, noTurnError{cause: "the project's registry is missing", remedy: "restore " + goal.Registry}
+	}
+	return goal, nil
+}
+
+// askAboutTurn is checkAgentsGetTurn by LoopX's answers alone, so that it also serves for a copy.
+func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (string, error) {
+	reply, err := run(ctx, goal, "quota", "plan")
 	var plan quotaPlan
 	if err != nil || json.Unmarshal(reply.Text, &plan) != nil || plan.Groups == nil {
 		return "", timeoutErrorOrNil(err)
 	}
 	if reply.Code() != "" {
-		if err := c.findHealthFault(ctx, run); err != nil {
+		if err := findHealthFault(ctx, run, goal); err != nil {
 			return "", err
 		}
 	}
 	for group, items := range plan.Groups {
 		for _, item := range items {
 			switch {
-			case item.Goal != c.Goal.Place.GoalID():
+			case item.Goal != goal.Place.GoalID():
 			case group == "eligible":
 				return ", and would give a turn", nil
 			case group == "blocked_health":
@@ -78,8 +114,8 @@ func timeoutErrorOrNil(err error) error {
 
 // findHealthFault asks LoopX's status why a plan is not ok. Unlike the plan, it names the cause, and
 // leaves out the faults of other Goals that do not stop this one.
-func (c Checker) findHealthFault(ctx context.Context, run runner) error {
-	reply, err := run(ctx, c.goal(), "status")
+func findHealthFault(ctx context.Context, run runner, goal loopx.Goal) error {
+	reply, err := run(ctx, goal, "status")
 	if timedOut(err) || err == nil && reply.Code() == "" {
 		return err
 	}
@@ -97,17 +133,60 @@ func (c Checker) findHealthFault(ctx context.Context, run runner) error {
 	}
 	_ = json.Unmarshal(reply.Text, &status) // members of another type stay empty
 	if faults := status.Contract.Errors; len(faults) > 0 {
-		if strings.Contains(faults[0], "registry_tracked_but_not_push_allowed") {
-			return trackedRegistryError(filepath.Base(c.Goal.Registration.Path))
-		}
-		return noTurnError{cause: faults[0]}
+		return explainContractFaults(goal, faults)
 	}
 	for _, finding := range status.Global.Findings {
 		if finding.Severity == "high" {
-			return noTurnError{"in " + registry.Global + ", " + finding.Message, finding.Action}
+			return noTurnError{cause: "in " + registry.Global + ", " + finding.Message, remedy: finding.Action}
 		}
 	}
-	return noTurnError{"its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: "), "correct what `loopx status` reports"}
+	return noTurnError{cause: "its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: ")}
+}
+
+// explainContractFaults adds the repair to LoopX's messages, where it is known.
+func explainContractFaults(goal loopx.Goal, faults []string) noTurnError {
+	id := goal.Place.GoalID()
+	for i := range faults {
+		faults[i] = strings.TrimPrefix(faults[i], id+": ")
+	}
+	e := noTurnError{cause: faults[0], further: faults[1:]}
+	switch todo := findTodoID(e.cause); {
+	case strings.Contains(e.cause, "registry_tracked_but_not_push_allowed"):
+		e.cause = "git tracks its registry"
+		e.remedy = "run `git rm --cached` on " + goal.Registry + ", and add it to .gitignore. " +
+			"Pulling that commit deletes the file in other clones, so have their owners save it"
+	case todo != "" && strings.Contains(e.cause, "registered"):
+		e.remedy = "register the agent that " + todo + " names, with `" + screen.Shell([]string{"loopx", "register-agent", "--goal-id", id, "--agent-id", "AGENT", "--execute"}) + "`"
+	case todo != "":
+		e.remedy = "correct that with `" + screen.Shell([]string{"loopx", "todo", "update", "--goal-id", id, "--todo-id", todo}) +
+			"`; if LoopX demands a lease for that, first run `" + screen.Shell([]string{"loopx", "handoff-mode", "set", "--goal-id", id, "--mode", "soft_claim"}) + "`"
+	}
+	return e
+}
+
+var todoInMessage = regexp.MustCompile(`\btodo (todo_[\w-]+)`)
+
+// findTodoID returns the Todo that a message of LoopX is about, or "".
+func findTodoID(message string) string {
+	if found := todoInMessage.FindStringSubmatch(message); found != nil {
+		return found[1]
+	}
+	return ""
+}
+
+// addTurn adds LoopX's answer about a turn to a report whose other checks have passed. Without a turn, or without an
+// answer in time, the check of a status fails. That of a move passes, since the move has done its work.
+func (c Checker) addTurn(ctx context.Context, report *loopx.Report, kind authority.Kind, turn string, err error) *loopx.Report {
+	if err == nil {
+		report.Turn.Given = turn != ""
+		return report
+	}
+	failed := c.failureReport(ctx, kind, err)
+	if c.Installation.DryRuns == loopx.DryRunEachGoal {
+		return failed
+	}
+	report.Turn = failed.Turn
+	return report
 }
 
 // checkRunHistory finds a partial line that a crash left in the run history. quota plan skips such a line, but
@@ -126,7 +205,7 @@ func (c Checker) checkRunHistory() error {
 	lines.Buffer(nil, system.MaxFile)
 	for n := 1; lines.Scan(); n++ {
 		if line := bytes.TrimSpace(lines.Bytes()); len(line) > 0 && !json.Valid(line) {
-			return noTurnError{fmt.Sprintf("line %d of its run history is damaged", n), fmt.Sprintf("delete line %d of %s", n, path)}
+			return noTurnError{cause: fmt.Sprintf("line %d of its run history is damaged", n), remedy: fmt.Sprintf("delete line %d of %s", n, path)}
 		}
 	}
 	return nil

@@ -1,0 +1,56 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// forecastTurn adds to a plan that leaves Markdown files why agents would get no turn afterwards. It is a hold if
+// the move takes their turns away. Otherwise it is a note, since a row is easier to mend while it can be edited.
+func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical) error {
+	forecast, err := c.ForecastTurn(ctx, layout, projection)
+	if err != nil {
+		p.Notes = append(p.Notes, Note{"Turns", "not checked, since no copy could be made: " + hold.AsRefusal(err).Sentence})
+		return ctx.Err()
+	}
+	for _, fault := range forecast.Faults {
+		where, path := "the state file", pl.f.Registration.StateFile
+		if line := findLineOfTodo(path, fault.TodoID); line != "" {
+			where, path = "line "+line+" of "+where, path+":"+line
+		}
+		quote := strconv.Quote(fault.Message)
+		if forecast.LostByMove {
+			p.Holds = append(p.Holds, hold.Hold{Code: "loopx_no_turn", Record: cmp.Or(fault.TodoID, p.GoalID), Acceptable: true, Local: "[" + path + "]",
+				Detail: "after the move, " + c.Name() + " would give agents no turn: " + quote})
+		} else {
+			p.Notes = append(p.Notes, Note{"Turns", "LoopX gives no turn for ordinary work: " + quote + ". Mend " + where + " now, while it can be edited"})
+		}
+	}
+	p.Holds = hold.OncePerRecord(p.Holds)
+	hold.Sort(p.Holds)
+	return nil
+}
+
+// findLineOfTodo returns the number of the line in which a Todo begins, or "".
+func findLineOfTodo(stateFile, id string) string {
+	state, err := legacy.ReadState(stateFile)
+	if err != nil || id == "" {
+		return ""
+	}
+	listing, err := legacy.Parse(state).Read(legacy.Later)
+	if err != nil {
+		return ""
+	}
+	if i := slices.IndexFunc(listing.Rows, func(row *legacy.Row) bool { return row.TodoID == id }); i >= 0 {
+		return strconv.Itoa(listing.Rows[i].Line)
+	}
+	return ""
+}
