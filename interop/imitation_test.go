@@ -54,11 +54,12 @@ func upgradeToLater(t testing.TB, site string) {
 	const commitsCompletion = "return commitTerminalResult(store, input, requestSha, head, result, mutations,"
 	in := func(path string) string { return filepath.Join(site, "loopx", path) }
 	for path, pairs := range map[string][]string{
-		"__init__.py":                                           {`"` + newest + `"`, `"` + laterRelease + `"`},
-		"control_plane/effect_runtime.py":                       {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
-		"control_plane/effect_runtime_server.ts":                {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
-		"control_plane/todos/machine_region.py":                 {"or legacy_continuation", `or legacy_continuation or content.startswith("<!-- loopx:todo-archive-pointer ")`},
-		"control_plane/work_items/context_readback.py":          {`{"packet": payload}`, `dict(packet=payload)`},
+		"__init__.py":                            {`"` + newest + `"`, `"` + laterRelease + `"`},
+		"control_plane/effect_runtime.py":        {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
+		"control_plane/effect_runtime_server.ts": {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
+		"control_plane/todos/machine_region.py":  {"or legacy_continuation", `or legacy_continuation or content.startswith("<!-- loopx:todo-archive-pointer ")`},
+		"control_plane/work_items/context_readback.py": {`{"packet": payload}`, `dict(packet=payload)`,
+			`"hook_dispatch": hook_dispatch,`, `"hook_dispatch": hook_dispatch, "source_context": dict(runtime_root=str(runtime_root.resolve()), goal_id=goal_id),`},
 		"control_plane/coordination/todo_terminal_lifecycle.ts": {commitsCompletion, archivesAtThirteen + commitsCompletion},
 		"control_plane/coordination/coordination_projection.ts": {
 			"coordinationTodoReadModel(nextTodos, readModel.schema_version)", keepsDeclaredFields,
@@ -127,7 +128,7 @@ func (s *scene) stateText() string {
 // A test with the imitation proves nothing if the imitation still behaves as 2.1.1.
 func TestLongImitationDiffersFromTheNewestRelease(t *testing.T) {
 	t.Parallel()
-	d := &scene{desk: markdownDesk(t, newest), search: os.Getenv("PATH")}
+	d := markdownScene(t)
 	d.addDoneRows(12)
 	d.release, d.path = laterRelease, laterLoopX(t)
 	requireTexts(t, d.ask("todo", "list").text, "Canonical authority is required")

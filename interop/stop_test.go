@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -194,6 +195,82 @@ func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
 	if a := p.shouldRun(); a.at("should_run") != false || !strings.Contains(a.is("reason"), "the policy") {
 		t.Errorf("%.1500s", a.text)
 	}
+}
+
+func TestLongALaterLoopXLosesNoTurnAndMissesNoStop(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	upgradeToLater(t, p.site)
+	becomeIdle := func() {
+		if p.route == nil {
+			p.endBackgroundProcesses()
+		}
+		awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+	}
+	routes := []func(){p.useHook, p.useExec}
+	for i, prepare := range routes {
+		prepare()
+		becomeIdle()
+		for _, host := range []string{"idle", "busy"} {
+			p.desk.loopx("register-agent", "--goal-id", goalID, "--agent-id", host+strconv.Itoa(i), "--execute").done(t)
+			if a := p.shouldRun(); a.is("decision") != "run" {
+				t.Errorf("the %s host, through %q: %.1500s", host, p.route, a.text)
+			}
+		}
+		becomeIdle()
+	}
+
+	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "user", "--task-class", "user_gate", "--global-gate", "--text", "[P0] Approve the budget").done(t)
+	for _, prepare := range routes {
+		prepare()
+		if a := p.shouldRun(); a.at("should_run") != false || a.at("safe_bypass_allowed") != true {
+			t.Fatalf("the gate allows no bounded turn: %.1500s", a.text)
+		}
+		becomeIdle()
+		p.owner("stop")
+		unlock := whileLocked(t, p.registry()+".lock")
+		if a := p.shouldRun(); a.at("safe_bypass_allowed") == true || !strings.Contains(a.is("reason"), "the policy") {
+			t.Errorf("through %q: %.1500s", p.route, a.text)
+		}
+		unlock()
+		p.owner("resume")
+	}
+}
+
+// The stop is installed after a command has decided on a turn, and a second command overtakes that one.
+func TestLongALaterLoopXMissesNoStopDuringACommand(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	upgradeToLater(t, p.site)
+	p.useHook()
+	const plans = "    plan = effect_runtime_result("
+	paused := filepath.Join(p.home, "paused")
+	undo := replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", "work_items", "context_readback.py"), plans,
+		"    import time\n    paused = Path('"+paused+"')\n    paused.touch()\n    while paused.exists(): time.sleep(0.05)\n"+plans)
+	slow := make(chan answer, 1)
+	go func() { slow <- p.shouldRun() }()
+	awaitThat(t, "the command pauses", func() bool { _, err := os.Stat(paused); return err == nil })
+	undo()
+	p.owner("stop")
+	p.shouldRun()
+	must(t, os.Remove(paused))
+	if a := <-slow; a.at("should_run") != false || !strings.Contains(a.is("reason"), "while the command was running") {
+		t.Errorf("%.1500s", a.text)
+	}
+}
+
+func TestLongALoopXWhoseTurnsCannotBeCheckedIsRefused(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	for _, file := range []string{"effect_runtime_handlers.ts", "work_items/context_readback.py"} {
+		replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", file), "work_item.context.plan", "turn.plan")
+	}
+	p.useHook()
+	if a := p.shouldRun(); a.at("should_run") == true {
+		t.Errorf("%.1500s", a.text)
+	}
+	requireTexts(t, p.asAgent("todo", "list").text, "lacks work_item.context.plan")
+	p.types(p.local, localGoal, "quota should-run").done(t)
 }
 
 // A terminal multiplexer keeps the variables of an exec that has ended.

@@ -33,6 +33,11 @@ const WRITE_WAIT_MS = 25000;
 const POLL_MS = 150;
 // How long before its answer LoopX may have read the registry, where it does not say.
 const LONGEST_DECISION_MS = 10000;
+// LoopX sends these requests, in this order, while it decides on a turn.
+const READS_REQUEST = "work_item.interaction_reads.project";
+const SEAL_REQUEST = "projection.envelope.seal";
+const PLAN_REQUEST = "work_item.context.plan";
+const CONTEXT_REQUEST = "work_item.context.project";
 
 /** @type {import("node:async_hooks").AsyncLocalStorage<Attempt> | undefined} */
 let attempts;
@@ -355,38 +360,83 @@ function forSharedLeases(change) {
   };
 }
 
+/** @type {string | undefined} */
+let knownTurnRequest;
+
+/** The last request of a decision that names its Goal and runtime root, in this release of LoopX. */
+function turnRequest() {
+  if (knownTurnRequest) return knownTurnRequest;
+  let source = "";
+  try {
+    source = require("node:fs").readFileSync(new URL(`${packageURL}work_items/context_readback.py`), "utf8");
+  } catch {
+    // Another module sends READS_REQUEST.
+  }
+  if (source.includes('{"packet": payload}')) knownTurnRequest = PLAN_REQUEST;
+  else knownTurnRequest = source.includes('"source_context"') ? CONTEXT_REQUEST : READS_REQUEST;
+  return knownTurnRequest;
+}
+
 /**
- * The runtime root and the Goal on which a request is about to give an agent a turn, and when LoopX read its registry.
+ * When LoopX read the registry, according to the envelope of an answer. Without one, it is the earliest likely time.
+ * @param {any} [envelope]
+ */
+function registryReadTime(envelope) {
+  const read = envelope?.sources?.find?.((/** @type {any} */ source) => source?.source_id === "registry");
+  return Date.parse(read?.last_read_at) || Date.now() - LONGEST_DECISION_MS;
+}
+
+/**
+ * The decisions whose envelope is sealed and whose CONTEXT_REQUEST has not come yet, the oldest read first.
+ * @type {{readAt: number, sealedAt: number}[]}
+ */
+let openDecisions = [];
+/**
+ * The read time of the decision that was last dropped from them, in case its command was only slow.
+ * @type {number | undefined}
+ */
+let droppedReadAt;
+
+/** @param {any} envelope that of the status on which a decision rests */
+function openDecision(envelope) {
+  const sealedAt = performance.now();
+  // Commands that only report a decision never close it.
+  const recent = openDecisions.filter((decision) => sealedAt - decision.sealedAt < LONGEST_DECISION_MS);
+  if (recent.length < openDecisions.length) droppedReadAt = openDecisions[0].readAt;
+  openDecisions = [...recent, {readAt: registryReadTime(envelope), sealedAt}].toSorted((a, b) => a.readAt - b.readAt);
+}
+
+/** Requests do not say which command sent them, so each open decision is answered with the oldest read of all. */
+function closeDecision() {
+  const readAt = openDecisions[0]?.readAt ?? droppedReadAt ?? registryReadTime();
+  openDecisions.pop();
+  return readAt;
+}
+
+/**
+ * The runtime root and the Goal on which a request may give an agent a turn, and when LoopX read its registry.
+ * Only PLAN_REQUEST shows whether a gate allows a bounded turn, so the others count whatever the decision is.
  * @param {string} method
  * @param {any} params
  * @returns {{root: string, goal: string, readAt: number} | undefined}
  */
 function turnIn(method, params) {
-  const earliest = Date.now() - LONGEST_DECISION_MS;
-  const packet = method === "work_item.context.plan" && params?.packet;
+  const packet = method === PLAN_REQUEST && params?.packet;
   if (packet?.goal_id && (packet.should_run || packet.safe_bypass_allowed)) {
-    const read = packet.projection_envelope?.sources?.find?.((/** @type {any} */ source) => source?.source_id === "registry");
-    return {root: packet.runtime_root, goal: packet.goal_id, readAt: Date.parse(read?.last_read_at) || earliest};
+    return {root: packet.runtime_root, goal: packet.goal_id, readAt: registryReadTime(packet.projection_envelope)};
   }
-  // Releases after 2.1 send only a part of the decision there. This earlier request does not tell its time.
-  if (method === "work_item.interaction_reads.project" && params?.should_run && !sendsWholeDecision()) {
-    const word = /--runtime-root ((?:'[^']*'|"'"|[^\s'])+)/.exec(params.command_prefix)?.[1] ?? "";
-    return {root: word.replaceAll(/'([^']*)'|"(')"/g, "$1$2"), goal: params.goal_id, readAt: earliest};
+  if (method === CONTEXT_REQUEST && method === turnRequest()) {
+    return {root: params?.source_context?.runtime_root, goal: params?.source_context?.goal_id, readAt: closeDecision()};
+  }
+  if (method === READS_REQUEST && method === turnRequest()) {
+    const word = /--runtime-root ((?:'[^']*'|"'"|[^\s'])+)/.exec(params?.command_prefix)?.[1] ?? "";
+    return {root: word.replaceAll(/'([^']*)'|"(')"/g, "$1$2"), goal: params?.goal_id, readAt: registryReadTime()};
   }
   return undefined;
 }
 
-/** @type {boolean | undefined} */
-let wholeDecision;
-
-function sendsWholeDecision() {
-  try {
-    wholeDecision ??= require("node:fs").readFileSync(new URL(`${packageURL}work_items/context_readback.py`), "utf8").includes('{"packet": payload}');
-  } catch {
-    wholeDecision = false;
-  }
-  return wholeDecision;
-}
+/** Set if LoopX has renamed or removed its turnRequest, so that no turn would be checked. */
+let turnsUnchecked = false;
 
 /**
  * LoopX takes a stop from local files. Before it gives a turn on a joined Goal, the gateway confirms that
@@ -396,7 +446,10 @@ function sendsWholeDecision() {
  */
 function withTurnCheck(dispatch) {
   return async (...args) => {
-    const turn = turnIn(args[1], args[2]);
+    const [handlers, method, params] = args;
+    turnsUnchecked = handlers?.has?.(turnRequest()) === false;
+    if (method === SEAL_REQUEST && params?.projection === "quota_should_run") openDecision(params.upstream?.[0]);
+    const turn = turnIn(method, params);
     const selector = turn ? await readSelector(turn.root, turn.goal) : "";
     if (turn && selector.includes(`"${SERVICE_TENANT}"`)) {
       const {goal_id, tenant_id, store_identity} = JSON.parse(selector);
@@ -437,6 +490,10 @@ let packageURL = "";
  */
 async function mismatch(joined) {
   if (!packageURL) return undefined;
+  if (joined && turnsUnchecked) {
+    return {status: "failed", reason_code: "loopx_hook_mismatch",
+      reason: `this LoopX release lacks ${turnRequest()}, which loopx-migrate needs to enforce the owner's stop`};
+  }
   for (const [file, target] of Object.entries(REBOUND)) {
     if (target.joinedOnly && !joined) continue;
     if (!target.bound) await import(packageURL + file).catch(() => {}); // LoopX loads modules on demand

@@ -118,7 +118,6 @@ def keep_registry_preimages(module):
 
 def send_part_of_decision(module):
     attach, request = module.attach_work_context, module.effect_runtime_result
-    source = {}
 
     def reduced_request(method, params, **named):
         if method == "work_item.context.plan":
@@ -126,16 +125,13 @@ def send_part_of_decision(module):
             packet = {key: whole.get(key) for key in ("selected_todo", "effective_action", "task_orchestration_contract")}
             required = (whole["interaction_contract"].get("cli_channel") or {}).get("selection_required")
             params = {"packet": dict(packet, interaction_contract={"cli_channel": {"selection_required": required}})}
-        elif method == "work_item.context.project":
-            params = dict(params, source_context=source)
         return request(method, params, **named)
 
     def attach_and_keep_copy(payload, *, runtime_root, **named):
-        source.update(runtime_root=os.path.realpath(runtime_root), goal_id=payload.get("goal_id"))
         attach(payload, runtime_root=runtime_root, **named)
         folder = runtime_root / "context-delivery"
         folder.mkdir(exist_ok=True)
-        (folder / "decision.json").write_text(json.dumps(source))
+        (folder / "decision.json").write_text(json.dumps({"goal_id": payload.get("goal_id")}))
 
     module.attach_work_context, module.effect_runtime_result = attach_and_keep_copy, reduced_request
 
