@@ -56,13 +56,17 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 			}
 		}
 	}
+	if slices.ContainsFunc(h.Display.Remarks, func(r hold.Hold) bool { return r.Code == showsOtherStore }) {
+		x.suggestNextStep("get an invitation from the machine whose Goal is to continue", Request{Command: commandJoin})
+		x.Next[len(x.Next)-1].Ends = ""
+	}
 }
 
 // reportMissingStore handles a Goal that only seems to be in Markdown files. Its state file was rendered from
 // a store that is now missing, or is on another machine. Migrating those files would start a second history,
 // so a migration is the last of the suggested steps.
 func (x examination) reportMissingStore() {
-	const code, cause = "state_file_shows_store", "its store is missing: the state file shows one that this runtime root does not have"
+	const code, cause = showsOtherStore, "its store is missing: the state file shows one that this runtime root does not have"
 	h := &x.Health
 	if !h.downgradeAnswer(unknown, code, cause) {
 		return

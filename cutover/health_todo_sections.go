@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -121,7 +122,8 @@ func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, fou
 	case untested:
 		x.warnOfStateFile(code, "loopx-migrate cannot parse the state file: "+why, need)
 	case release.NeedsStateFile():
-		x.markAgentsGetNoTurn(code, "LoopX cannot read its state file: "+why, need, Request{Command: CommandProject})
+		x.Health.warn(code, cannotUpdate+why)
+		x.markAgentsGetNoTurn(loopx.CheckFailed, "LoopX cannot read its state file", need, Request{Command: CommandProject})
 	default:
 		x.warnOfStateFile(code, cannotUpdate+why, need)
 	}

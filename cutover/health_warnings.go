@@ -3,10 +3,13 @@ package cutover
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -21,6 +24,11 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 		return nil // a command may be replacing the files
 	}
 	found := side.StrayWork(ctx, g, seen.Authority(), head)
+	state, _ := legacy.ReadState(g.Registration.StateFile) // checkStateFile reports a file that cannot be read
+	var origin []hold.Hold
+	if found != nil || isShortenedFromLaterCommit(ctx, g, seen, state, head) {
+		origin = findCommitsThatOnlyStateFileShows(state, head)
+	}
 	for i := range found {
 		other, foreign := errors.AsType[*hold.Refusal](side.OtherProject(g, m))
 		switch stray := &found[i]; {
@@ -28,27 +36,76 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 			stray.Local = other.Err.Error()
 			stray.Detail = "the store of this Goal id was made from another project's state file, and LoopX's next write here replaces this project's Todos. " +
 				"To keep them, give this Goal another id in its registry"
-		case isStateFileMalformed(g): // neither LoopX nor the project command overwrites such a file
+		case isWrittenByOtherStore(ctx, g, seen, state, head):
+			stray.Detail += ". The next write here erases it from the state file"
+			origin = []hold.Hold{{Code: showsOtherStore, Record: "state_file", Detail: "another store wrote the state file, as happens when two machines " +
+				"migrate one synced or cloned project. Each now has a separate Goal: serve one, and have the other machine join it"}}
+		case isStateFileMalformed(state): // neither a tested LoopX nor the project command overwrites such a file
 			stray.Detail += ". To keep it, add it with loopx todo add"
 		case side.FilesAreNewer(g, m, authority.DigestOf(head.Projection)):
 			stray.Detail += ". LoopX's next write discards it. To keep it, run rollback: the store is as it was imported, so the newer files stay"
+		case origin == nil && reconcile.ShownCursor(state) > head.Cursor && !gateway.Joined(g.Place):
+			stray.Detail += ". LoopX's next write discards it. Either this store has lost commits, or another machine's store wrote the file, which this machine should `join`. " +
+				"To keep the work, copy the state file now and repeat it. Then, or to discard it, run `loopx-migrate project --confirm`"
 		default:
 			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
-	if found != nil {
-		found = append(findCommitsThatOnlyStateFileShows(g, head), found...)
+	return slices.Concat(origin, found, findRollbackObstacles(g, m))
+}
+
+// showsOtherStore is the reason code of a state file that was rendered from a store that is not here.
+const showsOtherStore = "state_file_shows_store"
+
+// isWrittenByOtherStore reports whether the state file's watermark is from no store that this runtime root has had.
+// It is false where that cannot be told.
+func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state []byte, head authority.Head) bool {
+	marks, err := legacy.Watermarks(state)
+	if err != nil || len(marks) == 0 || gateway.Joined(g.Place) { // git brings a joined host the serving host's watermarks
+		return false
 	}
-	return append(found, findRollbackObstacles(g, m)...)
+	revision, cursor := marks[0].Revision, reconcile.ShownCursor(state)
+	stores := []manifest.Binding{seen.Authority()}
+	if m := seen.Snapshot.Manifest; m != nil {
+		stores = append(stores, m.Source, m.Target)
+	}
+	for _, store := range stores {
+		if strings.HasPrefix(string(revision), string(store.Identity)+":") {
+			return false
+		}
+		// A journal's revision does not name its store, so a later one may be that of a lost commit.
+		if cursor > head.Cursor && strings.HasPrefix(string(revision), string(store.Kind)+":"+cursor.String()+":") {
+			return false
+		}
+	}
+	own, err := loadCommit(ctx, g, seen, head, cursor)
+	if err != nil || own.Revision == revision {
+		return false
+	}
+	_, sameTodos, _ := legacy.Shows(state, own.Projection) // Watermarks has parsed the file
+	return !sameTodos
+}
+
+// isShortenedFromLaterCommit reports whether a shortened state file is ahead of the store. The work of lost commits
+// may be just what such a file leaves out.
+func isShortenedFromLaterCommit(ctx context.Context, g *side.Goal, seen Seen, state []byte, head authority.Head) bool {
+	shown := reconcile.ShownCursor(state)
+	if shown <= head.Cursor {
+		return false
+	}
+	if found, err := legacy.CheckDisplay(state, authority.Head{}); err != nil || !found.Shortened {
+		return false
+	}
+	now, err := g.Stores.Glance(ctx, side.Beside(g, seen.Authority())) // agents may have committed since head was read
+	return err == nil && now.End.Cursor < shown
 }
 
 // findCommitsThatOnlyStateFileShows returns a warning if the state file was rendered from a later commit of
 // this database than the database now has. That happens when a file sync tool replaces the database with an
 // older copy. The check relies on a database's revisions having the form IDENTITY:CURSOR.
-func findCommitsThatOnlyStateFileShows(g *side.Goal, head authority.Head) []hold.Hold {
+func findCommitsThatOnlyStateFileShows(state []byte, head authority.Head) []hold.Hold {
 	store, isDatabase := strings.CutSuffix(string(head.Revision), ":"+head.Cursor.String())
-	state, _ := legacy.ReadState(g.Registration.StateFile) // a file that cannot be read shows nothing
-	marks, _ := legacy.Watermarks(state)
+	marks, _ := legacy.Watermarks(state) // a file with broken markers still has them
 	for _, mark := range marks {
 		text, same := strings.CutPrefix(string(mark.Revision), store+":")
 		if shown, err := authority.ParseCursor(text); isDatabase && same && err == nil && shown > head.Cursor {
@@ -59,14 +116,10 @@ func findCommitsThatOnlyStateFileShows(g *side.Goal, head authority.Head) []hold
 	return nil
 }
 
-// isStateFileMalformed reports whether the state file has a syntax that LoopX refuses.
-func isStateFileMalformed(g *side.Goal) bool {
-	state, err := legacy.ReadState(g.Registration.StateFile)
-	if err == nil {
-		_, err = legacy.Parse(state).Read(legacy.Later)
-	}
-	_, is := errors.AsType[*legacy.SyntaxError](err)
-	return is
+// isStateFileMalformed reports whether the state file has a syntax that we cannot render into.
+func isStateFileMalformed(state []byte) bool {
+	_, err := legacy.Parse(state).Read(legacy.Later)
+	return err != nil
 }
 
 // warningsDespiteStateFileError returns the warnings that do not depend on the state file, or err if

@@ -28,6 +28,16 @@ func TestProseFollows(t *testing.T) {
 	}
 }
 
+func TestProseFollowsWhateverIsBetweenTheMarkers(t *testing.T) {
+	desk, laptop := newTeam(t)
+	desk.editState("role=agent begin -->\n", "role=agent begin -->\n<!-- loopx:todo-archive-pointer archived_count=1 -->\nAnd more.\n")
+	desk.editState("## Non-Goals\n", "## Non-Goals\n\n- Never touch the brakes.\n")
+	laptop.follow(desk)
+	if got := laptop.read(laptop.state); !strings.Contains(got, "the brakes") || strings.Contains(got, "pointer") || strings.Contains(got, "And more") {
+		t.Error(got)
+	}
+}
+
 func TestTodosAndLocalSectionsAreNotSent(t *testing.T) {
 	desk := newHost(t, "desk")
 	before := desk.decisions()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,6 +35,33 @@ func TestRefreshOverwritesNoStateFileThatHasWorkOfItsOwn(t *testing.T) {
 		_, err := refreshStateFile(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, c.meanwhile(f) })
 		if state, _ := os.ReadFile(f.state); err == nil || errors.Is(err, errChanged) == (name == "todo") || string(state) != c.after {
 			t.Errorf("%s: got %v, and the state file is\n%s", name, err, state)
+		}
+	}
+}
+
+func TestRefreshReplacesAShortenedStateFileOnlyIfItIsBehind(t *testing.T) {
+	t.Parallel()
+	f := newServiceRig(t, time.Minute).newFollower("bench")
+	head := authority.Head{Cursor: 2, Revision: "sqlite:0:2", Projection: fixture.Canonical(map[string]any{"leases": []any{}, "todos": []any{map[string]any{
+		"todo_id": "todo_work", "role": "agent", "text": "Work hard", "status": "open", "done": false, "archive_state": "active", "claimed_by": "ana", "note": "long"}}})}
+	const row = "- [ ] Work...\n  <!-- loopx:todo todo_id=todo_work status=open claimed_by=ana -->\n"
+	short := "## Agent Todo\n<!-- loopx:todo-region-v0 role=agent begin -->\n" +
+		"<!-- loopx:todo-section-projection-v0 role=agent provider_revision=sqlite:0:1 records_sha256=" + strings.Repeat("0", 64) + " -->\n" +
+		"<!-- loopx:todo-archive-pointer scope=active_todo -->\n" + row + "<!-- loopx:todo-region-v0 role=agent end -->\n"
+	for name, c := range map[string]struct {
+		edits  []string
+		behind bool
+	}{
+		"only a lease changed": {},
+		"edited by a person":   {edits: []string{"sqlite:0:1", "sqlite:0:2", "Work...", "Rest"}},
+		"added since":          {[]string{row, ""}, true},
+		"claimed since":        {[]string{" claimed_by=ana", ""}, true},
+		"reopened since":       {[]string{"=open", "=blocked"}, true},
+	} {
+		put(t, f.state, strings.NewReplacer(c.edits...).Replace(short))
+		written, err := refreshStateFile(t.Context(), f.place, f.registry, func(context.Context) (authority.Head, error) { return head, nil })
+		if err != nil || written != c.behind || f.has(f.state, "pointer") == c.behind {
+			t.Errorf("%s: written %t, %v", name, written, err)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func init() {
 			"Choose another store."),
 		hold("todo_without_id todo_id_twice",
 			"A Todo has no unique id.",
-			"Give it one with LoopX, or remove the duplicate."),
+			"Give it one with LoopX, or remove the duplicate. For a Goal in a store, `project` removes copies from the state file."),
 		hold("lease_without_todo",
 			"A lease names no existing Todo.",
 			"Repair the Goal with LoopX."),

@@ -53,6 +53,9 @@ func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.C
 	if err != nil {
 		return c.trialFromError(ctx, l, err)
 	}
+	if err := c.readBackCopy(ctx, filepath.Join(s.Dir, string(l.Kind)), l.Kind); err != nil {
+		return c.trialFromError(ctx, l, err)
+	}
 	var control *Work
 	if !imported && work.Refused() != nil {
 		control = c.Control(ctx, s, l, projection)
