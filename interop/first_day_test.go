@@ -129,12 +129,24 @@ func TestInteropFirstDay(t *testing.T) {
 func TestLongFirstDay(t *testing.T) {
 	t.Parallel()
 	private, _ := privateLoopX(t) // it gets the hook
+	spendFirstDay(t, private)
+}
+
+func TestLongFirstDayWithALaterLoopX(t *testing.T) {
+	t.Parallel()
+	desk := spendFirstDay(t, laterLoopX(t))
+	desk.expect("loopx "+addsTodo+"Last && cat "+oldStateFile, 0, "todo-archive-pointer")
+}
+
+// spendFirstDay returns the serving host. private is the program of the release that the team has upgraded to.
+func spendFirstDay(t *testing.T, private string) teammate {
 	c := newClones(t, "PATH="+filepath.Dir(private)+":"+filepath.Dir(program(t, built))+":"+os.Getenv("PATH"))
 	desk, laptop, bench := c.desk, c.laptop, c.bench
 	agents := map[string]teammate{"ana-1": desk, "codex-1": laptop, "claude-1": bench}
 	const loopx, commits = "loopx ", "git commit -qm work -- ':!" + oldStateFile + "' && git pull -q --rebase --autostash && git push -q"
 
-	// Upgrade, migrate, invite, join.
+	// Upgrade, migrate, invite, join. An archived Todo makes a later LoopX shorten the state file.
+	desk.run(`printf '\n## Completed Work Archive\n\n- [x] Rent it\n  <!-- loopx:todo todo_id=todo_rent status=done role=agent no_followup=true -->\n' >> ` + oldStateFile)
 	desk.expect(loopx+addsTodo+"Refused", 1, "Canonical authority is required")
 	desk.expect(migrates, 0, "invite and join", "Agents cannot work on "+shop, "git tracks its registry", "git rm --cached")
 	laptop.expect(migrates, 0, "invite and join")
@@ -193,6 +205,10 @@ func TestLongFirstDay(t *testing.T) {
 	leave := regexp.MustCompile(`loopx-migrate leave .*--execute`).FindString(bench.run("loopx-migrate leave"))
 	bench.expect(leave, 0, "has left")
 	bench.expect(leave, 0, "already executed")
+	if grants := desk.run("loopx-migrate grants"); strings.Contains(grants, "revoked") {
+		t.Errorf("nobody has revoked the host that left:\n%s", grants)
+	}
+	return desk
 }
 
 // resolvesConflict takes one side if the autostash conflicts with the owner's commit of the state file.
@@ -266,4 +282,24 @@ func TestLongATrackedRegistryIsFoundFromAnywhere(t *testing.T) {
 	desk.followsGitRecipe("owner")
 	desk.expect("cd && loopx-migrate status"+onShop, 0, "agents can work")
 	desk.expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "Agents can work on "+shop)
+}
+
+// The owner's agents have worked without ids. What invite prints keeps them working.
+func TestLongInviteTellsTheOwnerWhatTheirAgentsNeed(t *testing.T) {
+	t.Parallel()
+	desk := newTeammate(t, publicDir(t), "desk")
+	desk.run("mkdir -p " + desk.project + " && cd " + desk.project + " && loopx bootstrap --project . --objective 'Open the shop'" + onShop + " && loopx " + addsTodo + "Paint")
+	desk.run("loopx todo add --role user --task-class user_action --text 'Call the bank'" + onShop)
+	desk.run("loopx todo add --role user --task-class user_gate --text 'Approve the colour'" + onShop)
+	desk.serve(program(t, built), "127.0.0.1:0")
+	const invites = "loopx-migrate invite --address 127.0.0.1:7420 "
+	told := desk.expect(invites+"--agent ben laptop 2>&1", 0, "--agent-id")
+	desk.expect("loopx --format json quota should-run"+onShop, 0, "automation_prompt_upgrade")
+	for _, command := range regexp.MustCompile(`(?m)^ +loopx .*`).FindAllString(told, -1) {
+		desk.run(strings.Replace(command, "NAME", "ana", 1))
+	}
+	desk.expect("loopx --format json quota should-run --agent-id ana"+onShop, 0, `"safe_bypass_allowed":true`) // the gate's bounded turn
+	if out := desk.run(invites + "bench 2>&1; loopx-migrate status"); strings.Contains(out, "--agent-id") || strings.Contains(out, "do not get") {
+		t.Errorf("nothing is left to say:\n%s", out)
+	}
 }

@@ -120,6 +120,10 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 		if m.LockedOut {
 			state = "locked out"
 		}
+		hasLeft := func(e gateway.Event) bool { return e.Host == m.Name && e.Event == "left" && !e.At.Before(m.RevokedAt) }
+		if state == gateway.StateRevoked && slices.ContainsFunc(events, hasLeft) {
+			state = "left"
+		}
 		table.Add(m.Name, state, summarizeAgents(m.Agents, registered[m.Name]), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
 		host := memberFacts(m, flow.Now())
 		maps.Copy(host, map[string]any{"agents": m.Agents, "registered_agents": append([]string{}, registered[m.Name]...),

@@ -42,11 +42,18 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
+	tasks := sharing.ListOwnerTasks(ctx, flow, invite.Agents)
 	service := gateway.ServiceState(flow.Place.Root())
 	disclosure := invite.Name + " will be able to read the Goal's whole history, its settings, all prose of the state file and all validation commands, " +
 		"and keeps them after leave or revoke. Its own validation commands are sent to the other hosts."
 	if g.output != outputJSON { // standard output holds the secret alone, for a pipe
 		_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, disclosure))
+		for _, task := range tasks {
+			_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, task.Why))
+			for _, command := range task.Commands {
+				_, _ = fmt.Fprintln(e.stderr, "  "+command)
+			}
+		}
 		if service == gateway.ServiceStopped {
 			_, _ = fmt.Fprintln(e.stderr, "Warning: the service is not running. Start it: loopx-migrate gateway --listen :"+invite.Address[strings.LastIndexByte(invite.Address, ':')+1:])
 		}
@@ -55,5 +62,8 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	a := &answer.Answer{Status: answer.Done, Raw: []byte(word + "\n")}
 	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service, "disclosure", disclosure)
+	if len(tasks) > 0 {
+		a.Fact("owner_tasks", tasks)
+	}
 	return a, nil
 }

@@ -122,7 +122,8 @@ func (l hookLogin) succeeded() bool { return l.fault == "" && !l.otherDatabase }
 func (l hookLogin) notes() []cutover.Note {
 	switch prefix, _ := pgurl.PasswordLine(l.url); {
 	case l.passwordRefused:
-		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix + "PASSWORD"}}
+		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix +
+			"PASSWORD (with a backslash before each colon or backslash in it)"}}
 	case l.fault != "":
 		return []cutover.Note{{Label: "Warning", Text: "the hook, which gets none of your environment, could not connect: " + l.fault}}
 	case l.otherDatabase:

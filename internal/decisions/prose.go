@@ -142,6 +142,9 @@ func joinLines(lines []proseLine) string {
 	return text.String()
 }
 
+// templateLines are what LoopX's bootstrap writes into the local sections. No owner needs to hear that they stay here.
+var templateLines = []string{"- Initial routing is owned by the connected domain adapter.", "- Created the initial goal state and registry connection."}
+
 var errProseTooLarge = errors.New("it is larger than 1 MiB")
 
 // separateSharedLines separates the lines that are sent to joined hosts from those that are not. Todo sections and local
@@ -164,7 +167,7 @@ func separateSharedLines(lines []proseLine, withLocalSections bool) (kept []pros
 		case p.kind == localSection:
 			kept = append(kept, proseLine{first.number, strings.TrimSuffix(first.text, "\n") + "\n"}, proseLine{first.number, "\n"})
 			for _, line := range body {
-				if strings.TrimSpace(line.text) != "" {
+				if text := strings.TrimSpace(line.text); text != "" && !slices.Contains(templateLines, text) {
 					dropped = append(dropped, droppedLine{line.number, "", ReasonLocalSection})
 				}
 			}
