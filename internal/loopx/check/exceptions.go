@@ -33,6 +33,7 @@ const (
 var (
 	clockMembers  = []string{"generated_at", "projection_envelope", "rollout_event"}
 	storeMembers  = []string{"source_authority", "provider_revision"}
+	storeNames    = []string{"file_v0", "sqlite_v0", "postgresql_v0"} // under whichever key
 	digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
@@ -89,7 +90,7 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 	switch name := names[len(names)-1]; {
 	case slices.Contains(clockMembers, name):
 		return exceptClock
-	case slices.Contains(storeMembers, name):
+	case slices.Contains(storeMembers, name), slices.Contains(storeNames, wantText) && slices.Contains(storeNames, gotText):
 		return exceptStore
 	case digestPattern.MatchString(wantText) && digestPattern.MatchString(gotText):
 		return exceptDigests
