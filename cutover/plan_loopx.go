@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -59,6 +60,9 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 	if files && c.Release.NeedsOldestFormats() && projection != nil {
 		layout.Fence, projection = fence.WriterFenceSchema, head.WithOldestContract(projection)
 		p.Effects = []string{"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads"}
+	}
+	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
+		p.Notes = append(p.Notes, retiredModeNote(p.GoalID))
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addLoopXProblemHold(&p, c.Release, problem)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -39,4 +40,13 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 		notes = append(notes, Note{"Warning", h.Detail + ", so LoopX will not update it and a rollback may be refused. " + reason.Of(h.Code).Remedy})
 	}
 	return append(notes, previewNotesOnCopies(goal)...)
+}
+
+// retiredModeNote is for a store in the handoff mode legacy, which LoopX's own promotion can preserve.
+func retiredModeNote(goal string) Note {
+	command := func(verb string, flags ...string) string {
+		return "`" + screen.Shell(append([]string{"loopx", "handoff-mode", verb, "--goal-id=" + goal, "--plan=mode.json"}, flags...)) + "`"
+	}
+	return Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, run " + command("plan-migration", "--mode=hard_lease") +
+		", and then " + command("migrate", "--plan-sha256=DIGEST", "--execute") + " with the digest that it prints"}
 }
