@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -68,5 +69,12 @@ func TestDifferencesHoldNoText(t *testing.T) {
 	found := compareAnswers(Status, BetweenStores, answer{value: map[string]any{"Secret plan": "secret"}}, answer{value: map[string]any{"Secret plan": []any{"secret"}}})
 	if d := found.Differences; len(d) != 1 || strings.Contains(d[0].Field+d[0].Want+d[0].Got, "ecret") {
 		t.Errorf("%+v", d)
+	}
+}
+
+func TestNoQuestionIsAboutTheLeaseOfAnArchivedTodo(t *testing.T) {
+	questions, _ := Questions([]byte(`{"leases":[],"todos":[{"archive_state":"archive","todo_id":"a"},{"status":"open","todo_id":"b"}]}`), nil)
+	if asked := fmt.Sprint(questions); strings.Contains(asked, "inspect --todo-id=a") || !strings.Contains(asked, "inspect --todo-id=b") {
+		t.Errorf("want only the lease of b among %s", asked)
 	}
 }

@@ -55,7 +55,7 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 		return []string{ids[0], ids[len(ids)/2], ids[len(ids)-1]}
 	}
 
-	var archived, statuses, active, ended []string
+	var archived, statuses, active, ended, unleased []string
 	for _, todo := range h.Todos {
 		m := canonical.MapOf(todo.Text)
 		if m.Text("archive_state") == "archive" {
@@ -69,6 +69,8 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 			active = append(active, todo.TodoID)
 		} else if len(lease) > 0 {
 			ended = append(ended, todo.TodoID)
+		} else {
+			unleased = append(unleased, todo.TodoID)
 		}
 	}
 	list()
@@ -84,8 +86,8 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 		list("--todo-id=" + id)
 	}
 	leases := append(active, sample(ended, "ended leases")...)
-	if len(leases) == 0 && len(h.Todos) > 0 { // the absence of a lease is compared too
-		leases = []string{h.Todos[0].TodoID}
+	if len(leases) == 0 && len(unleased) > 0 { // the absence of a lease is compared too
+		leases = unleased[:1]
 	}
 	for _, id := range leases {
 		ask(Leases, "task-lease", "inspect", "--todo-id="+id)
