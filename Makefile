@@ -6,6 +6,7 @@
 #   make check         test, test-slow, lint, race and crash-short
 #   make compat        compatibility with the released commits (CI: compat-short)
 #   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
+#   make used-goals    the journey of Goals that LoopX has used at random, for SEEDS (default 1-15)
 #   make crash         break every durable effect in turn (CI: crash-short)
 #   make race          concurrent packages under the race detector; needs a C compiler
 #   make torture       random schedules for TIME (default 1m); SEED=N replays one
@@ -42,7 +43,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
 test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400
-test-long crash compat interop: export LOOPX_MIGRATE_LONG := 1
+test-long crash compat interop used-goals: export LOOPX_MIGRATE_LONG := 1
 
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
 LINT_VERSION := 2.12.2
@@ -74,7 +75,7 @@ dist:
 	tar -xzf dist/loopx-migrate_*_$(HOST).tar.gz -C "$$dir" --strip-components=1 && cd "$$dir" && env -i HOME="$$dir" PATH=/usr/bin:/bin ./loopx-migrate demo | tail -n 3
 
 .PHONY: check dist build platforms vet lint test test-slow test-long compat compat-short crash crash-short race fleet fleet-cost torture restores fuzz bench \
-	golden pictures interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
+	golden pictures used-goals interop interop-short pg-matrix test-windows test-windows-short test-arm64 test-install
 
 check: test test-slow lint race crash-short
 
@@ -220,6 +221,11 @@ crash interop: TIMEOUT := 4h
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
 	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -count=1 -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
+
+SEEDS ?= 1-15
+used-goals:
+	scripts/interop-install.sh >/dev/null
+	USED_SEEDS=$(SEEDS) $(GO) test -vet=off -count=1 -timeout 0 -tags interop -v -run '^TestUsedGoals$$' ./interop
 
 # Version 15 is also what Debian 12 has and what all other targets use. conda-forge has the
 # programs of each; scripts/pg-install.sh puts them into PG_FOLDER, .pg when unset.

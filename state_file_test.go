@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -154,10 +155,10 @@ func TestRemedyForUnregisteredOwnersKeepsTheAgents(t *testing.T) {
 	b := newBakery(t, strings.NewReplacer("handoff_mode: hard_lease\n", "", "todo_oven", "todo_oven claimed_by=bob", "todo_flour", "todo_flour claimed_by=cy").Replace(fixture.BakeryState))
 	r := leaveFiles
 	r.HandoffMode = "soft_claim"
-	for _, h := range b.refuses(r, "claim_owner_not_registered").Holds {
-		if !strings.Contains(h.Detail, "--registered-agent ana --registered-agent bob --registered-agent cy --execute") {
-			t.Error(h.Detail)
-		}
+	preview, _ := b.goal.Run(t.Context(), r)
+	const want = "--registered-agent=ana --registered-agent=cy --registered-agent=bob --execute"
+	if notes := fmt.Sprint(preview.Plan.Notes); !strings.Contains(notes, want) {
+		t.Errorf("want %q in %s", want, notes)
 	}
 }
 

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/validation"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // servedWithOffers is a served Goal that has neither of its two validation commands, and whose service was offered some.
@@ -26,7 +28,7 @@ func servedWithOffers(t *testing.T, offered ...string) bakery {
 		commands = append(commands, validation.Command{Line: &line})
 	}
 	text, err := json.Marshal(map[string]any{"schema_version": "loopx_migrate_service_offered_v1", "goal_id": place.GoalID(), "commands": commands})
-	b.check(errors.Join(err, os.RemoveAll(validation.Dir(place)), os.WriteFile(b.StateFile, []byte(empty), 0o600),
+	b.check(errors.Join(err, os.RemoveAll(validation.Dir(place)), os.Remove(b.savedOriginal()), os.WriteFile(b.StateFile, []byte(empty), 0o600),
 		gateway.UpdateHosts(t.Context(), place, time.Minute, func(hosts *gateway.Hosts) error {
 			_, err := hosts.Invite(gateway.Host{Name: "laptop"}, time.Hour)
 			return err
@@ -98,4 +100,49 @@ func TestProjectAcceptsOnlyTheCommandsOfItsPreview(t *testing.T) {
 	if preview, _ = b.goal.Run(t.Context(), project); !strings.Contains(preview.Plan.Effects[0], `"count"`) {
 		t.Errorf("still offered: %v", preview.Plan.Effects)
 	}
+}
+
+func (b bakery) savedOriginal() string {
+	found, err := filepath.Glob(filepath.Join(b.goal.Flow.Place.Migration(), "frozen", "*", "files.json"))
+	b.check(err)
+	return found[0]
+}
+
+// migratedWithCommand is a migrated Goal with one validation command, whose row is no longer in the state file.
+func migratedWithCommand(t *testing.T) bakery {
+	b := newBakery(t, fixture.BakeryState)
+	b.edit("todo_oven ", "todo_oven validation_command=taste ")
+	b.run(leaveFiles)
+	b.SetState(t, "## User Todo\n\n## Agent Todo\n")
+	return b
+}
+
+func TestValidationCommandsMoveWithTheirTodos(t *testing.T) {
+	t.Parallel()
+	b := migratedWithCommand(t)
+	if n := b.installedCommands(); n != 1 {
+		t.Fatalf("%d commands are declared after the move, want 1", n)
+	}
+	b.check(os.RemoveAll(validation.Dir(b.goal.Flow.Place))) // as release 0.6.0 left it
+	b.warnsOf("validation_missing")
+	b.run(project)
+	b.showsOnce("validation_command=taste")
+	b.SetState(t, "")
+	if n := b.installedCommands(); n != 1 {
+		t.Errorf("%d commands are declared after project, want 1", n)
+	}
+}
+
+func TestProjectRecoversNothingFromAnAlteredOriginal(t *testing.T) {
+	t.Parallel()
+	b := migratedWithCommand(t)
+	b.check(os.RemoveAll(validation.Dir(b.goal.Flow.Place)))
+	text, err := os.ReadFile(b.savedOriginal())
+	b.check(err)
+	kept, err := legacy.DecodeKept(text)
+	b.check(err)
+	kept.OperationID = "of-another-host"
+	_, err = b.goal.Flow.Goal().WriteKept(b.savedOriginal(), kept)
+	b.check(err)
+	_ = b.refuses(project, "validation_missing")
 }

@@ -2,7 +2,6 @@ package cutover_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -194,23 +193,19 @@ func TestMoveIsFollowedByADryRun(t *testing.T) {
 	}
 }
 
-func TestAMoveNamesARegistryThatGitTracks(t *testing.T) {
+func TestAMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("git is not installed")
-	}
 	r := registeredRig(t)
 	r.installLoopX("2.1.1", acceptsAll)
-	for _, step := range []struct{ git, answer string }{{"init", "yes"}, {"add -f registry.json", "no"}, {"rm --cached registry.json", "yes"}} {
-		git := exec.Command("git", strings.Fields(step.git)...)
-		git.Dir = filepath.Dir(r.flow.Registration.Path)
-		if out, err := git.CombinedOutput(); err != nil {
-			t.Fatalf("git %s: %v\n%s", step.git, err, out)
-		}
-		moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked}}
+	for want, turn := range map[string]loopx.Turn{
+		"agents can work on":      {Given: true},
+		"agents can write to":     {},
+		"git tracks its registry": {Refusal: "git tracks its registry"},
+	} {
+		moved := cutover.Result{LoopX: &loopx.Report{Status: loopx.Checked, Turn: turn}}
 		result, err := r.flow.Conclude(t.Context(), cutover.Request{Command: cutover.CommandCutover}, moved, nil)
-		if h := result.Health; err != nil || h.Answer != step.answer || strings.Contains(h.Summary, "git tracks its registry") != (step.answer == "no") {
-			t.Errorf("after git %s: %q, %v", step.git, h.Summary, err)
+		if h := result.Health; err != nil || (h.Answer == "no") != (turn.Refusal != "") || !strings.Contains(h.Summary, want) {
+			t.Errorf("want %q, got %q, %v", want, h.Summary, err)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func TestModeRules(t *testing.T) {
 	agents := r.flow.Registration.Agents
 	r.flow.Registration.Agents = []string{"bob"} // whose Todo is done
 	refusal := r.refused(in("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
-	if len(refusal.Holds) != 1 || !strings.Contains(refusal.Holds[0].Detail, "--registered-agent alice") {
+	if len(refusal.Holds) != 1 || !strings.Contains(refusal.Holds[0].Detail, "alice claimed") {
 		t.Errorf("%+v", refusal.Holds)
 	}
 	r.flow.Registration.Agents = agents

@@ -36,9 +36,13 @@ func onBothMachines(b *testing.B, run func(b *testing.B, env []string)) {
 }
 
 // BenchmarkInteropCutoverAll moves 15 small Goals with their checks. The yardstick lists them in turn
-// with a running LoopX, and "x" is how many times as long the move takes. "x-0.5.0" compares it with that release.
-func BenchmarkInteropCutoverAll(b *testing.B) {
-	const count = 15
+// with a running LoopX, and "x" is how many times as long the move takes. "x-0.6.0" compares it with that release.
+func BenchmarkInteropCutoverAll(b *testing.B) { benchmarkMovesFromMarkdown(b, 15) }
+
+// BenchmarkInteropCutoverMarkdown is the same for one Goal.
+func BenchmarkInteropCutoverMarkdown(b *testing.B) { benchmarkMovesFromMarkdown(b, 1) }
+
+func benchmarkMovesFromMarkdown(b *testing.B, count int) {
 	m := newManyGoals(b, count)
 	for i := range count {
 		for n := range 3 {
@@ -48,7 +52,7 @@ func BenchmarkInteropCutoverAll(b *testing.B) {
 	}
 	before, argv := filepath.Join(b.TempDir(), "home"), m.cutover("sqlite")
 	copied(b, m.home, before)
-	programs := []string{argv[0], released.Program(b, "dedd2185", "loopx-migrate")}
+	programs := []string{argv[0], released.Program(b, "d93e460b", "loopx-migrate")}
 	onBothMachines(b, func(b *testing.B, env []string) {
 		env = append(env, "HOME="+m.home)
 		var moves [2]spent
@@ -72,15 +76,15 @@ func BenchmarkInteropCutoverAll(b *testing.B) {
 		moves[0].report(b, "ours")
 		listing.report(b, "listing")
 		b.ReportMetric(moves[0].clock.Seconds()/listing.clock.Seconds(), "x")
-		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.5.0")
+		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.6.0")
 	})
 }
 
 // BenchmarkInteropCutover moves a journal of 231 commits to SQLite: this program with preview and check,
 // and a running LoopX by its own plan and migration. "x" is how many times as fast this program is.
-// "x-0.5.0" is how many times as long it takes as that release, whose check has no dry run.
+// "x-0.6.0" is how many times as long it takes as that release.
 func BenchmarkInteropCutover(b *testing.B) {
-	programs := []string{program(b, built), released.Program(b, "dedd2185", "loopx-migrate")}
+	programs := []string{program(b, built), released.Program(b, "d93e460b", "loopx-migrate")}
 	onBothMachines(b, func(b *testing.B, env []string) {
 		var moves [2]spent
 		var loopx, dryRun spent
@@ -103,10 +107,10 @@ func BenchmarkInteropCutover(b *testing.B) {
 			})
 		}
 		moves[0].report(b, "ours")
-		moves[1].report(b, "0.5.0")
+		moves[1].report(b, "0.6.0")
 		dryRun.report(b, "dry-run")
 		loopx.report(b, "loopx")
 		b.ReportMetric(loopx.clock.Seconds()/moves[0].clock.Seconds(), "x")
-		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.5.0")
+		b.ReportMetric(moves[0].clock.Seconds()/moves[1].clock.Seconds(), "x-0.6.0")
 	})
 }

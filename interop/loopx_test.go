@@ -14,11 +14,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
 const (
@@ -40,6 +42,9 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 	} else {
 		status = m.Run()
+	}
+	if err := closeSessions(); err != nil {
+		fmt.Fprintln(os.Stderr, "interop:", err)
 	}
 	endProcesses()
 	if installed.home != "" {
@@ -306,4 +311,17 @@ func (g goal) acquire(todo string) answer {
 func (g goal) lease(verb, todo, version string) answer {
 	g.t.Helper()
 	return g.loopx("task-lease", verb, "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-of-"+todo, "--expected-version", version)
+}
+
+// sessions has one session for each LoopX, which all Goals share as those of a machine do.
+var sessions = struct {
+	sync.Mutex
+	byPath map[string]*loopx.Session
+}{byPath: map[string]*loopx.Session{}}
+
+func closeSessions() (err error) {
+	for _, s := range sessions.byPath {
+		err = errors.Join(err, s.Close())
+	}
+	return err
 }

@@ -252,9 +252,8 @@ runpy.run_path(sys.argv[0], run_name="__main__")`
 func (u *usedGoal) dieInCommand() {
 	words := u.pickFlags(todoAddWords(u.todoText()), u.asHolder("complete", u.pick(u.agentTodos...), "--evidence", "Done", "--no-follow-up"))
 	step := fmt.Sprint(1 + u.random.IntN(6))
-	u.startLoopX()
 	python := filepath.Join(filepath.Dir(u.loopx), "python")
-	a := command(u.t, u.session.Env, slices.Concat([]string{"env", "-C", u.project, python, "-c", killScript, step, u.loopx}, u.location().Args(words...))...)
+	a := command(u.t, u.session().Env, slices.Concat([]string{"env", "-C", u.project, python, "-c", killScript, step, u.loopx}, u.location().Args(words...))...)
 	u.record("loopx %s  # killed at step %s: %t", screen.Shell(words), step, a.killed)
 }
 

@@ -3,6 +3,8 @@
 package interop
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -26,8 +28,7 @@ type usedGoal struct {
 	history []string // what made the Goal, for the report of a failure
 
 	release, loopx string
-	session        *loopx.Session
-	exec           []string // what agents put before loopx while the Goal is in PostgreSQL
+	underExec      *loopx.Session // set while the Goal is in PostgreSQL
 
 	agents                []string
 	agentTodos, userTodos []string // open, as far as the agents know
@@ -53,7 +54,6 @@ func newUsedGoal(owner teammate, id string, seed int) *usedGoal {
 	u := &usedGoal{teammate: owner, id: id, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 0)), leases: map[string]heldLease{}}
 	must(u.t, os.Mkdir(u.project, 0o700))
 	u.t.Cleanup(func() {
-		u.stopLoopX()
 		if u.t.Failed() {
 			u.t.Logf("seed %d (make used-goals SEEDS=%[1]d):\n%s", seed, strings.Join(u.history, "\n"))
 		}
@@ -77,7 +77,6 @@ func newUsedGoal(owner teammate, id string, seed int) *usedGoal {
 		}
 	}
 	u.addAgentTodo("--task-class", "advancement_task").done(u.t) // so that some work is left
-	u.stopLoopX()
 	return u
 }
 
@@ -147,31 +146,30 @@ func (u *usedGoal) install(release, path string) {
 	if path == u.loopx {
 		return
 	}
-	u.stopLoopX()
 	u.release, u.loopx = release, path
 	u.env = append(slices.Clone(u.env), "PATH="+filepath.Dir(path)+":"+filepath.Dir(program(u.t, built))+":"+os.Getenv("PATH"))
 	u.record("# LoopX %s", release)
 }
 
-// startLoopX prepares to run commands as forks of one Python, which takes a third of the time.
-func (u *usedGoal) startLoopX() {
-	if u.session != nil {
-		return
+func (u *usedGoal) session() *loopx.Session {
+	sessions.Lock()
+	defer sessions.Unlock()
+	if sessions.byPath[u.loopx] == nil {
+		sessions.byPath[u.loopx] = u.newSession("LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")
 	}
-	installation := (&loopx.Installation{Program: u.loopx, Timeout: patience}).In(u.project)
-	found, err := installation.Find(u.t.Context())
-	must(u.t, err)
-	u.session, err = installation.Session(found, nil)
-	must(u.t, err)
-	u.session.Env = append(u.session.Env, "HOME="+u.home, runMark+"="+installed.mark)
-	u.session.ShareImports()
+	return cmp.Or(u.underExec, sessions.byPath[u.loopx]).For((&loopx.Installation{}).In(u.project))
 }
 
-func (u *usedGoal) stopLoopX() {
-	if u.session != nil {
-		must(u.t, u.session.Close())
-		u.session = nil
-	}
+// newSession runs commands as forks of one Python, which takes a third of the time.
+func (u *usedGoal) newSession(env ...string) *loopx.Session {
+	installation := (&loopx.Installation{Program: u.loopx, Timeout: patience}).In(installed.home)
+	found, err := installation.Find(u.t.Context())
+	must(u.t, err)
+	s, err := installation.Session(found, nil)
+	must(u.t, err)
+	s.Env = slices.Concat(s.Env, []string{runMark + "=" + installed.mark}, env)
+	s.ShareImports()
+	return s
 }
 
 // ask runs a command of LoopX on the Goal. LoopX may refuse it, or not know it yet.
@@ -187,11 +185,7 @@ func (u *usedGoal) ask(words ...string) answer {
 }
 
 func (u *usedGoal) runLoopX(words []string) answer {
-	if u.exec != nil {
-		return u.inProject(slices.Concat(u.exec, []string{u.loopx}, u.location().Args(words...))...)
-	}
-	u.startLoopX()
-	reply, err := u.session.Run(u.t.Context(), u.location(), words...)
+	reply, err := u.session().Run(u.t.Context(), u.location(), words...)
 	a := answer{argv: words, text: string(reply.Text)}
 	if json.Unmarshal(reply.Text, &a.fields) != nil {
 		a.text = loopx.Explain(err)
@@ -247,9 +241,13 @@ func (u *usedGoal) promoteToJournal() {
 }
 
 func (u *usedGoal) upgradeJournal() {
+	journal, err := os.ReadFile(u.location().Place.Journal())
+	must(u.t, err)
+	if !bytes.Contains(journal, []byte("loopx_file_authority_store_v0")) {
+		return
+	}
 	u.record("loopx authority-archive upgrade --execute")
-	u.startLoopX()
-	command(u.t, u.session.Env, u.loopx, "--registry", u.registry(), "--format=json", "authority-archive", "upgrade", "--execute").done(u.t)
+	command(u.t, u.session().Env, u.loopx, "--registry", u.registry(), "--format=json", "authority-archive", "upgrade", "--execute").done(u.t)
 }
 
 // newOwner returns a user with an empty home.
@@ -257,6 +255,6 @@ func newOwner(t *testing.T, name string) teammate {
 	parent, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)
 	owner := newTeammate(t, parent, name)
-	owner.env = append(owner.env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=30000")
+	owner.env = append(owner.env, "TMPDIR="+filepath.Join(installed.home, "tmp"))
 	return owner
 }

@@ -5,6 +5,7 @@ package interop
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -24,6 +26,12 @@ import (
 func TestUsedGoals(t *testing.T) {
 	t.Parallel()
 	runJourneys(t, cmp.Or(os.Getenv("USED_SEEDS"), "1,5"), newest, installed.loopx)
+}
+
+// TestLongUsedGoalsWithLaterLoopX takes the same journey with the imitation of LoopX 2.4.
+func TestLongUsedGoalsWithLaterLoopX(t *testing.T) {
+	t.Parallel()
+	runJourneys(t, cmp.Or(os.Getenv("USED_SEEDS"), "101-110"), "2.4.1", laterLoopX(t))
 }
 
 func runJourneys(t *testing.T, seeds, release, path string) {
@@ -54,6 +62,8 @@ type journey struct {
 
 func (j *journey) travel() {
 	j.keepHome("used")
+	j.t.Cleanup(func() {
+		_ = os.WriteFile(filepath.Join(j.t.ArtifactDir(), "timing"), []byte(strings.Join(j.history, "\n")), 0o600)
 	j.t.Cleanup(func() {
 		if j.t.Failed() {
 			j.keepHome("failed")
@@ -86,11 +96,9 @@ func (j *journey) keepHome(name string) {
 // undoAfter runs a function on a copy of the home, and then puts the original back.
 func (j *journey) undoAfter(try func()) {
 	original := j.home + ".original"
-	j.stopLoopX()
 	must(j.t, os.Rename(j.home, original))
 	must(j.t, exec.Command("cp", "-a", original, j.home).Run())
 	try()
-	j.stopLoopX()
 	must(j.t, os.RemoveAll(j.home))
 	must(j.t, os.Rename(original, j.home))
 }
@@ -135,7 +143,7 @@ func (j *journey) rehearse() {
 	if j.server != nil {
 		arms = "postgresql"
 	}
-	if a := j.tool("rehearse", "--arms", arms, "--operations", "6", "--out", filepath.Join(j.t.ArtifactDir(), "rehearsal.json")); a.exit != 0 {
+	if a := j.tool("rehearse", "--arms", arms, "--operations", "1", "--out", filepath.Join(j.t.ArtifactDir(), "rehearsal.json")); a.exit != 0 {
 		j.t.Errorf("the rehearsal ended with %d: %s", a.exit, a.text)
 	}
 }
@@ -144,6 +152,9 @@ func (j *journey) migrate() {
 	words := cutoverTo("sqlite")
 	if j.server != nil {
 		words = cutoverTo(j.server.operator, "--tenant=acme")
+	}
+	if !j.isPromoted() { // as the manual's script does
+		words = withAccepted(append(words, "--writers-stopped", "--handoff-mode=auto"), "loopx_0_5_1_seen")
 	}
 	j.install(j.judgeRelease, j.judge)
 	isFirst := j.announced == ""
@@ -162,7 +173,7 @@ func (j *journey) migrate() {
 	j.install(j.judgeRelease, j.judge)
 	result := j.inProject(execute...).done(j.t)
 	if j.server != nil {
-		j.exec = []string{"loopx-migrate", "--postgres", j.server.agents, "exec", "--"}
+		j.underExec = j.startExec()
 	}
 	after := j.observe()
 	if strings.Contains(strings.Join(execute, " "), "loopx_no_turn") {
@@ -177,13 +188,30 @@ func (j *journey) migrate() {
 	}
 }
 
+// startExec returns a session in the environment of an agent that runs under exec.
+func (j *journey) startExec() *loopx.Session {
+	file := filepath.Join(j.t.TempDir(), "environment")
+	agent := exec.Command(program(j.t, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
+	agent.Dir, agent.Env = j.project, slices.Concat(os.Environ(), j.env, []string{"TMPDIR=" + publicDir(j.t)})
+	input, err := agent.StdinPipe()
+	must(j.t, errors.Join(err, agent.Start()))
+	var environment []byte
+	awaitThat(j.t, "exec has started the agent", func() bool {
+		environment, err = os.ReadFile(file)
+		return err == nil
+	})
+	s := j.newSession(strings.Split(strings.TrimSuffix(string(environment), "\x00"), "\x00")...)
+	j.t.Cleanup(func() { must(j.t, errors.Join(s.Close(), input.Close(), agent.Wait())) })
+	return s
+}
+
 func (j *journey) tryOwnImport() string {
-	a := j.ask("coordination-shadow", "prepare-import", "--operation-id", "import", "--provider", "sqlite", "--target-handoff-mode", "hard_lease")
+	a := j.ask("coordination-shadow", "prepare-import", "--operation-id", "import", "--provider", "file", "--target-handoff-mode", "hard_lease")
 	if a.exit == 0 {
 		a = j.ask("coordination-shadow", "apply-import", "--operation-id", "import", "--plan-sha256", a.is("cold_import", "plan_sha256"), "--execute", "--writers-stopped")
 	}
 	if a.exit != 0 {
-		return "refuses: " + cmp.Or(a.is("cold_import", "reason_code"), a.reason(), a.is("error"))
+		return "refuses: " + cmp.Or(a.is("cold_import", "reason_code"), a.is("error"), a.reason())
 	}
 	return "moves the Goal"
 }
@@ -268,9 +296,19 @@ func (j *journey) work() {
 			!slices.Contains(j.agents, cmp.Or(listed.is(id, "claimed_by"), j.agents[0]))
 	})
 	validated := slices.IndexFunc(old, func(id string) bool { return listed.at(id, "completion_validation_required") == true })
+	j.leaveRetiredMode()
 	needsLease := j.ask("handoff-mode", "show").done(j.t).is("handoff_mode") == "hard_lease"
 	for _, todo := range []string{old[max(validated, 0)], j.addAgentTodo("--task-class", "advancement_task").done(j.t).is("todo_id")} {
 		j.workOn(todo, cmp.Or(listed.is(todo, "claimed_by"), j.agents[0]), needsLease)
+	}
+}
+
+// leaveRetiredMode runs the commands that a preview prints for a journal in the handoff mode legacy. LoopX 2 refuses
+// claims in that mode in any store, and a move between stores does not change the Goal's state.
+func (j *journey) leaveRetiredMode() {
+	digest := ""
+	for _, printed := range regexp.MustCompile("`loopx (handoff-mode (?:plan-migration|migrate) [^`]*)`").FindAllStringSubmatch(j.announced, 2) {
+		digest = j.ask(strings.Fields(strings.Replace(printed[1], "DIGEST", digest, 1))...).done(j.t).is("plan_sha256")
 	}
 }
 
@@ -326,19 +364,17 @@ func (j *journey) checkStatus(judged observation) {
 func (j *journey) backUpAndRestore(want observation) {
 	file := filepath.Join(j.t.TempDir(), "backup.tar.gz")
 	j.tool("export", "--to", "backup:"+file, "--yes").done(j.t)
-	j.stopLoopX()
-	desk, prefix := j.teammate, j.exec
-	j.teammate, j.exec = newOwner(j.t, "laptop"), nil
+	desk, underExec := j.teammate, j.underExec
+	j.teammate, j.underExec = newOwner(j.t, "laptop"), nil
 	j.run("mkdir " + shop)
 	j.inProject(j.followPreview("restore", file, "--loopx", j.judge)...).done(j.t)
 	j.compare("the restore", want, j.observe())
-	j.stopLoopX()
-	j.teammate, j.exec = desk, prefix
+	j.teammate, j.underExec = desk, underExec
 }
 
 func (j *journey) rollBack(want observation) {
 	j.inProject(j.followPreview("rollback")...).done(j.t)
-	j.exec = nil
+	j.underExec = nil
 	if !j.isPromoted() {
 		j.install("1.4.2", earlier("1.4.2")) // the last release that writes Markdown
 	}

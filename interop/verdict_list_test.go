@@ -12,10 +12,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
-// BenchmarkInteropList has this program and release 0.5.0 list 100 Goals, each in a project of its own.
+// BenchmarkInteropList has this program and release 0.6.0 list 100 Goals, each in a project of its own.
 // "x" is how many times as long this program takes.
 func BenchmarkInteropList(b *testing.B) {
-	m, before := newManyGoals(b, 0), released.Program(b, "dedd2185", "loopx-migrate")
+	m, before := newManyGoals(b, 0), released.Program(b, "d93e460b", "loopx-migrate")
 	var entries []any
 	for i := range 100 {
 		id := fmt.Sprint("g", i)
@@ -35,7 +35,7 @@ func BenchmarkInteropList(b *testing.B) {
 			then.on(b, func() { command(b, m.env, append([]string{before}, list[1:]...)...).done(b) })
 		}
 		now.report(b, "now")
-		then.report(b, "0.5.0")
+		then.report(b, "0.6.0")
 		b.ReportMetric(now.clock.Seconds()/then.clock.Seconds(), "x")
 	}
 	b.Run("markdown", compare)

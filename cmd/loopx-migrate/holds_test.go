@@ -82,6 +82,6 @@ func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	l.expectOutput(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
 	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
 		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON.* --yes`)
-	l.editState(1, "---", "\ufeff---")
-	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: a byte order mark .*\(byte_order_mark\)`, "first g01: a byte order mark", "1 blocked")
+	l.editState(1, "handoff_mode: legacy", "handoff_mode: loose")
+	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: LoopX does not know this handoff mode .*g01.md.*\(invalid_handoff_mode\)`, "first g01: LoopX does not know", "1 blocked")
 }

@@ -23,6 +23,7 @@ func TestHealthChecks(t *testing.T) {
 		"status 0 live, manifest 4 manifest_not_proved": {Failed: true, Code: "manifest_not_proved"},
 		"status 0 loopx_too_old":                        {Failed: true, Code: "loopx_too_old"},
 		"status 0 loopx_unreachable, manifest 0 done":   {},
+		"status 0 loopx_check_failed, manifest 0 done":  {}, // a missing turn
 		"status 6 io_error":                             {Pending: true, Code: "io_error"},
 		"status 6 running":                              {Pending: true, Code: "goal_running"},
 		"status 7 away":                                 {Pending: true, Code: "away"},

@@ -128,3 +128,14 @@ func FuzzClean(f *testing.F) {
 		}
 	})
 }
+
+func TestTableUsesAWideTerminal(t *testing.T) {
+	table := Table{Head: []string{"goal", "store", "data", "plan"}}
+	table.Add(strings.Repeat("g", 31), "Markdown files", "3 Todos, 4 kB", "migrate, as soft_claim")
+	for columns, isWhole := range map[int]bool{80: false, 100: true} {
+		var out bytes.Buffer
+		if err := table.render(&out, true, columns); err != nil || strings.Contains(out.String(), "migrate, as soft_claim") != isWhole {
+			t.Errorf("in %d columns, want an unwrapped row: %t; got %v\n%s", columns, isWhole, err, &out)
+		}
+	}
+}
