@@ -110,6 +110,10 @@ func TestDisplayAcrossStores(t *testing.T) {
 	shows(false)
 	r.rewritten("edited", `"status":"open"`, `"note":"later","status":"open"`)
 	shows(true)
+	status, err := r.flow.Status(t.Context())
+	if got := fmt.Sprint(status.Health.Warnings); err != nil || !strings.Contains(got, "project --confirm") || strings.Contains(got, "next write") {
+		t.Errorf("LoopX has failed to show a commit, and may fail again: %s, %v", got, err)
+	}
 	project()
 	shows(false)
 }

@@ -122,3 +122,14 @@ func TestLongAnotherStoreWroteTheStateFile(t *testing.T) {
 		c.desk.expect(syncs, 6, "another store wrote the state file", " join")
 	}
 }
+
+func TestLongTheTrialReadsTheStoreBack(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, newest)
+	d.release, d.path = laterRelease, laterLoopX(t)
+	d.wrap(`"$real" "$@" || exit
+case "$*" in *" todo complete "*)
+	for word; do case $word in */file/project/*) word=${word#*=}; find "${word%/project/*}" -name 'authority-store-*.json' -exec sed -i 's/_store_v[01]/_store_v9/' {} +; esac; done
+esac`)
+	d.refuses(cutoverTo("file:"), "loopx_trial_failed", "a store that loopx-migrate cannot read")
+}
