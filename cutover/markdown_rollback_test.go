@@ -375,8 +375,8 @@ func TestFilesBackAfterADisplay_Slow(t *testing.T) {
 	t.Parallel()
 	r := newFilesRig(t)
 	const end, hand = "<!-- loopx:todo-region-v0 role=agent end -->\n", "- [ ] By hand\n"
-	r.edit(r.state(), "## Next Action\n", "## Agent Todo of old\n\nProse.\n\n- [ ] Further\n"+
-		"  <!-- loopx:todo todo_id=todo_further status=open task_class=advancement_task -->\n\n## Next Action\n")
+	const further = "- [ ] Further\n  <!-- loopx:todo todo_id=todo_further status=open task_class=advancement_task -->\n"
+	r.edit(r.state(), "## Next Action\n", "## Agent Todo of old\n\nProse.\n\n"+further+"\n## Next Action\n")
 	for round := range 2 {
 		before := string(r.read(r.state()))
 		r.acceptedFreeze()
@@ -384,11 +384,11 @@ func TestFilesBackAfterADisplay_Slow(t *testing.T) {
 			t.Fatalf("round %d: the head is %s", round, head)
 		}
 		shown, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: fmt.Sprint("show", round)})
-		if err == nil {
-			_, err = beside.Project(context.Background(), r.flow, shown.Next[0].Do)
-		}
-		if err != nil || strings.Count(string(r.read(r.state())), "todo_further") != 2 {
+		if err != nil || shown.Status != "nothing_to_do" || strings.Count(string(r.read(r.state())), "todo_further") != 1 {
 			t.Fatalf("%v: the display is\n%s", err, r.read(r.state()))
+		}
+		if round > 0 { // release 0.6.0 left the row there
+			r.edit(r.state(), "Prose.\n\n", "Prose.\n\n"+further)
 		}
 		r.edit(r.state(), end, end+hand)
 		back := backToFiles()
