@@ -56,7 +56,6 @@ func TestTheOwnerCanAcceptWhatOnlyTheyCanJudge(t *testing.T) {
 			b.edit("status: active\n", "objective: \"Bake --- daily\"\nhandoff_mode: soft_claim\n")
 		},
 		"agent_section_missing":      func(b bakery) { b.SetState(b.t, "# Bakery\n\nNo work yet.\n") },
-		"todo_hidden":                func(b bakery) { b.edit(ovenRow, ovenRow+"\n# Later\n\n- [ ] Sweep\n") },
 		"claim_owner_not_registered": func(b bakery) { b.edit("todo_oven ", "todo_oven claimed_by=ben ") },
 		"lease_name_foreign":         func(b bakery) { b.writeFile(filepath.Join(b.LeaseDir, "todo_oven (copy).json"), "{}") },
 		"lease_malformed":            func(b bakery) { b.writeFile(filepath.Join(b.LeaseDir, "todo_bake.json"), "{") },
@@ -69,7 +68,11 @@ func TestTheOwnerCanAcceptWhatOnlyTheyCanJudge(t *testing.T) {
 			_ = b.refuses(request, code)
 			request.Accept = []migrate.Acceptance{{Hold: code, Reason: "test"}}
 			b.run(request)
-			b.run(backToFiles)
+			rollback := backToFiles
+			if code == "second_state_file" { // it matters for every move
+				rollback.Accept = slices.Concat(rollback.Accept, request.Accept)
+			}
+			b.run(rollback)
 			if b.state() != original {
 				t.Errorf("the rollback left\n%s\nwant\n%s", b.state(), original)
 			}

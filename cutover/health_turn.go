@@ -44,10 +44,10 @@ func (x examination) reportRefusedTurn(ctx context.Context, freshReport *loopx.R
 	if freshReport != nil && freshReport.Passed() {
 		turn = freshReport.Turn
 	} else if c, err := x.f.findLoopX(ctx); err == nil && c.Release != "" {
-		last, err := c.RecordedNoTurn()
+		last, err := c.RecordedNoTurn(x.seen.Verdict.Kind)
 		if err != nil {
 			h.downgradeAnswer(unknown, "record_unreadable", "the record of a refused turn cannot be read: "+hold.AsRefusal(err).Sentence)
-		} else if last != nil && (last.Store == authority.KindLegacy || x.f.InStore(x.seen)) { // some rules apply only in stores
+		} else if last != nil {
 			turn.Refusal = "as of " + last.At.Format("2006-01-02 15:04 MST") + ", " + last.Summary
 		}
 	}

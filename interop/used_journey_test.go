@@ -63,8 +63,6 @@ type journey struct {
 func (j *journey) travel() {
 	j.keepHome("used")
 	j.t.Cleanup(func() {
-		_ = os.WriteFile(filepath.Join(j.t.ArtifactDir(), "timing"), []byte(strings.Join(j.history, "\n")), 0o600)
-	j.t.Cleanup(func() {
 		if j.t.Failed() {
 			j.keepHome("failed")
 		}

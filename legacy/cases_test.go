@@ -319,8 +319,9 @@ func TestCase25LeaseFolderWithStrangers(t *testing.T) {
 	expect(t, findingsWithCodes(g, CodeLeaseResidue, CodeLeaseStranger, CodeLeaseMalformed, CodeLeaseTodoDiffers, CodeLeaseNotRegular),
 		"lease_residue .todo_dr_ok.json.140213.tmp:0", "lease_stranger todo_dr_upper.JSON:0",
 		"lease_malformed todo_dr_bad.json:0", "lease_todo_differs todo_dr_wrong.json:0 todo_id", "lease_not_regular todo_dr_link.json:0")
-	if len(blocked(g)) != 3 || len(g.Leases) != 1 {
-		t.Errorf("%v, leases %v", blocked(g), g.Leases)
+	expect(t, blocked(g), "lease_todo_differs todo_dr_wrongtodo_dr_wrong.json") // the other two have no Todo, and can be accepted
+	if len(g.Holds()) != 3 || len(g.Leases) != 1 {
+		t.Errorf("%v, leases %v", g.Holds(), g.Leases)
 	}
 }
 

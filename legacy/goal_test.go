@@ -148,10 +148,14 @@ func TestHostileFiles(t *testing.T) {
 	} {
 		g := Inspect(Files{Goal: "demo-small", State: []byte(try.state)}, caseClock)
 		f := slices.IndexFunc(g.Findings, func(f Finding) bool { return f.Code == try.code })
-		if f < 0 || g.Findings[f].Weight != Blocking {
+		want := Blocking
+		if slices.Contains([]string{CodeSectionMissing, CodeByteOrderMark, CodeModeDiffers}, try.code) {
+			want = Acceptable // no Todo of the file is lost
+		}
+		if f < 0 || g.Findings[f].Weight != want {
 			t.Errorf("%s: %v", name, findingsWithCodes(g))
 		}
-		if head, err := g.Projection(); err == nil {
+		if head, err := g.Projection(); (err == nil) != (want == Acceptable) {
 			t.Errorf("%s: a projection %s", name, head)
 		}
 	}

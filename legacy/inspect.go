@@ -303,8 +303,8 @@ func (d *Document) todoLookAlikeFinding(i int, t task, old *Row) Finding {
 	f.TodoID = old.TodoID
 	hidden := d.kinds[i] == kindProse || d.inDoubtfulFence[i] || d.unclosedLine >= 0 && i > d.unclosedLine
 	if hidden {
-		f.Code, f.Weight = CodeHiddenTodo, Acceptable
-		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: unless you move it into its section, it stays behind as text"
+		f.Code, f.Weight = CodeHiddenTodo, Blocking
+		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: move it into its section"
 	}
 	return f
 }

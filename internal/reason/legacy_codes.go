@@ -56,7 +56,7 @@ func init() {
 		hold("todo_text_empty",
 			"A Todo has no text.",
 			"Write one or remove the Todo."),
-		acceptableHold("todo_hidden",
+		hold("todo_hidden",
 			"Only LoopX 0.5 lists this Todo.",
 			"Move it into its section."),
 		acceptableHold("readings_differ",

@@ -80,11 +80,12 @@ func (c Checker) SaveTurn(store authority.Kind, report *loopx.Report) error {
 	return nil
 }
 
-// RecordedNoTurn returns the record of a refused turn, or nil if there is none.
-func (c Checker) RecordedNoTurn() (*NoTurnRecord, error) {
+// RecordedNoTurn returns the record of a refused turn, or nil if there is none. One that was made in a store does
+// not count for Markdown files, to which LoopX applies fewer rules.
+func (c Checker) RecordedNoTurn(store authority.Kind) (*NoTurnRecord, error) {
 	var r NoTurnRecord
 	err := noTurnFormat.Read(c.noTurnPath(), &r)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && store == authority.KindLegacy && r.Store != store {
 		return nil, nil
 	}
 	return &r, err
