@@ -5,6 +5,7 @@ package interop
 // storeFault is a change to one of the stores of LoopX 2.1.1.
 type storeFault struct {
 	name, arm string
+	module    string // the file that is changed
 	// shows is in the field of the first difference.
 	shows string
 	// edits are pairs of a text that occurs once in the store's source and its replacement.
@@ -12,7 +13,13 @@ type storeFault struct {
 }
 
 func fault(arm, name, shows string, edits ...string) storeFault {
-	return storeFault{name: name, arm: arm, shows: shows, edits: edits}
+	return storeFault{name: name, arm: arm, module: arm + "_authority_store.ts", shows: shows, edits: edits}
+}
+
+// in returns the fault as a change to another module than the store's own.
+func (f storeFault) in(module string) storeFault {
+	f.module = module
+	return f
 }
 
 // sampledFaults run in CI, one for each store.

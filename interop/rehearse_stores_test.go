@@ -35,7 +35,7 @@ func newCheckout(t *testing.T) checkout {
 // plant changes a store's source until the test ends.
 func (c checkout) plant(t *testing.T, f storeFault) {
 	t.Helper()
-	path := filepath.Join(c.coordination, f.arm+"_authority_store.ts")
+	path := filepath.Join(c.coordination, f.module)
 	sound, err := os.ReadFile(path)
 	must(t, err)
 	text := string(sound)
