@@ -10,15 +10,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
-	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Names of the checks of LoopX's store code.
 const (
-	checkStoreReads   = failures.StoreChecks + "reads"
-	checkStoreWrites  = failures.StoreChecks + "writes"
-	checkStoreRetries = failures.StoreChecks + "retries" // compares the journal with SQLite
+	checkStoreReads  = failures.StoreChecks + "reads"
+	checkStoreWrites = failures.StoreChecks + "writes"
+	checkStoreSchema = failures.StoreChecks + "schema"
 )
 
 // byGateway marks a check that ran on the gateway instead of LoopX's PostgreSQL adapter.
@@ -35,9 +34,8 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
 		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a)) })
 	})
-	r.compareRetries()
 	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
-		r.noteUnchecked("LoopX's commands", "they go through the store code that gave a wrong answer")
+		r.noteUnchecked("LoopX's remaining commands", "they go through the store code that gave a wrong answer")
 	}
 	return err
 }
@@ -53,8 +51,13 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	}
 	var runner storecheck.Runner
 	defer runner.Close()
+	if a.kind == authority.KindPostgreSQL {
+		if differs, err := r.checkLoopXSchema(ctx, &runner, a); differs || err != nil {
+			return err
+		}
+	}
 	read, err := r.runStoreCheck(checkStoreReads, a.afterWorkload, func(store storecheck.Store) (storecheck.Result, error) {
-		return runner.Read(ctx, a.afterWorkload.Session, store)
+		return runner.Read(ctx, a.afterWorkload.storeSession(store), store)
 	})
 	if err != nil || a.beforeWorkload == nil {
 		return err
@@ -63,14 +66,11 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 		r.noteUnchecked("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
 		return nil
 	}
-	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
-		return runner.Write(ctx, a.beforeWorkload.Session, store, func(ctx context.Context, use func(authority.View) error) error {
+	_, err = r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, func(ctx context.Context, use func(storecheck.View) error) error {
 			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
 		})
 	})
-	if written.Difference == nil {
-		a.retryAnswer = written.Retry
-	}
 	return err
 }
 
@@ -81,16 +81,13 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 	store := t.describeStore()
 	if why := t.storeCodeProblem(); why != "" {
 		err = &storecheck.UnavailableError{Why: why}
-	} else if result, err = t.withDatabase(store, check); err == nil {
-		result.Code += " of LoopX " + r.report.Environment.LoopX
+	} else {
+		result, err = r.withDatabase(store, check)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is && t.kind == authority.KindPostgreSQL {
 		r.noteUncheckedOnce(what, r.shareableMessage(unavailable.Why, "it cannot be loaded")+"; the gateway was checked in its place")
 		what, by = "the gateway on arm "+t.arm, byGateway
 		store.GatewayRoot = t.at.place.Root()
-		if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
-			store.Identity = selected.StoreIdentity
-		}
 		result, err = check(store)
 	}
 	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
@@ -100,16 +97,34 @@ func (r *run) runStoreCheck(name string, t *trial, check func(storecheck.Store) 
 	if err != nil {
 		return result, err
 	}
-	v := newVerdict(name, t.arm)
-	v.By, v.Compared, v.Notes = by, result.Compared, []string{"ran " + result.Code}
-	if result.Difference != nil {
-		v.addArmDifference(*result.Difference)
-	}
-	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+	r.addStoreVerdict(name, by, t.arm, result)
 	for _, s := range result.Skipped {
 		r.noteUncheckedOnce(what+": "+s.What, s.Why)
 	}
 	return result, nil
+}
+
+func (r *run) addStoreVerdict(name, by, arm string, result storecheck.Result) {
+	v := newVerdict(name, arm)
+	v.By, v.Compared, v.Notes = by, result.Compared, []string{"ran " + result.Code}
+	if by == byLoopX {
+		v.Notes[0] += " of LoopX " + r.report.Environment.LoopX
+		for _, weakness := range result.Weaknesses {
+			v.Notes = append(v.Notes, failures.KnownWeakness+weakness)
+		}
+	}
+	if result.Difference != nil {
+		v.addArmDifference(*result.Difference)
+	}
+	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
+}
+
+// storeSession returns the session for a check. Only the gateway's has the hook, which would replace LoopX's adapter.
+func (t *trial) storeSession(store storecheck.Store) *loopx.Session {
+	if store.GatewayRoot != "" {
+		return t.Session
+	}
+	return t.run.sessions.local
 }
 
 // storeCodeProblem says why LoopX's store code must not run on a copy, or "" if it may.
@@ -131,13 +146,26 @@ func (t *trial) storeCodeProblem() string {
 	return ""
 }
 
-func (t *trial) withDatabase(store storecheck.Store, check func(storecheck.Store) (storecheck.Result, error)) (_ storecheck.Result, err error) {
-	if t.kind == authority.KindPostgreSQL {
-		if store.Database, err = t.run.Database(t.run.Server.URL); err != nil {
+// withDatabase runs a check with the connections that LoopX's PostgreSQL adapter needs, if the store is of that kind.
+func (r *run) withDatabase(store storecheck.Store, check func(storecheck.Store) (storecheck.Result, error)) (_ storecheck.Result, err error) {
+	if store.Kind != authority.KindPostgreSQL {
+		return check(store)
+	}
+	url := r.Server.URL
+	if own := r.adapterDatabase; own != nil {
+		if store.Admin, err = r.Database(own.asAdmin); err != nil {
 			return storecheck.Result{}, err
 		}
-		defer side.Closing(store.Database, &err)
+		defer side.Closing(store.Admin, &err)
+		url = own.asRole
+		store.Read = func(ctx context.Context, goal string, use func(storecheck.View) error) error {
+			return r.readAdapterDatabase(ctx, store.Tenant, goal, use)
+		}
 	}
+	if store.Database, err = r.Database(url); err != nil {
+		return storecheck.Result{}, err
+	}
+	defer side.Closing(store.Database, &err)
 	return check(store)
 }
 
@@ -149,15 +177,19 @@ func (t *trial) describeStore() storecheck.Store {
 		return t.run.storeRef(at, t.kind, side.AccessUntouched)
 	}
 	own := refOf(t.at.place.GoalID())
-	return storecheck.Store{Kind: t.kind, Goal: own.Goal, Path: own.Path, Tenant: own.Tenant,
-		Sibling: func(goal string) string { return refOf(goal).Path },
-		Read: func(ctx context.Context, goal string, use func(authority.View) error) error {
+	var identity authority.Identity
+	if selected := fence.ReadSelector(t.at.place).Selection; selected != nil {
+		identity = selected.StoreIdentity
+	}
+	return storecheck.Store{Kind: t.kind, Root: t.at.place.Root(), Goal: own.Goal, Path: own.Path, Tenant: own.Tenant,
+		Identity: identity, Release: t.run.program.Release,
+		Read: func(ctx context.Context, goal string, use func(storecheck.View) error) error {
 			return t.run.withView(ctx, refOf(goal), use)
 		}}
 }
 
 // withView opens a verified view of a store, passes it to use, and closes it.
-func (r *run) withView(ctx context.Context, ref side.Ref, use func(authority.View) error) error {
+func (r *run) withView(ctx context.Context, ref side.Ref, use func(storecheck.View) error) error {
 	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) (err error) {
 		view, err := store.View(ctx)
 		if err != nil {
@@ -177,25 +209,4 @@ func (t *trial) storeCodeMisreadsCopy(ctx context.Context) bool {
 	defer runner.Close()
 	result, err := runner.Read(ctx, t.Session, t.describeStore())
 	return err == nil && result.Difference != nil
-}
-
-// compareRetries checks that LoopX's journal and SQLite code give the same answer to a repeated commit.
-// PostgreSQL is excluded: even in correct releases, its adapter reports a conflict where the other two
-// return the original result.
-func (r *run) compareRetries() {
-	var arms []string
-	answers := map[string]string{}
-	for _, a := range r.arms {
-		if a.retryAnswer != "" && a.kind != authority.KindPostgreSQL {
-			arms, answers[a.name] = append(arms, a.name), a.retryAnswer
-		}
-	}
-	if len(arms) < 2 {
-		return
-	}
-	v := newVerdict(checkStoreRetries, arms...)
-	if v.Compared++; answers[arms[0]] != answers[arms[1]] {
-		v.addDifference(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
-	}
-	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }

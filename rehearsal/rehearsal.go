@@ -73,6 +73,8 @@ type Server struct {
 	URL    string // without a password
 	Tenant string
 	At     Whereabouts
+
+	private bool // Servers.Choose has started it, so roles and databases may be created in it
 }
 
 // Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
@@ -130,6 +132,8 @@ type run struct {
 	hookProblem   string // why exec would refuse this LoopX
 	readerCopies  readerCopies
 	readers       *backgroundStep // nil until startReadCommands has run
+	// adapterDatabase is set only in the branch that checks LoopX's PostgreSQL adapter on its own schema.
+	adapterDatabase *adapterDatabase
 	// runCommands is set if LoopX's commands are to be checked: LoopX is installed, and its store code
 	// gave no wrong answer.
 	runCommands bool

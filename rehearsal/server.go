@@ -35,11 +35,12 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 // removes.
 func (s Servers) Choose(ctx context.Context, url, tenant string) (server *Server, stop func() error, err error) {
 	stop = func() error { return nil }
-	if url == "" {
+	private := url == ""
+	if private {
 		if url, stop, err = s.Start(ctx); err != nil {
 			return nil, func() error { return nil }, err
 		}
 	}
 	at, err := s.Locate(ctx, url)
-	return &Server{URL: url, Tenant: tenant, At: at}, stop, err
+	return &Server{URL: url, Tenant: tenant, At: at, private: private}, stop, err
 }

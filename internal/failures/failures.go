@@ -16,6 +16,9 @@ import (
 // StoreChecks is the name prefix of the checks that run LoopX's store code.
 const StoreChecks = "loopx_store_"
 
+// KnownWeakness begins a check's note about a weakness that the LoopX under test is known to have.
+const KnownWeakness = "known weakness: "
+
 // Cause describes one difference, together with the other differences that it probably caused.
 type Cause struct {
 	// Title names the arm at fault, or the arms that disagree, and the check.
@@ -107,7 +110,7 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
 	case f.inStoreCode() && f.Arm != "":
-		return sameArms
+		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
 	case earlier.inStoreCode(): // every command of LoopX goes through its stores
 		return f.check.By == "loopx"
 	case len(f.Values) > 1 && maps.Equal(f.Values, earlier.Values):
@@ -185,7 +188,11 @@ func summarizeOtherFindings(group []finding) string {
 	}
 	var checks []string
 	for _, f := range group[1:] {
-		if name := strings.TrimSuffix(f.check.Check, "_without_state_file"); !slices.Contains(checks, name) {
+		name := strings.TrimSuffix(f.check.Check, "_without_state_file")
+		if f.inStoreCode() && f.Arm != "" && f.Arm != group[0].Arm {
+			name += " of arm " + f.Arm
+		}
+		if !slices.Contains(checks, name) {
 			checks = append(checks, name)
 		}
 	}

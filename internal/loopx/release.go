@@ -34,6 +34,7 @@ var (
 	usesPostgreSQL = releaseRange{since: "2.0.0"}
 	storeLeases    = releaseRange{since: "1.1.0"}
 	namesLockHost  = releaseRange{since: "1.2.0"}
+	replaysCommits = releaseRange{since: "1.2.2"}
 	// What makes quota should-run refuse a turn.
 	needsStateFile = releaseRange{since: "2.0.0"}
 	needsWholeRuns = releaseRange{since: "0.5.4"}
@@ -127,6 +128,9 @@ func (r Release) ReadsLegacy() bool { return r.inRange(readsLegacy) }
 
 // NamesHostInLocks reports whether the release writes its host name into a lock's record.
 func (r Release) NamesHostInLocks() bool { return r.inRange(namesLockHost) }
+
+// ReplaysCommits reports whether the release's journal and SQLite stores answer a repeated commit with its first result.
+func (r Release) ReplaysCommits() bool { return r.inRange(replaysCommits) }
 
 // NeedsStateFile reports whether the release gives no turn on a Goal in a store whose state file is missing.
 func (r Release) NeedsStateFile() bool { return r.inRange(needsStateFile) }

@@ -25,19 +25,29 @@ import (
 // Store is a disposable store. The checks of writes change it.
 type Store struct {
 	Kind   authority.Kind
+	Root   string // the copy's runtime root
 	Goal   string
 	Path   string // of a journal or a SQLite database
 	Tenant string
 	// Database is how LoopX's PostgreSQL adapter reaches the server.
 	Database *sql.DB
+	// Admin is a superuser's access to the same database. It is set only if that database is LoopX's own, in which
+	// case Database belongs to an ordinary role.
+	Admin *sql.DB
+	// Release is the LoopX under test, which decides what is a known weakness.
+	Release loopx.Release
 	// GatewayRoot, if set, is the runtime root for which the session's gateway serves the store, in place of the adapter.
 	GatewayRoot string
-	// Identity is the one that the selector names; only the gateway needs it.
+	// Identity is the one that the selector names, if there is one.
 	Identity authority.Identity
-	// Sibling returns the path of another Goal's store in the same location.
-	Sibling func(goal string) string
-	// Read calls use with this program's verified view of a Goal's store in the same location.
-	Read func(ctx context.Context, goal string, use func(authority.View) error) error
+	// Read calls use with this program's view of a Goal's store in the same location.
+	Read func(ctx context.Context, goal string, use func(View) error) error
+}
+
+// View is a store as this program reads it.
+type View interface {
+	authority.Reader
+	Lineage() authority.Lineage
 }
 
 // Result is the outcome of a check. A check stops at the first difference, since later ones are usually its consequences.
@@ -47,8 +57,8 @@ type Result struct {
 	Compared   uint64
 	Difference *parity.Difference
 	Skipped    []Skipped
-	// Retry is the status of a commit that is repeated with the same content. It varies between correct releases.
-	Retry string
+	// Weaknesses are the known weaknesses of the release that the check has met.
+	Weaknesses []string
 }
 
 // Skipped is what a check left out, and why.
@@ -66,7 +76,7 @@ var modules = map[authority.Kind][2]string{
 	authority.KindPostgreSQL: {"postgresql_authority_store.ts", "PostgreSqlAuthorityStore"},
 }
 
-// Runner runs one check at a time. Checks of local stores share a Node.js process, which saves loading and compiling
+// Runner runs one check at a time. Checks of LoopX's own code share a Node.js process, which saves loading and compiling
 // the code again.
 type Runner struct {
 	idle    *process // nil unless the last check left it usable
@@ -94,7 +104,7 @@ func (r *Runner) takeProcess(ctx context.Context, s *loopx.Session) (*process, e
 // Read has LoopX's code read a store: its identity, its head, its receipts and its history.
 func (r *Runner) Read(ctx context.Context, s *loopx.Session, store Store) (Result, error) {
 	return r.run(ctx, s, store, func(c *checker) {
-		c.fail(store.Read(ctx, store.Goal, func(ours authority.View) error {
+		c.fail(store.Read(ctx, store.Goal, func(ours View) error {
 			c.readHistory(ctx, ours, 0).readEdgeCases(ctx)
 			return nil
 		}))
@@ -109,6 +119,7 @@ type checker struct {
 	store        Store
 	location     location
 	hasBatchRead bool // the store has readReceipts
+	hasOpener    bool // the store can be opened through its selector, as LoopX's commands open it
 }
 
 func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check func(*checker)) (_ Result, err error) {
@@ -120,12 +131,13 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 		return c.Result, err
 	}
 	defer func() {
-		if r.idle, r.session = c.process, s; err != nil || store.Path == "" {
+		r.idle, r.session = c.process, s
+		if err != nil || store.GatewayRoot != "" {
 			r.Close()
 		}
 	}()
 	if store.Kind == authority.KindPostgreSQL && store.GatewayRoot == "" {
-		c.process.relay = &relay{db: store.Database, conns: map[int]*sql.Conn{}}
+		c.process.relay = &relay{db: store.Database, ownSchema: store.Admin != nil, conns: map[int]*sql.Conn{}}
 	}
 	described := canonical.MapOf(c.call("describe"))
 	problem := described.Text("reason")
@@ -140,6 +152,11 @@ func (r *Runner) run(ctx context.Context, s *loopx.Session, store Store, check f
 		return c.Result, &UnavailableError{c.Code + " cannot be loaded: " + strings.ReplaceAll(problem, cmp.Or(s.Package, "loopx"), "loopx")}
 	}
 	c.hasBatchRead = string(described["batches"]) == "true"
+	c.hasOpener = string(described["opens"]) == "true"
+	if !c.hasOpener && store.GatewayRoot == "" {
+		c.location.Root = ""
+		c.skip("the selector", "this LoopX opens its stores in an unknown way, so their classes were used directly")
+	}
 	check(c)
 	return c.Result, cmp.Or(ctx.Err(), c.err)
 }
@@ -152,6 +169,7 @@ func (c *checker) locateStoreCode(pythonPackage string) error {
 	}
 	file, class := modules[c.store.Kind][0], modules[c.store.Kind][1]
 	c.Code, c.location.Class, c.location.Module = class, class, filepath.Join(pythonPackage, "control_plane", "coordination", file)
+	c.location.Root = c.store.Root
 	if c.store.Path != "" {
 		c.location.Directory, c.location.Tenant = filepath.Dir(c.store.Path), ""
 	}
@@ -186,6 +204,9 @@ func (c *checker) callConcurrently(calls ...call) [][]byte {
 	}
 	for i := range calls {
 		calls[i].Store, calls[i].Args = c.location, append([]any{}, calls[i].Args...)
+	}
+	if relay := c.process.relay; relay != nil {
+		relay.lastError = nil
 	}
 	answers, err := c.process.run(calls...)
 	if relay := c.process.relay; relay != nil {
@@ -253,9 +274,10 @@ func (c *checker) expect(s subject, answer []byte, want ...member) {
 		field = strings.Replace(field, ".[", "[", 1)
 		c.recordDifference(s, field, jsondiff.Shareable(field, at.Left), jsondiff.Shareable(field, at.Right))
 		by := cmp.Or(s.by, "loopx")
-		c.Difference.TodoID, c.Difference.Readable = at.Todo, map[string]string{"expected": jsondiff.Readable(at.Left), by: jsondiff.Readable(at.Right)}
+		c.Difference.TodoID = at.Todo
+		c.Difference.Readable["expected"], c.Difference.Readable[by] = jsondiff.Readable(at.Left), jsondiff.Readable(at.Right)
 		if m.name == "status" {
-			c.Difference.Readable = map[string]string{by: describeStatus(got)}
+			c.Difference.Readable["expected"], c.Difference.Readable[by] = "", describeStatus(got)
 			c.Difference.Values[by] = strings.TrimSpace(c.Difference.Values[by] + " " + refusalCode(got))
 		}
 		return
@@ -295,8 +317,15 @@ func describeStatus(answer canonical.Map) string {
 
 // recordDifference records a difference between two values, which must contain no Todo text.
 func (c *checker) recordDifference(s subject, field string, want, got any) {
-	if !c.stopped() {
-		c.Difference = &parity.Difference{Code: "loopx_differs", Cursor: s.cursor, OperationID: s.operation, Field: s.about + ": " + field,
-			Values: map[string]string{"expected": fmt.Sprint(want), cmp.Or(s.by, "loopx"): fmt.Sprint(got)}}
+	if c.stopped() {
+		return
+	}
+	c.Difference = &parity.Difference{Code: "loopx_differs", Cursor: s.cursor, OperationID: s.operation, Field: s.about + ": " + field,
+		Values: map[string]string{"expected": fmt.Sprint(want), cmp.Or(s.by, "loopx"): fmt.Sprint(got)}, Readable: map[string]string{}}
+	// The adapter hides the server's errors. Their messages may quote a row, so the result keeps only the code.
+	if relay := c.process.relay; relay != nil && relay.lastError != nil {
+		code := "SQLSTATE " + relay.lastError.Code
+		c.Difference.Values["server"] = code
+		c.Difference.Readable["server"] = relay.lastError.Message + " (" + code + ")"
 	}
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /** @typedef {Record<string, (...args: unknown[]) => Promise<unknown>>} Store */
-/** @typedef {{module?: string, class?: string, directory?: string, goal_id: string, tenant_id?: string}} Location */
+/** @typedef {{module?: string, class?: string, directory?: string, root?: string, goal_id: string, tenant_id?: string}} Location */
 /** @typedef {{call: number, store: Location, handle: number, method: string, args: unknown[]}} Call */
 /** @typedef {{query: number, rows: unknown[], rowCount: number, error?: string, code?: string}} Rows */
 
@@ -61,6 +61,11 @@ async function open(at) {
     const loaded = Object.values(createRequire(join(process.cwd(), "driver")).cache);
     return loaded.find((module) => module?.exports.openStore)?.exports.openStore(at.directory, at);
   }
+  if (at.root) {
+    const provider = await import(new URL("local_authority_provider.ts", pathToFileURL(at.module)).href);
+    const openPostgresqlStore = (/** @type {Location} */ selected) => open({...at, ...selected, root: ""});
+    return provider.openLocalAuthorityStore(at.root, at.goal_id, {openPostgresqlStore});
+  }
   const Class = (await import(pathToFileURL(at.module).href))[at.class ?? ""];
   if (!Class) throw new Error(`it does not export ${at.class}`);
   return at.tenant_id ? new Class(database, {tenant_id: at.tenant_id, goal_id: at.goal_id}) : new Class(at.directory, at.goal_id);
@@ -81,17 +86,56 @@ function erase(value) {
 /** @type {Map<string, Promise<Store>>} */
 const handles = new Map();
 
+/**
+ * @param {unknown} error
+ * @returns {string | undefined} the code with which LoopX has refused to open a store
+ */
+const refusalCode = (error) => Reflect.get(Object(error), "reasonCode");
+
+/** @type {Record<string, (at: Location, ...args: string[]) => Promise<object>>} the calls that are not methods of a store */
+const OWN_CALLS = {
+  async describe(at) {
+    const store = await open({...at, root: ""});
+    const opens = Boolean(at.root) && await open(at).then(
+      (opened) => METHODS.every((name) => name in Object(opened)),
+      (error) => ![undefined, "local_authority_provider_unavailable"].includes(refusalCode(error)),
+    );
+    return {status: "ready", lacks: METHODS.filter((name) => typeof store[name] !== "function"), batches: "readReceipts" in store, opens};
+  },
+  async installSchema(at, identity) {
+    const install = (await import(pathToFileURL(at.module ?? "").href)).installPostgreSqlAuthorityStoreSchema;
+    if (!install) return {status: "unknown"};
+    await install(database, identity);
+    return {status: "installed"};
+  },
+  async editDatabase(_, path, statement) {
+    const sqlite = new (await import("node:sqlite")).DatabaseSync(path);
+    try {
+      sqlite.exec("PRAGMA synchronous = OFF; PRAGMA foreign_keys = OFF");
+      return {status: sqlite.prepare(statement).run().changes ? "edited" : "unchanged"};
+    } finally {
+      sqlite.close();
+    }
+  },
+};
+
 /** @param {Call} request */
-async function serve({call, store: at, handle, method, args}) {
+async function callStore({store: at, handle, method, args}) {
   const key = JSON.stringify([at, handle]);
   const opening = handles.get(key) ?? open(at);
   handles.set(key, opening);
+  return opening.then(
+    (store) => store[method](...args),
+    (error) => ({status: "failed", reason_code: refusalCode(error), reason: String(error?.message)}),
+  );
+}
+
+/** @param {Call} request */
+async function serve(request) {
+  const {call, store: at, method, args} = request;
   let answer;
   try {
-    const store = await opening;
-    answer = method === "describe"
-      ? {status: "ready", lacks: METHODS.filter((name) => typeof store[name] !== "function"), batches: "readReceipts" in store}
-      : await store[method](...args);
+    answer = await (OWN_CALLS[method]?.(at, ...args.map(String)) ?? callStore(request));
   } catch (error) {
     answer = {status: "exception", reason: error instanceof Error ? error.message : String(error)};
   }

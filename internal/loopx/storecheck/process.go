@@ -33,11 +33,13 @@ type process struct {
 	stdin   io.Writer
 }
 
-// location is how driver.mjs opens a store. Without a module it asks the gateway.
+// location is how driver.mjs opens a store. Without a module it asks the gateway, and with a root it follows
+// the selector there.
 type location struct {
 	Module    string `json:"module,omitempty"`
 	Class     string `json:"class,omitempty"`
 	Directory string `json:"directory,omitempty"`
+	Root      string `json:"root,omitempty"`
 	Goal      string `json:"goal_id"`
 	Tenant    string `json:"tenant_id,omitempty"`
 	Identity  string `json:"store_identity,omitempty"`

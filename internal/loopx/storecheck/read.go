@@ -28,7 +28,7 @@ const (
 // readCheck is a comparison of the commits after a cursor with this program's view of the same store.
 type readCheck struct {
 	*checker
-	ours  authority.View
+	ours  View
 	after authority.Cursor
 	head  authority.Head
 	// callCost is roughly how many bytes LoopX processes to answer any call.
@@ -36,7 +36,7 @@ type readCheck struct {
 }
 
 // readHistory compares the identity, the head, and the commits after a cursor with their receipts.
-func (c *checker) readHistory(ctx context.Context, ours authority.View, after authority.Cursor) readCheck {
+func (c *checker) readHistory(ctx context.Context, ours View, after authority.Cursor) readCheck {
 	head, err := ours.Load(ctx)
 	c.fail(err)
 	r := readCheck{checker: c, ours: ours, after: after, head: head, callCost: c.estimateBytesPerCall(ours.Lineage().Format, len(head.Projection))}
@@ -84,7 +84,11 @@ func (c *checker) journalBytes() int {
 }
 
 func (c *checker) expectHead(about string, head authority.Head) {
-	s, answer := subject{about: about, cursor: head.Cursor}, c.call("loadAuthority")
+	c.compareHead(subject{about: about, cursor: head.Cursor}, head)
+}
+
+func (c *checker) compareHead(s subject, head authority.Head) {
+	answer := c.call("loadAuthority")
 	if head.Cursor == 0 {
 		c.expect(s, answer, statusMember("missing"))
 		return

@@ -45,14 +45,16 @@ const (
 // relay runs the adapter's statements on this program's connections, so that LoopX needs neither a
 // Node.js driver nor credentials.
 type relay struct {
-	db *sql.DB
+	db        *sql.DB
+	ownSchema bool // the adapter has installed the schema itself
 
 	mu        sync.Mutex
 	conns     map[int]*sql.Conn
 	outage    outage
-	outageHit bool  // the outage has hit a statement
-	leaked    bool  // a connection was kept, or given back inside a transaction
-	failure   error // a real failure of the server, which says nothing about the adapter
+	outageHit bool            // the outage has hit a statement
+	leaked    bool            // a connection was kept, or given back inside a transaction
+	failure   error           // a real failure of the server, which says nothing about the adapter
+	lastError *pgconn.PgError // of the newest call
 }
 
 func (r *relay) execute(ctx context.Context, s statement) rows {
@@ -86,13 +88,28 @@ func (r *relay) execute(ctx context.Context, s statement) rows {
 		return rows{Query: s.Query, Rows: decodeRows(result), RowCount: result.CommandTag.RowsAffected()}
 	}
 	refused, is := errors.AsType[*pgconn.PgError](result.Err)
-	// The classes are: connection, resources, operator intervention and system. 42501 is a missing privilege.
-	if !is || refused.Code == "42501" || slices.Contains([]string{"08", "53", "57", "58"}, refused.Code[:min(2, len(refused.Code))]) {
+	switch {
+	// The classes are: connection, resources, operator intervention and system.
+	case !is, slices.Contains([]string{"08", "53", "57", "58"}, refused.Code[:min(2, len(refused.Code))]), !r.ownSchema && refused.Code == insufficientPrivilege:
 		r.failure = cmp.Or(r.failure, result.Err)
 		return lost
+	case !r.ownSchema && slices.Contains([]string{undefinedColumn, undefinedTable, undefinedFunction}, refused.Code):
+		r.failure = &UnavailableError{"it needs more than the schema of pg install: " + refused.Message}
+	case refused.Code != inFailedTransaction:
+		r.lastError = refused
 	}
 	return rows{Query: s.Query, Error: refused.Message, Code: refused.Code}
 }
+
+// Error codes of PostgreSQL.
+const (
+	foreignKeyViolation   = "23503"
+	inFailedTransaction   = "25P02"
+	insufficientPrivilege = "42501"
+	undefinedColumn       = "42703"
+	undefinedFunction     = "42883"
+	undefinedTable        = "42P01"
+)
 
 func query(ctx context.Context, conn *sql.Conn, s statement) (result *pgconn.Result) {
 	params := make([][]byte, len(s.Values))
@@ -101,7 +118,19 @@ func query(ctx context.Context, conn *sql.Conn, s statement) (result *pgconn.Res
 			params[i] = []byte(*value)
 		}
 	}
-	if err := withPgConn(conn, func(pg *pgconn.PgConn) { result = pg.ExecParams(ctx, s.Text, params, nil, nil, nil).Read() }); err != nil {
+	err := withPgConn(conn, func(pg *pgconn.PgConn) {
+		if len(params) > 0 {
+			result = pg.ExecParams(ctx, s.Text, params, nil, nil, nil).Read()
+			return
+		}
+		// As in node-postgres, a text without parameters may hold several statements.
+		all, err := pg.Exec(ctx, s.Text).ReadAll()
+		result = &pgconn.Result{Err: err}
+		if err == nil && len(all) > 0 {
+			result = all[len(all)-1]
+		}
+	})
+	if err != nil {
 		return &pgconn.Result{Err: err}
 	}
 	return result

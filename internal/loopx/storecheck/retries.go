@@ -17,9 +17,9 @@ func (w *writeCheck) tryRetriesAndConflicts() {
 		return
 	}
 	newest := len(w.commits) - 1
-	w.retryCommit("of the newest commit", w.commits[newest], w.commits[newest-1].Revision)
-	w.retryCommit("of an old commit", w.commits[1], w.commits[0].Revision)
-	w.retryCommit("on the newest revision", w.commits[0], w.lastCommit().Revision) // on a copy, this commit was not written by LoopX
+	w.retryCommit("of the newest commit", newest, newest-1)
+	w.retryCommit("of an old commit", 1, 0)
+	w.retryCommit("on the newest revision", 0, newest) // on a copy, this commit was not written by LoopX
 	w.reuseOperationID(w.commits[0])
 	w.reuseOperationID(w.commits[newest])
 	refused := w.nextSyntheticCommit()
@@ -32,12 +32,16 @@ func (w *writeCheck) tryRetriesAndConflicts() {
 	w.expectHead("loadAuthority after two commits at once", w.head())
 }
 
-// retryCommit repeats a commit. Releases up to 1.2.0 and the PostgreSQL adapter answer with a conflict, the others
-// with the original result. None may append it again.
-func (w *writeCheck) retryCommit(which string, t authority.Transaction, expected authority.Revision) {
+// retryCommit repeats one of w.commits on the revision of another. The answer is the original result, or a conflict
+// if the store is known to give one. None may append the commit again.
+func (w *writeCheck) retryCommit(which string, index, parent int) {
+	if w.stopped() {
+		return
+	}
+	t, expected := w.commits[index], w.commits[parent].Revision
 	s := commitSubject("commitAuthority, a retry "+which, t)
 	answer := w.call("commitAuthority", requestFor(t, expected))
-	if w.Retry = cmp.Or(w.Retry, canonical.MapOf(answer).Text("status")); w.Retry == "conflict" {
+	if canonical.MapOf(answer).Text("status") == "conflict" && w.excuse(retryIsConflict) {
 		w.compareConflict(s, answer, w.conflictKinds(expected)...)
 		return
 	}

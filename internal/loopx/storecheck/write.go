@@ -1,6 +1,7 @@
 package storecheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ const (
 
 // Workload calls use with a view of another copy of the store. That copy's additional commits are replayed on the
 // store under test.
-type Workload func(ctx context.Context, use func(authority.View) error) error
+type Workload func(ctx context.Context, use func(View) error) error
 
 // Write has LoopX's code commit to a store, and to a new one beside it, and tries retries and conflicts
 // on both. LoopX and this program then read what was stored.
@@ -37,19 +38,43 @@ func (r *Runner) Write(ctx context.Context, s *loopx.Session, store Store, workl
 			c.skip("a new store", "the gateway serves only Goals that were migrated")
 			return
 		}
-		c.location.Goal = trialGoal
-		if store.Path != "" {
-			c.store.Path = store.Sibling(trialGoal)
-		}
+		c.moveTo(store.Root, trialGoal)
 		onNew := &writeCheck{checker: c}
-		onNew.checkNewStore(ctx, onCopy)
-		if s.Account() != nil && store.Path != "" {
+		onNew.checkNewStore(ctx, onCopy.lastCommit())
+		onNew.checkTenants(ctx)
+		second := onNew.checkSecondStore()
+		switch {
+		case store.Path == "" && store.Admin == nil:
+			c.skip("a damaged store", "rows are damaged only in a database with LoopX's own schema")
+		case s.Account() != nil:
 			c.skip("a damaged store", "LoopX runs as another user, whose files this program does not rewrite")
-			return
+		default:
+			c.checkDamage(ctx, second)
 		}
-		onNew.checkDamagedFile()
 	})
 }
+
+// moveTo directs later calls to another Goal's store, which they open by its class. It returns that Goal's place.
+func (c *checker) moveTo(root, goal string) authority.Place {
+	place, err := authority.NewPlace(root, goal)
+	c.fail(err)
+	c.location.Goal, c.location.Root = goal, ""
+	if c.store.Path != "" {
+		c.store.Path = storePath(place, c.store.Kind)
+		c.location.Directory = filepath.Dir(c.store.Path)
+	}
+	return place
+}
+
+func storePath(place authority.Place, kind authority.Kind) string {
+	if kind == authority.KindFile {
+		return place.Journal()
+	}
+	return place.Database()
+}
+
+// trialRoot returns a new runtime root inside the copy.
+func (c *checker) trialRoot(name string) string { return filepath.Join(c.store.Root, trialGoal, name) }
 
 // writeCheck is a series of commits to one store.
 type writeCheck struct {
@@ -59,6 +84,7 @@ type writeCheck struct {
 	commits []authority.Transaction
 	// state is the state to use in synthetic commits. If it is nil, each generates its own.
 	state                     authority.Canonical
+	readTo                    authority.Cursor // LoopX has read the commits back up to here
 	syntheticCount            int
 	bytesHeld, bytesRewritten int
 }
@@ -76,7 +102,7 @@ func (w *writeCheck) head() authority.Head {
 
 func (w *writeCheck) nextSyntheticCommit() authority.Transaction {
 	w.syntheticCount++
-	return syntheticCommit(w.syntheticCount-1, w.location.Goal, w.state)
+	return syntheticCommit(w.syntheticCount, w.state)
 }
 
 // withinBudget reports whether there is time and memory for another commit to the copy.
@@ -84,16 +110,9 @@ func (w *writeCheck) withinBudget() bool {
 	return !w.stopped() && w.bytesHeld < maxBytesHeld && w.bytesRewritten < writeBudget
 }
 
-// passedCheckpoint reports whether LoopX has written a checkpoint after the first, and a commit after that.
-func (w *writeCheck) passedCheckpoint() bool {
-	return len(w.commits) > 0 && slices.ContainsFunc(w.commits[1:], func(t authority.Transaction) bool {
-		return t.Cursor%checkpointInterval == 1 && t.Cursor < w.lastCommit().Cursor
-	})
-}
-
 // commitWorkloadToCopy commits the workload to the copy, as far as its size allows.
 func (w *writeCheck) commitWorkloadToCopy(ctx context.Context, workload Workload) {
-	w.fail(w.store.Read(ctx, w.location.Goal, func(ours authority.View) error {
+	w.fail(w.store.Read(ctx, w.location.Goal, func(ours View) error {
 		page, err := ours.Scan(ctx, ours.Lineage().End.Cursor-1, 1)
 		w.commits = page.Transactions
 		return err
@@ -108,17 +127,21 @@ func (w *writeCheck) commitWorkloadToCopy(ctx context.Context, workload Workload
 		w.skip("commits to the copy", "its state is near or beyond LoopX's limit for one commit; a new, small store took them instead")
 		return
 	}
-	w.fail(workload(ctx, func(worked authority.View) error { return w.commitWorkload(ctx, worked) }))
+	w.fail(workload(ctx, func(worked View) error { return w.commitWorkload(ctx, worked) }))
 	w.state = w.lastCommit().Projection
-	for w.syntheticCount < 2 && !w.stopped() || !w.passedCheckpoint() && w.withinBudget() {
-		w.commit("commitAuthority", w.nextSyntheticCommit())
-	}
-	w.compareStoredCommits(ctx, nil) // first, because a commit that was stored wrongly also upsets its retry
+	w.commitPlainly(2)
+	w.readBack(ctx) // first, because a commit that was stored wrongly also upsets its retry
 	w.tryRetriesAndConflicts()
 	w.readBack(ctx)
 }
 
-func (w *writeCheck) commitWorkload(ctx context.Context, worked authority.View) error {
+func (w *writeCheck) commitPlainly(commits int) {
+	for range commits {
+		w.commit("commitAuthority", w.nextSyntheticCommit())
+	}
+}
+
+func (w *writeCheck) commitWorkload(ctx context.Context, worked View) error {
 	begin, end := w.lastCommit().Cursor, worked.Lineage().End.Cursor
 	for w.lastCommit().Cursor < end && w.withinBudget() {
 		page, err := worked.Scan(ctx, w.lastCommit().Cursor, max(1, min(checkpointInterval, pageBytes/len(w.lastCommit().Projection))))
@@ -141,42 +164,44 @@ func (w *writeCheck) commitWorkload(ctx context.Context, worked authority.View) 
 }
 
 // checkNewStore tests an empty store, and then commits synthetic states that a Goal's own history would lack.
-func (w *writeCheck) checkNewStore(ctx context.Context, onCopy *writeCheck) {
+func (w *writeCheck) checkNewStore(ctx context.Context, ofAnotherGoal authority.Transaction) {
 	w.expectHead("loadAuthority of an empty store", authority.Head{})
-	w.expectReceipt("readReceipt of another Goal's operation", authority.Transaction{OperationID: onCopy.lastCommit().OperationID})
+	w.expectReceipt("readReceipt of another Goal's operation", authority.Transaction{OperationID: ofAnotherGoal.OperationID})
 	w.expect(subject{about: "scanCommitted of an empty store"}, w.call("scanCommitted", nil, 1),
 		statusMember("page"), member{"transactions", []byte("[]")}, member{"next_cursor", null}, member{"has_more", []byte("false")})
 	w.expect(subject{about: "scanCommitted beyond an empty store"}, w.call("scanCommitted", "1", 1), statusMember("failed"), textMember("reason_code", authority.ReasonScanRange))
 	first := w.nextSyntheticCommit()
-	w.expectConflict("commitAuthority to an empty store on another Goal's revision", first, onCopy.lastCommit().Revision, authority.ReasonRevisionMismatch)
+	w.expectConflict("commitAuthority to an empty store on another Goal's revision", first, ofAnotherGoal.Revision, authority.ReasonRevisionMismatch)
 	w.commit("commitAuthority to an empty store", first)
-	for !w.stopped() && (w.syntheticCount < len(listLengths) || !onCopy.passedCheckpoint() && !w.passedCheckpoint()) {
-		w.expectHead("loadAuthority", w.head())
-		w.commit("commitAuthority", w.nextSyntheticCommit())
-	}
-	w.compareStoredCommits(ctx, nil)
+	w.commitPlainly(2)
+	w.readBack(ctx) // plain reads come first, so that their faults are not blamed on an oddity or an outage
 	w.tryRetriesAndConflicts()
 	w.checkConnectionOutages()
-	w.readBack(ctx)
-	w.checkSecondStore()
+	odd := oddCommits(w.store.Kind)
+	w.commitPlainly(checkpointInterval + 2 - len(w.commits) - len(odd)) // the history must pass a checkpoint
+	for _, t := range odd {
+		w.commit("commitAuthority", t)
+		w.compareHead(commitSubject("loadAuthority", w.lastCommit()), w.head())
+	}
+	w.compareStoredCommits(ctx, func(ours View) { w.readHistory(ctx, ours, 0).readEdgeCases(ctx) })
+	w.retryCommit("from before a checkpoint", 1, 0)
 }
 
 // checkSecondStore sends the smallest valid commit to a second new store: an empty state, without events or receipts.
 // A local store gets the same Goal in another folder, and must not share the first one's identity.
-func (w *writeCheck) checkSecondStore() {
-	first := w.location
-	defer func() { w.location = first }()
+func (w *writeCheck) checkSecondStore() authority.Place {
+	goal := trialGoal
 	if w.store.Path == "" {
-		w.location.Goal += "-2"
-	} else {
-		w.location.Directory = filepath.Join(w.location.Directory, trialGoal)
+		goal += "-second"
 	}
+	place := w.moveTo(w.trialRoot("second"), goal)
 	second := &writeCheck{checker: w.checker}
 	second.commit("commitAuthority of an empty state", authority.Transaction{OperationID: trialGoal, Events: []byte("[]"), Receipts: []byte("[]"), Projection: []byte("{}")})
 	w.expectHead("loadAuthority of an empty state", second.head())
 	if w.store.Path != "" && canonical.MapOf(w.call("storeIdentity")).Text("store_identity") == string(w.identity) {
 		w.recordDifference(subject{about: "storeIdentity of two new stores"}, "store_identity", "different", "the same")
 	}
+	return place
 }
 
 // commit expects a commit on the newest revision to be applied. Two instances of the store take turns,
@@ -197,28 +222,28 @@ func (w *writeCheck) expectApplied(about string, t authority.Transaction, answer
 	}
 }
 
-// readBack verifies the commits as this program reads them from the store, and then as LoopX reads them.
+// readBack verifies the commits as this program reads them from the store, and then the new ones as LoopX reads them.
 func (w *writeCheck) readBack(ctx context.Context) {
-	w.compareStoredCommits(ctx, func(ours authority.View) {
-		if read := w.readHistory(ctx, ours, w.commits[0].Cursor-1); w.location.Goal == trialGoal {
-			read.readEdgeCases(ctx)
-		}
+	w.compareStoredCommits(ctx, func(ours View) {
+		w.readHistory(ctx, ours, max(w.readTo, w.commits[0].Cursor)-1)
+		w.readTo = w.lastCommit().Cursor
 	})
 }
 
-// compareStoredCommits compares the commits with this program's view of the store, and then passes that view to next, if
-// next is not nil.
-func (w *writeCheck) compareStoredCommits(ctx context.Context, next func(authority.View)) {
+// compareStoredCommits compares the commits with this program's view of the store, and then passes that view to next.
+func (w *writeCheck) compareStoredCommits(ctx context.Context, next func(View)) {
 	if w.stopped() {
 		return
 	}
 	const about = "commitAuthority, as read back by loopx-migrate"
-	err := w.store.Read(ctx, w.location.Goal, func(ours authority.View) error {
+	err := w.store.Read(ctx, w.location.Goal, func(ours View) error {
 		w.identity = ours.Lineage().Identity
 		for rest := w.commits; len(rest) > 0 && !w.stopped(); {
 			page, err := ours.Scan(ctx, rest[0].Cursor-1, min(len(rest), checkpointInterval))
-			if err != nil || len(page.Transactions) == 0 {
-				w.fail(err)
+			if err != nil {
+				return err
+			}
+			if len(page.Transactions) == 0 {
 				break
 			}
 			for i, stored := range page.Transactions {
@@ -233,14 +258,19 @@ func (w *writeCheck) compareStoredCommits(ctx context.Context, next func(authori
 		if end := ours.Lineage().End.Cursor; end != w.lastCommit().Cursor {
 			w.recordDifference(subject{about: about, cursor: w.lastCommit().Cursor, by: "stored"}, "number of commits", w.lastCommit().Cursor, end)
 		}
-		if next != nil {
-			next(ours)
-		}
+		next(ours)
 		return nil
 	})
 	// The store was valid before LoopX wrote to it, so any damage is LoopX's.
 	if defect, is := errors.AsType[*authority.Error](err); is && !w.stopped() && (defect.Class == authority.ClassFailed || defect.Class == authority.ClassMissing) {
-		w.recordDifference(subject{about, defect.Cursor, defect.OperationID, "stored"}, "history", "valid", string(defect.Class)+" ("+string(defect.Reason)+"): "+defect.Detail)
+		w.recordDifference(subject{about, defect.Cursor, cmp.Or(defect.OperationID, w.operationAt(defect.Cursor)), "stored"}, "history", "valid", string(defect.Class)+" ("+string(defect.Reason)+"): "+defect.Detail)
 	}
 	w.fail(err)
+}
+
+func (w *writeCheck) operationAt(cursor authority.Cursor) string {
+	if i := slices.IndexFunc(w.commits, func(t authority.Transaction) bool { return t.Cursor == cursor }); i >= 0 {
+		return w.commits[i].OperationID
+	}
+	return ""
 }

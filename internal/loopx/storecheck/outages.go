@@ -1,12 +1,8 @@
 package storecheck
 
 import (
-	"bytes"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
-	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
 // checkConnectionOutages breaks the PostgreSQL adapter's connection before, during and after a commit.
@@ -50,23 +46,4 @@ func (w *writeCheck) expectReadsRefused(when string) {
 	if w.hasBatchRead {
 		w.expectRefusal(subject{about: "readReceipts " + when}, w.call("readReceipts", []any{id}))
 	}
-}
-
-// checkDamagedFile changes the receipts in the trial Goal's file, and then destroys the file.
-func (w *writeCheck) checkDamagedFile() {
-	if w.store.Path == "" || w.stopped() {
-		return
-	}
-	content, err := system.ReadFile(w.store.Path)
-	w.fail(err)
-	replace := func(content []byte) { w.fail(atomicfile.Replace(w.store.Path, 0o600, content)) }
-	if changed := bytes.ReplaceAll(content, []byte("trial_receipt"), []byte("other_receipt")); !bytes.Equal(changed, content) {
-		replace(changed)
-		t := w.commits[1]
-		w.expectRefusal(commitSubject("readReceipt of a damaged commit", t), w.call("readReceipt", idJSON(t.OperationID)))
-		w.expectRefusal(commitSubject("scanCommitted of a damaged commit", t), w.call("scanCommitted", cursorJSON(t.Cursor-1), 1))
-	}
-	replace(bytes.Repeat([]byte("damaged "), 1<<10))
-	w.expectReadsRefused("of a damaged store")
-	w.expect(subject{about: "commitAuthority to a damaged store"}, w.call("commitAuthority", requestFor(w.nextSyntheticCommit(), "")), statusMember("failed"))
 }

@@ -1,0 +1,126 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"net/url"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// adapterRole names both the ordinary role of LoopX's PostgreSQL adapter and the database that it owns.
+const adapterRole = "loopx_adapter"
+
+// adapterDatabase is a database of the private server that has LoopX's schema and nothing of this program's.
+// Its fields are URLs.
+type adapterDatabase struct{ asRole, asAdmin string }
+
+// checkLoopXSchema has LoopX install its schema in a new database, and puts the rows of the arm's copies there for
+// the adapter's checks. If that cannot be done, those checks run on the schema of pg install. differs reports that
+// LoopX's installation is at fault.
+func (r *run) checkLoopXSchema(ctx context.Context, runner *storecheck.Runner, a *arm) (differs bool, err error) {
+	differs, err = r.installLoopXSchema(ctx, runner, a)
+	if unavailable, is := errors.AsType[*storecheck.UnavailableError](err); is {
+		r.adapterDatabase = nil
+		r.noteUnchecked("LoopX's PostgreSQL schema", r.shareableMessage(unavailable.Why, "it cannot be installed here"))
+		return false, ctx.Err()
+	}
+	return differs, err
+}
+
+func (r *run) installLoopXSchema(ctx context.Context, runner *storecheck.Runner, a *arm) (differs bool, err error) {
+	t := a.afterWorkload
+	if !r.Server.private {
+		return false, &storecheck.UnavailableError{Why: "nothing is installed in the server that --server names"}
+	}
+	if why := t.storeCodeProblem(); why != "" {
+		return false, &storecheck.UnavailableError{Why: why}
+	}
+	if err := r.createAdapterDatabase(ctx); err != nil {
+		return false, &storecheck.UnavailableError{Why: "no database could be created for it: " + hold.FirstLine(err)}
+	}
+	result, err := r.withDatabase(t.describeStore(), func(store storecheck.Store) (storecheck.Result, error) {
+		return runner.InstallSchema(ctx, t.storeSession(store), store)
+	})
+	if err != nil {
+		return false, err
+	}
+	r.addStoreVerdict(checkStoreSchema, byLoopX, a.name, result)
+	if result.Difference != nil {
+		return true, nil
+	}
+	if err := r.fillAdapterDatabase(ctx, a); err != nil {
+		return false, &storecheck.UnavailableError{Why: "it does not take the migrated rows: " + hold.FirstLine(err)}
+	}
+	return false, nil
+}
+
+func (r *run) createAdapterDatabase(ctx context.Context) (err error) {
+	at, err := url.Parse(r.Server.URL)
+	if err != nil || at.Scheme == "" {
+		return errors.New("the server's address is not a URL")
+	}
+	server, err := r.Database(r.Server.URL)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(server, &err)
+	for _, statement := range []string{"CREATE ROLE " + adapterRole + " LOGIN", "CREATE DATABASE " + adapterRole + " OWNER " + adapterRole,
+		"ALTER DATABASE " + adapterRole + " SET synchronous_commit = off"} { // nothing is timed there, and no crash is tried
+		if _, err := server.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	at.Path = "/" + adapterRole
+	asAdmin := at.String()
+	at.User = url.User(adapterRole)
+	r.adapterDatabase = &adapterDatabase{asRole: at.String(), asAdmin: asAdmin}
+	return nil
+}
+
+func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) (err error) {
+	from, err := r.Database(r.Server.URL)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(from, &err)
+	to, err := r.Database(r.adapterDatabase.asAdmin)
+	if err != nil {
+		return err
+	}
+	defer side.Closing(to, &err)
+	for _, t := range []*trial{a.afterWorkload, a.beforeWorkload} {
+		if err := storecheck.CopyTenant(ctx, from, to, t.at.tenant); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readAdapterDatabase passes a view of a Goal in the adapter's database to use.
+func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use func(storecheck.View) error) error {
+	ref := side.Ref{Kind: authority.KindPostgreSQL, Server: r.adapterDatabase.asAdmin, Tenant: tenant, Goal: goal, Access: side.AccessUntouched}
+	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
+		identity, err := store.Identity(ctx)
+		if err != nil {
+			return err
+		}
+		head, err := store.Load(ctx)
+		if err != nil {
+			return err
+		}
+		return use(unsealedView{store, authority.Lineage{Identity: identity, End: authority.Bookmark{Cursor: head.Cursor, Revision: head.Revision}}})
+	})
+}
+
+// unsealedView reads rows without an audit, which needs the seals that pg install adds.
+type unsealedView struct {
+	authority.Reader
+	lineage authority.Lineage
+}
+
+// Lineage has only the identity and the last commit.
+func (v unsealedView) Lineage() authority.Lineage { return v.lineage }
