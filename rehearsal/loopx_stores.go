@@ -66,10 +66,11 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 		r.noteUnchecked("LoopX's store code on arm "+a.name+": commits", "it cannot read them back")
 		return nil
 	}
+	workload := storecheck.Workload{Cyclic: r.workload.Origin == "built_in", Read: func(ctx context.Context, use func(storecheck.View) error) error {
+		return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
+	}}
 	_, err = r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
-		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, func(ctx context.Context, use func(storecheck.View) error) error {
-			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
-		})
+		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, workload)
 	})
 	return err
 }

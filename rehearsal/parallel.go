@@ -27,10 +27,10 @@ func (r *run) runInParallel(activity string, arms []*arm, do func(*run, *arm) er
 		r.reportActivity(activity, running...)
 	}
 	var group sync.WaitGroup
-	for i, a := range arms {
+	for i, a := range slices.Backward(arms) { // PostgreSQL is usually the last arm, and the slowest
 		branches[i] = r.branchForGoroutine()
 		slots <- struct{}{}
-		update(func() { running = append(running, a) })
+		update(func() { running = slices.Insert(running, 0, a) })
 		group.Go(func() {
 			errs[i] = do(branches[i], a)
 			update(func() { running = slices.DeleteFunc(running, func(other *arm) bool { return other == a }) })

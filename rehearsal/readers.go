@@ -30,8 +30,8 @@ func (r *run) copyForLoopX(ctx context.Context) error {
 	return r.makeReaderCopies(ctx, &r.readerCopies)
 }
 
-// startReadCommands runs LoopX's read commands in the background while its store code is checked, because
-// neither task alone keeps the processors busy.
+// startReadCommands runs LoopX's read commands in the background while the arms and LoopX's store code are checked,
+// because none of these tasks alone keeps the processors busy.
 func (r *run) startReadCommands(ctx context.Context) error {
 	r.readers = r.startInBackground(ctx, (*run).compareReadCommands)
 	return nil

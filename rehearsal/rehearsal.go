@@ -162,8 +162,8 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads, r.compareAllArms, r.runIndependentReaders,
-		r.startReadCommands, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
+	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads,
+		r.startReadCommands, r.compareAllArms, r.runIndependentReaders, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}

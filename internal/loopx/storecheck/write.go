@@ -24,9 +24,12 @@ const (
 	writeBudget = 64 << 20
 )
 
-// Workload calls use with a view of another copy of the store. That copy's additional commits are replayed on the
-// store under test.
-type Workload func(ctx context.Context, use func(View) error) error
+// Workload is another copy of the store, whose additional commits are replayed on the store under test.
+type Workload struct {
+	Read func(ctx context.Context, use func(View) error) error
+	// Cyclic says that the commits repeat a short cycle, so the replay ends once it must have passed a checkpoint.
+	Cyclic bool
+}
 
 // Write has LoopX's code commit to a store, and to a new one beside it, and tries retries and conflicts
 // on both. LoopX and this program then read what was stored.
@@ -127,7 +130,13 @@ func (w *writeCheck) commitWorkloadToCopy(ctx context.Context, workload Workload
 		w.skip("commits to the copy", "its state is near or beyond LoopX's limit for one commit; a new, small store took them instead")
 		return
 	}
-	w.fail(workload(ctx, func(worked View) error { return w.commitWorkload(ctx, worked) }))
+	w.fail(workload.Read(ctx, func(worked View) error {
+		end := worked.Lineage().End.Cursor
+		if workload.Cyclic {
+			end = min(end, w.lastCommit().Cursor+checkpointInterval)
+		}
+		return w.commitWorkload(ctx, worked, end)
+	}))
 	w.state = w.lastCommit().Projection
 	w.commitPlainly(2)
 	w.readBack(ctx) // first, because a commit that was stored wrongly also upsets its retry
@@ -141,10 +150,10 @@ func (w *writeCheck) commitPlainly(commits int) {
 	}
 }
 
-func (w *writeCheck) commitWorkload(ctx context.Context, worked View) error {
-	begin, end := w.lastCommit().Cursor, worked.Lineage().End.Cursor
+func (w *writeCheck) commitWorkload(ctx context.Context, worked View, end authority.Cursor) error {
+	begin := w.lastCommit().Cursor
 	for w.lastCommit().Cursor < end && w.withinBudget() {
-		page, err := worked.Scan(ctx, w.lastCommit().Cursor, max(1, min(checkpointInterval, pageBytes/len(w.lastCommit().Projection))))
+		page, err := worked.Scan(ctx, w.lastCommit().Cursor, max(1, min(checkpointInterval, int(end-w.lastCommit().Cursor), pageBytes/len(w.lastCommit().Projection))))
 		if err != nil {
 			return err
 		}
