@@ -110,7 +110,7 @@ func (c *Cluster) initDataDir() error {
 	// initdb need not sync: a crash of the machine ends the test anyway.
 	initdb := exec.Command(filepath.Join(c.Bin, "initdb"), "--pgdata", c.dataDir(), "--username", Admin, "--pwfile", secret,
 		"--auth-local=trust", "--auth-host=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync", "--no-instructions")
-	c.runAsOwner(initdb)
+	c.prepareCommand(initdb)
 	initdb.Dir = c.Dir
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb: %w\n%s", err, out)
@@ -138,8 +138,10 @@ func unprivilegedAccount() (*system.Account, error) {
 	return nil, errors.New("there is neither a user postgres nor a user nobody to run the server as")
 }
 
-// runAsOwner sets a command to run as the cluster's owner.
-func (c *Cluster) runAsOwner(command *exec.Cmd) {
+// prepareCommand sets a command to run as the cluster's owner, and in the C locale: on macOS the server does not start
+// without a valid one.
+func (c *Cluster) prepareCommand(command *exec.Cmd) {
+	command.Env = append(os.Environ(), "LC_ALL=C")
 	if c.Owner != nil {
 		system.As(command, *c.Owner)
 	}
@@ -191,7 +193,7 @@ func (c *Cluster) launch(deadline time.Time) error {
 		"-c", "listen_addresses=127.0.0.1", "-c", "fsync=on", "-c", "max_connections=200", "-c", "log_statement=none",
 		"-c", "unix_socket_permissions=0777")
 	server.Stdout, server.Stderr, server.Dir = log, log, c.Dir
-	c.runAsOwner(server)
+	c.prepareCommand(server)
 	system.EndWithParent(server)
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
