@@ -148,7 +148,10 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 	known := map[string]bool{}
 	n := 1
 	for ; lines.Scan(); n++ {
-		if n == 1 {
+		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
+			continue
+		}
+		if w.Name == "" {
 			if err := manifest.CheckFormat("the workload", lines.Bytes(), WorkloadSchema); err != nil {
 				return w, err
 			}

@@ -14,3 +14,14 @@ func TestWorkloadLineOverItsLimitIsNamed(t *testing.T) {
 		t.Errorf("%v, want %s", err, want)
 	}
 }
+
+func TestBlankLinesOfAWorkloadAreSkippedButCounted(t *testing.T) {
+	const text = "\n" + `{"schema_version":"loopx_migrate_workload_v2","name":"n","begins_at":"2026-11-03T09:00:00Z"}` + "\n \r\n" +
+		`{"operation_id":"w-1","op":"revision_conflict"}` + "\n\n"
+	if w, err := rehearsal.ReadWorkload(strings.NewReader(text)); err != nil || len(w.Operations) != 1 {
+		t.Errorf("%+v, %v", w, err)
+	}
+	if _, err := rehearsal.ReadWorkload(strings.NewReader(text + "{}")); err == nil || !strings.Contains(err.Error(), "line 6") {
+		t.Errorf("an invalid sixth line: %v", err)
+	}
+}
