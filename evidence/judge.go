@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"slices"
 	"bytes"
 	"fmt"
 
@@ -13,7 +14,7 @@ import (
 // Rehearsal stores this result, and a verifier computes it again.
 func (r *Rehearsal) Judge() (Result, []string) {
 	failed := r.failedChecks()
-	if !r.Source.LeftAlone() {
+	if !r.Source.LeftAlone() && !slices.ContainsFunc(r.Phases, Phase.foundAgentsWork) {
 		failed = append(failed, "the source changed while it was rehearsed")
 	}
 	for _, p := range r.Planted {
@@ -36,6 +37,12 @@ func (r *Rehearsal) Judge() (Result, []string) {
 	return Passed, nil
 }
 
+// rechecksSource reports whether the phase is the final comparison of the source with what was copied.
+func (p Phase) rechecksSource() bool { return p.Arm == "source" && p.Name == "recheck" }
+
+// foundAgentsWork reports whether the phase found that Todos or leases in Markdown files had changed, and nothing else.
+func (p Phase) foundAgentsWork() bool { return p.rechecksSource() && p.Failed && !p.Differs }
+
 // failedChecks lists the checks and phases with differences that were not accepted, and the test writes that a
 // fence let through.
 func (r *Rehearsal) failedChecks() []string {
@@ -47,7 +54,7 @@ func (r *Rehearsal) failedChecks() []string {
 		}
 	}
 	for _, p := range r.Phases {
-		if p.Failed && p.Differs {
+		if p.Failed && p.Differs && (!p.rechecksSource() || r.Source.LeftAlone()) { // Judge reports a changed source
 			found = append(found, "phase "+p.Name+" of arm "+p.Arm+" found a difference")
 		}
 	}
@@ -63,7 +70,10 @@ func (r *Rehearsal) failedChecks() []string {
 func (r *Rehearsal) incompleteParts() []string {
 	var missing []string
 	for _, p := range r.Phases {
-		if p.Failed && !p.Differs {
+		switch {
+		case p.foundAgentsWork():
+			missing = append(missing, "the Goal's Markdown files changed meanwhile, so their newest state was not rehearsed")
+		case p.Failed && !p.Differs:
 			missing = append(missing, "phase "+p.Name+" of arm "+p.Arm+" failed")
 		}
 	}

@@ -23,7 +23,7 @@ const (
 	Passed Result = "passed"
 	// Failed: something differs, a planted difference was missed, or the source changed.
 	Failed Result = "failed"
-	// Incomplete means that nothing differs, but the rehearsal did not finish.
+	// Incomplete means that nothing differs, but the rehearsal did not finish, or its Markdown files changed meanwhile.
 	Incomplete Result = "incomplete"
 )
 
@@ -84,7 +84,8 @@ type RehearsedSource struct {
 	TreeAfter  authority.Digest `json:"tree_after"`
 	// Meanwhile counts the commits that agents made after the source was copied, provided that nothing else changed it.
 	Meanwhile uint64 `json:"commits_meanwhile,omitempty"`
-	// SameHistory says that the store's files changed but its history did not, as when a database is closed.
+	// SameHistory says that files changed, but neither the history nor the Todos and leases of Markdown files: a
+	// database was closed, or an agent wrote to a log.
 	SameHistory bool `json:"same_history,omitempty"`
 }
 

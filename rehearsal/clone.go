@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -50,7 +51,8 @@ func copyGoal(ctx context.Context, place authority.Place, registration fence.Reg
 		if err := ctx.Err(); err != nil {
 			return c, err
 		}
-		if err := copyFile(p.from, filepath.Join(dir, filepath.FromSlash(p.rel))); err != nil {
+		err := copyFile(p.from, filepath.Join(dir, filepath.FromSlash(p.rel)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // agents remove temporary files; cloneSource notices any other
 			return c, err
 		}
 	}
@@ -68,32 +70,40 @@ func copyFile(from, to string) error {
 	return atomicfile.CopyScratch(from, to, info.Mode().Perm())
 }
 
-// maxCopyAttempts is how often cloneSource tries to copy a source that is being written to.
-const maxCopyAttempts = 5
+const (
+	// maxCopyAttempts is how often cloneSource tries to copy a source that is being written to.
+	maxCopyAttempts = 10
+	// copyRetryPause keeps the attempts from all falling into one command of an agent.
+	copyRetryPause = 100 * time.Millisecond
+)
 
-// cloneSource copies the source and verifies the copy by its digest, retrying if the source changes
-// meanwhile. It returns the digest that the source had before the copy.
-func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (c goalCopy, before authority.Digest, bytes int64, err error) {
+// cloneSource copies the source, and returns the state of the copied files. It retries if a file that decides the
+// move has changed meanwhile. Logs, locks and run history may change at any time.
+func cloneSource(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, fileStates, error) {
+	ofAuthority, ofMarkdown := authorityFileFilter(place), markdownFileFilter(place)
+	verified := func(rel string) bool { return ofAuthority(rel) || ofMarkdown(rel) || rel == manifestInCopy(place) }
+	var changed []string
 	for range maxCopyAttempts {
-		if before, bytes, err = Tree(place, registration); err != nil {
-			return c, before, bytes, wrapCopyError(err)
+		before, err := readGoalFileStates(place, registration, verified)
+		if err != nil {
+			return goalCopy{}, nil, err
 		}
-		c, err = copyGoal(ctx, place, registration, dir)
-		if err == nil {
-			var is authority.Digest
-			if is, _, err = Tree(c.place, c.registration); err == nil && is == before {
-				return c, before, bytes, nil
-			}
+		c, err := copyGoal(ctx, place, registration, dir)
+		if err != nil {
+			return c, nil, wrapCopyError(err)
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return c, before, bytes, wrapCopyError(err)
+		copied, err := readGoalFileStates(c.place, c.registration, anyFile)
+		changed = before.changedIn(copied, verified)
+		if err != nil || len(changed) == 0 {
+			return c, copied, err
 		}
 		if err := faultio.RemoveAll(dir); err != nil {
-			return c, before, bytes, err
+			return c, nil, err
 		}
+		time.Sleep(copyRetryPause)
 	}
-	return c, before, bytes, &hold.Refusal{Kind: hold.KindUnreachable, Reason: "source_busy", Err: err,
-		Sentence: "the source was written to during every copy, so no copy is consistent"}
+	return goalCopy{}, nil, hold.Refuse(hold.KindUnreachable, "source_busy",
+		"the source was written to during every copy, so no copy is consistent: %s changed", nameSourceFiles(registration, changed))
 }
 
 // wrapCopyError converts a linkError to a refusal, and returns other errors unchanged.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -67,7 +68,7 @@ func listGoalFiles(place authority.Place, registration fence.Registration) ([]go
 	roots := []string{place.Selector(), place.Journal(), place.StoreIdentity(), place.Database(), place.Database() + "-wal", place.WriterFence(),
 		place.ShadowManagement(), place.ShadowOutbox(), place.LocalProvider(), filepath.Join(place.Root(), "goals", place.GoalID()), place.Migration()}
 	for _, path := range roots {
-		if err := add(path, runtimeRel+"/"+place.Rel(path)); err != nil {
+		if err := add(path, pathInCopy(place, path)); err != nil {
 			return nil, err
 		}
 	}
@@ -91,10 +92,10 @@ func listGoalFiles(place authority.Place, registration fence.Registration) ([]go
 func listFilesUnder(path, rel string) ([]goalFile, error) {
 	var found []goalFile
 	err := filepath.WalkDir(path, func(at string, entry fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) { // an agent may also remove a folder during the walk
+			return nil
+		}
 		if err != nil {
-			if at == path && errors.Is(err, fs.ErrNotExist) {
-				return nil
-			}
 			return err
 		}
 		inside, err := filepath.Rel(path, at)
@@ -129,21 +130,67 @@ func Tree(place authority.Place, registration fence.Registration) (authority.Dig
 }
 
 func hashFiles(all []goalFile) (authority.Digest, int64, error) {
-	sum := sha256.New()
-	var bytes int64
+	states, err := readFileStates(all)
+	digest, bytes := states.tree()
+	return digest, bytes, err
+}
+
+// fileState is what is compared of a file.
+type fileState struct {
+	digest authority.Digest
+	mode   fs.FileMode
+	size   int64
+}
+
+// fileStates has files by their path in a copy.
+type fileStates map[string]fileState
+
+func readFileStates(all []goalFile) (fileStates, error) {
+	states := fileStates{}
 	for _, p := range all {
 		digest, mode, size, err := hashFile(p.from)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // SQLite removes its write-ahead log when the last writer closes
 		}
 		if err != nil {
-			return authority.Digest{}, 0, err
+			return nil, err
 		}
-		bytes += size
-		fmt.Fprintf(sum, "%s %o %s\n", p.rel, mode.Perm(), digest)
+		states[p.rel] = fileState{digest, mode.Perm(), size}
 	}
-	return authority.Digest(sum.Sum(nil)), bytes, nil
+	return states, nil
 }
+
+// readGoalFileStates reads those of a Goal's files whose path in a copy is wanted.
+func readGoalFileStates(place authority.Place, registration fence.Registration, wanted func(rel string) bool) (fileStates, error) {
+	all, err := listGoalFiles(place, registration)
+	if err != nil {
+		return nil, wrapCopyError(err)
+	}
+	return readFileStates(slices.DeleteFunc(all, func(p goalFile) bool { return !wanted(p.rel) }))
+}
+
+func anyFile(string) bool { return true }
+
+func (s fileStates) tree() (_ authority.Digest, bytes int64) {
+	sum := sha256.New()
+	for _, rel := range slices.Sorted(maps.Keys(s)) {
+		bytes += s[rel].size
+		fmt.Fprintf(sum, "%s %o %s\n", rel, s[rel].mode, s[rel].digest)
+	}
+	return authority.Digest(sum.Sum(nil)), bytes
+}
+
+// changedIn lists the compared files that differ in other. An empty write-ahead log is like none: readers leave it.
+func (s fileStates) changedIn(other fileStates, compared func(rel string) bool) []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(s)), maps.Keys(other))
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(rel string) bool {
+		return !compared(rel) || s[rel] == other[rel] || strings.HasSuffix(rel, "-wal") && s[rel].size+other[rel].size == 0
+	})
+}
+
+// pathInCopy returns the path that a file of the runtime root has in a copy.
+func pathInCopy(place authority.Place, path string) string { return runtimeRel + "/" + place.Rel(path) }
 
 func hashFile(path string) (digest authority.Digest, mode fs.FileMode, size int64, err error) {
 	file, err := system.Open(path)

@@ -111,6 +111,8 @@ type run struct {
 	source side.Ref // the store of the base copy
 	// copiedTo is the source's last commit when it was copied.
 	copiedTo      authority.Bookmark
+	copiedHead    authority.Digest
+	copiedFiles   fileStates
 	kind          authority.Kind
 	files         goalCopy      // the source's files, unchanged
 	base          goalCopy      // what the arms are copied from
@@ -253,11 +255,12 @@ func (r *run) noteUncheckedOnce(what, why string) {
 // copySource makes the copy from which the arms are made.
 func (r *run) copySource(ctx context.Context) (err error) {
 	start := r.elapsedMillis()
-	r.base, r.report.Source.TreeBefore, r.report.Source.Bytes, err = cloneSource(ctx, r.Place, r.Registration, filepath.Join(r.dir, "base"))
+	r.base, r.copiedFiles, err = cloneSource(ctx, r.Place, r.Registration, filepath.Join(r.dir, "base"))
 	if err != nil {
 		return err
 	}
 	r.files = r.base
+	r.report.Source.TreeBefore, r.report.Source.Bytes = r.copiedFiles.tree()
 	if err := r.copyRemoteSource(ctx); err != nil {
 		return err
 	}
@@ -302,6 +305,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.copiedHead = authority.DigestOf(now.Projection)
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
 		r.noteUnchecked("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
@@ -362,14 +366,8 @@ func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side
 
 // finish checks that only agents changed the source, and completes the report with the overall result.
 func (r *run) finish(ctx context.Context) error {
-	after, _, err := Tree(r.Place, r.Registration)
-	if err != nil {
-		return wrapCopyError(err)
-	}
-	if r.report.Source.TreeAfter = after; !r.report.Source.LeftAlone() {
-		if r.report.Source.Meanwhile, r.report.Source.SameHistory, err = r.explainSourceChange(ctx); err != nil {
-			return err
-		}
+	if err := r.recheckSource(ctx); err != nil {
+		return err
 	}
 	for _, a := range r.arms {
 		if a.facts.Name != "" { // an arm that failed before the workload has no facts

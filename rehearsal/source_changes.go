@@ -3,11 +3,17 @@ package rehearsal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -15,26 +21,115 @@ import (
 // errSourceChanged reports that something other than agents' commits changed the source.
 var errSourceChanged = errors.New("the source changed by more than commits of agents")
 
-// explainSourceChange determines why the source's files have changed since they were copied. It returns the
-// number of commits that agents made, or same if the history is unchanged, as when a database file is
-// rewritten on closing. Both results are zero if anything else changed, and always for Markdown files,
-// which have no history to check.
-func (r *run) explainSourceChange(ctx context.Context) (commits uint64, same bool, err error) {
-	if r.kind == authority.KindLegacy {
-		return 0, false, nil
+// authorityFileFilter selects, by their path in a copy, the stores and the files that say which is the authority.
+func authorityFileFilter(place authority.Place) func(rel string) bool {
+	all := []string{place.Selector(), place.WriterFence(), place.Journal(), place.Database(), place.Database() + "-wal"}
+	for i, file := range all {
+		all[i] = pathInCopy(place, file)
 	}
+	return func(rel string) bool { return slices.Contains(all, rel) }
+}
+
+// markdownFileFilter selects the files with the Todos and leases of a Goal in Markdown files.
+func markdownFileFilter(place authority.Place) func(rel string) bool {
+	leases := pathInCopy(place, place.LeaseDir())
+	return func(rel string) bool {
+		return rel == stateRel || path.Dir(rel) == leases && path.Ext(rel) == ".json" && !strings.Contains(path.Base(rel), ".lock")
+	}
+}
+
+func manifestInCopy(place authority.Place) string {
+	return pathInCopy(place, place.Migration()) + "/manifest.json"
+}
+
+// nameSourceFiles names the first of some files, relative to the runtime root or as the state file, and counts the rest.
+func nameSourceFiles(registration fence.Registration, rels []string) string {
+	name := strings.TrimPrefix(rels[0], runtimeRel+"/")
+	if name == stateRel {
+		name = filepath.Base(registration.StateFile)
+	}
+	if len(rels) > 1 {
+		name += fmt.Sprintf(" and %d more", len(rels)-1)
+	}
+	return name
+}
+
+// recheckSource compares the source with what was copied, in the parts that decide a move. A change that agents do
+// not make fails the rehearsal. Their work on Markdown files makes it incomplete, because such files have no history
+// in which the rehearsed state could be found again.
+func (r *run) recheckSource(ctx context.Context) error {
+	phase := evidence.Phase{Arm: "source", Name: "recheck", StartMillis: r.elapsedMillis(), Failed: true}
+	now, err := readGoalFileStates(r.Place, r.Registration, anyFile)
+	if err != nil {
+		return err
+	}
+	source := &r.report.Source
+	source.TreeAfter, _ = now.tree()
+	if source.LeftAlone() {
+		return nil
+	}
+	changed, commits, err := r.findForeignChanges(ctx, now)
+	switch {
+	case err != nil:
+		return err
+	case len(changed) > 0:
+		phase.Differs, phase.Error = true, nameSourceFiles(r.Registration, changed)+" changed, and not by an agent's commit"
+	case r.kind == authority.KindLegacy:
+		phase.Error = r.describeMarkdownChange(ctx, now)
+	}
+	if phase.Error == "" {
+		source.Meanwhile, source.SameHistory = commits, commits == 0
+		return nil
+	}
+	phase.DurationMillis = r.elapsedMillis() - phase.StartMillis
+	r.report.Phases = append(r.report.Phases, phase)
+	r.noteUnchecked(failures.After(phase.Arm, phase.Name), r.shareableMessage(phase.Error, "the Goal's files changed"))
+	return ctx.Err()
+}
+
+// findForeignChanges lists what something other than agents has changed, and counts the agents' commits.
+func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed []string, commits uint64, err error) {
 	source := r.storeRef(goalCopy{place: r.Place}, r.kind, side.AccessUntouched)
+	store := pathInCopy(r.Place, source.Path)
 	if r.remote != nil {
-		source = r.remote.ref
+		source, store = r.remote.ref, "the Goal in PostgreSQL"
+	}
+	ofAuthority := authorityFileFilter(r.Place)
+	changed = r.copiedFiles.changedIn(now, func(rel string) bool { return ofAuthority(rel) && strings.TrimSuffix(rel, "-wal") != store })
+	copied, errCopied := manifest.Open(r.files.place).Load()
+	current, errCurrent := manifest.Open(r.Place).Load()
+	if err := errors.Join(errCopied, errCurrent); err != nil {
+		return nil, 0, err
+	}
+	if copied.Bound().Digest != current.Bound().Digest { // this leaves out the progress of import --follow, as plans do
+		changed = append(changed, manifestInCopy(r.Place))
+	}
+	if len(changed) > 0 || r.kind == authority.KindLegacy {
+		return changed, 0, nil
 	}
 	commits, err = side.Patiently(ctx, source, func(ref side.Ref) (uint64, error) { return r.countAgentCommits(ctx, ref) })
-	if err == nil {
-		err = checkOtherFilesUnchanged(r, path.Join(runtimeRel, r.Place.Rel(source.Path)), commits > 0)
+	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || class == authority.ClassMissing || errors.Is(err, errSourceChanged) {
+		return []string{store}, 0, nil
 	}
-	if class, _ := authority.ReasonOf(err); class == authority.ClassFailed || errors.Is(err, errSourceChanged) {
-		return 0, false, nil
+	return nil, commits, err
+}
+
+// describeMarkdownChange says where the Todos or leases differ from those that were copied, or "" if they do not.
+func (r *run) describeMarkdownChange(ctx context.Context, now fileStates) string {
+	changed := r.copiedFiles.changedIn(now, markdownFileFilter(r.Place))
+	if len(changed) == 0 {
+		return ""
 	}
-	return commits, err == nil && commits == 0, err
+	files := nameSourceFiles(r.Registration, changed)
+	source := r.storeRef(goalCopy{place: r.Place, registration: r.Registration}, r.kind, side.AccessUntouched)
+	current, err := side.Ask(ctx, r.Stores, source, side.History.Load)
+	if err != nil {
+		return files + " changed, and could not be read again: " + hold.FirstLine(err)
+	}
+	if authority.DigestOf(current.Projection) == r.copiedHead {
+		return ""
+	}
+	return "Todos or leases changed in " + files + "; stop the agents and rehearse again"
 }
 
 // countAgentCommits counts the commits that agents made after the source was copied. It verifies the whole
@@ -69,35 +164,4 @@ func (r *run) countAgentCommits(ctx context.Context, source side.Ref) (commits u
 		return err
 	})
 	return commits, err
-}
-
-// checkOtherFilesUnchanged returns errSourceChanged if a file of the Goal other than its store differs from
-// the copy. If agents committed, it ignores the event log, the state file and their locks, which LoopX also
-// writes. It also ignores the progress of import --follow in the manifest, as plans do.
-func checkOtherFilesUnchanged(r *run, store string, committed bool) error {
-	goal, leases := path.Join(runtimeRel, "goals", r.Place.GoalID())+"/", path.Join(runtimeRel, r.Place.Rel(r.Place.LeaseDir()))+"/"
-	record := path.Join(runtimeRel, r.Place.Rel(r.Place.Migration()), "manifest.json")
-	var trees, records [2]authority.Digest
-	for i, c := range []goalCopy{r.files, {place: r.Place, registration: r.Registration}} {
-		all, err := listGoalFiles(c.place, c.registration)
-		if err != nil {
-			return err
-		}
-		known, err := manifest.Open(c.place).Load()
-		if err != nil {
-			return err
-		}
-		records[i] = known.Bound().Digest
-		others := slices.DeleteFunc(all, func(p goalFile) bool {
-			beside := !strings.HasPrefix(p.rel, runtimeRel+"/") || strings.HasPrefix(p.rel, goal) && !strings.HasPrefix(p.rel, leases)
-			return strings.TrimSuffix(p.rel, "-wal") == store || p.rel == record || committed && beside
-		})
-		if trees[i], _, err = hashFiles(others); err != nil {
-			return err
-		}
-	}
-	if trees[0] != trees[1] || records[0] != records[1] {
-		return errSourceChanged
-	}
-	return nil
 }

@@ -76,7 +76,7 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	a := &answer.Answer{Status: answer.Done, Sentence: "The rehearsal passed: every arm did the same, and the rollback is verified. The source was not changed."}
 	a.Fact("rehearsal", report)
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
-		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal did not finish."}[report.Result]
+		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal is incomplete."}[report.Result]
 	if a.Tables = []screen.Table{rehearsalSummary(report, e.details)}; e.details {
 		a.Show(view.Rehearsal(report)...)
 	}
@@ -98,7 +98,7 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	a.Follow(again)
 	if report.Result == evidence.Incomplete {
 		return a, hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
-			"nothing differs, but it did not finish: %s", strings.Join(report.Reasons, "; "))
+			"nothing differs, but it is incomplete: %s", strings.Join(report.Reasons, "; "))
 	}
 	return a, hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report))
 }

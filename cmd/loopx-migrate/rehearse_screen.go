@@ -32,7 +32,10 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		}
 	}
 	for _, p := range r.Phases {
-		if p.Failed {
+		switch {
+		case failures.OfSource(p):
+			add("Source", failures.OfPhase(r, p))
+		case p.Failed:
 			add("Failed", p.Name+" of arm "+p.Arm)
 			add("  error", failures.OfPhase(r, p))
 		}

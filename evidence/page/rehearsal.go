@@ -134,6 +134,7 @@ func longestRehearsedStall(r *evidence.Rehearsal) fact {
 
 // rehearsalProblems returns the reasons why a rehearsal did not pass.
 func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
+	const sourceChanged = "the real Goal changed while it was rehearsed"
 	for _, c := range failures.Causes(r) {
 		var lines []string
 		for _, line := range c.Lines {
@@ -147,7 +148,12 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	for _, p := range r.Phases {
-		if p.Failed {
+		switch {
+		case failures.OfSource(p) && p.Differs:
+			all = append(all, problem{sourceChanged, "", failures.OfPhase(r, p), bad})
+		case failures.OfSource(p):
+			all = append(all, problem{sourceChanged, "", failures.OfPhase(r, p), needsReview})
+		case p.Failed:
 			all = append(all, problem{"Failed: " + p.Name + " of arm " + p.Arm, "", failures.OfPhase(r, p), bad})
 		}
 	}
@@ -162,8 +168,8 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	all = append(all, unrefusedWrites(r.Probes)...)
-	if !r.Source.LeftAlone() {
-		all = append(all, problem{"the real Goal changed while it was rehearsed", "", "digest " + abbreviate(r.Source.TreeBefore) + " before, " + abbreviate(r.Source.TreeAfter) + " after", bad})
+	if !r.Source.LeftAlone() && !slices.ContainsFunc(r.Phases, failures.OfSource) { // results of earlier releases name no file
+		all = append(all, problem{sourceChanged, "", "digest " + abbreviate(r.Source.TreeBefore) + " before, " + abbreviate(r.Source.TreeAfter) + " after", bad})
 	}
 	for _, lacks := range r.Lacks() {
 		all = append(all, problem{lacks, "", "", needsReview})

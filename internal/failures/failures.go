@@ -102,6 +102,9 @@ func Summary(r *evidence.Rehearsal) string {
 	if causes := Causes(r); len(causes) > 0 {
 		reasons = slices.Insert(reasons, 0, causes[0].Title)
 	}
+	if i := slices.IndexFunc(r.Phases, OfSource); i >= 0 {
+		reasons = append(reasons, OfPhase(r, r.Phases[i]))
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -229,3 +232,6 @@ func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
 	}
 	return r.NotChecked[i].Why
 }
+
+// OfSource reports whether a phase found that the real Goal had changed. Its error names the file.
+func OfSource(p evidence.Phase) bool { return p.Failed && p.Arm == "source" }
