@@ -37,7 +37,25 @@ func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if pl.r.Follow {
 		notes = append(notes, Note{"Follow", "new commits are copied until the command is stopped"})
 	}
+	if text := pl.describeRehearsedLoopX(); text != "" {
+		notes = append(notes, Note{"Rehearsal", text})
+	}
 	return notes
+}
+
+// describeRehearsedLoopX says if the given rehearsal shows nothing about the installed LoopX.
+func (pl planner) describeRehearsedLoopX() string {
+	rehearsed := pl.r.Demand.Rehearsed
+	if rehearsed == nil {
+		return ""
+	}
+	switch installed := string(pl.f.loopXOfProject().Found()); {
+	case rehearsed.LoopX == "":
+		return "ran without LoopX, so it does not show that LoopX can use the new store"
+	case installed != "" && installed != rehearsed.LoopX:
+		return "ran with LoopX " + rehearsed.LoopX + ", but " + installed + " is installed; rehearse again to check that release"
+	}
+	return ""
 }
 
 func (pl planner) summarizePlan(p Plan) Summary {

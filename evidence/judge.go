@@ -1,9 +1,9 @@
 package evidence
 
 import (
-	"slices"
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/manifest"

@@ -31,6 +31,7 @@ type Rehearsed struct {
 	Cursor     authority.Cursor // the source's last commit at the time
 	Revision   authority.Revision
 	Targets    []authority.Kind
+	LoopX      string // the release that checked the copies, or "" if none did
 }
 
 // Demand holds the rehearsal and the qualification that were given for a promotion, and the

@@ -45,18 +45,18 @@ func (g goal) timeRehearsal(program, arms string) perf.Cost {
 	return cost
 }
 
-// BenchmarkInteropRehearsal compares the default rehearsal with that of release 0.5.0. "x" is the share of its time.
+// BenchmarkInteropRehearsal compares the default rehearsal with that of release 0.6.0. "x" is the share of its time.
 func BenchmarkInteropRehearsal(b *testing.B) {
 	for _, arms := range []string{"file,sqlite", "file,sqlite,postgresql"} {
 		b.Run(arms, func(b *testing.B) {
-			g, now, then := smallGoal(b), program(b, built), released.Program(b, "dedd2185", "loopx-migrate")
+			g, now, then := smallGoal(b), program(b, built), released.Program(b, "d93e460b", "loopx-migrate")
 			var ours, earlier spent // not perf.Run, whose watch of the memory takes a share of a busy processor
 			for b.Loop() {
 				ours.on(b, func() { must(b, g.rehearsal(now, arms).Run()) })
 				earlier.on(b, func() { must(b, g.rehearsal(then, arms).Run()) })
 			}
 			b.ReportMetric(ours.clock.Seconds()/float64(b.N), "s")
-			b.ReportMetric(earlier.clock.Seconds()/float64(b.N), "s-0.5.0")
+			b.ReportMetric(earlier.clock.Seconds()/float64(b.N), "s-0.6.0")
 			b.ReportMetric(ours.clock.Seconds()/earlier.clock.Seconds(), "x")
 		})
 	}

@@ -233,7 +233,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 			// The real migration's own check of LoopX clears this hold.
 			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
 			if !tried && !strings.HasPrefix(h.Record, syntheticTodoPrefix) && !slices.Contains(r.leasedTodos, h.Record) {
-				r.acceptedHolds[h.Code+":"+h.Record] = true
+				r.noteIgnoredHold(h, request.Command)
 			}
 		}
 		preview, err = a.flow.Run(ctx, request)
@@ -244,6 +244,14 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	done, err := a.flow.Run(ctx, preview.Next[0].Do)
 	done.PlanDigest = preview.PlanDigest
 	return done, err
+}
+
+func (r *run) noteIgnoredHold(h hold.Hold, command string) {
+	name := h.Code + ":" + h.Record
+	if r.Server != nil && strings.HasPrefix(h.Record, r.Server.Tenant) { // the real tenant has another name
+		name = h.Code
+	}
+	r.ignoredHolds[name] = cmp.Or(r.ignoredHolds[name], command)
 }
 
 func acceptHoldOnCopy(hold, record string) manifest.Accepted {

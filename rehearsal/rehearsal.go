@@ -110,18 +110,18 @@ type run struct {
 	report *evidence.Rehearsal
 	source side.Ref // the store of the base copy
 	// copiedTo is the source's last commit when it was copied.
-	copiedTo      authority.Bookmark
-	copiedHead    authority.Digest
-	copiedFiles   fileStates
-	kind          authority.Kind
-	files         goalCopy      // the source's files, unchanged
-	base          goalCopy      // what the arms are copied from
-	remote        *remoteSource // nil unless the source is in PostgreSQL
-	sessions      *sessions
-	private       evidence.Private // the source's texts, which must not appear in the result
-	arms          []*arm
-	workload      Workload
-	acceptedHolds map[string]bool // as CODE:RECORD
+	copiedTo     authority.Bookmark
+	copiedHead   authority.Digest
+	copiedFiles  fileStates
+	kind         authority.Kind
+	files        goalCopy      // the source's files, unchanged
+	base         goalCopy      // what the arms are copied from
+	remote       *remoteSource // nil unless the source is in PostgreSQL
+	sessions     *sessions
+	private      evidence.Private // the source's texts, which must not appear in the result
+	arms         []*arm
+	workload     Workload
+	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -144,7 +144,7 @@ type run struct {
 // Run runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
 // report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
-	r := &run{Config: c, acceptedHolds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
+	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
 		Environment: c.Environment}
 	if err := r.checkNotProduction(); err != nil {
@@ -380,8 +380,8 @@ func (r *run) finish(ctx context.Context) error {
 	if r.LoopX == nil {
 		r.noteUnchecked("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
 	}
-	for _, h := range slices.Sorted(maps.Keys(r.acceptedHolds)) {
-		r.noteUnchecked("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")
+	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
+		r.noteUnchecked("hold "+h, "it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
 	}
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm

@@ -141,6 +141,9 @@ func TestThreeArms_Slow(t *testing.T) {
 		t.Errorf("plan: %+v", report.Plan)
 	}
 	checksMade(t, report)
+	if !notChecked(report, "hold needs_service_runtime", "a real cutover") {
+		t.Errorf("the hold is not listed, or with the copies' tenant: %+v", report.NotChecked)
+	}
 	text, err := report.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -372,6 +375,7 @@ func TestLegacyFiles(t *testing.T) {
 	}
 	if len(report.WayBack) != 2 || !report.WayBack[0].Proved || !report.WayBack[1].Proved || report.First != nil ||
 		!notChecked(report, "handoff mode legacy", "hard_lease") || !notChecked(report, "lease of todo_fce99541009e", "waits for its end") ||
+		!notChecked(report, "hold legacy_read_only_in_loopx_2_1:demo-small", "a real rollback") ||
 		slices.ContainsFunc(report.NotChecked, func(n evidence.NotChecked) bool {
 			return strings.Contains(n.What, "todo_") && strings.HasPrefix(n.What, "hold")
 		}) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -26,6 +27,10 @@ func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover
 	case a.Refusal == nil:
 		d.write("The rehearsal passed. Its result is in " + screen.Clean(result) + "\n")
 		s.addFlags("--rehearsal=" + result)
+		limitGiven := len(withoutFlags(s.words, "max-stall")) < len(s.words)
+		if report, is := a.Facts["rehearsal"].(*evidence.Rehearsal); is && !limitGiven {
+			s.addFlags(rehearsedStallFlags(report, plan.Target.Kind)...)
+		}
 	case a.Refusal.Reason == "server_programs_missing":
 		d.printLine(view.Sentence(a.Refusal.Sentence))
 		a = nil

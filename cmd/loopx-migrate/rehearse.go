@@ -43,7 +43,7 @@ func (e *env) rehearseCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},
 			&cli.IntFlag{Name: "operations", Value: rehearsal.DefaultOperations, Usage: "length `N` of the built-in or the recorded workload"},
-			&cli.DurationFlag{Name: "max-stall", Value: time.Minute, Usage: "the longest write stall `TIME` that the promotion may cause"},
+			&cli.DurationFlag{Name: "max-stall", Value: time.Minute, Usage: "the longest downtime `TIME` that the promotion may cause"},
 			&cli.StringFlag{Name: "work-dir", Usage: "make the copies in this `DIR` instead of the system's folder for temporary files"},
 			&cli.StringFlag{Name: "out", Usage: "write the result to `FILE`, which must not be there yet"},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
@@ -88,7 +88,7 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	paths := screen.Pairs("", "Result", out, "Copies", kept) // on the terminal only: facts carry no path
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	if report.Result == evidence.Passed {
-		a.Follow(rehearsedCutoverCommand(report, out, server))
+		a.Follow(rehearsedCutoverCommand(report, out, server)...)
 		return a, nil
 	}
 	again := answer.Way{Argv: e.words, Need: "correct the cause above"}
@@ -104,9 +104,13 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 }
 
 // rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it
-// chooses the last: PostgreSQL, or else SQLite.
-func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) answer.Way {
+// chooses the last: PostgreSQL, or else SQLite. It returns none for a move from SQLite to a journal, which is
+// rehearsed by default only because it is the one other local store.
+func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []answer.Way {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
+	if report.Plan.SourceKind == authority.KindSQLite && target == authority.KindFile {
+		return nil
+	}
 	way := answer.Way{Argv: []string{cutover.CommandCutover, "--to", string(target) + ":"}, Ends: string(target)}
 	if target == authority.KindPostgreSQL {
 		way.Argv[2] = cmp.Or(server, "postgres://HOST/DATABASE")
@@ -117,7 +121,21 @@ func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) ans
 	if out != "" {
 		way.Argv = append(way.Argv, "--rehearsal", out)
 	}
-	return way
+	way.Argv = append(way.Argv, rehearsedStallFlags(report, target)...)
+	return []answer.Way{way}
+}
+
+// rehearsedStallFlags returns a --max-stall with room for the downtime that was measured or predicted on the copy,
+// unless the smallest default limit has that room.
+func rehearsedStallFlags(report *evidence.Rehearsal, target authority.Kind) []string {
+	const margin = 3
+	for _, s := range report.Stalls {
+		needed := margin * time.Duration(max(s.DurationMillis, s.PredictedMillis)) * time.Millisecond
+		if s.Arm == string(target) && s.Phase == cutover.CommandCutover && needed > time.Second {
+			return []string{"--max-stall=" + (needed + time.Second).Truncate(time.Second).String()}
+		}
+	}
+	return nil
 }
 
 // rehearsalConfig builds the rehearsal's configuration from the flags. stop shuts down any server that was
@@ -145,8 +163,10 @@ func (e *env) rehearsalConfig(ctx context.Context, c *cli.Context, g globals) (c
 	if config.LoopX, err = rehearsalLoopX(ctx, installed, h.Registration.Path); err != nil {
 		return config, stop, err
 	}
-	if config.LoopX != nil && !c.IsSet("arms") {
-		config.Arms = withoutUnusableJournal(config.Arms, installed.Found(), h.Place)
+	if !c.IsSet("arms") {
+		// The arms' migrations consult the release even with --no-loopx-check, and report a LoopX that cannot be run.
+		found, _ := installed.Find(ctx)
+		config.Arms = withoutUnusableJournal(config.Arms, found.Release, h.Place)
 	}
 	if config.Workload, err = chooseWorkload(c, e.now); err != nil {
 		return config, stop, err

@@ -44,6 +44,9 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
 	add("Checks", summarizePassedChecks(r))
+	for _, weakness := range failures.KnownWeaknesses(r) {
+		add("Note", weakness)
+	}
 	var holds, unchecked []string
 	for _, n := range r.NotChecked {
 		if hold, is := strings.CutPrefix(n.What, "hold "); is {
@@ -54,7 +57,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		}
 	}
 	if len(holds) > 0 {
-		add("Holds", joinFirstDistinct(holds)+": accepted for the copies only")
+		add("Holds", joinFirstDistinct(holds)+": ignored on the copies only")
 	}
 	add("Not checked", joinFirstDistinct(unchecked))
 	return t

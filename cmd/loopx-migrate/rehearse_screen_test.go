@@ -3,19 +3,48 @@ package main
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
 	program, out := rehearsalProgram(t), filepath.Join(t.TempDir(), "result.json")
 	words := withArgs(goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane"), "--output=json", "rehearse", "--operations=1", "--out", out)
-	next := runProgramJSON(t, program, 0, words...).Next.Argv
+	printed := runProgramJSON(t, program, 0, words...).Next.Argv
+	next := withoutFlags(printed, "max-stall") // a busy machine adds it
 	if want := []string{"cutover", "--to", "sqlite:", "--rehearsal", out}; len(next) < len(want) || !slices.Equal(next[len(next)-len(want):], want) {
 		t.Fatalf("next is %q", next)
 	}
-	if preview := runProgramJSON(t, program, 0, next[1:]...); preview.Reason != "preview" {
+	if preview := runProgramJSON(t, program, 0, printed[1:]...); preview.Reason != "preview" {
 		t.Errorf("the printed command ended with %s", preview.Reason)
+	}
+}
+
+func TestCutoverAfterARehearsal(t *testing.T) {
+	for name, c := range map[string]struct {
+		from, to            authority.Kind
+		measured, predicted int64
+		want                string
+	}{
+		"a short downtime":          {"file", "sqlite", 80, 100, "cutover --to sqlite:"},
+		"a long downtime":           {"file", "sqlite", 2500, 100, "cutover --to sqlite: --max-stall=8s"},
+		"a long prediction":         {"file", "sqlite", 80, 1200, "cutover --to sqlite: --max-stall=4s"},
+		"from SQLite to a journal":  {"sqlite", "file", 80, 100, ""},
+		"from SQLite to PostgreSQL": {"sqlite", "postgresql", 80, 100, "cutover --to postgres://HOST/DATABASE"},
+	} {
+		report := &evidence.Rehearsal{Plan: evidence.RehearsedPlan{SourceKind: c.from, Targets: []authority.Kind{c.to}}, Stalls: []evidence.Stall{
+			{Arm: "another", Phase: "cutover", DurationMillis: 9000}, {Arm: string(c.to), Phase: "rollback", DurationMillis: 9000},
+			{Arm: string(c.to), Phase: "cutover", DurationMillis: c.measured, PredictedMillis: c.predicted}}}
+		got := ""
+		for _, way := range rehearsedCutoverCommand(report, "", "") {
+			got += strings.Join(way.Argv, " ")
+		}
+		if got != c.want {
+			t.Errorf("%s: %q", name, got)
+		}
 	}
 }

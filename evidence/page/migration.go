@@ -214,7 +214,7 @@ func (r migrationData) timelines(stalls []stall) []timeline {
 		add(step.Command, "", step.StartedAt, step.FinishedAt, false)
 	}
 	for _, s := range stalls {
-		add("nobody can write", joinNonEmpty("; ", s.During, r.stallLimit(s)), s.From, s.To, true)
+		add("downtime", joinNonEmpty("; ", s.During, r.stallLimit(s)), s.From, s.To, true)
 	}
 	return buildTimelines(spans, began)
 }

@@ -57,7 +57,7 @@ func moved() evidence.Contents {
 
 func TestMovedPage(t *testing.T) {
 	page := mustRender(t, "moved", moved())
-	assertContains(t, "moved", page, "<h1>Migration of harbour-crane</h1>", `<span class="badge good">moved</span> The Goal moved from the file journal to SQLite at 2026-11-03 10:30:03 UTC.`,
+	assertContains(t, "moved", page, "<h1>Migration of harbour-crane</h1>", `<span class="badge good">moved</span> The Goal moved from the JSON journal to SQLite at 2026-11-03 10:30:03 UTC.`,
 		`<dd class="value">2.5 s</dd><dd class="note">move to SQLite; 5 s allowed</dd>`,
 		`<dd class="value">2</dd><dd class="note">1 refused command</dd>`,
 		"cutover was undone: stall exceeded", "nobody could write for 900 ms", "the stall grew past 900 ms",
@@ -80,7 +80,7 @@ func TestMigrationPages(t *testing.T) {
 			behind(c)
 			c.Manifest.Promotion = &manifest.Promotion{PublishedAt: after(1), FullReread: true}
 			c.Manifest.Rollback = &manifest.Rollback{FrozenAt: after(10), RestoredAt: after(13), Exported: 4, RolledBackFrom: manifest.Binding{Cursor: 235, Receipts: 235}}
-		}, frozen), []string{`<span class="badge open">rolled back</span>`, "at 2026-11-03 09:30:13 UTC, with 4 new transactions from there", `<dd class="value">3 s</dd>`, "rollback to the file journal", ">235<"}, nil},
+		}, frozen), []string{`<span class="badge open">rolled back</span>`, "at 2026-11-03 09:30:13 UTC, with 4 new transactions from there", `<dd class="value">3 s</dd>`, "rollback to the JSON journal", ">235<"}, nil},
 		{"given-up", ofRecord(manifest.PhaseAborted, behind, frozen, manifest.Step{Command: "abort", StartedAt: after(20), FinishedAt: after(21)}),
 			[]string{`<span class="badge open">aborted</span>`, `<dd class="value">21 s</dd>`, "no comparison that passed is on record", "nobody tried to write"}, []string{"on copies"}},
 		{"frozen", ofRecord(manifest.PhaseFrozen, func(c *evidence.Contents) {

@@ -67,7 +67,7 @@ func TestProblemsComeFirst(t *testing.T) {
 
 func TestPassedPageSaysSo(t *testing.T) {
 	page := mustRender(t, "passed", sample())
-	assertContains(t, "passed", page, `<span class="badge good">passed</span>`, "from the file journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
+	assertContains(t, "passed", page, `<span class="badge good">passed</span>`, "from the JSON journal to SQLite and PostgreSQL was tried on copies", "The real Goal was not touched",
 		`<dt>Problems</dt><dd class="value">none</dd>`, `<dd class="value">4.3 s</dd><dd class="note">PostgreSQL, cutover; 5 s allowed</dd>`,
 		"3\u202f420 of 3\u202f420", "1 (1 accepted)", "maria", "not planted", "they stay with their own ledgers")
 	if strings.Contains(page, `class="no"`) {
@@ -217,7 +217,7 @@ func TestPlots(t *testing.T) {
 // A pause of hours gets no room: what comes after it has a picture of its own.
 func TestTimeline(t *testing.T) {
 	hour := time.Hour.Milliseconds()
-	all := buildTimelines([]span{{Name: "rollback", Start: 5 * hour, Took: 4000}, {Name: "cutover", Took: 2000}, {Name: "nobody can write", Start: 500, Took: 1000, Frozen: true}}, began)
+	all := buildTimelines([]span{{Name: "rollback", Start: 5 * hour, Took: 4000}, {Name: "cutover", Took: 2000}, {Name: "downtime", Start: 500, Took: 1000, Frozen: true}}, began)
 	if len(all) != 2 || len(all[0].Rows) != 2 || len(all[1].Rows) != 1 {
 		t.Fatalf("%+v", all)
 	}
@@ -237,5 +237,40 @@ func TestMillis(t *testing.T) {
 		if got := formatMillis(ms); got != want {
 			t.Errorf("%d: %q, want %q", ms, got, want)
 		}
+	}
+}
+
+func TestNobodyAcceptsAHoldOnACopy(t *testing.T) {
+	c := sample()
+	c.Rehearsal.Accepted = nil
+	c.Rehearsal.NotChecked = []evidence.NotChecked{{What: "hold lease_expired:todo_1", Why: "it was ignored on the copies"}}
+	page := mustRender(t, "hold", c)
+	assertContains(t, "hold", page, "hold lease_expired:todo_1", "it was ignored on the copies")
+	if strings.Contains(page, "person accepted") {
+		t.Error("the page says that a person accepted the hold")
+	}
+}
+
+func TestTimelineMarksTheStepThatFoundADifference(t *testing.T) {
+	r := &evidence.Rehearsal{Phases: []evidence.Phase{{Arm: "file", Name: "loopx_store"}, {Arm: "sqlite", Name: "work"}, {Arm: "sqlite", Name: "loopx_store"}},
+		Verdicts: []evidence.CheckVerdict{{By: "loopx", Check: "loopx_store_reads", Arms: []string{"sqlite"}, Outcome: "differs"}}}
+	var marked []string
+	for _, row := range rehearsalTimelines(r)[0].Rows {
+		if row.Failed {
+			marked = append(marked, row.Lane+" "+row.Name)
+		}
+	}
+	if len(marked) != 1 || marked[0] != "sqlite loopx_store" {
+		t.Errorf("marked as failed: %q", marked)
+	}
+}
+
+func TestPageNamesTheFileThatChanged(t *testing.T) {
+	for badge, differs := range map[string]bool{`<span class="badge bad">failed`: true, `<span class="badge open">incomplete`: false} {
+		c := sample()
+		c.Rehearsal.Source.TreeAfter[0]++
+		c.Rehearsal.Phases = append(c.Rehearsal.Phases, evidence.Phase{Arm: "source", Name: "recheck", Failed: true, Differs: differs})
+		c.Rehearsal.NotChecked = []evidence.NotChecked{{What: "arm source from recheck on", Why: "STATE.md changed"}}
+		assertContains(t, "changed", mustRender(t, "changed", c), badge, "the real Goal changed while it was rehearsed</strong><br>STATE.md changed")
 	}
 }

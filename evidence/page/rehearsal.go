@@ -67,8 +67,8 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	}
 	for _, n := range r.NotChecked {
 		if held, is := strings.CutPrefix(n.What, "hold "); is {
-			code, about, _ := strings.Cut(held, ":")
-			p.addAcceptedHold(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
+			code, _, _ := strings.Cut(held, ":")
+			p.addUncheckedItem(n.What, code+": "+n.Why) // one row for each code
 			continue
 		}
 		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
@@ -97,7 +97,7 @@ func verdictSortOrder(c evidence.CheckVerdict) int {
 func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 	var spans []span
 	for _, p := range r.Phases {
-		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed})
+		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed || failures.FoundIn(r, p)})
 	}
 	for _, s := range r.Stalls {
 		note := s.Phase
@@ -107,7 +107,7 @@ func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 		if s.BudgetMillis > 0 {
 			note += "; " + formatMillis(s.BudgetMillis) + " allowed"
 		}
-		spans = append(spans, span{Lane: s.Arm, Name: "nobody can write", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
+		spans = append(spans, span{Lane: s.Arm, Name: "downtime", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
 	}
 	return buildTimelines(spans, r.StartedAt)
 }
@@ -159,7 +159,7 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 	}
 	for _, s := range r.Stalls {
 		if exceedsLimit(s) {
-			all = append(all, problem{"nobody could write for longer than allowed", storeName(s.Arm) + ", " + s.Phase, formatMillis(s.DurationMillis) + " instead of " + formatMillis(s.BudgetMillis), needsReview})
+			all = append(all, problem{"the downtime was longer than allowed", storeName(s.Arm) + ", " + s.Phase, formatMillis(s.DurationMillis) + " instead of " + formatMillis(s.BudgetMillis), needsReview})
 		}
 	}
 	for _, w := range r.WayBack {

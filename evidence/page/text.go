@@ -87,7 +87,7 @@ func sanitizeValue(from reflect.Value) reflect.Value {
 // storeName returns the display name of a kind of store. Rehearsal arms are usually named after their kind; any
 // other name is returned unchanged.
 func storeName[T ~string](kind T) string {
-	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "file journal", authority.KindSQLite: "SQLite",
+	names := map[authority.Kind]string{authority.KindLegacy: "Markdown files", authority.KindFile: "JSON journal", authority.KindSQLite: "SQLite",
 		authority.KindPostgreSQL: "PostgreSQL", authority.KindNoKV: "NoKV", "all": "all stores", "source": "the original"}
 	if name, known := names[authority.Kind(kind)]; known {
 		return name
@@ -98,7 +98,7 @@ func storeName[T ~string](kind T) string {
 // storeNameWithArticle returns a store's name for use in a sentence. Product names get no article.
 func storeNameWithArticle(kind authority.Kind) string {
 	name := storeName(kind)
-	if strings.IndexFunc(name, unicode.IsLower) == 0 {
+	if kind == authority.KindFile || strings.IndexFunc(name, unicode.IsLower) == 0 {
 		return "the " + name
 	}
 	return name

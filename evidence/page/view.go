@@ -133,7 +133,7 @@ func lastStepTime(m *manifest.Manifest) time.Time { return m.LastMove().Finished
 
 // setKeyFigures sets the four figures that each part begins with.
 func (p *part) setKeyFigures(stall fact) {
-	stall.Name = "Longest write stall"
+	stall.Name = "Longest downtime"
 	if len(p.Pictures) > 0 {
 		stall.Href = "timeline"
 	}

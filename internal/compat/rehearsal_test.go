@@ -9,9 +9,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
-func TestARehearsalOfRelease050StillVerifies(t *testing.T) {
+func TestARehearsalOfAnEarlierReleaseStillVerifies(t *testing.T) {
 	t.Parallel()
-	g := newGoal(t, released.Program(t, "dedd2185", "loopx-migrate"), route{"journal", "sqlite"})
+	for _, release := range []string{"dedd2185", "d93e460b"} {
+		t.Run(release, func(t *testing.T) { verifyRehearsalOf(t, release) })
+	}
+}
+
+func verifyRehearsalOf(t *testing.T, release string) {
+	g := newGoal(t, released.Program(t, release, "loopx-migrate"), route{"journal", "sqlite"})
 	g.succeed("rehearse", "rehearse", "--operations", "10", "--out", "result.json")
 	g.succeed("report", "report", "--rehearsal", "result.json", "--to", "earlier")
 

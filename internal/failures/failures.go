@@ -235,3 +235,45 @@ func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
 
 // OfSource reports whether a phase found that the real Goal had changed. Its error names the file.
 func OfSource(p evidence.Phase) bool { return p.Failed && p.Arm == "source" }
+
+// KnownWeaknesses describes the known weaknesses that the checks have met, in one text for each arm.
+func KnownWeaknesses(r *evidence.Rehearsal) (all []string) {
+	for _, v := range r.Verdicts {
+		var met []string
+		for _, note := range v.Notes {
+			if weakness, is := strings.CutPrefix(note, KnownWeakness); is {
+				met = append(met, weakness)
+			}
+		}
+		if len(met) > 0 {
+			all = append(all, "known of LoopX's store code on arm "+strings.Join(v.Arms, " and ")+": "+strings.Join(met, "; "))
+		}
+	}
+	return all
+}
+
+// FoundIn reports whether a check that belongs to a phase has found a difference. Such a phase ran to its end, so
+// the result does not mark it as failed.
+func FoundIn(r *evidence.Rehearsal, p evidence.Phase) bool {
+	return slices.ContainsFunc(rankFindings(r.Verdicts), func(f finding) bool {
+		return phaseOfCheck(*f.check) == p.Name && (p.Arm == "all" || p.Arm == "source" || slices.Contains(f.check.Arms, p.Arm))
+	})
+}
+
+func phaseOfCheck(v evidence.CheckVerdict) string {
+	switch {
+	case strings.HasPrefix(v.Check, StoreChecks):
+		return "loopx_store"
+	case strings.HasPrefix(v.Check, "way_back"):
+		return "rollback"
+	case v.Check == "loopx_reads_after_rollback":
+		return "loopx_after_rollback"
+	case v.Check == "loopx_reads", v.Check == "loopx_works", v.Check == "loopx_hook":
+		return "loopx"
+	case v.By == "loopx":
+		return "readers"
+	case v.By == "witness":
+		return "witness"
+	}
+	return "compare"
+}
