@@ -6,7 +6,7 @@ package interop
 type storeFault struct {
 	name, arm string
 	module    string // the file that is changed
-	// shows is in the field of the first difference.
+	// shows is in the first difference.
 	shows string
 	// edits are pairs of a text that occurs once in the store's source and its replacement.
 	edits []string

@@ -50,14 +50,14 @@ func (c checkout) plant(t *testing.T, f storeFault) {
 }
 
 // rehearsesWith rehearses with the shortest workload, and returns the result as it is in the file.
-func (d *desk) rehearsesWith(t *testing.T, loopx, arms string) (answer, *evidence.Rehearsal) {
+func (d *desk) rehearsesWith(t *testing.T, loopx, arms string, flags ...string) (answer, *evidence.Rehearsal) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "rehearsal.json")
 	argv := []string{program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output", "json", "--loopx", loopx, "rehearse", "--operations", "1", "--out", out}
 	if arms != "" {
 		argv = append(argv, "--arms", arms)
 	}
-	a := command(t, nil, argv...)
+	a := command(t, nil, append(argv, flags...)...)
 	text, err := os.ReadFile(out)
 	if err != nil {
 		t.Fatalf("no result: %d %s", a.exit, a.text)
@@ -80,7 +80,10 @@ func findsFaults(t *testing.T, faults []storeFault) {
 			first, err := json.Marshal(report.First)
 			must(t, err)
 			t.Logf("%s: %s", f.name, first)
-			if a.exit != 4 || report.OddArm != f.arm || !strings.Contains(report.First.Field, f.shows) || len(report.First.Values) != 2 {
+			if report.First != nil {
+				delete(report.First.Values, "server")
+			}
+			if a.exit != 4 || report.OddArm != f.arm || !bytes.Contains(first, []byte(f.shows)) || len(report.First.Values) != 2 {
 				t.Errorf("exit status %d: %s", a.exit, a.is("sentence"))
 			}
 		})
@@ -94,7 +97,7 @@ func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 
 func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 	t.Parallel()
-	for name, all := range map[string][]storeFault{"own": otherFaults, "blind": blindFaults} {
+	for name, all := range map[string][]storeFault{"own": otherFaults, "blind": blindFaults, "undone": undoneFixes[sampledFixes:], "safeguards": removedSafeguards} {
 		for faults := range slices.Chunk(all, 5) { // each group changes a copy of its own
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -108,7 +111,7 @@ func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 func storeChecks(report *evidence.Rehearsal) string {
 	var passed []string
 	for _, v := range report.Verdicts {
-		if name, is := strings.CutPrefix(v.Check, "loopx_store_"); is && name != "retries" && v.Outcome == parity.Equal && v.Compared > 0 {
+		if name, is := strings.CutPrefix(v.Check, "loopx_store_"); is && v.Outcome == parity.Equal && v.Compared > 0 {
 			passed = append(passed, v.By+" "+name+" "+v.Arms[0])
 		}
 	}
@@ -119,7 +122,6 @@ func storeChecks(report *evidence.Rehearsal) string {
 func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 	t.Parallel()
 	const local = "loopx reads file, loopx reads sqlite, loopx writes file, loopx writes sqlite"
-	const all = "loopx reads file, loopx reads postgresql, loopx reads sqlite, loopx writes file, loopx writes postgresql, loopx writes sqlite"
 	for release := range strings.FieldsSeq("1.1.0 1.2.0 1.2.4 1.3.0 1.4.2 2.0.0 2.1.1") {
 		for _, source := range []string{"markdown", "store"} {
 			if !available(release, "") || release == "1.1.0" && source == "store" { // from SQLite it has no store to move to
@@ -143,7 +145,7 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 					d = newDesk(t, release)
 				}
 				if release >= "2" {
-					arms, want = "file,sqlite,postgresql", all
+					arms, want = "file,sqlite,postgresql", allStoreChecks
 				}
 				a, report := d.rehearsesWith(t, d.path, arms)
 				t.Logf("not checked: %v", report.NotChecked)

@@ -1,0 +1,53 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"testing"
+	"time"
+)
+
+func TestLongRehearsalWhileAgentsWork(t *testing.T) {
+	t.Parallel()
+	for seed := 1; seed <= 10; seed++ {
+		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
+			t.Parallel()
+			j := &journey{usedGoal: newUsedGoal(newOwner(t, "desk"), shop, seed)}
+			j.install(newest, installed.loopx)
+			store, onlyPolls := "sqlite", seed%4 == 1
+			if seed%3 == 0 {
+				store = "file"
+			}
+			j.inProject(j.followPreview(cutoverTo(store)...)...).done(t)
+			needsLease := j.ask("handoff-mode", "show").done(t).is("handoff_mode") == "hard_lease"
+			a := j.rehearseWhile(func() {
+				for _, agent := range j.agents {
+					j.ask("quota", "should-run", "--agent-id", agent)
+				}
+				if !onlyPolls {
+					j.workOn(j.addAgentTodo("--task-class", "advancement_task").done(t).is("todo_id"), j.agents[0], needsLease)
+					j.ask("refresh-state", "--agent-id", j.agents[0])
+				}
+			}).done(t)
+			source := func(name string) any { return a.at("facts", "rehearsal", "source", name) }
+			t.Logf("commits meanwhile: %v", source("commits_meanwhile"))
+			if source("tree_before") == source("tree_after") || (source("commits_meanwhile") == nil) != onlyPolls {
+				t.Errorf("the result does not show the agents' work: %v", a.at("facts", "rehearsal", "source"))
+			}
+		})
+	}
+}
+
+// rehearseWhile repeats the agents' loop until a rehearsal has answered.
+func (j *journey) rehearseWhile(loop func()) answer {
+	loop() // LoopX is then running when the Goal is copied
+	p := start(j.t, j.env, "env", "-C", j.project, "loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m", "rehearse", "--operations=6")
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); loop() {
+		if output, err := os.Stat(p.stdout); err != nil || output.Size() > 0 {
+			break
+		}
+	}
+	return p.wait(j.t)
+}
