@@ -39,6 +39,11 @@ func (c *checker) checkDamage(ctx context.Context, another authority.Place) {
 			s = c.createSmallStore(name, trialGoal+"-"+name)
 		} else {
 			s.place, s.another = c.moveTo(c.trialRoot(name), trialGoal), another
+		}
+		if c.stopped() { // the place may be invalid
+			return
+		}
+		if c.store.Path != "" {
 			c.fail(s.replaceFolder(sound.place))
 		}
 		if selected {
