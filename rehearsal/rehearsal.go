@@ -73,6 +73,8 @@ type Server struct {
 	URL    string // without a password
 	Tenant string
 	At     Whereabouts
+
+	private bool // Servers.Choose has started it, so roles and databases may be created in it
 }
 
 // Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
@@ -108,16 +110,18 @@ type run struct {
 	report *evidence.Rehearsal
 	source side.Ref // the store of the base copy
 	// copiedTo is the source's last commit when it was copied.
-	copiedTo      authority.Bookmark
-	kind          authority.Kind
-	files         goalCopy      // the source's files, unchanged
-	base          goalCopy      // what the arms are copied from
-	remote        *remoteSource // nil unless the source is in PostgreSQL
-	sessions      *sessions
-	private       evidence.Private // the source's texts, which must not appear in the result
-	arms          []*arm
-	workload      Workload
-	acceptedHolds map[string]bool // as CODE:RECORD
+	copiedTo     authority.Bookmark
+	copiedHead   authority.Digest
+	copiedFiles  fileStates
+	kind         authority.Kind
+	files        goalCopy      // the source's files, unchanged
+	base         goalCopy      // what the arms are copied from
+	remote       *remoteSource // nil unless the source is in PostgreSQL
+	sessions     *sessions
+	private      evidence.Private // the source's texts, which must not appear in the result
+	arms         []*arm
+	workload     Workload
+	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -130,6 +134,8 @@ type run struct {
 	hookProblem   string // why exec would refuse this LoopX
 	readerCopies  readerCopies
 	readers       *backgroundStep // nil until startReadCommands has run
+	// adapterDatabase is set only in the branch that checks LoopX's PostgreSQL adapter on its own schema.
+	adapterDatabase *adapterDatabase
 	// runCommands is set if LoopX's commands are to be checked: LoopX is installed, and its store code
 	// gave no wrong answer.
 	runCommands bool
@@ -138,7 +144,7 @@ type run struct {
 // Run runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
 // report, because the rehearsal was refused or interrupted.
 func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
-	r := &run{Config: c, acceptedHolds: map[string]bool{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
+	r := &run{Config: c, ignoredHolds: map[string]string{}, sessions: &sessions{hooked: map[string]*loopx.Session{}}}
 	r.report = &evidence.Rehearsal{SchemaVersion: evidence.RehearsalSchema, RehearsalID: c.ID, GoalID: c.Place.GoalID(), StartedAt: r.now(),
 		Environment: c.Environment}
 	if err := r.checkNotProduction(); err != nil {
@@ -158,8 +164,8 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 	defer r.closeViews()
 	defer func() { err = errors.Join(err, r.sessions.close()) }()
 	defer func() { r.readers.stop() }()
-	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads, r.compareAllArms, r.runIndependentReaders,
-		r.startReadCommands, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
+	for _, act := range []func(context.Context) error{r.copySource, r.inspectSource, r.createArms, r.migrateArms, r.copyForLoopX, r.runWorkloads,
+		r.startReadCommands, r.compareAllArms, r.runIndependentReaders, r.checkLoopXStoreCode, r.awaitReadCommands, r.checkLoopXCommands, r.rollBackArms} {
 		if err := act(ctx); err != nil {
 			return nil, kept, err
 		}
@@ -249,11 +255,12 @@ func (r *run) noteUncheckedOnce(what, why string) {
 // copySource makes the copy from which the arms are made.
 func (r *run) copySource(ctx context.Context) (err error) {
 	start := r.elapsedMillis()
-	r.base, r.report.Source.TreeBefore, r.report.Source.Bytes, err = cloneSource(ctx, r.Place, r.Registration, filepath.Join(r.dir, "base"))
+	r.base, r.copiedFiles, err = cloneSource(ctx, r.Place, r.Registration, filepath.Join(r.dir, "base"))
 	if err != nil {
 		return err
 	}
 	r.files = r.base
+	r.report.Source.TreeBefore, r.report.Source.Bytes = r.copiedFiles.tree()
 	if err := r.copyRemoteSource(ctx); err != nil {
 		return err
 	}
@@ -298,6 +305,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.copiedHead = authority.DigestOf(now.Projection)
 	r.private.Texts = evidence.TextsOf(now.Projection)
 	if canonical.Member(now.Projection, "store_binding") != nil {
 		r.noteUnchecked("binding of the head", "the arms worked as if it were bound to their stores; after the migration itself run rebind")
@@ -358,14 +366,8 @@ func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side
 
 // finish checks that only agents changed the source, and completes the report with the overall result.
 func (r *run) finish(ctx context.Context) error {
-	after, _, err := Tree(r.Place, r.Registration)
-	if err != nil {
-		return wrapCopyError(err)
-	}
-	if r.report.Source.TreeAfter = after; !r.report.Source.LeftAlone() {
-		if r.report.Source.Meanwhile, r.report.Source.SameHistory, err = r.explainSourceChange(ctx); err != nil {
-			return err
-		}
+	if err := r.recheckSource(ctx); err != nil {
+		return err
 	}
 	for _, a := range r.arms {
 		if a.facts.Name != "" { // an arm that failed before the workload has no facts
@@ -378,8 +380,8 @@ func (r *run) finish(ctx context.Context) error {
 	if r.LoopX == nil {
 		r.noteUnchecked("LoopX's commands and store code", "no LoopX or no registry was found, or the checks were switched off")
 	}
-	for _, h := range slices.Sorted(maps.Keys(r.acceptedHolds)) {
-		r.noteUnchecked("hold "+h, "it was accepted on the copies; you must accept it by name in the migration itself")
+	for _, h := range slices.Sorted(maps.Keys(r.ignoredHolds)) {
+		r.noteUnchecked("hold "+h, "it was ignored on the copies; if a real "+r.ignoredHolds[h]+" raises it, you must decide on it there")
 	}
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm

@@ -67,8 +67,8 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	}
 	for _, n := range r.NotChecked {
 		if held, is := strings.CutPrefix(n.What, "hold "); is {
-			code, about, _ := strings.Cut(held, ":")
-			p.addAcceptedHold(accepted{What: code, By: "the rehearsal", Why: n.Why}, about)
+			code, _, _ := strings.Cut(held, ":")
+			p.addUncheckedItem(n.What, code+": "+n.Why) // one row for each code
 			continue
 		}
 		if !slices.ContainsFunc(r.Phases, func(p evidence.Phase) bool { return p.Failed && n.What == failures.After(p.Arm, p.Name) }) {
@@ -97,7 +97,7 @@ func verdictSortOrder(c evidence.CheckVerdict) int {
 func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 	var spans []span
 	for _, p := range r.Phases {
-		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed})
+		spans = append(spans, span{Lane: p.Arm, Name: p.Name, Start: p.StartMillis, Took: p.DurationMillis, Failed: p.Failed || failures.FoundIn(r, p)})
 	}
 	for _, s := range r.Stalls {
 		note := s.Phase
@@ -107,7 +107,7 @@ func rehearsalTimelines(r *evidence.Rehearsal) []timeline {
 		if s.BudgetMillis > 0 {
 			note += "; " + formatMillis(s.BudgetMillis) + " allowed"
 		}
-		spans = append(spans, span{Lane: s.Arm, Name: "nobody can write", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
+		spans = append(spans, span{Lane: s.Arm, Name: "downtime", Note: note, Start: s.StartMillis, Took: s.DurationMillis, Frozen: true, Failed: exceedsLimit(s)})
 	}
 	return buildTimelines(spans, r.StartedAt)
 }
@@ -134,6 +134,7 @@ func longestRehearsedStall(r *evidence.Rehearsal) fact {
 
 // rehearsalProblems returns the reasons why a rehearsal did not pass.
 func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
+	const sourceChanged = "the real Goal changed while it was rehearsed"
 	for _, c := range failures.Causes(r) {
 		var lines []string
 		for _, line := range c.Lines {
@@ -147,13 +148,18 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	for _, p := range r.Phases {
-		if p.Failed {
+		switch {
+		case failures.OfSource(p) && p.Differs:
+			all = append(all, problem{sourceChanged, "", failures.OfPhase(r, p), bad})
+		case failures.OfSource(p):
+			all = append(all, problem{sourceChanged, "", failures.OfPhase(r, p), needsReview})
+		case p.Failed:
 			all = append(all, problem{"Failed: " + p.Name + " of arm " + p.Arm, "", failures.OfPhase(r, p), bad})
 		}
 	}
 	for _, s := range r.Stalls {
 		if exceedsLimit(s) {
-			all = append(all, problem{"nobody could write for longer than allowed", storeName(s.Arm) + ", " + s.Phase, formatMillis(s.DurationMillis) + " instead of " + formatMillis(s.BudgetMillis), needsReview})
+			all = append(all, problem{"the downtime was longer than allowed", storeName(s.Arm) + ", " + s.Phase, formatMillis(s.DurationMillis) + " instead of " + formatMillis(s.BudgetMillis), needsReview})
 		}
 	}
 	for _, w := range r.WayBack {
@@ -162,8 +168,8 @@ func rehearsalProblems(r *evidence.Rehearsal) (all []problem) {
 		}
 	}
 	all = append(all, unrefusedWrites(r.Probes)...)
-	if !r.Source.LeftAlone() {
-		all = append(all, problem{"the real Goal changed while it was rehearsed", "", "digest " + abbreviate(r.Source.TreeBefore) + " before, " + abbreviate(r.Source.TreeAfter) + " after", bad})
+	if !r.Source.LeftAlone() && !slices.ContainsFunc(r.Phases, failures.OfSource) { // results of earlier releases name no file
+		all = append(all, problem{sourceChanged, "", "digest " + abbreviate(r.Source.TreeBefore) + " before, " + abbreviate(r.Source.TreeAfter) + " after", bad})
 	}
 	for _, lacks := range r.Lacks() {
 		all = append(all, problem{lacks, "", "", needsReview})

@@ -16,6 +16,9 @@ import (
 // StoreChecks is the name prefix of the checks that run LoopX's store code.
 const StoreChecks = "loopx_store_"
 
+// KnownWeakness begins a check's note about a weakness that the LoopX under test is known to have.
+const KnownWeakness = "known weakness: "
+
 // Cause describes one difference, together with the other differences that it probably caused.
 type Cause struct {
 	// Title names the arm at fault, or the arms that disagree, and the check.
@@ -99,6 +102,9 @@ func Summary(r *evidence.Rehearsal) string {
 	if causes := Causes(r); len(causes) > 0 {
 		reasons = slices.Insert(reasons, 0, causes[0].Title)
 	}
+	if i := slices.IndexFunc(r.Phases, OfSource); i >= 0 {
+		reasons = append(reasons, OfPhase(r, r.Phases[i]))
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -107,7 +113,7 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 	sameArms := f.Arm == earlier.Arm || f.Arm == "" && slices.Contains(f.check.Arms, earlier.Arm)
 	switch {
 	case f.inStoreCode() && f.Arm != "":
-		return sameArms
+		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
 	case earlier.inStoreCode(): // every command of LoopX goes through its stores
 		return f.check.By == "loopx"
 	case len(f.Values) > 1 && maps.Equal(f.Values, earlier.Values):
@@ -185,7 +191,11 @@ func summarizeOtherFindings(group []finding) string {
 	}
 	var checks []string
 	for _, f := range group[1:] {
-		if name := strings.TrimSuffix(f.check.Check, "_without_state_file"); !slices.Contains(checks, name) {
+		name := strings.TrimSuffix(f.check.Check, "_without_state_file")
+		if f.inStoreCode() && f.Arm != "" && f.Arm != group[0].Arm {
+			name += " of arm " + f.Arm
+		}
+		if !slices.Contains(checks, name) {
 			checks = append(checks, name)
 		}
 	}
@@ -221,4 +231,49 @@ func OfPhase(r *evidence.Rehearsal, p evidence.Phase) string {
 		return p.Error
 	}
 	return r.NotChecked[i].Why
+}
+
+// OfSource reports whether a phase found that the real Goal had changed. Its error names the file.
+func OfSource(p evidence.Phase) bool { return p.Failed && p.Arm == "source" }
+
+// KnownWeaknesses describes the known weaknesses that the checks have met, in one text for each arm.
+func KnownWeaknesses(r *evidence.Rehearsal) (all []string) {
+	for _, v := range r.Verdicts {
+		var met []string
+		for _, note := range v.Notes {
+			if weakness, is := strings.CutPrefix(note, KnownWeakness); is {
+				met = append(met, weakness)
+			}
+		}
+		if len(met) > 0 {
+			all = append(all, "known of LoopX's store code on arm "+strings.Join(v.Arms, " and ")+": "+strings.Join(met, "; "))
+		}
+	}
+	return all
+}
+
+// FoundIn reports whether a check that belongs to a phase has found a difference. Such a phase ran to its end, so
+// the result does not mark it as failed.
+func FoundIn(r *evidence.Rehearsal, p evidence.Phase) bool {
+	return slices.ContainsFunc(rankFindings(r.Verdicts), func(f finding) bool {
+		return phaseOfCheck(*f.check) == p.Name && (p.Arm == "all" || p.Arm == "source" || slices.Contains(f.check.Arms, p.Arm))
+	})
+}
+
+func phaseOfCheck(v evidence.CheckVerdict) string {
+	switch {
+	case strings.HasPrefix(v.Check, StoreChecks):
+		return "loopx_store"
+	case strings.HasPrefix(v.Check, "way_back"):
+		return "rollback"
+	case v.Check == "loopx_reads_after_rollback":
+		return "loopx_after_rollback"
+	case v.Check == "loopx_reads", v.Check == "loopx_works", v.Check == "loopx_hook":
+		return "loopx"
+	case v.By == "loopx":
+		return "readers"
+	case v.By == "witness":
+		return "witness"
+	}
+	return "compare"
 }
