@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -11,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
@@ -80,6 +82,9 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if r.Command == Restore && err != nil {
 		result = transfer.AfterRefusal(flow, result)
 	}
+	if refused, is := errors.AsType[*reconcile.RefusedError](err); is {
+		result.Next = adviseAfterRefusedLogin(r, refused)
+	}
 	for _, text := range warnings {
 		result.Notes = append(result.Notes, cutover.Note{Label: "Warning", Text: text})
 	}
@@ -138,7 +143,7 @@ func (g *Goal) dispatchRequest(ctx context.Context, flow *cutover.Flow, r Reques
 		return flow.Project(ctx, r)
 	}
 	if r.Command == Rollback {
-		if lost, err := isRollbackFromLostServer(ctx, flow); err != nil {
+		if lost, err := isRollbackFromLostServer(ctx, flow, r); err != nil {
 			return Result{}, err
 		} else if lost {
 			return beside.Adopt(ctx, flow, r)
@@ -153,10 +158,21 @@ func (g *Goal) dispatchRequest(ctx context.Context, flow *cutover.Flow, r Reques
 	return flow.Run(ctx, r)
 }
 
-func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow) (bool, error) {
+func isRollbackFromLostServer(ctx context.Context, flow *cutover.Flow, r Request) (bool, error) {
 	snap, _ := flow.Folder.Load() // the rollback reports an unreadable manifest
-	lost, err := reconcile.FindLostServer(ctx, flow.Goal(), snap.Manifest)
+	lost, err := reconcile.FindLostServer(ctx, flow.Goal(), snap.Manifest, r.Accept)
 	return lost != nil, err
+}
+
+// adviseAfterRefusedLogin returns the next steps if the request named another server than the Goal's, and the Goal's
+// refuses this host. The Goal's state, from which next steps usually follow, describes only the named server.
+func adviseAfterRefusedLogin(r Request, refused *reconcile.RefusedError) []cutover.Way {
+	giveUp := Request{Command: r.Command, Backup: r.Backup, Take: r.Take}
+	giveUp.Accept = append(slices.Clone(r.Accept), Acceptance{Hold: reason.ServerLost, Record: refused.Tenant})
+	return []cutover.Way{
+		{Do: Request{Command: "status"}, Need: "name that server in --postgres; " + refused.Cause.Remedy},
+		{Do: giveUp, Need: "make sure that the server is gone for good, since its newest commits are given up"},
+	}
 }
 
 func orNoOp[T any](callback func(T)) func(T) {

@@ -27,7 +27,7 @@ func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err err
 	if a.req.To.Tenant != "" || a.req.Detach || a.req.TakeLead {
 		return false, nil
 	}
-	if a.lost, err = reconcile.FindLostServer(ctx, a.flow.Goal(), a.snap.Manifest); err != nil {
+	if a.lost, err = reconcile.FindLostServer(ctx, a.flow.Goal(), a.snap.Manifest, a.req.Accept); err != nil {
 		return true, err
 	} else if a.lost != nil {
 		return true, a.planGivingUpLostServer(ctx)
@@ -67,7 +67,7 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 		reconcile.DescribeStateFileKept(a.flow.Goal(), kind, end),
 		"close the migration, and never use that server again; status reports it if it comes back",
 	}, func(effect string) bool { return effect == "" })
-	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Cause})
+	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Describe()})
 	if a.storeTraits(kind).Files {
 		a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "LoopX", Text: "LoopX 2 cannot write to Markdown files: run cutover afterwards"})
 	}

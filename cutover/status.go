@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -188,6 +189,7 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
 		}
 	}
+	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)
 	seen.Begin = f.suggestedMigration(a)
 	return record, seen, nil
 }
@@ -247,7 +249,8 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
 		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // if this fails, a later loss of commits may go unnoticed
 	}
-	idle := p.Row().Idle || r.Command == CommandAdopt && p.Live() && p.Record == position.RecordNone // do not urge a migration after adopt
+	adopted := r.Command == CommandAdopt || r.Command == CommandRollback           // a rollback from a lost server runs as an adoption
+	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone // do not urge a migration after adopt
 	result.Agents = p.Agents()
 	result.Next, result.Idle = p.After(r, reason, holds...).Ways(), err == nil && reason == manifest.Done && idle
 	return result, err

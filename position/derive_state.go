@@ -47,6 +47,9 @@ type Sight struct {
 	// hand-over, and otherwise empty.
 	Transfer string
 	Repair   Repair
+	// AdoptedServer is set if there is no manifest, and this runtime root's records show that adopt made
+	// it the owner of the Goal in the selected server.
+	AdoptedServer bool
 }
 
 // Glance is the result of a quick query of one store, which does not verify its history.
@@ -126,6 +129,7 @@ func Locate(record Record, seen Sight) Position {
 	p.leftServer, p.missingCommits = seen.Left, p.countLostCommits(seen.Seen)
 	p.seenCursor, p.seenDamaged = seen.Seen.Cursor, seen.SeenDamaged
 	p.transfer = seen.Transfer
+	p.adoptedServer = seen.AdoptedServer
 	return p
 }
 
@@ -268,7 +272,7 @@ func worstHoldSeverity(seen Sight) Held {
 
 func newStoreStatus(b manifest.Binding, g Glance) Spot {
 	s := Spot{Kind: b.Kind, Where: g.Where, How: g.compareWithManifest(b), Damaged: g.Damaged, verified: g.Verified,
-		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", viaService: b.Tenant == storename.ServiceTenant,
+		location: g.Name, missingPrivilege: g.Lacks, inServer: b.Tenant != "", tenant: b.Tenant, viaService: b.Tenant == storename.ServiceTenant,
 		otherIdentity: g.Asked && g.Err == nil && b.Identity != "" && g.Identity != b.Identity, writable: g.classifyFence() == FenceNone && g.End.Cursor > 0, expectedID: b.Identity, pinned: b.Cursor != 0, lastCursor: g.End.Cursor,
 		lastDigest: g.Mark, diverged: g.Other, actualID: g.Identity, missingCommits: g.Missing}
 	if s.How == HowAway {

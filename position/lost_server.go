@@ -23,8 +23,15 @@ func (p Position) lostServer() (Spot, bool) {
 	} else if p.cleanUpNeedsServer() {
 		s = p.A
 	}
-	gone := s.cause.Condition.Gone() || s.otherIdentity && s.lastCursor == 0
-	return s, gone && s.inServer && !s.viaService && p.Record == RecordGood && p.Lead != LeadCopy && p.root.ID != "" && p.transfer == ""
+	gone := s.cause.Condition.Gone() || s.refusesClient() || s.otherIdentity && s.lastCursor == 0
+	owned := p.Record == RecordGood || p.Record == RecordNone && p.adoptedServer
+	return s, gone && s.inServer && !s.viaService && owned && p.Lead != LeadCopy && p.root.ID != "" && p.transfer == ""
+}
+
+// refusesClient reports whether the store's server refuses the login or the certificate. A server that names a missing
+// privilege has let the role in, and a grant is the only advice for it.
+func (s Spot) refusesClient() bool {
+	return s.cause.Condition.RefusesClient() && s.missingPrivilege == ""
 }
 
 // cleanUpNeedsServer reports whether the Goal has left its server, and a command has yet to finish there.
@@ -32,8 +39,8 @@ func (p Position) cleanUpNeedsServer() bool {
 	return p.interrupted != "" && p.A.inServer && p.Selector == SelectsB
 }
 
-// nextStepsIfServerLost returns the two choices that a lost server leaves, or nil if it is not lost: to bring it
-// back, or to give it up.
+// nextStepsIfServerLost returns the choices that a lost server leaves, or nil if it is not lost: to bring it
+// back, or to give it up for a backup or a local copy.
 func (p Position) nextStepsIfServerLost() []Way {
 	var last commandResult
 	if p.lastResult != nil {
@@ -41,7 +48,9 @@ func (p Position) nextStepsIfServerLost() []Way {
 	}
 	offered := slices.ContainsFunc(last.holds, func(h manifest.Hold) bool { return h.Code == reason.ServerLost })
 	server, lost := p.lostServer()
-	if !offered && (!lost || p.conflict == adoptInterrupted || last.request.Command == commandRestore && last.reason != "backup_outdated") {
+	restoring := last.request.Command == commandRestore && last.reason != "backup_outdated"
+	restoreNeedsHold := restoring && server.refusesClient() && last.reason == "goal_in_server"
+	if !offered && (!lost || p.conflict == adoptInterrupted || restoring && !restoreNeedsHold) {
 		return nil
 	}
 	bringBack := newNextStep(commandStatus, server.Kind)
@@ -51,7 +60,7 @@ func (p Position) nextStepsIfServerLost() []Way {
 	bringBack = bringBack.withPrerequisite(cmp.Or(server.cause.Remedy, "make PostgreSQL reachable, with the database that had the Goal"))
 	giveUp := newNextStep(CommandRollback, "")
 	switch {
-	case offered:
+	case offered, restoreNeedsHold:
 		giveUp = Way{Do: last.request}.adjustedForHolds(last.holds)
 	case p.cleanUpNeedsServer():
 		giveUp.Do.Command = CommandAdopt
@@ -66,5 +75,13 @@ func (p Position) nextStepsIfServerLost() []Way {
 	default:
 		giveUp.Ends = p.A.Kind
 	}
-	return []Way{bringBack, giveUp.withPrerequisite(confirmServerGoneAdvice)}
+	if server.refusesClient() && !offered { // no command raises the hold for such a server unless it is accepted
+		giveUp = giveUp.withAcceptedHold(reason.ServerLost, server.tenant)
+	}
+	steps := []Way{bringBack, giveUp.withPrerequisite(confirmServerGoneAdvice)}
+	if p.lastResult != nil || giveUp.Do.Command != CommandRollback {
+		return steps
+	}
+	restore := Way{Do: Request{Command: commandRestore, Backup: "BACKUP", Accept: giveUp.Do.Accept}, Ends: authority.KindSQLite}
+	return slices.Insert(steps, 1, restore.withPrerequisite("if the server will not return, find the newest backup"))
 }

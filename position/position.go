@@ -46,6 +46,8 @@ type Position struct {
 	leftServer     manifest.Left    // the server that this host used until the owner moved the Goal out of it
 	lastResult     *commandResult   // the result of the command that just ran; see After
 
+	adoptedServer bool // see Sight.AdoptedServer
+
 	repair      Repair
 	transfer    string // see Sight.Transfer
 	conflict    conflict
@@ -197,6 +199,7 @@ type Spot struct {
 	location         string             // the store's location, as holds name it
 	missingPrivilege string             // PostgreSQL's message about a privilege that it denied
 	inServer         bool               // the store is in a server, not in the runtime root
+	tenant           string             // the Goal's tenant in that server
 	viaService       bool               // the store is reached through the service of another host
 	writable         bool               // the store has commits and no fence
 	otherIdentity    bool               // actualID differs from expectedID

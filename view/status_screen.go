@@ -275,7 +275,7 @@ func (n Night) describeNextStep(w position.Way) string {
 	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		outcome = ", ends on " + w.Ends.Called()
-	case w.Do.Command != position.CommandAdopt:
+	case w.Do.Command != position.CommandAdopt && w.Do.Command != position.CommandRollback:
 		outcome = ", ends frozen"
 	}
 	return n.describeCommandPurpose(w.Do) + outcome + ":"
@@ -295,6 +295,8 @@ func (n Night) describeCommandPurpose(r position.Request) string {
 		return "migrate"
 	case position.CommandAdopt:
 		return n.adoptNextStepLabel(r)
+	case "restore":
+		return "restore a backup"
 	case position.CommandRollback:
 		return "roll back"
 	case position.CommandAbort:

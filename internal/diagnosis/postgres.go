@@ -33,6 +33,10 @@ func (c Condition) Gone() bool {
 	return c == NoAnswer || c == NoDatabase || c == NoSchema || c == Suspended
 }
 
+// RefusesClient reports whether the login or the TLS handshake failed. A client cannot tell a wrong setting from a
+// database that was deleted with its role, or whose address now belongs to another server.
+func (c Condition) RefusesClient() bool { return c == Login || c == TLS }
+
 // The causes that other packages name or look for.
 var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
@@ -58,7 +62,8 @@ var (
 
 // causesBySQLState maps the SQLSTATE codes that operators commonly meet to their causes.
 var causesBySQLState = map[string]Cause{
-	"25006": {"PostgreSQL is read-only", "name the primary server, or turn default_transaction_read_only off; providers turn it on when a plan's storage is full", ReadOnly},
+	"25006": {"PostgreSQL is read-only", "name the primary server; if it is read-only by default, as when a plan's storage is full, " +
+		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL in --postgres", ReadOnly},
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
 	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
 	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},

@@ -21,46 +21,87 @@ import (
 // FactOwnsGoal is set in the outcome of an adoption that made this runtime root the Goal's owner.
 const FactOwnsGoal = "owner"
 
-// LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable or no longer has the Goal.
+// LostServer is a PostgreSQL server that the Goal depends on, and that is unreachable, refuses this host or no
+// longer has the Goal.
 type LostServer struct {
 	lostserver.Server
 	Cause string // what was found at its address instead
 	Err   error  // the connection error; nil if an empty database answered
+
+	refusal diagnosis.Cause // set if a login or a certificate was refused
 }
 
 // FindLostServer returns the server that this runtime root may give up, or nil. It is nil if the Goal does not
-// depend on a server, if another root owns the Goal, and if the server may still have it: a refused password, a
-// standby or a server that is starting is not lost. m may be nil.
-func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest) (*LostServer, error) {
+// depend on a server, if another root owns the Goal, and if the server is a standby, is starting or is busy. A server
+// that refuses the login or the certificate is lost only if accepted has the hold server_lost. m may be nil.
+func FindLostServer(ctx context.Context, g *side.Goal, m *manifest.Manifest, accepted []manifest.Accepted) (*LostServer, error) {
 	store := side.InServer(g, m)
-	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !ownsGoalIn(g, m, store) {
+	if store.Identity == "" || store.Tenant == storename.ServiceTenant || !dependsOnServer(g, m, store) || !OwnsGoalIn(g, m, store) {
 		return nil, nil
 	}
-	return AskWhetherLost(ctx, g, m, store)
+	return AskWhetherLost(ctx, g, m, store, accepted)
 }
 
 // AskWhetherLost is [FindLostServer] for a caller that has shown by its own records that this runtime root owns
 // the Goal in store.
-func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, store manifest.Binding) (*LostServer, error) {
+func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, store manifest.Binding, accepted []manifest.Accepted) (*LostServer, error) {
 	host, err := g.Folder.LoadHost()
 	if err != nil {
 		return nil, err
 	}
+	ownerDecided := Accepts(accepted, reason.ServerLost) || isSwitchingListedServer(g, store)
 	ref := g.Live(store, side.AccessUntouched)
-	lost := &LostServer{Server: lostserver.Server{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}}
-	if lost.Cause, lost.Err = whyDatabaseIsGone(ctx, g, ref); lost.Cause == "" {
+	given, err := whyGoalCannotBeRead(ctx, g, ref)
+	if given.What == "" || given.Condition.RefusesClient() && !ownerDecided {
 		return nil, ctx.Err()
 	}
-	// A mistyped --postgres must not make a live server look lost.
-	if host.Postgres != "" && !pgurl.SameDatabase(host.Postgres, ref.Server) {
-		ref.Server, lost.URLs = host.Postgres, append(lost.URLs, host.Postgres)
-		if cause, _ := whyDatabaseIsGone(ctx, g, ref); cause == "" {
-			return nil, hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, "+
-				"still answers: correct --postgres", lost.Cause, host.Postgres)
-		}
+	lost := &LostServer{Cause: given.What, Err: err}
+	lost.Server = lostserver.Server{Identity: store.Identity, Tenant: store.Tenant, URLs: []string{ref.Server}}
+	// A wrong address, role or TLS setting in --postgres must not make a live server look lost.
+	recorded := given
+	if host.Postgres != "" && host.Postgres != pgurl.Effective(ref.Server) {
+		ref.Server = host.Postgres
+		lost.URLs = append(lost.URLs, host.Postgres)
+		recorded, _ = whyGoalCannotBeRead(ctx, g, ref)
+	}
+	notLost := hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, ",
+		lost.Cause, host.Postgres)
+	switch {
+	case recorded.What == "":
+		notLost.Sentence += "still answers: correct --postgres"
+		return nil, notLost
+	case recorded.Condition.RefusesClient() && !ownerDecided:
+		notLost.Sentence += "refuses this host, and may still have the Goal"
+		notLost.Err = &RefusedError{Tenant: store.Tenant, Cause: recorded}
+		return nil, notLost
+	case recorded.Condition.RefusesClient():
+		lost.refusal = recorded
+	case given.Condition.RefusesClient():
+		lost.refusal = given
 	}
 	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
 	return lost, nil
+}
+
+// RefusedError says that the Goal's recorded server refuses the login or the certificate, so that only its owner can
+// decide whether it is lost.
+type RefusedError struct {
+	Tenant string
+	Cause  diagnosis.Cause
+}
+
+// Error returns the cause of the refusal.
+func (e *RefusedError) Error() string { return e.Cause.What }
+
+// Accepts reports whether a request's acceptances include a hold with this code.
+func Accepts(accepted []manifest.Accepted, code string) bool {
+	return slices.ContainsFunc(accepted, func(a manifest.Accepted) bool { return a.Hold == code })
+}
+
+// isSwitchingListedServer reports whether an interrupted adoption was giving the server up, or returning to it.
+func isSwitchingListedServer(g *side.Goal, store manifest.Binding) bool {
+	known, err := g.Folder.Known()
+	return err == nil && known.Adopting && lostserver.HasIdentity(g.Folder, store.Identity, store.Tenant)
 }
 
 // dependsOnServer reports whether the Goal's newest commits are in the server: it is selected, or was when a
@@ -71,7 +112,7 @@ func dependsOnServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding)
 	if s := selector.Selection; s != nil && s.TenantID != "" {
 		return true
 	}
-	if known, err := g.Folder.Known(); err == nil && known.Adopting && lostserver.HasIdentity(g.Folder, store.Identity, store.Tenant) {
+	if isSwitchingListedServer(g, store) {
 		return true
 	}
 	switch {
@@ -85,14 +126,14 @@ func dependsOnServer(g *side.Goal, m *manifest.Manifest, store manifest.Binding)
 	return m.Promotion == nil || m.Rollback != nil && !m.Rollback.RestoredAt.IsZero()
 }
 
-// ownsGoalIn reports whether this runtime root's own records show it as the owner of the Goal in a server: it
+// OwnsGoalIn reports whether this runtime root's own records show it as the owner of the Goal in a server: it
 // moved the Goal there, or adopted it.
-func ownsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
+func OwnsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool {
 	root, copied, err := g.Folder.Root()
 	if err != nil || copied || root.ID == "" {
 		return false
 	}
-	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) {
+	if m.Served() && (m.Target.Identity == store.Identity || m.Source.Identity == store.Identity) || isSwitchingListedServer(g, store) {
 		return true
 	}
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
@@ -101,26 +142,37 @@ func ownsGoalIn(g *side.Goal, m *manifest.Manifest, store manifest.Binding) bool
 	})
 }
 
-// whyDatabaseIsGone queries the server at ref, and returns why the Goal's database is considered gone, or "" if it
-// may still be there.
-func whyDatabaseIsGone(ctx context.Context, g *side.Goal, ref side.Ref) (cause string, err error) {
+// whyGoalCannotBeRead queries the server at ref. It returns the zero value if the server has the Goal, or if waiting
+// may bring it back.
+func whyGoalCannotBeRead(ctx context.Context, g *side.Goal, ref side.Ref) (diagnosis.Cause, error) {
 	now, err := g.Stores.Glance(ctx, ref)
 	switch found := diagnosis.Of(err); {
 	case ref.Server == "" || ctx.Err() != nil:
-	case found.Condition.Gone():
-		return found.What, err
+	case found.Condition.Gone(), found.Condition.RefusesClient():
+		return found, err
 	case err == nil && !now.Standby && now.Identity != ref.Identity && now.End.Cursor == 0:
-		return "PostgreSQL answers from another database, which does not have the Goal", nil
+		return diagnosis.Cause{What: "PostgreSQL answers from another database, which does not have the Goal"}, nil
 	}
-	return "", err
+	return diagnosis.Cause{}, err
 }
 
 // Hold returns the hold that the owner accepts to give up the server and continue from a copy that ends at cursor
 // end.
 func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
-	return hold.Hold{Code: reason.ServerLost, Record: s.Tenant, Acceptable: true, Detail: fmt.Sprintf(
-		"the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
-		end, DescribeLoss(s.Cursor, end))}
+	detail := fmt.Sprintf("the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
+		end, DescribeLoss(s.Cursor, end))
+	if s.refusal.What != "" {
+		detail += ". The server may be live, since it only refuses this host"
+	}
+	return hold.Hold{Code: reason.ServerLost, Record: s.Tenant, Acceptable: true, Detail: detail}
+}
+
+// Describe says for a preview what was found at the server's address, and what to try before giving it up.
+func (s *LostServer) Describe() string {
+	if s.refusal.What == "" {
+		return s.Cause
+	}
+	return s.refusal.What + ", so the server may be live. Before you give it up, " + s.refusal.Remedy
 }
 
 // DescribeLoss says what is lost if a Goal that is known to have reached cursor known continues from end.

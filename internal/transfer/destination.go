@@ -172,7 +172,7 @@ func (x *restore) checkNotInServer(ctx context.Context) error {
 	}
 	m := d.status.Manifest
 	var err error
-	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m); err != nil || d.lostServer != nil {
+	if d.lostServer, err = reconcile.FindLostServer(ctx, g, m, x.r.Accept); err != nil || d.lostServer != nil {
 		return err
 	}
 	selected, _ := position.Record{}.Stores(d.status.Observation)
@@ -409,8 +409,9 @@ func (x *restore) addHoldForMissingCommits() {
 	switch {
 	case d.lostServer != nil:
 		d.noteCursorAndEpochs(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
+		d.lostServer.Cursor = max(d.lostServer.Cursor, d.highestCursor)
 		x.plan.Holds = append(x.plan.Holds, d.lostServer.Hold(end))
-		x.addNote("Server", d.lostServer.Cause)
+		x.addNote("Server", d.lostServer.Describe())
 	case d.highestCursor > end:
 		served := gateway.LossAfter(x.f.Place, end)
 		d.noteCursorAndEpochs(0, served.Epochs(x.history.head))

@@ -64,7 +64,7 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
 		return unconfirmed
 	}
-	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store)
+	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
 	if x.here.lostServer = lost; lost != nil {
 		return nil
 	}

@@ -173,6 +173,10 @@ func (x *restore) isOldCheckout(ctx context.Context) bool {
 // addHoldForLostTodos raises a hold for work that only the project's state file has, since that file is about to be
 // rendered again.
 func (x *restore) addHoldForLostTodos(ctx context.Context) {
+	// The hold server_lost has counted that work. Scripts for release 0.6.0 accept both holds.
+	if server := x.here.lostServer; server != nil && server.Cursor > x.history.End.Cursor && !reconcile.Accepts(x.r.Accept, hold.CommitsMissing) {
+		return
+	}
 	lost := legacy.Unknown(x.here.state, x.head)
 	if x.contents.Kind == authority.KindLegacy && !x.keepsStore && x.here.state != nil && reconcile.ShownCursor(x.here.state) == 0 {
 		stray := legacy.StrayWork(legacy.Files{State: x.here.state}, x.f.Now(), x.head)
