@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -29,9 +30,10 @@ import (
 // the Goal out of the server.
 //
 // Finally, Adopt gives up a lost server; a rollback request can be passed for that purpose. If such a
-// server comes back, Adopt fences and quarantines the Goal in it.
+// server comes back, Adopt fences and quarantines the Goal in it, or continues with it if r.To names it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
+	var stateFileIsOutdated bool
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
@@ -53,7 +55,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if a.host.Place != nil {
 				result.Facts["leads"] = a.host.Place.Name
 			}
-			if a.action == actionReconcile {
+			if a.action == actionReconcile || a.action == actionReturn {
 				result.Facts["authority"] = string(a.chosen.Ref.Kind)
 			}
 			if a.takesOver {
@@ -66,9 +68,13 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 				result.Facts["reserved_operations"] = strconv.Itoa(a.reserved)
 			}
 			a.addLostServerFacts(result.Facts)
+			stateFileIsOutdated = a.savedStateFile != "" && a.lost == nil
 			return result, err
 		},
 	})
+	if err == nil && stateFileIsOutdated {
+		renderStateFile(ctx, f, r.OperationID)
+	}
 	return result, explainLostServerHold(lost, err)
 }
 
@@ -114,7 +120,11 @@ type adoption struct {
 	closesManifest bool             // the manifest will no longer describe the Goal
 
 	lost           *reconcile.LostServer // the server that is given up, if any
-	savedStateFile string                // where the state file that showed its commits was saved
+	savedStateFile string                // where a copy of the state file was saved
+
+	returned        lostserver.Server    // the server that was given up and has come back, if any
+	leftInServer    reconcile.Comparison // what that server had when it was closed
+	authorityIsLive bool                 // this host's store takes writes while that server is closed
 }
 
 // planAdoption examines the Goal and returns an adoption with its plan. It changes nothing.
@@ -148,7 +158,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err != nil {
 		return a, err
 	}
-	if len(a.plan.Holds) == 0 && a.action != actionJoin && a.action != actionCloseServer {
+	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionCloseServer, actionReturn}, a.action) {
 		return a, a.nothingToAdoptError(ctx)
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
@@ -404,7 +414,10 @@ func (a *adoption) addHold(code, record, detail, effect string) {
 // execute carries out the plan and records the accepted holds in the manifest.
 func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	if a.action == actionCloseServer {
-		return runInOrder(ctx, a.closeReturnedServer, a.takeOwnershipAndAddChecksums, a.forgetClosedServer)
+		return runInOrder(ctx, a.closeReturnedServer, a.takeOwnershipAndAddChecksums, a.skipEpochsOfClosedServer, a.forgetReturnedServer)
+	}
+	if a.action == actionReturn {
+		return a.returnToServer(ctx, op)
 	}
 	if err := a.ensureRootID(); err != nil {
 		return err

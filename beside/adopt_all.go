@@ -13,7 +13,8 @@ import (
 // Adoptions is the preview or the result of adopt --all for the Goals of a registry.
 type Adoptions struct {
 	Holds  []GoalHold
-	Digest string // covers the plans of all Goals
+	Plans  []cutover.Plan // one for each Goal that has something to adopt
+	Digest string         // covers the plans of all Goals
 	// Next is the request to run next, or nil after an execution.
 	Next *cutover.Request
 	// Adopted is how many Goals were adopted.
@@ -46,6 +47,7 @@ func AdoptAll(ctx context.Context, ids []string, flows func(id string) (*cutover
 		if plan == nil {
 			continue
 		}
+		all.Plans = append(all.Plans, *plan)
 		for _, h := range plan.Holds {
 			all.Holds = append(all.Holds, GoalHold{id, h})
 			if !h.Accepted && !isAccepted(next.Accept, h) {

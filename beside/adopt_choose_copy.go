@@ -61,16 +61,18 @@ func (a *adoption) chooseCopy() (diverged []int) {
 	if len(a.copies) == 0 {
 		return nil
 	}
-	var histories []reconcile.History
 	trusted := 0
 	for i, c := range a.copies {
-		histories = append(histories, c.History)
 		if c.Ref.Tenant != "" && a.trustsServerCopy() {
 			trusted = i
 		}
 	}
-	chosen, diverged := reconcile.Decide(histories, trusted)
-	a.chosen = a.copies[chosen]
+	a.chosen = reconcile.Choose(a.copies, trusted)
+	for i, c := range a.copies {
+		if c.Shared(a.chosen.History) < c.End() {
+			diverged = append(diverged, i)
+		}
+	}
 	return diverged
 }
 
@@ -105,16 +107,12 @@ func (a *adoption) trustsServerCopy() bool { return a.mustClaim && !a.serverIsOl
 func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	g := a.flow.Goal()
 	copies, err := reconcile.Local(ctx, g, a.snap.Manifest, a.observed.Observation)
-	serverCopyRef := a.serverRef
-	if err == nil && a.serverState.End.Cursor == 0 && a.serverState.Fence != "" {
-		err = a.withOwnableStore(ctx, a.serverRef, func(store side.Led) (err error) {
-			serverCopyRef.Quarantine, err = store.Aside(ctx)
-			return err
-		})
+	if err == nil && len(copies) == 0 && a.lost != nil { // the Goal had returned to this server, so no store was retired
+		return reconcile.LastKeptByAdoption(ctx, g)
 	}
-	if err == nil && (a.serverState.End.Cursor > 0 || serverCopyRef.Quarantine != "") {
+	if err == nil {
 		var inServer reconcile.Copy
-		inServer, err = reconcile.Examine(ctx, g, serverCopyRef)
+		inServer, err = reconcile.ReadServer(ctx, g, a.serverRef, a.serverState)
 		if inServer.Selected = a.selectorNamesServer(); inServer.End() > 0 || inServer.Damaged {
 			copies = append(copies, inServer)
 		}
@@ -142,13 +140,17 @@ func (a *adoption) describeCopy(c reconcile.Copy) string {
 func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if c.Unfenced {
 		a.addHold(hold.OtherCommits, string(c.Ref.Kind), "the Markdown files accept writes and keep no history: "+
-			"anything written to them since the restore is missing from "+a.describeCopy(a.chosen), "fence the Markdown files; copy out any new Todos first")
+			"anything written to them is missing from "+a.describeCopy(a.chosen), "fence the Markdown files; copy out any new Todos first")
 		return
 	}
 	shared := c.Shared(a.chosen.History)
-	a.noteLostOperationsAndEpochs(c.Operations[shared:], c.Epochs)
-	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
-		a.describeCopy(c), c.End()-shared, shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
+	work := c.WorkAfter(shared)
+	a.noteLostOperationsAndEpochs(work, c.Epochs)
+	if len(work) == 0 {
+		return
+	}
+	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %d commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
+		a.describeCopy(c), len(work), shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }
 
 // noteLostOperationsAndEpochs collects operations that must not run again, and lease epochs that

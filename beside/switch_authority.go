@@ -24,6 +24,7 @@ const (
 	actionJoin                           // the selector names the Goal in the server for the first time
 	actionLeave                          // the owner moved the Goal out of the server, so the selector is removed
 	actionCloseServer                    // agents keep their store, and a server that was given up is closed
+	actionReturn                         // a server that was given up becomes the authority again
 )
 
 func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }

@@ -2,13 +2,13 @@ package cutover
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -25,14 +25,14 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 	if listed, err := lostserver.List(f.Folder); err == nil && len(listed) == 0 {
 		return func(*Status) {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	asking, cancel := context.WithCancel(ctx)
 	var servers []reconcile.GivenUpServer
 	var err error
 	answered, patience := make(chan struct{}), time.After(givenUpServerWait)
 	go func() {
 		defer close(answered)
 		snap, _ := f.Folder.Load() // the status reports an unreadable manifest
-		servers, err = reconcile.AskGivenUpServers(ctx, f.Goal(), snap.Manifest)
+		servers, err = reconcile.AskGivenUpServers(asking, f.Goal(), snap.Manifest)
 	}()
 	return func(s *Status) {
 		select {
@@ -44,30 +44,59 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 			s.Health.warn(hold.AsRefusal(err).Reason, "the list of lost servers, "+lostserver.FileName+", cannot be read: "+hold.AsRefusal(err).Sentence)
 		}
 		for _, server := range servers {
-			reportGivenUpServer(s, server)
+			f.reportGivenUpServer(ctx, s, server)
 		}
 	}
 }
 
-func reportGivenUpServer(s *Status, server reconcile.GivenUpServer) {
+func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconcile.GivenUpServer) {
 	h, name := &s.Health, "the PostgreSQL server that "+server.Owner+" gave up on "+server.At.Format(time.DateOnly)
-	open, next := server.Now.Open && server.Now.End.Cursor > 0, s.Position.Remedy("", Request{Command: CommandAdopt})
 	switch {
+	case server.IsSelected(s.Observation): // the Goal's state reports the interrupted adoption
+	case server.Unknown != "":
+		h.warn(reason.ServerLost, "it is unknown whether "+name+" is back: "+server.Unknown)
 	case server.Now.Identity == "":
 		h.warn(reason.ServerLost, name+" has not come back")
 	case !server.Owned:
 		h.warn(reason.ServerLost, name+" answers again, and this runtime root does not own the Goal there")
-	case !open:
-		h.warn(reason.ServerLost, name+" answers again; adopt moves its closed copy to quarantine")
-		s.Next, s.Idle = append([]Way{next}, s.Next[:min(2, len(s.Next))]...), false
 	default:
-		text := "a second copy of the Goal is open: " + name + " is back, with " + screen.Count(server.Now.End.Cursor, "commit") +
-			". This host does not use it, but others may"
-		if h.warn(reason.ServerLost, text); h.err == nil {
-			h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)
-		}
-		s.Next, s.Idle = []Way{next}, false
+		f.reportReturnedServer(ctx, s, server, name)
 	}
+}
+
+// reportReturnedServer compares a server that has come back with the authority, and offers to continue with either.
+func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server reconcile.GivenUpServer, name string) {
+	h := &s.Health
+	compared := server.Compare(ctx, f.Goal(), Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority())
+	choices := choicesForReturnedServer(s, server, compared)
+	s.Idle = false
+	if !server.Now.Open || server.Now.End.Cursor == 0 {
+		h.warn(reason.ServerLost, name+" answers again, and its copy is closed: "+compared.String())
+		s.Next = slices.Concat(choices, s.Next[:min(3-len(choices), len(s.Next))])
+		return
+	}
+	text := "a second copy of the Goal is open: " + name + " is back; " + compared.String() + ". This host does not use it, but others may"
+	h.warn(reason.ServerLost, text)
+	if h.err == nil {
+		h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)
+	}
+	s.Next = choices
+}
+
+// choicesForReturnedServer returns the commands that continue on this host and in the server. The server comes first
+// if it has all work and more, unless an interrupted command shows which one the owner has chosen.
+func choicesForReturnedServer(s *Status, server reconcile.GivenUpServer, compared reconcile.Comparison) []Way {
+	here := s.Position.Remedy("", Request{Command: CommandAdopt})
+	empty := server.Now.End.Cursor == 0 && server.Now.Fence == ""
+	if empty || server.CheckCanContinue(s.Manifest, s.Observation, s.State) != nil {
+		return []Way{here}
+	}
+	to := Target{Kind: server.Ref.Kind, Server: server.Ref.Server, Tenant: server.Tenant}
+	there := Way{Do: Request{Command: CommandAdopt, To: to}, Ends: to.Kind}
+	if s.Position.Row().ID == "adopt_interrupted" || compared.FavoursServer() && !server.IsClosedByAdoption() {
+		return []Way{there, here}
+	}
+	return []Way{here, there}
 }
 
 // forgetLostServerAt removes a server from the list of lost servers when a new migration uses its address.

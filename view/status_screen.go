@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -325,7 +326,10 @@ func (n Night) abortNextStepLabel() string {
 }
 
 func (n Night) adoptNextStepLabel(r position.Request) string {
+	returned := slices.ContainsFunc(n.health.Warnings, func(w cutover.Warning) bool { return w.Reason == reason.ServerLost })
 	switch {
+	case r.To.Tenant != "" && returned:
+		return "continue with the server"
 	case r.To.Tenant != "":
 		return "join the shared Goal"
 	case r.Detach:

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -18,9 +19,10 @@ func (e *env) adoptCommand() *cli.Command {
 		Name: "adopt", Usage: "join a Goal in PostgreSQL, or continue after a restore or failover",
 		Description: "One runtime root owns a Goal in PostgreSQL, and only that root can migrate it.\n" +
 			"With --to, another host joins the Goal. Otherwise adopt takes over a Goal that\n" +
-			"has no owner or differs from the manifest; each difference is a hold to accept.",
+			"has no owner or differs from the manifest; each difference is a hold to accept.\n" +
+			"If a server that was given up is back, adopt closes it, and --to continues in it.",
 		Flags: append(append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "the server where another host has the Goal, a `STORE`: this one joins it"},
+			&cli.StringFlag{Name: "to", Usage: "the server in which this host is to use the Goal, a `STORE`"},
 			&cli.BoolFlag{Name: "detach", Usage: "make this copy of a runtime root independent of the original"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal that has something to adopt"},
 			&cli.BoolFlag{Name: "take-the-lead", Usage: "take over from an owning root that is gone; needs the owner of the tables"},
@@ -72,14 +74,31 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	}
 	a := e.resultAnswer(r, result)
 	a.Fact(host.Facts()...)
-	if a.Status == answer.Done {
+	if a.Status == answer.Done && result.Facts["closed_tenant"] == "" {
 		a.Sentence = "The Goal continues from its current state. Run status before you start agents."
 		if r.To.Kind != "" {
 			a.Sentence = "This host has joined the Goal. Its agents need loopx-migrate hook or exec."
+		}
+		if r.To.Kind != "" && result.Authority() == r.To.Kind {
+			a.Sentence = "The Goal continues in PostgreSQL. This host's copy is in the quarantine."
 		}
 		if r.Detach {
 			a.Sentence = "This runtime root is now independent; the one it was copied from is not affected."
 		}
 	}
 	return a, err
+}
+
+// adoptionPlansTable lists what adopt --all does to each Goal. Some adoptions have no hold that would show it.
+func adoptionPlansTable(plans []cutover.Plan) screen.Table {
+	t := screen.Table{Title: "PLANS"}
+	for _, plan := range plans {
+		for _, effect := range plan.Effects {
+			t.Add(plan.GoalID, effect)
+		}
+		for _, note := range plan.Notes {
+			t.Add(plan.GoalID, note.Text)
+		}
+	}
+	return t
 }

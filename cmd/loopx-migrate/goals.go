@@ -98,7 +98,10 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	for _, h := range all.Holds {
 		b.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
 	}
-	a.Show(b)
+	if len(b.Rows) > 0 {
+		a.Show(b)
+	}
+	a.Show(adoptionPlansTable(all.Plans))
 	e.nameOtherGoals(a, others)
 	if err != nil && all.Adopted > 0 {
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."

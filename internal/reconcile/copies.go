@@ -3,9 +3,11 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -221,4 +223,29 @@ func ReadArchive(ctx context.Context, g *side.Goal, retained manifest.Archive) (
 	defer side.Closing(archive, &err)
 	err = c.readHistory(ctx, archive)
 	return c, err
+}
+
+// LastKeptByAdoption reads the newest local store that an adoption has quarantined. The result is empty if there is
+// none, or if it is damaged.
+func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
+	var newest side.Ref
+	var written time.Time
+	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
+		ref := g.Ref(kind, side.AccessUntouched)
+		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), "adopt-*/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
+		for _, name := range names {
+			ref.Path = g.Folder.Quarantine(name)
+			if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(written) {
+				newest, written = ref, info.ModTime()
+			}
+		}
+	}
+	if newest.Path == "" {
+		return nil, nil
+	}
+	c, err := Examine(ctx, g, newest)
+	if err != nil || c.Damaged || c.End() == 0 {
+		return nil, err
+	}
+	return []Copy{c}, nil
 }

@@ -70,17 +70,26 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 func KeepStateFile(g *side.Goal, id string, continues authority.Kind, end authority.Cursor) (saved string, err error) {
 	state, rendered := readStateFile(g)
 	if rendered > end {
-		path := filepath.Join(g.Folder.Quarantine(id), filepath.Base(g.Registration.StateFile))
-		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		if saved, err = SaveStateFile(g, id); err != nil {
 			return "", err
 		}
-		if err := side.PutFile(path, state); err != nil {
-			return "", err
-		}
-		saved = g.Place.Rel(path)
 	}
 	if own := legacy.Unmarked(state); Traits(g, continues).Files && !bytes.Equal(own, state) {
 		return saved, side.PutFile(g.Registration.StateFile, own)
 	}
 	return saved, nil
+}
+
+// SaveStateFile copies the state file to the quarantine folder id, and returns the copy's path relative to the runtime
+// root. It returns "" if there is no readable state file.
+func SaveStateFile(g *side.Goal, id string) (saved string, err error) {
+	state, _ := readStateFile(g)
+	if state == nil {
+		return "", nil
+	}
+	path := filepath.Join(g.Folder.Quarantine(id), filepath.Base(g.Registration.StateFile))
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return "", err
+	}
+	return g.Place.Rel(path), side.PutFile(path, state)
 }
