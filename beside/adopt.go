@@ -33,11 +33,12 @@ import (
 // server comes back, Adopt fences and quarantines the Goal in it, or continues with it if r.To names it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
+	var next []cutover.Way
 	var stateFileIsOutdated bool
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
-			lost = a.lost
+			lost, next = a.lost, a.next
 			return a.plan, err
 		},
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
@@ -72,6 +73,9 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			return result, err
 		},
 	})
+	if next != nil {
+		result.Next = next
+	}
 	if err == nil && stateFileIsOutdated {
 		renderStateFile(ctx, f, r.OperationID)
 	}
@@ -90,6 +94,7 @@ type adoption struct {
 	host      manifest.Host
 	serverRef side.Ref
 	plan      cutover.Plan
+	next      []cutover.Way // the next steps after a refusal, if not those of the Goal's state
 	// operation identifies this command in the server, which records it with each change that the
 	// command makes.
 	operation     authority.Operation
@@ -158,7 +163,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err != nil {
 		return a, err
 	}
-	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionCloseServer, actionReturn}, a.action) {
+	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionFollow, actionCloseServer, actionReturn}, a.action) {
 		return a, a.nothingToAdoptError(ctx)
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
@@ -346,14 +351,9 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
 	}
-	had := false
-	err := a.flow.Goal().With(ctx, a.serverRef, func(store side.History) (err error) {
-		if owned, ok := store.(side.Led); ok {
-			had, err = owned.Had(ctx, a.knownIdentity)
-		}
-		return err
-	})
+	had, err := reconcile.HadIdentity(ctx, a.flow.Goal(), a.serverRef, a.knownIdentity)
 	if err == nil && !had {
+		a.next = a.adviseFollowing()
 		err = hold.Refuse(hold.KindUnproved, "selected_store_mismatch",
 			"the selector names the identity %s, which the database never had; its identity is %s", a.knownIdentity, current)
 	}
@@ -430,6 +430,9 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	switch a.action {
 	case actionJoin:
 		steps = []func(context.Context) error{a.saveHostSettings, func(ctx context.Context) error { return a.joinServer(ctx, op) }}
+	case actionFollow:
+		steps = []func(context.Context) error{a.saveStateFile, a.blockLostOperationIDs, a.skipLostLeaseEpochs, a.saveHostSettings, a.updateManifest,
+			func(ctx context.Context) error { return a.joinServer(ctx, op) }}
 	case actionLeave:
 		steps = []func(context.Context) error{a.saveHostSettings, a.disconnectHostFromServer}
 	case actionReconcile:

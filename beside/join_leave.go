@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -32,10 +33,34 @@ func (a *adoption) planJoinServer(ctx context.Context) error {
 	if m != nil {
 		return refuseJoin("this host has migrated the Goal itself")
 	}
+	if old, shares := reconcile.ServerOfOtherOwner(a.flow.Goal(), m); shares && len(o.Stores()) == 0 && o.WriterFence.State == fence.WriterFenceEngaged {
+		return a.planFollowToServer(ctx, old)
+	}
 	unused, err := a.requireLocalStoresUnused(ctx, o)
+	if err == nil {
+		err = a.findGoalToJoin(ctx)
+	}
 	if err != nil {
 		return err
 	}
+	for _, ref := range unused {
+		a.addPlanEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
+	}
+	const effect = "point this host's selector at the server; the Todos in its Markdown files are then ignored"
+	// The hold is needed only if the Markdown files have live Todos. Earlier releases always raised
+	// it, so operators' scripts may still pass --accept for it. To keep those scripts working, the
+	// hold is also raised whenever the request accepts it.
+	if a.hasLiveMarkdownTodos() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
+		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+a.serverState.LeadName+"; this host can use it, but never move it", effect)
+	} else {
+		a.addPlanEffect(effect)
+	}
+	return nil
+}
+
+// findGoalToJoin reads the state of the Goal in the server that --to names, and requires that it takes writes.
+func (a *adoption) findGoalToJoin(ctx context.Context) error {
+	to := a.req.To
 	state, err := a.flow.Stores.Glance(ctx, a.serverRef)
 	if err != nil {
 		return err
@@ -49,18 +74,6 @@ func (a *adoption) planJoinServer(ctx context.Context) error {
 	}
 	a.serverState, a.action, a.host.Left = state, actionJoin, nil
 	a.plan.Target.Identity = state.Identity
-	for _, ref := range unused {
-		a.addPlanEffect("move this host's " + string(ref.Kind) + " store, which has no Todos, to " + a.flow.Place.Rel(a.flow.Folder.Quarantine(joinQuarantine)))
-	}
-	const effect = "point this host's selector at the server; the Todos in its Markdown files are then ignored"
-	// The hold is needed only if the Markdown files have live Todos. Earlier releases always raised
-	// it, so operators' scripts may still pass --accept for it. To keep those scripts working, the
-	// hold is also raised whenever the request accepts it.
-	if a.hasLiveMarkdownTodos() || slices.ContainsFunc(a.req.Accept, func(h manifest.Accepted) bool { return h.Hold == hold.LedElsewhere }) {
-		a.addHold(hold.LedElsewhere, to.Tenant, "the Goal is owned by "+state.LeadName+"; this host can use it, but never move it", effect)
-	} else {
-		a.addPlanEffect(effect)
-	}
 	return nil
 }
 

@@ -25,6 +25,7 @@ const (
 	actionLeave                          // the owner moved the Goal out of the server, so the selector is removed
 	actionCloseServer                    // agents keep their store, and a server that was given up is closed
 	actionReturn                         // a server that was given up becomes the authority again
+	actionFollow                         // the owner has replaced the server, and the selector names the new one
 )
 
 func (a *adoption) addPlanEffect(text string) { a.plan.Effects = append(a.plan.Effects, text) }

@@ -1,6 +1,8 @@
 package position
 
-import "github.com/loopx-project/loopx-migrate/hold"
+import (
+	"github.com/loopx-project/loopx-migrate/hold"
+)
 
 // statesOfManifestProblems returns the states in which the manifest is missing, unreadable or does
 // not match the selector and the stores, and the state in which the authority is unreachable.
@@ -35,7 +37,7 @@ func statesOfManifestProblems() []Row {
 				if p.Selector == SelectsB && p.Reached == ReachedSettled && p.Leg == LegForward && !p.B.inServer && p.cause.What != "" && p.cause.Remedy == "" {
 					steps = append(steps, newNextStep(CommandRollback, p.A.Kind).withPrerequisite("if "+p.B.location+" stays unreadable, move it away"))
 				}
-				return steps
+				return append(steps, p.adviseFollowingOwner()...)
 			}},
 		{ID: "third_store_selected", Name: "the selector names a third store, a step is open",
 			Means:     "a third store was made the authority during the migration",

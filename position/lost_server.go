@@ -85,3 +85,16 @@ func (p Position) nextStepsIfServerLost() []Way {
 	restore := Way{Do: Request{Command: commandRestore, Backup: "BACKUP", Accept: giveUp.Do.Accept}, Ends: authority.KindSQLite}
 	return slices.Insert(steps, 1, restore.withPrerequisite("if the server will not return, find the newest backup"))
 }
+
+// adviseFollowingOwner returns the step with which a host that shares another host's Goal leaves a server that may be
+// gone. It returns nil for any other host.
+func (p Position) adviseFollowingOwner() []Way {
+	s := p.selectedStore()
+	shares := s.inServer && !s.viaService && p.Record == RecordNone && p.root.ID != "" && !p.adoptedServer
+	if !shares || !s.cause.Condition.Gone() && !s.refusesClient() {
+		return nil
+	}
+	follow := newNextStep(CommandAdopt, s.Kind)
+	follow.Do.To = Target{Kind: s.Kind, Server: "URL", Tenant: s.tenant}
+	return []Way{follow.withPrerequisite("if the Goal's owner has replaced the server, get the new URL")}
+}

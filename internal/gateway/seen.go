@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -157,11 +156,7 @@ func mergeSeenCommit(ctx context.Context, place authority.Place, newest manifest
 	if seen.Identity != newest.Identity {
 		seen = manifest.Seen{}
 	}
-	epochs := map[string]int64{}
-	maps.Copy(epochs, seen.Epochs)
-	for todo, epoch := range newest.Epochs {
-		epochs[todo] = max(epochs[todo], epoch)
-	}
+	epochs := higherEpochs(seen.Epochs, newest.Epochs)
 	if seen.Covers(newest) {
 		newest = seen
 	}

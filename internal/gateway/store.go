@@ -45,7 +45,7 @@ func (s *server) answerLocalCall(ctx context.Context, out io.Writer, r request) 
 		answer, err = answerReceipt(ctx, store, r.arguments)
 	case "commit":
 		var applied authority.Applied
-		applied, err = store.Commit(ctx, parseCommit(r.arguments))
+		applied, err = s.commitAndRecordEpochs(ctx, place, ref, store, parseCommit(r.arguments))
 		answer = newReply("applied").withPosition(applied.Cursor, applied.Revision)
 	case "describe":
 		answer, err = s.describeStore(ctx, store, ref, r)

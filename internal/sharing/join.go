@@ -63,7 +63,9 @@ type joinRun struct {
 	redeemed       bool // the service accepts the link's token
 	installing     bool
 	oldLink        gateway.Link  // of an earlier join, or zero
-	seen           manifest.Seen // the newest commit seen at the old link's service
+	seen           manifest.Seen // the newest commit seen at the old link's service, or in the old server
+	leavesServer   bool          // this host has connected to PostgreSQL directly until now
+	warnings       []string
 	localHeads     []localHead
 	stateFileTodos []string // the Todos of the state file
 	keptDir        string   // where replaced files go
@@ -79,7 +81,7 @@ func (j Join) Run(ctx context.Context) (Joined, error) {
 	if err := run.run(ctx); err != nil {
 		return Joined{Unfinished: run.installing}, toRefusal(err)
 	}
-	joined := Joined{Flow: run.f, Description: run.description, Warnings: run.project.warnOfTrackedFiles(ctx)}
+	joined := Joined{Flow: run.f, Description: run.description, Warnings: slices.Concat(run.warnings, run.project.warnOfTrackedFiles(ctx))}
 	if pathname.Exists(run.keptDir) {
 		joined.Kept = run.keptDir
 	}
@@ -105,6 +107,9 @@ func (j *joinRun) run(ctx context.Context) (err error) {
 	}
 	work, err := j.collectLocalWork(ctx)
 	if err != nil {
+		return err
+	}
+	if err := j.checkOldServer(ctx); err != nil {
 		return err
 	}
 	t, err := j.project.prepareTemplate(ctx, j.LoopX, j.description.Objective)
@@ -261,6 +266,7 @@ func (j *joinRun) install(ctx context.Context, t template) (err error) {
 		}
 	}
 	f.Stores = gateway.Linked(f.Stores, f.Place)
+	j.skipEpochsOfOldServer(ctx)
 	_ = gateway.Follow(ctx, f.Place) // the next exec tries again, and status reports the error
 	return gateway.EndJoin(f.Place)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -26,7 +27,7 @@ func goalIsHereError(format string, args ...any) error {
 	return hold.Refuse(hold.KindRefused, "goal_is_here", format, args...)
 }
 
-// checkLocalGoalReplaceable refuses a Goal that this host serves, is moving, or reaches in PostgreSQL.
+// checkLocalGoalReplaceable refuses a Goal that this host serves, is moving, or owns in PostgreSQL.
 func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error {
 	goal := f.Place.GoalID()
 	hosts, err := gateway.LoadHosts(f.Place)
@@ -59,6 +60,9 @@ func checkLocalGoalReplaceable(f *cutover.Flow, alias authority.Identity) error 
 	case m != nil && (m.Intent != nil || !m.Phase.Closed() && m.Phase != manifest.PhasePromoted):
 		return goalIsHereError("a migration of %s is open on this host; see loopx-migrate status", goal)
 	case s != nil && s.TenantID != "":
+		if _, shares := reconcile.ServerOfOtherOwner(f.Goal(), m); shares {
+			return nil // checkOldServer decides
+		}
 		return goalIsHereError("this host already uses a Goal %s in PostgreSQL, under tenant %s; %s", goal, s.TenantID, joinElsewhere)
 	case s != nil && !pathname.Exists(f.Goal().Ref(s.Provider, side.AccessUntouched).Path):
 		return goalIsHereError("this host's selector of %s names a store that is missing; see loopx-migrate status", goal)
@@ -158,7 +162,11 @@ func (j *joinRun) refuseUnsharedWork(ctx context.Context, lacked gateway.Work) e
 	if j.changesService() && (j.seen.Mark == "" || lacked.Commits != nil) && j.oldServiceMayHaveGoal(ctx) {
 		return goalIsHereError("this project works on another Goal %s, at %s; run loopx-migrate leave first", goal, j.oldLink.Address)
 	}
-	if todos := intersect(j.stateFileTodos, lacked.Todos); todos != nil {
+	switch todos := intersect(j.stateFileTodos, lacked.Todos); {
+	case todos == nil:
+	case j.leavesServer:
+		j.warnings = append(j.warnings, "The saved state file has "+describeMissingTodos(todos)+"; add those that you still need.")
+	default:
 		return goalIsHereError("%s has %s; move the file away, %s", stateFile, describeMissingTodos(todos), redo)
 	}
 	return nil
