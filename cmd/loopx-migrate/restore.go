@@ -23,7 +23,8 @@ func (e *env) restoreCommand() *cli.Command {
 		Name: migrate.Restore, Usage: "bring a Goal, or the parts that it lacks, back from a backup", ArgsUsage: "FILE",
 		Description: "Run it in the project's folder. FILE is from export --to backup:FILE, loopx backup-state\n" +
 			"or LoopX's own import, or is a portable archive. Of a folder of backups it takes the Goal's newest.\n" +
-			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.",
+			"It restores each part that is missing, names each one that differs, and keeps whatever it replaces.\n" +
+			"A healthy store stays, unless --take backup:history gives up its later commits.",
 		Flags: slices.Concat([]cli.Flag{handoffModeFlag(),
 			&cli.StringSliceFlag{Name: "take", KeepSpace: true, Usage: "where versions differ, take that of `SOURCE[:PART]`: backup, host, or the quarantined restore-ID; repeatable"},
 			&cli.BoolFlag{Name: "all", Usage: "every Goal in FILE whose project is at the same place in this home folder"}}, holdFlags(), executeFlags()),

@@ -45,6 +45,7 @@ type destination struct {
 	// id.
 	unrelatedStore  bool
 	hasLaterCommits bool // this host has seen commits that continue the backup
+	laterCommits    int  // how many commits with agents' work only the live store has
 
 	// recordedHead is the newest head in the manifest or the hand-over's record. highestCursor is the highest
 	// cursor of which this host has any evidence.
@@ -250,20 +251,30 @@ func (x *restore) checkNotFrozen() error {
 
 // keepsAuthority reports whether this host keeps its authority regardless of the backup's history. A backup of
 // Markdown files has no commits to compare, so the only live authority that it replaces is outdated Markdown files
-// or an unused store.
+// or an unused store, unless --take asks for its history.
 func (x *restore) keepsAuthority(ctx context.Context) (bool, error) {
 	d, ofMarkdown := &x.here, x.contents.Kind == authority.KindLegacy
+	if d.server != nil && x.choices.history {
+		return false, hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, whose history a restore never replaces; "+
+			"move it out with rollback or cutover first", x.goal.ID)
+	}
 	if d.liveStore() != nil {
-		return ofMarkdown && !d.isStoreUnused(), nil
+		return ofMarkdown && !d.isStoreUnused() && !x.choices.history, nil
 	}
 	switch {
 	case d.handedOver != nil, !wasUsedOnThisHost(x.f), d.state == nil, d.status.Observation.WriterFence.State != fence.WriterFenceAbsent,
 		d.status.Observation.Selector.Frozen != nil, reconcile.ShownCursor(d.state) > 0 && d.status.Manifest == nil:
 		return false, nil
+	case ofMarkdown && x.choices.history:
+		return false, hold.Refuse(hold.KindUsage, "flag_value", "Markdown files have no history; --take backup:prose takes the backup's Todos")
+	case x.choices.history:
+		x.givesUp = "this host's Markdown files keep no history, so any work in them that the backup lacks is given up"
+		x.givesUpAfter = d.highestCursor
 	case ofMarkdown:
 		return !x.isOldCheckout(ctx), nil
 	case d.entry != nil:
-		return false, hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files; if its state file is only a leftover, move that away", x.goal.ID)
+		return false, hold.Refuse(hold.KindRefused, "goal_exists", "Goal %s is here, in Markdown files; if its state file is only a leftover, move that away; "+
+			"to replace them by the backup's store, add --take %s", x.goal.ID, TakeHistory)
 	}
 	return false, nil
 }
@@ -354,64 +365,102 @@ func destinationFingerprint(ctx context.Context, f *cutover.Flow, stateFile stri
 // compareHistories compares the backup with every copy on this host, and with every commit that this host has
 // seen.
 func (x *restore) compareHistories() error {
-	d, file := &x.here, x.history.digests
-	end := x.history.End.Cursor
+	d, end := &x.here, x.history.End.Cursor
 	if d.server != nil {
 		return x.compareWithServer()
 	}
 	defer func() { d.hasLaterCommits = d.highestCursor > end && !x.hasHold(hold.OtherCommits) }()
 	if live := d.liveStore(); live != nil {
-		shared := live.Shared(file)
-		diverged := shared < end && shared < live.End()
-		d.unrelatedStore = shared == 0
-		switch x.keepsStore = shared == end || diverged && !d.unrelatedStore && !x.file.HandOver; {
-		case x.keepsStore && diverged:
-			x.unrestorable = "the backup has " + screen.Count(end-shared, "other commit") + " after cursor " + shared.String() + ", which cannot be merged"
-			return nil
-		case x.keepsStore:
-			return nil
-		case d.unrelatedStore && d.isStoreUnused():
-			x.addNote("Replaces", "a store that has only the commit of its creation")
-			d.copies = slices.DeleteFunc(d.copies, func(c reconcile.Copy) bool { return c.End() == 1 })
-			if d.recordedHead.Cursor == 1 {
-				d.recordedHead = manifest.Binding{}
-			}
-		case !diverged:
-			x.addNote("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
-		}
+		x.compareWithLiveStore(*live)
 	}
-	if len(d.copies) > 0 {
-		histories := []reconcile.History{file}
-		for _, c := range d.copies {
-			histories = append(histories, c.History)
-		}
-		chosen, diverged := reconcile.Decide(histories, 0)
-		if chosen != 0 {
-			ahead := d.copies[chosen-1]
-			return hold.Refuse(hold.KindRefused, "backup_outdated", "%s has every commit of the backup and %s more",
-				x.f.Goal().Where(ahead.Ref), ahead.End()-end)
-		}
-		for _, i := range diverged {
-			c := d.copies[i-1]
-			shared := c.Shared(file)
-			x.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %s commit(s) after cursor %s that are not in the backup; agents may hold receipts for them",
-				x.f.Goal().Where(c.Ref), c.End()-shared, shared))
-		}
-		x.plan.Holds = hold.OncePerRecord(x.plan.Holds)
+	if x.keepsStore {
+		return nil
+	}
+	if err := x.compareWithOtherCopies(); err != nil {
+		return err
 	}
 	x.addHoldForMissingCommits()
 	x.addHoldIfHandedOver()
 	return nil
 }
 
+// compareWithLiveStore decides whether the live store stays.
+func (x *restore) compareWithLiveStore(live reconcile.Copy) {
+	d, end := &x.here, x.history.End.Cursor
+	shared := live.Shared(x.history.digests)
+	d.laterCommits = len(live.WorkAfter(shared))
+	hasBackup := shared == end || shared >= x.history.workEnd && d.laterCommits > 0
+	diverged := !hasBackup && d.laterCommits > 0
+	// An import of Markdown files shares no commit with any store, even that of the same Goal.
+	d.unrelatedStore = shared == 0 && (x.contents.Kind != authority.KindLegacy || d.isStoreUnused())
+	stays := hasBackup || diverged && !d.unrelatedStore && !x.file.HandOver
+	switch {
+	case stays && x.choices.history && d.laterCommits > 0:
+		x.givesUp = "this host's store has " + screen.Count(d.laterCommits, "commit") + " after cursor " + shared.String() + " that the backup lacks"
+		x.givesUpAfter = shared
+	case stays && diverged:
+		x.keepsStore = true
+		x.unrestorable = "the backup has " + screen.Count(end-shared, "other commit") + " after cursor " + shared.String() + ", which cannot be merged"
+	case stays:
+		x.keepsStore = true
+	case d.unrelatedStore && d.isStoreUnused():
+		x.addNote("Replaces", "a store that has only the commit of its creation")
+		d.copies = slices.DeleteFunc(d.copies, func(c reconcile.Copy) bool { return c.End() == 1 })
+		if d.recordedHead.Cursor == 1 {
+			d.recordedHead = manifest.Binding{}
+		}
+	case !diverged:
+		x.addNote("Replaces", "a store that lacks the backup's last "+screen.Count(end-shared, "commit"))
+		d.discountEpochCommits(live, shared)
+	}
+}
+
+// discountEpochCommits forgets the evidence of the live store's commits after cursor shared, which only skip lease
+// epochs, so that they are not reported as missing.
+func (d *destination) discountEpochCommits(live reconcile.Copy, shared authority.Cursor) {
+	if d.highestCursor == live.End() {
+		d.highestCursor = shared
+	}
+	if d.recordedHead.Cursor > shared && live.Has(d.recordedHead.Cursor, d.recordedHead.LogicalDigest) {
+		d.recordedHead = manifest.Binding{}
+	}
+}
+
+// compareWithOtherCopies refuses a backup that a copy on this host continues, and adds a hold for each copy that has
+// other work.
+func (x *restore) compareWithOtherCopies() error {
+	live, end := x.here.liveStore(), x.history.End.Cursor
+	for _, c := range x.here.copies {
+		shared, where := c.Shared(x.history.digests), x.f.Goal().Where(c.Ref)
+		switch later := len(c.WorkAfter(shared)); {
+		case later == 0:
+		case x.givesUp != "" && (live == nil || c.Shared(live.History) == c.End()): // commits_missing covers its commits
+		case x.givesUp == "" && shared == end:
+			return hold.Refuse(hold.KindRefused, "backup_outdated", "%s has every commit of the backup and %d more", where, later)
+		default:
+			x.addHold(hold.OtherCommits, c.End().String(),
+				fmt.Sprintf("%s has %d commit(s) after cursor %s that are not in the backup; agents may hold receipts for them", where, later, shared))
+		}
+	}
+	x.plan.Holds = hold.OncePerRecord(x.plan.Holds)
+	return nil
+}
+
 func (x *restore) addHoldForMissingCommits() {
 	d, file, end := &x.here, x.history.digests, x.history.End.Cursor
+	if x.givesUp != "" {
+		served := gateway.LossAfter(x.f.Place, x.givesUpAfter)
+		d.noteCursorAndEpochs(0, served.Epochs(x.history.head))
+		x.addHold(hold.CommitsMissing, end.String(), x.givesUp+"; agents may hold receipts for that work"+served.Hosts())
+		x.addNote("Undo", `what is replaced stays in the quarantine; see "Return to an earlier backup" in docs/backup.md`)
+	}
 	switch {
 	case d.lostServer != nil:
 		d.noteCursorAndEpochs(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
 		d.lostServer.Cursor = max(d.lostServer.Cursor, d.highestCursor)
 		x.plan.Holds = append(x.plan.Holds, d.lostServer.Hold(end))
 		x.addNote("Server", d.lostServer.Describe())
+	case x.givesUp != "":
 	case d.highestCursor > end:
 		served := gateway.LossAfter(x.f.Place, end)
 		d.noteCursorAndEpochs(0, served.Epochs(x.history.head))

@@ -28,7 +28,8 @@ import (
 type backupHistory struct {
 	authority.Lineage
 	head       authority.Canonical
-	firstEvent canonical.Map // the first event of the first commit
+	firstEvent canonical.Map    // the first event of the first commit
+	workEnd    authority.Cursor // the last commit that does more than skip lease epochs
 	// digests are kept only if this host has something to compare them with.
 	digests reconcile.History
 }
@@ -147,6 +148,9 @@ func (r *historyReader) recordRow(row authority.Row) error {
 	if len(x.here.copies) > 0 || x.here.recordedHead.Cursor > 0 {
 		r.rows.Add(row)
 		h.digests = append(h.digests, r.rows.Digest())
+	}
+	if !reconcile.IsEpochCommit(row.OperationID) {
+		h.workEnd = row.Cursor
 	}
 	h.head = append(h.head[:0], row.Projection...)
 	const everyRows = 256

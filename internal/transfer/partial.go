@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -53,6 +54,9 @@ func (x *restore) refuseIfNothingToRestore(context.Context) error {
 		refusal.Sentence += "and " + errLacksNothing.Error()
 		refusal.Err = errLacksNothing
 	}
+	if later := x.here.laterCommits; later > 0 {
+		refusal.Sentence += "; it has " + screen.Count(later, "later commit")
+	}
 	return refusal
 }
 
@@ -65,6 +69,11 @@ func (x *restore) changesNonStoreParts() bool {
 func (x *restore) explainNothingMissing(result cutover.Result) cutover.Result {
 	if take := x.takeValuesToReverseChoices(); len(take) > 0 {
 		result.Next = []cutover.Way{{Do: cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: take}}}
+	}
+	if later := x.here.laterCommits; later > 0 {
+		goBack := cutover.Request{Command: CommandRestore, Backup: x.r.Backup, Take: []string{TakeHistory}}
+		result.Next = append(result.Next, cutover.Way{Do: goBack, Ends: authority.KindSQLite,
+			Need: "decide to give up " + screen.Count(later, "later commit") + " for the backup's Todos"})
 	}
 	if x.needsToSelectServer() {
 		result.Next = adoptServerCommand(x.f, x.here.server.binding)

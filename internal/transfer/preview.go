@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 // describePlan fills in the plan's effects and the notes that the user needs in order to decide.
@@ -45,6 +46,7 @@ func (x *restore) describePlan() {
 		x.addNote("History", "stays in PostgreSQL, under tenant "+x.here.server.binding.Tenant+"; agents on this host can work after adopt --to")
 	case x.keepsStore:
 		x.addNote("History", "stays as it is; agents can go on working")
+		p.Notes = append(p.Notes, x.laterCommitsNotes()...)
 	default:
 		x.describeHistory()
 	}
@@ -58,6 +60,15 @@ func (x *restore) warningNotes() (notes []cutover.Note) {
 		}
 	}
 	return notes
+}
+
+// laterCommitsNotes offers the backup's history if the store that stays has later work.
+func (x *restore) laterCommitsNotes() []cutover.Note {
+	if !x.keepsStore || x.here.laterCommits == 0 {
+		return nil
+	}
+	return []cutover.Note{newNote("Later work", screen.Count(x.here.laterCommits, "commit")+" that the backup lacks; "+
+		"to give that work up, restore this Goal alone with --take "+TakeHistory)}
 }
 
 func (x *restore) describeHistory() {

@@ -46,6 +46,9 @@ type restore struct {
 	// keepsStore says that this host's authority stays. Otherwise an execution fills the staged store.
 	keepsStore bool
 	store      side.Ref
+	// givesUp describes the work that --take backup:history leaves behind, after the cursor givesUpAfter, or is "".
+	givesUp      string
+	givesUpAfter authority.Cursor
 	// head is the authority's head after the restore. It is nil for Markdown files.
 	head authority.Canonical
 

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -79,7 +80,8 @@ func (x *restore) compareWithServer() error {
 		return hold.Refuse(hold.KindRefused, "goal_in_server", "Goal %s is open in PostgreSQL, with other commits than the backup has; "+
 			"to replace it, hand it over or roll it back first", x.goal.ID)
 	}
-	if x.keepsStore = true; shared < end {
+	x.keepsStore = true
+	if shared < x.history.workEnd {
 		x.unrestorable = fmt.Sprintf("the backup has %s after cursor %s that the server lacks", screen.Count(end-shared, "commit"), shared)
 	}
 	return nil
@@ -100,6 +102,11 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	d := &x.here
 	selected := d.status.Observation.Selector.Selection
 	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
+		return nil
+	}
+	// This host has given that server up, or has moved the Goal out of it. Scripts for release 0.6.0 accept the hold anyway.
+	hasLeft := lostserver.HasIdentity(x.f.Folder, x.history.Identity, x.file.Tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor
+	if hasLeft && !reconcile.Accepts(x.r.Accept, "goal_in_server") {
 		return nil
 	}
 	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`

@@ -26,10 +26,15 @@ const (
 	takeHost   = "host"
 )
 
+// TakeHistory is the value of --take that replaces a healthy store by the backup's. Unlike the other parts, the history
+// is taken only by name.
+const TakeHistory = takeBackup + ":history"
+
 var restoreID = regexp.MustCompile(`^restore-[0-9a-f]{16}$`)
 
 // takeChoices holds the parsed values of --take.
 type takeChoices struct {
+	history bool
 	sources map[string]string // by part; "" stands for every part that is not named
 	// quarantines are the ids of the earlier restores whose quarantined parts are all requested.
 	quarantines []string
@@ -43,6 +48,8 @@ func parseChoices(values []string) (takeChoices, error) {
 	for _, value := range values {
 		source, part, named := strings.Cut(value, ":")
 		switch other, twice := c.sources[toValidUTF8(part)]; {
+		case value == TakeHistory:
+			c.history = true
 		case source != takeBackup && source != takeHost && !restoreID.MatchString(source), named && part == "":
 			return c, hold.Refuse(hold.KindUsage, "flag_value", "--take is %q and must be backup, host or restore-ID, alone or followed by :PART", value)
 		case !named && restoreID.MatchString(source):
@@ -171,7 +178,7 @@ func (x *restore) takeValuesToReverseChoices() (values []string) {
 
 // reportChoices adds the notes on differing parts and the warnings to a result.
 func (x *restore) reportChoices(result cutover.Result) cutover.Result {
-	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), result.Notes)
+	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), x.laterCommitsNotes(), result.Notes)
 	return result
 }
 
