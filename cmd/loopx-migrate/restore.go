@@ -55,6 +55,8 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	case a.Status != answer.Done:
 	case result.Facts[transfer.FactParts] != "":
 		a.Sentence = "No part of " + id + " was missing, and none was replaced. The backup's other versions are in the quarantine."
+	case result.Facts[transfer.FactStore] != "" && result.Facts[transfer.FactNotRestored] != "":
+		a.Sentence = "Restored only some of what " + id + " lacked. Its history was not changed."
 	case result.Facts[transfer.FactStore] != "" && len(others) > 0:
 		a.Sentence = "Restored parts of " + id + "; those that differed are listed. Its history was not changed."
 	case result.Facts[transfer.FactStore] != "":

@@ -3,6 +3,7 @@ package backup
 import (
 	"archive/tar"
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -69,6 +70,26 @@ func (f *File) Check(id string) error {
 		_, err = f.selectMembers(g, stage)
 	}
 	return err
+}
+
+// ReadStateFile returns a Goal's state file, or nil if the backup has none.
+func (f *File) ReadStateFile(ctx context.Context, g Goal) (state []byte, err error) {
+	name, _, err := f.findStateFile(g)
+	if name == "" {
+		return nil, err
+	}
+	enough := errors.New("the state file was read")
+	err = f.eachMember(ctx, func(h *tar.Header, content io.Reader) (err error) {
+		if stored, _ := normalizeName(h.Name); stored != f.members[name].stored {
+			return nil
+		}
+		state, err = io.ReadAll(io.LimitReader(content, system.MaxState))
+		return cmp.Or(err, enough)
+	})
+	if !errors.Is(err, enough) {
+		return nil, cmp.Or(err, errChanged)
+	}
+	return state, nil
 }
 
 func (f *File) extractHistoryArchive(ctx context.Context, stage Stage) (Contents, error) {

@@ -89,10 +89,38 @@ func Newest(ctx context.Context, dir string) (choices []Choice, ignored []string
 	return choices, ignored, ctx.Err()
 }
 
+func compareNewestFirst(a, b listedBackup) int {
+	return cmp.Or(b.written.Compare(a.written), b.modified.Compare(a.modified), strings.Compare(b.path, a.path))
+}
+
+// ExportsBeside lists, newest first, the other files of a Goal that export has written to this file's folder. It
+// leaves out those of another project.
+func (f *File) ExportsBeside(ctx context.Context, g Goal) (paths []string) {
+	if f.spool != nil {
+		return nil
+	}
+	var files []listedBackup
+	entries, _ := os.ReadDir(filepath.Dir(f.Path)) // the result is only for advice
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err != nil || !isTarGzFile(entry) || entry.Name() == filepath.Base(f.Path) {
+			continue
+		}
+		other, is := peekExport(ctx, filepath.Join(filepath.Dir(f.Path), entry.Name()))
+		if is && other.id == g.ID && (g.Entry == nil || other.project == g.Entry.Text("repo")) {
+			other.modified = info.ModTime()
+			files = append(files, other)
+		}
+	}
+	slices.SortFunc(files, compareNewestFirst)
+	for _, file := range files {
+		paths = append(paths, file.path)
+	}
+	return paths
+}
+
 func chooseNewest(ctx context.Context, files []listedBackup) Choice {
-	slices.SortFunc(files, func(a, b listedBackup) int {
-		return cmp.Or(b.written.Compare(a.written), b.modified.Compare(a.modified), strings.Compare(b.path, a.path))
-	})
+	slices.SortFunc(files, compareNewestFirst)
 	c := Choice{GoalID: files[0].id}
 	for i, newest := range files {
 		file, err := Open(ctx, newest.path)

@@ -223,12 +223,17 @@ func (s *selection) selectRetainedArchive() error {
 	return nil
 }
 
-func (s *selection) selectStateFile() error {
-	copies := s.f.memberNamesForPath(s.goal.StateFile)
-	if t := s.f.findIncludedPath(stateKey + s.goal.ID); t.Member != "" {
+// findStateFile is firstIntactFile for the copies of a Goal's state file.
+func (f *File) findStateFile(g Goal) (name, link string, err error) {
+	copies := f.memberNamesForPath(g.StateFile)
+	if t := f.findIncludedPath(stateKey + g.ID); t.Member != "" {
 		copies = append([]string{t.Member}, copies...)
 	}
-	name, link, err := s.f.firstIntactFile(copies...)
+	return f.firstIntactFile(copies...)
+}
+
+func (s *selection) selectStateFile() error {
+	name, link, err := s.f.findStateFile(s.goal)
 	switch {
 	case err != nil:
 		return err

@@ -42,6 +42,8 @@ type partVersions struct {
 	evidence func() ageEvidence
 	// hostContains and backupContains say that this version has all lines of the other, in order.
 	hostContains, backupContains bool
+	// isLog marks a file to which programs only append.
+	isLog bool
 }
 
 // compareTexts compares the two versions of a part that is text.
@@ -108,7 +110,8 @@ func (x *restore) decideOutcome(v partVersions, source string) (_ outcome, why s
 		return replaced, a.reason
 	case a.reason != "":
 		return kept, a.reason
-	case v.backupContains:
+	// Where the Goal has run, a line that only the backup has may be a permission that the owner has withdrawn.
+	case v.backupContains && (v.isLog || !wasUsedOnThisHost(x.f)):
 		return replaced, "the backup's has all of it"
 	case x.here.unrelatedStore:
 		return replaced, "it belongs to the other Goal of this id"

@@ -41,8 +41,6 @@ func (x *restore) chooseRegistryEntry(ctx context.Context) error {
 	v := compareTexts(partEntry, nameEntry, settingsLines(here), settingsLines(theirs))
 	v.absent, v.equal = here == nil, v.equal || theirs == nil
 	v.evidence = func() ageEvidence { return x.registryEntryAge(ctx) }
-	// If the Goal has been used on this host, a setting that only the backup has may be a revoked permission.
-	v.backupContains = v.backupContains && !wasUsedOnThisHost(x.f)
 	take := x.chooseVersion(v) || here == nil
 	if !take && !v.equal {
 		x.unchosen[declinedVersionPath(entryFile)] = theirs.JSON()

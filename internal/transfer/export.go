@@ -106,6 +106,9 @@ func writeAndPublish(ctx context.Context, f *cutover.Flow, r cutover.Request, s 
 	if left != nil {
 		result.Notes = append(result.Notes, newNote("Warning", "the folder "+work+" could not be removed; the next export removes it"))
 	}
+	if incomplete == nil {
+		incomplete = checkProseWasNotLost(ctx, s)
+	}
 	if incomplete != nil {
 		cause := hold.AsRefusal(incomplete)
 		refusal := hold.Refuse(cause.Kind, cause.Reason, "the backup was written, but is incomplete: %s", cause.Sentence)

@@ -254,7 +254,7 @@ func (x *restore) compareFile(ctx context.Context, file stagedFile) (v partVersi
 		return v, err
 	}
 	if isLog { // a log's rows are for programs, and too long for a diff
-		v = partVersions{part: file.part.Name, name: name, hostContains: related && grown < 0, backupContains: related && grown > 0}
+		v = partVersions{part: file.part.Name, name: name, isLog: true, hostContains: related && grown < 0, backupContains: related && grown > 0}
 	} else if errHere == nil && errTheirs == nil && !slices.Contains(here, 0) && !slices.Contains(theirs, 0) {
 		v = compareTexts(file.part.Name, name, here, theirs)
 		v.equal = v.equal && !x.isHandOver() // a hand-over must restore a script's exact line endings

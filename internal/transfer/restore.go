@@ -61,8 +61,10 @@ type restore struct {
 	diffCount      int // how many differences include a diff
 	// unrestorable describes something in the backup that cannot be restored to this host, or is "".
 	unrestorable  string
-	warnings      []string // for the preview and the result
-	writesNothing bool     // the restore was refused because it would write nothing
+	warnings      []string      // for the preview and the result
+	writesNothing bool          // the restore was refused because it would write nothing
+	notRestored   []string      // the parts that both this host and the backup lack
+	otherBackups  []otherBackup // the files beside the backup that have them
 	stateFile     string
 	// The parts to write. entry and state are nil if this host's versions stay untouched.
 	entry                 registry.Object
@@ -125,7 +127,7 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 		result.Next = adoptServerCommand(f, *x.serverToAdopt)
 	}
 	if x.writesNothing {
-		return x.explainNothingMissing(result), err
+		return x.adviseOtherBackups(x.explainNothingMissing(result)), err
 	}
 	if !r.Execute || err != nil {
 		return result, err
@@ -138,7 +140,10 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 			return result, err
 		}
 	}
-	return checkRestoreWithLoopX(ctx, f, x.open, result, nil)
+	if result, err = checkRestoreWithLoopX(ctx, f, x.open, result, nil); err != nil {
+		return result, err
+	}
+	return x.adviseOtherBackups(result), nil
 }
 
 // runOnce runs the command through Flow.Once. A new machine has no runtime root yet, whose owner would hold the
@@ -196,7 +201,7 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.examineDestination(ctx, open); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.choosePartVersions); err != nil {
+	if err := runInOrder(ctx, x.unpack, x.chooseHistory, x.choosePartVersions, x.findPartsInOtherBackups); err != nil {
 		return err
 	}
 	if err := x.choices.checkAllKnown(); err != nil {

@@ -93,6 +93,9 @@ func (x *restore) chooseStateFile(ctx context.Context) error {
 	if v.absent && isStateFileWithoutProse(theirs) && bytes.Contains(theirs, []byte(loopxStub)) {
 		x.unrestorable = "the prose of its state file was lost before this backup was written; restore an earlier one"
 	}
+	if theirs == nil || isEmpty(theirs) {
+		v.part = "a blank state file"
+	}
 	take := x.chooseVersion(v)
 	if !take && !v.equal {
 		x.unchosen[declinedVersionPath(filepath.Base(x.stateFile))] = theirs

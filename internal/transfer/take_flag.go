@@ -178,6 +178,9 @@ func (x *restore) takeValuesToReverseChoices() (values []string) {
 
 // reportChoices adds the notes on differing parts and the warnings to a result.
 func (x *restore) reportChoices(result cutover.Result) cutover.Result {
+	if len(x.notRestored) > 0 {
+		result.Facts[FactNotRestored] = strings.Join(x.notRestored, ", ")
+	}
 	result.Notes = slices.Concat(x.differenceNotes(false), x.warningNotes(), x.laterCommitsNotes(), result.Notes)
 	return result
 }

@@ -57,7 +57,12 @@ func Verify(ctx context.Context, stores side.Stores, file *backup.File, id strin
 	if err != nil {
 		return found, err
 	}
-	switch found.Omitted = contents.Omitted; {
+	found.Omitted = contents.Omitted
+	state, _ := legacy.ReadState(stage.StateFile()) // the backup may have none
+	for _, other := range findBackupsWithParts(ctx, file, goal, lackingParts(goal, state)) {
+		found.Omitted = append(found.Omitted, other.describe())
+	}
+	switch {
 	case contents.Archive != "":
 		err = found.auditArchive(ctx, contents.Archive)
 	case contents.Kind == authority.KindLegacy:
