@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
@@ -44,7 +45,7 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	ready := slices.DeleteFunc(slices.Clone(rows), func(row *goalRow) bool { return row.Status != goalReady })
 	if execute := c.Bool("confirm") || c.Bool("yes"); len(ready) == 0 || !execute {
 		if execute {
-			a.Status, a.Sentence = answer.Done, "Wrote no backup, since every Goal was handed over."
+			a.Status, a.Sentence = answer.Done, "Wrote no backup, since every Goal was handed over or is served by another host."
 		}
 		if a.Show(append([]screen.Table{backupsTable(rows)}, omitted...)...); len(ready) > 0 {
 			a.Next = append(slices.Clone(e.words), "--yes")
@@ -102,6 +103,10 @@ func previewBackups(ctx context.Context, rows []*goalRow) ([]screen.Table, error
 	omitted := screen.Table{Title: "LEFT OUT"}
 	for _, row := range rows {
 		if row.command == nil {
+			continue
+		}
+		if home, err := row.command.set.Home(row.Goal); err == nil && gateway.Joined(home.Place) {
+			row.Status, row.Reason, row.Sentence = goalSkipped, hold.LedElsewhere, "another host serves it; back it up there"
 			continue
 		}
 		a := row.command.run(ctx)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -44,6 +46,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 			} else if len(hosts) > 0 {
 				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
+			p.Notes = append(p.Notes, notesOnMarkdownOriginals(f)...)
 			others, err := side.Left(ctx, f.Goal(), source.Store)
 			if others != "" {
 				p.Notes = append(p.Notes, newNote("Server", others))
@@ -64,8 +67,19 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 	})
 	if r.Execute && err == nil {
 		result.Next = nil // the only possible next command would undo the hand-over
+		result.Notes = append(result.Notes, notesOnMarkdownOriginals(f)...)
 	}
 	return result, err
+}
+
+// notesOnMarkdownOriginals names the copies of Markdown files that migrations have saved. They may have lines that no
+// store has, and no backup includes them.
+func notesOnMarkdownOriginals(f *cutover.Flow) (notes []cutover.Note) {
+	names, _ := fs.Glob(os.DirFS(f.Folder.Frozen("")), "*/files.json") // Glob fails only on a malformed pattern
+	for _, name := range names {
+		notes = append(notes, newNote(LeftOut, "the original Markdown files stay on this machine; copy them if you need them: "+f.Folder.Frozen(name)))
+	}
+	return notes
 }
 
 // checkHandOverAllowed refuses a hand-over in every case in which a migration out of the store would be refused.
