@@ -76,21 +76,20 @@ func (e *env) terminalPrompt() *prompt {
 	return newPrompt(e.terminal, e.stderr)
 }
 
-// offerHookAfterMove offers to install the hook after a move to PostgreSQL, and adds the hook's state to the
-// result.
-func (e *env) offerHookAfterMove(ctx context.Context, g globals, d *dialog, result *answer.Answer) {
+// reportHookAfterMove adds the hook's state to the result of a move to PostgreSQL. The hook or its password may have
+// been installed since the result's health was examined.
+func (e *env) reportHookAfterMove(ctx context.Context, g globals, result *answer.Answer) {
 	flow, err := e.openFlow(g)
 	if err != nil {
 		return // the result already mentions the hook command
 	}
-	if state, text := e.offerHook(ctx, g, flow, d.prompt); state != "" {
-		result.Fact("hook", state)
-		result.Show(screen.Pairs("", "Hook", text))
-		if d.prompt == nil {
-			return
-		}
-		if s, _ := flow.Status(ctx); s.Health.Answer == "no" { // found through the hook that was just installed
-			result.Fact("health", s.Health)
-		}
+	state, text := hookState(ctx, flow)
+	if state == "" {
+		return
+	}
+	result.Fact("hook", state)
+	result.Show(screen.Pairs("", "Hook", text))
+	if s, _ := flow.Status(ctx); s.Health.Answer == "no" || healthOf(result).Answer == "no" {
+		result.Fact("health", s.Health)
 	}
 }

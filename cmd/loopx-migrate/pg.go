@@ -165,6 +165,9 @@ func urlWithoutRole(server string) string {
 }
 
 func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	if g.postgres == "" {
+		g.postgres = e.recordedServer(g)
+	}
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err

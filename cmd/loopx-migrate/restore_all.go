@@ -145,7 +145,7 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *answer.Answer) {
 	if argv, differs := a.Facts[factTakeOthers].([]string); differs {
 		r.followUpLines = append(r.followUpLines, "# to take the other versions of "+screen.Clean(row.Goal), screen.Shell(append(argv, "--confirm")))
 	}
-	if len(a.Next) == 0 {
+	if len(a.Next) == 0 || slices.Contains(a.Next, transfer.TakeHistory) {
 		return
 	}
 	if why := map[string]string{cutover.CommandAdopt: "to use the server of ", migrate.Restore: "to take the other versions of "}[a.Next[0]]; why != "" {
@@ -217,11 +217,12 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 		lines = append(lines, "# in the project that was at "+screen.Clean(cmp.Or(r.projects[row].Old, "an unknown path")), screen.Shell(r.singleRestoreCommand(row)))
 	}
 	for _, row := range troubled {
-		lines = append(lines, "# "+screen.Clean(row.Goal+": "+row.Sentence+" ("+row.Reason+")"), screen.Shell(r.singleRestoreCommand(row)))
+		why := row.Sentence + " (" + row.Reason + ")"
 		if slices.ContainsFunc(holdsOf(row.answer), func(h hold.Hold) bool { return h.Code == "goal_in_server" }) {
-			lines[len(lines)-2] = "# " + screen.Clean(row.Goal) + `: it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
-			lines[len(lines)-1] += " --postgres URL"
+			why = `it was in PostgreSQL; fill in the server's URL (see "A Goal in PostgreSQL" in docs/backup.md)`
+			row.command.typedGlobals = append(withoutFlags(row.command.typedGlobals, "postgres"), "--postgres", "URL")
 		}
+		lines = append(lines, "# "+screen.Clean(row.Goal+": "+why), screen.Shell(r.singleRestoreCommand(row)))
 	}
 	if len(lines) > 0 {
 		r.write("To restore the other Goals:\n  " + strings.Join(lines, "\n  ") + "\n\n")

@@ -76,20 +76,25 @@ func (d *dialog) askTenant(ctx context.Context) error {
 // hook command. It does not offer the hook a second time.
 func (d *dialog) offerHookAfterCommand(ctx context.Context, c *cli.Context, g globals, s *subcommand, result *answer.Answer) {
 	e := s.parent
+	offer := func() (ready bool) {
+		url := e.recordedServer(g)
+		if url == "" {
+			return false
+		}
+		ready, err := d.offerHookWithPassword(ctx, s, url)
+		if err != nil {
+			d.printLine("The password was not stored: " + hold.FirstLine(err))
+		}
+		return ready
+	}
 	switch name := c.Command.Name; {
 	case result.Status == answer.Done && (wording.Moves(name) || name == "adopt" && c.IsSet("to")):
-		if d.offeredHook {
-			e.offerHookAfterMove(ctx, g, &dialog{}, result) // it asks nothing, and reports the hook's state
-			return
+		if !d.offeredHook && e.recordedServer(g) != "" && plain.FindReach(ctx, g.installation).State != "" { // LoopX is installed
+			offer()
 		}
-		e.offerHookAfterMove(ctx, g, d, result)
-	case name != "hook" || c.Bool("remove"):
-		return
-	}
-	if url := e.recordedServer(g); url != "" && hookIsInstalled(ctx, g.installation) {
-		if ready, err := d.offerHookWithPassword(ctx, s, url); err != nil {
-			d.printLine("The password was not stored: " + hold.FirstLine(err))
-		} else if ready && c.Command.Name == "hook" {
+		e.reportHookAfterMove(ctx, g, result)
+	case name == "hook" && !c.Bool("remove") && hookIsInstalled(ctx, g.installation):
+		if offer() {
 			result.Tables, result.Sentence = nil, "The hook is installed, and can connect."
 		}
 	}

@@ -64,6 +64,9 @@ func Resume(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Re
 	if open != nil && open.State == record.Restored {
 		return checkRestoreWithLoopX(ctx, f, open, result, err)
 	}
+	if err != nil && ctx.Err() == nil && open != nil && open.State == record.Restoring && Pending(f) && !canResumeRestore(ctx, f, open) {
+		result.Next = []cutover.Way{{Do: cutover.Request{Command: cutover.CommandAbort}}}
+	}
 	return result, err
 }
 
