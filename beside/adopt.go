@@ -77,7 +77,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 		result.Next = next
 	}
 	if err == nil && stateFileIsOutdated {
-		renderStateFile(ctx, f, r.OperationID)
+		renderStateFile(ctx, f, r)
 	}
 	return result, explainLostServerHold(lost, err)
 }

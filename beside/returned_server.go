@@ -175,8 +175,9 @@ func (a *adoption) saveStateFile(context.Context) (err error) {
 
 // renderStateFile shows the new authority's Todos in the state file, of which the adoption has saved a copy. If that
 // fails, status reports the outdated file and prints the command that updates it.
-func renderStateFile(ctx context.Context, f *cutover.Flow, operationID string) {
-	preview, err := f.Project(ctx, cutover.Request{OperationID: operationID})
+func renderStateFile(ctx context.Context, f *cutover.Flow, adopt cutover.Request) {
+	id := "project-" + authority.DigestOf([]byte(adopt.OperationID)).String()[:16] // the adoption's own id has an outcome
+	preview, err := f.Project(ctx, cutover.Request{OperationID: id})
 	if err == nil && len(preview.Next) > 0 && preview.Next[0].Do.Execute {
 		_, _ = f.Project(ctx, preview.Next[0].Do)
 	}

@@ -64,6 +64,9 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		lost.URLs = append(lost.URLs, host.Postgres)
 		recorded, _ = whyGoalCannotBeRead(ctx, g, ref)
 	}
+	if recorded.Condition.RefusesClient() && given.Condition != diagnosis.NoAnswer && pgurl.SameDatabase(lost.URLs[0], ref.Server) {
+		recorded = given // that database has answered the role in --postgres
+	}
 	notLost := hold.Refuse(hold.KindUnreachable, "selected_store_unreadable", "%s; the server at which this host last used the Goal, %s, ",
 		lost.Cause, host.Postgres)
 	switch {

@@ -116,7 +116,8 @@ func (s GivenUpServer) IsSelected(o fence.Observation) bool {
 }
 
 // CheckCanContinue refuses to make the server the authority again if the Goal may be writable in a place that this
-// host cannot fence. state is the Goal's state in one word, as status gives it. m may be nil.
+// host cannot fence. state is the Goal's state in one word, as status gives it. m may be nil. The engine
+// refuses adopt altogether while the Goal is handed over.
 func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observation, state string) error {
 	refuse := func(code, why string) error {
 		return hold.Refuse(hold.KindRefused, code, "the Goal cannot continue in the server that was given up: %s", why)
@@ -127,7 +128,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 		return diagnosis.ErrStandby
 	case !s.Owned:
 		return refuse(hold.LedElsewhere, "this runtime root does not own it there")
-	case state == "handed_over", strings.HasPrefix(s.Now.Fence, "loopx-migrate:handover-"):
+	case strings.HasPrefix(s.Now.Fence, "loopx-migrate:handover-"):
 		return refuse("handed_over", "it was handed over, and may be live on another machine")
 	case m.Served(), selected != nil && selected.TenantID != "" && !s.IsSelected(o):
 		return refuse("goal_in_server", "it has moved to a server or a service since")
