@@ -324,3 +324,24 @@ func TestLongRestoreBesideAServerAfterBootstrap(t *testing.T) {
 		t.Errorf("the laptop has %s", text)
 	}
 }
+
+// The hook's password is stored before the result says whether agents can work.
+func TestLongASecondHostJoinsInATerminal(t *testing.T) {
+	t.Parallel()
+	c := newCustomer(t)
+	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}
+	c.works(env, "loopx-migrate pg install --yes && "+scriptedCutover)
+	c.restartLoopX()
+	c.works(nil, "rm -r .loopx ~/.loopx && loopx bootstrap --goal-id shop --objective Ship")
+	term := openTerminal(t, c.project, slices.Concat(c.bare, env))
+	for _, turn := range [][2]string{{"$", "loopx-migrate adopt --to postgres --tenant shop --confirm"},
+		{"adopt now? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}} {
+		term.await(turn[0])
+		term.tmux("send-keys", turn[1], "Enter")
+	}
+	term.awaitText("has joined")
+	if screen := term.await("$"); strings.Contains(screen, "cannot work") || !strings.Contains(screen, "Plain loopx reaches") {
+		t.Errorf("the result does not say that agents can work:\n%s", screen)
+	}
+	c.works(nil, agentWrite())
+}

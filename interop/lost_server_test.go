@@ -37,7 +37,6 @@ func loseServer(t *testing.T, g goal, flags ...string) *lostServer {
 	w.asAgent(release...).done(t)
 	w.epoch, release = w.lease(w.asAgent, "second")
 	w.asAgent(release...).done(t)
-	w.operate("status").done(t)
 	w.server.Kill()
 	return w
 }

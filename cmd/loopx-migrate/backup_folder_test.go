@@ -1,12 +1,20 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 func (h backupHome) put(path, text string) {
@@ -94,4 +102,94 @@ func TestAFolderGivesEachGoalsNewestBackup_Slow(t *testing.T) {
 	desk.put("nightly/shop-2999-01-01T000000Z-abcdef.tar.gz", "")
 	desk.run(nil, "verify ../nightly", 3, "shop-2999", "the one before it is")
 	laptop.run(nil, "restore "+folder+" --all --yes", 3, "shop-2999", "the one before it is")
+}
+
+// lastPrintedCommand returns the last command on a screen, in the form that backupHome.run takes.
+func lastPrintedCommand(t *testing.T, screen []byte) string {
+	t.Helper()
+	commands := commandOnScreen.FindAllStringSubmatch(string(screen), -1)
+	if len(commands) == 0 {
+		t.Fatalf("no command is printed: %s", screen)
+	}
+	return strings.Join(withoutFlags(strings.Fields(commands[len(commands)-1][2]), "loopx", "confirm", "yes"), " ")
+}
+
+func TestAnIncompleteBackupNamesTheCompleteOne(t *testing.T) {
+	t.Parallel()
+	const all, notes = "export --all --to backup:../nightly --yes", "project/.loopx/goals/shop/notes.md"
+	h := newBackupHome(t)
+	h.run(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
+	h.run(nil, all, 0)
+	h.put(notes, "Buy flour.")
+	h.run(nil, "export --to backup:../nightly/complete.tar.gz --yes", 0)
+	project, err := filepath.EvalSymlinks(filepath.Join(h.dir, "project"))
+	must(t, err)
+	h.put(".loopx/registry.global.json", fmt.Sprintf(`{"goals": [{"id": "shop", "repo": %q, "source_registry": %q, `+
+		`"state_file": ".loopx/goals/shop/ACTIVE_GOAL_STATE.md"}]}`, project, filepath.Join(project, ".loopx", "registry.json")))
+	must(t, os.RemoveAll(filepath.Join(project, ".loopx")))
+	for range 2 {
+		h.run(nil, all, 3, "lost its prose", "complete.tar.gz")
+	}
+	h.run(nil, "verify ../nightly", 0, "lacks the prose and the settings", "complete.tar.gz")
+	h.run(nil, "restore ../nightly --all", 0, "complete.tar.gz")
+	printed := h.run(nil, "restore ../nightly"+acceptingCommands, 0, "a blank state file", "only some of what shop lacked", "!entry, prose")
+	h.run(nil, "restore ../nightly --yes", 3, "complete.tar.gz", "!lacks nothing")
+	h.run(nil, lastPrintedCommand(t, printed)+acceptingCommands, 0)
+	h.has(notes, "Buy flour.")
+	h.run(nil, "restore ../nightly/complete.tar.gz", 3, "lacks nothing")
+	h.run(nil, all, 0)
+}
+
+// The manual's commands go back to a backup, and from there to the store that was replaced.
+func TestGoingBackToABackupCanBeUndone(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"sqlite", "file"} {
+		h := newBackupHome(t)
+		h.run(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
+		if kind == "file" {
+			h.run(nil, "cutover --to file --max-stall 1m --yes", 0)
+		}
+		h.run(nil, "export --to backup:../nightly --yes", 0)
+		place, err := authority.NewPlace(filepath.Join(h.dir, ".loopx"), "shop")
+		must(t, err)
+		agent := writer.Writer{Place: place, Stores: store.Opener{}}
+		_, err = agent.Write(t.Context(), "today")
+		must(t, err)
+		h.run(nil, "restore ../nightly --all --yes", 0, "skip", "!backup:history")
+		h.run(nil, "restore ../nightly --all --yes --take backup:history", 2)
+		h.run(nil, "restore ../nightly --yes", 3, "1 later commit", "--take backup:history")
+		h.run(nil, "restore ../nightly --take backup:history --accept commits_missing:4 --reason wrecked --yes", 0)
+		_, err = agent.Write(t.Context(), "second-try")
+		must(t, err)
+		kept, _ := filepath.Glob(filepath.Join(place.Migration(), "quarantine", "restore-*", "authority-*"))
+		if kind == "file" {
+			must(t, os.Link(place.StoreIdentity(), filepath.Join(filepath.Dir(kept[0]), "store-identity")))
+		}
+		h.run(nil, "export --from "+kind+":"+kept[0]+" --to archive:../today.jsonl --yes", 0)
+		h.run(nil, "restore ../today.jsonl --take backup:history --accept commits_missing:5 --reason undo --yes", 0)
+		h.run(nil, "export --to backup:../now.tar.gz --yes", 0)
+		h.run(nil, "verify ../now.tar.gz", 0, "5 (today)")
+	}
+}
+
+func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer(t *testing.T) {
+	db, desk, laptop := pgtest.New(t), newBackupHome(t), newBackupHome(t)
+	t.Setenv("PGPASSWORD", db.Password())
+	url := (&serverCase{Database: db}).urlForRole(pgtest.Admin)
+	desk.run(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
+	desk.run(nil, "pg install --yes --postgres "+url, 0)
+	desk.run(nil, "cutover --to "+url+" --tenant acme --max-stall 1m --accept needs_service_runtime --accept rehearsal_missing --reason test --yes", 0)
+	desk.run(nil, "export --all --to backup:../nightly --yes", 0)
+	printed := lastPrintedCommand(t, laptop.run(nil, "restore --all --yes "+filepath.Join(desk.dir, "nightly"), 3, "--postgres URL"))
+	laptop.run(nil, strings.NewReplacer(" URL", " "+url, " restore", " restore"+acceptingCommands).Replace(printed), 0, "adopt --to")
+}
+
+func TestExportAllSkipsAJoinedGoal(t *testing.T) {
+	t.Parallel()
+	h := withTwoGoals(t)
+	place, err := authority.NewPlace(filepath.Join(h.dir, ".loopx"), "shop")
+	must(t, err)
+	must(t, fence.Select(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop",
+		TenantID: gateway.ServiceTenant, StoreIdentity: pgstore.NewIdentity()}))
+	h.run(nil, "export --all --to backup:../nightly --yes", 0, "Wrote 1 backup", "another host serves it")
 }

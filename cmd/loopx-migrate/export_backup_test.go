@@ -42,6 +42,9 @@ func (h backupHome) run(stdin []byte, command string, exit int, says ...string) 
 	if left, _ := os.ReadDir(temp); cmd.ProcessState.ExitCode() != exit || len(left) > 0 {
 		h.t.Fatalf("%s: %v, and %v is left: %.2000q", command, err, left, screen)
 	}
+	if _, err := parsePrintedCommands(stdout.String() + stderr.String()); err != nil {
+		h.t.Errorf("%s prints a command that cannot be run: %v", command, err)
+	}
 	for _, text := range says {
 		if absent, is := strings.CutPrefix(text, "!"); strings.Contains(screen, absent) == is {
 			h.t.Errorf("%s: want %q in %.2000q", command, text, screen)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -68,7 +69,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if calls.Load() != 0 {
 		t.Errorf("moves called the lost server %d times", calls.Load())
 	}
-	if text := run(t, withArgs(g, "status")...); text.exit != 0 || !strings.Contains(text.stdout, "has not come back") {
+	if text := run(t, withArgs(g, "status")...); text.exit != 0 || !strings.Contains(strings.Join(strings.Fields(text.stdout), " "), "did not answer in time") {
 		t.Errorf("status: %d %s", text.exit, text.stdout)
 	}
 
@@ -79,7 +80,11 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if !strings.Contains(back.Sentence, "a second copy of the Goal is open") || commandIn(back.Next.Argv) != "adopt" {
 		t.Fatalf("%s, then %v", back.Sentence, back.Next)
 	}
-	previewAndExecute(t, 0, back.Next.Argv[2:]...)
+	all := run(t, append(withoutFlags(g, "goal-id"), "adopt", "--all")...)
+	if !strings.Contains(all.stdout, "quarantine") || !strings.Contains(all.stdout, "3 commits only in the server") {
+		t.Errorf("adopt --all does not show its plan: %s%s", all.stdout, all.stderr)
+	}
+	previewAndExecute(t, 0, back.Ways[1].Argv[2:]...)
 	const in = "SELECT count(*)::text FROM loopx_control_plane."
 	if live, kept := c.Text(t, in+"authority_commits"), c.Text(t, in+"loopx_migrate_quarantine_commits"); live != "0" || kept != "5" ||
 		c.Text(t, in+"loopx_migrate_fences WHERE state = 'fenced'") != "1" {
@@ -107,12 +112,13 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 	mistyped.Database = &pgtest.Database{Cluster: c.Cluster, Name: "mistyped"}
 	refuses("a mistyped URL", 7, "correct --postgres", mistyped.flags(dir, "t1"))
 
-	t.Setenv("PGPASSWORD", "wrong")
-	refuses("a wrong password", 7, "password", g)
-	t.Setenv("PGPASSWORD", c.Password())
+	otherRole := append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole("nobody"))
+	refuses("a wrong role", 7, "password", otherRole)
+	refuses("a wrong TLS mode", 7, "TLS", append(withoutFlags(g, "postgres"), "--postgres="+strings.Replace(c.urlForRole(c.operator), "disable", "require", 1)))
 
 	c.Exec(t, "ALTER ROLE "+c.operator+" CONNECTION LIMIT 0")
 	refuses("no free connection", 7, "too many connections", g)
+	refuses("no free connection, and a wrong role", 7, "password", otherRole)
 	c.Exec(t, "ALTER ROLE "+c.operator+" CONNECTION LIMIT -1")
 
 	lose()
@@ -137,4 +143,49 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 		t.Errorf("with a standby: %d %s%s", got.exit, got.stdout, got.stderr)
 	}
 	previewAndExecute(t, 0, giveUpAt(empty)...)
+}
+
+func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
+	for _, command := range []string{"rollback", "restore", "rollback with another URL"} {
+		t.Run(command, func(t *testing.T) {
+			c, dir, g, _ := movedBehindProxy(t)
+			typed, exit := []string{"rollback", "--yes"}, 7
+			switch command {
+			case "restore":
+				file := filepath.Join(t.TempDir(), "nightly.tar.gz")
+				previewAndExecute(t, 0, withArgs(g, "export", "--to", "backup:"+file)...)
+				typed, exit = []string{"restore", file, "--yes"}, 3
+			case "rollback with another URL":
+				g = (&serverCase{Database: pgtest.New(t), goal: c.goal, operator: pgtest.Admin}).flags(dir, "t1")
+			}
+			c.Exec(t, "ALTER ROLE "+c.operator+" PASSWORD 'changed'")
+			refused := runJSON(t, exit, withArgs(g, typed...)...)
+			if len(refused.Facts.Holds) > 0 || len(refused.Ways) != 2 || !strings.Contains(refused.Ways[0].Need, "password") {
+				t.Fatalf("%s, with the holds %v and the advice %+v", refused.Sentence, refused.Facts.Holds, refused.Ways)
+			}
+			accepted := refused.Ways[1].Argv[2:]
+			if preview := run(t, accepted...); !strings.Contains(strings.Join(strings.Fields(preview.stdout), " "), "may be live") {
+				t.Errorf("the preview does not warn: %s%s", preview.stdout, preview.stderr)
+			}
+			if done := run(t, append(accepted, "--yes")...); done.exit != 0 || strings.Contains(done.stdout, "cutover") {
+				t.Errorf("it failed, or urges a migration: %s%s", done.stdout, done.stderr)
+			}
+			runJSON(t, 0, withArgs(g, "status")...)
+		})
+	}
+}
+
+func TestCase139DatabaseOverItsQuota(t *testing.T) {
+	c, dir, g, _ := movedBehindProxy(t)
+	runJSON(t, 0, withArgs(goalFlags(dir, c.goal), "pg", "doctor")...) // it finds the server that the Goal records
+	c.Exec(t, "ALTER DATABASE "+c.Name+" SET default_transaction_read_only = on")
+	refused := run(t, withArgs(g, "rollback", "--yes")...)
+	override := regexp.MustCompile(`options=\S+`).FindString(refused.stderr)
+	if refused.exit == 0 || override == "" {
+		t.Fatalf("no override is printed: %s%s", refused.stdout, refused.stderr)
+	}
+	g = append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole(c.operator)+"&"+override)
+	if done := previewAndExecute(t, 0, withArgs(g, "rollback")...); done.Facts.Result["cursor"] != "4" {
+		t.Errorf("the rollback ended with %v", done.Facts.Result)
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/tools/txtar"
 
+	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
@@ -153,5 +155,44 @@ func TestNoGoldenScreenContradictsItself(t *testing.T) {
 		if found := contradiction(text); found != "" {
 			t.Errorf("%s says %s:\n%s", name, found, text)
 		}
+	}
+}
+
+var (
+	// A command is quoted in a sentence, or ends a line after a prompt, an indentation or a label.
+	commandOnScreen = regexp.MustCompile("`loopx-migrate\\s([^`]+)`|(?m)(?:^\\$ |^ +|: +)loopx-migrate ([a-z-].*)$")
+	shellWord       = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'"])+`)
+)
+
+// parsePrintedCommands counts the commands on a screen, and returns the errors of those that the program cannot parse.
+func parsePrintedCommands(text string) (count int, err error) {
+	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
+	for _, match := range commandOnScreen.FindAllStringSubmatch(text, -1) {
+		count++
+		words := shellWord.FindAllString(match[1]+match[2], -1)
+		for i, word := range words {
+			words[i] = strings.ReplaceAll(word, "'", "")
+		}
+		if _, failed := cmdline.Read(program, words, func(string) []cmdline.Candidate { return nil }); failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", match[0], failed))
+		}
+	}
+	return count, err
+}
+
+func TestEveryCommandOnAGoldenScreenIsParsed(t *testing.T) {
+	if _, err := parsePrintedCommands("  loopx-migrate restore --confirm -- FILE --postgres URL"); err == nil {
+		t.Error("a flag after -- is not noticed")
+	}
+	total := 0
+	for name, text := range goldenScreens(t) {
+		count, err := parsePrintedCommands(text)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		total += count
+	}
+	if total < 100 {
+		t.Errorf("only %d commands were found", total)
 	}
 }

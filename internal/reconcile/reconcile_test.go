@@ -36,3 +36,15 @@ func TestDecide(t *testing.T) {
 		}
 	}
 }
+
+func TestChoosePrefersWorkToAnEpochCommit(t *testing.T) {
+	skipped := Copy{History: History{{1}, {9}}, Operations: []string{"a", "loopx-migrate:lease-epochs:1"}}
+	worked := Copy{History: History{{1}, {2}}, Operations: []string{"a", "b"}}
+	older := Copy{History: History{{1}}, Operations: []string{"a"}}
+	if got := Choose([]Copy{skipped, worked}, 0); got.Operations[1] != "b" {
+		t.Errorf("chose %q over the copy with more work", got.Operations)
+	}
+	if got := Choose([]Copy{older, skipped}, 0); got.End() != 2 {
+		t.Errorf("chose %q over the copy with higher epochs", got.Operations)
+	}
+}

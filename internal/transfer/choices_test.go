@@ -106,7 +106,7 @@ func TestAChoiceOutlastsTheNextRestore(t *testing.T) {
 	file := m.export(false)
 	write(t, m.note("a.md"), "one\n")
 	write(t, m.note("b.md"), "one\n")
-	m.restoreTaking(file, "host:project/.loopx/goals/shop/a.md")
+	m.restoreTaking(file, "backup", "host:project/.loopx/goals/shop/a.md")
 	must(t, os.Remove(m.stateFile()))
 	if m.restoreTaking(file); read(t, m.note("a.md")) != "one\n" || read(t, m.note("b.md")) != "one\ntwo\n" {
 		t.Errorf("the notes are %q and %q", read(t, m.note("a.md")), read(t, m.note("b.md")))
@@ -155,7 +155,7 @@ func TestTheTodosOfAMarkdownGoalAreCompared(t *testing.T) {
 	write(t, filepath.Join(m.place.Root(), "goals", "bakery", "rollout-event-log.jsonl"), "{}\n")
 	write(t, m.stateFile(), head+bake)
 	file := m.export(false)
-	for _, c := range []struct{ damaged, want string }{{head, head + bake}, {"", head + bake}, {head + sell, head + sell}} {
+	for _, c := range []struct{ damaged, want string }{{head, head}, {"", head + bake}, {head + sell, head + sell}} {
 		write(t, m.stateFile(), c.damaged)
 		if _, err := m.restored(file); read(t, m.stateFile()) != c.want || err != nil && strings.Contains(err.Error(), "lacks nothing") {
 			t.Errorf("%q became %q: %v", c.damaged, read(t, m.stateFile()), err)

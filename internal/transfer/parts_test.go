@@ -128,8 +128,9 @@ func TestEachPartIsJudged_Slow(t *testing.T) {
 				works(t, m)
 				return old, m.export(false)
 			},
-			preview: []string{"lacks the backup's last 1 commit", "settings: this host's stays"}, prose: []string{"No discounts."}, entry: []string{"!agent-east"},
-			quarantined: map[string]string{"*.sqlite": "add-docs"}, commits: 5,
+			preview: []string{"lacks the backup's last 1 commit", "settings: this host's stays", "prose: this host's stays"},
+			prose:   []string{"!No discounts."}, entry: []string{"!agent-east"},
+			quarantined: map[string]string{"*.sqlite": "add-docs", "from-backup/ACTIVE_GOAL_STATE.md": "No discounts."}, commits: 5,
 		},
 		"a clone that is behind": {
 			prepare: func(t *testing.T, m *machine) (*machine, string) {

@@ -352,7 +352,13 @@ func TestAnUnfinishedTransferComesFirst(t *testing.T) {
 	})
 	t.Run("the Goal has changed since", func(t *testing.T) {
 		m, _ := interrupted(t, record.Restoring, func(_ *machine, r *record.Record) { r.Before = &record.Before{} }) // the Goal was created since
-		expectRefusal(t, m.runRequest(resume), "step_unfinished")
+		plan, err := m.goal().Preview(t.Context(), resume)
+		must(t, err)
+		result, err := m.goal().Execute(t.Context(), plan)
+		expectRefusal(t, err, "step_unfinished")
+		if next := result.Next[0].Do.Command; next != migrate.Abort {
+			t.Errorf("the next command is %s, want abort", next)
+		}
 		must(t, m.runRequest(abort))
 		m.expectLive()
 	})

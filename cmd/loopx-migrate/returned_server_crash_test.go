@@ -1,0 +1,110 @@
+//go:build faultinject
+
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/writer"
+)
+
+// Both copies have work of their own. The switch to either is killed before each effect, and printed commands finish it.
+func TestSwitchAfterAServerReturnsBroken(t *testing.T) {
+	cases := 0
+	for _, choice := range []string{"this host", "the server", "the server from SQLite", "the closed server from SQLite"} {
+		_, _, _, line := previewSwitchAfterReturn(t, choice)
+		for i, effect := range effectLines(t, line...) {
+			if !changesStoredState(strings.ReplaceAll(effect, "seen.json", "seen")) {
+				continue
+			}
+			cases++
+			if !testing.Short() || cases%7 == 0 {
+				t.Run(fmt.Sprint(choice, " ", i+1), func(t *testing.T) { killSwitchAfterReturn(t, choice, i+1) })
+			}
+		}
+	}
+}
+
+// previewSwitchAfterReturn gives a server up, commits on this host, and returns the command that executes a choice.
+func previewSwitchAfterReturn(t *testing.T, choice string) (c *serverCase, agent writer.Writer, g, line []string) {
+	t.Helper()
+	c, dir, g, lose := movedBehindProxy(t)
+	lose()
+	previewAndExecute(t, 0, withArgs(g, giveUp...)...)
+	if strings.HasSuffix(choice, "SQLite") {
+		previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
+	}
+	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), c.goal)
+	must(t, err)
+	agent = writer.Writer{Place: place, Stores: store.Opener{}}
+	_, err = agent.Write(t.Context(), "only-on-this-host")
+	must(t, err)
+	c.port = 0
+	g = c.flags(dir, "t1")
+	line = withArgs(g, "adopt")
+	if strings.Contains(choice, "closed") {
+		previewAndExecute(t, 0, line...)
+	}
+	if choice != "this host" {
+		line = runJSON(t, 3, withArgs(line, "--to", c.urlForRole(c.operator))...).Next.Argv[2:]
+	}
+	return c, agent, g, runJSON(t, 0, line...).Next.Argv[2:]
+}
+
+func killSwitchAfterReturn(t *testing.T, choice string, effect int) {
+	t.Helper()
+	c, agent, g, line := previewSwitchAfterReturn(t, choice)
+	toServer := choice != "this host"
+	writesLocally := func(operation string) bool {
+		if selected := fence.ReadSelector(agent.Place).Selection; selected != nil && selected.TenantID != "" {
+			return false
+		}
+		_, err := agent.Write(t.Context(), operation)
+		return err == nil
+	}
+	if got := runWithFaults(t, []string{fmt.Sprint("LM_FAULT=kill:", effect)}, line...); got.exit == 0 {
+		t.Fatal("the command was not killed")
+	}
+	if strings.Contains(choice, "closed") && c.offer(t, "probe") == nil && writesLocally("probe") {
+		t.Fatal("both stores take writes")
+	}
+	if known, _ := manifest.Open(agent.Place).Known(); toServer && !known.Adopting { // it had not begun, or has ended
+		run(t, line...)
+	}
+	for range 2 {
+		next, _ := c.runAnyExit(t, withArgs(g, "status"))
+		for i := 0; i < 3 && next.Next != nil && commandIn(next.Next.Argv) == "adopt"; i++ {
+			next, _ = c.runAnyExit(t, next.Next.Argv[2:])
+		}
+	}
+	if status := run(t, withArgs(g, "status")...); status.exit != 0 || strings.Contains(status.stdout, "gave up") {
+		t.Errorf("status exits with %d: %s", status.exit, status.stdout)
+	}
+	if there, here := c.offer(t, "after") == nil, writesLocally("after"); there != toServer || here == toServer {
+		t.Errorf("the server takes writes: %t; this host's store: %t", there, here)
+	}
+	table, stores := "loopx_migrate_quarantine_commits", []string{agent.Place.Journal()}
+	if toServer {
+		table = "authority_commits"
+		stores, _ = filepath.Glob(filepath.Join(agent.Place.Migration(), "quarantine", "adopt-*", "authority-*"))
+	}
+	if n := c.Text(t, "SELECT count(*)::text FROM loopx_control_plane."+table+" WHERE operation_id IN ('op-3', 'op-4')"); n != "2" {
+		t.Errorf("%s has %s of the server's 2 commits", table, n)
+	}
+	if !slices.ContainsFunc(stores, func(path string) bool {
+		content, _ := os.ReadFile(path)
+		return bytes.Contains(content, []byte("only-on-this-host"))
+	}) {
+		t.Errorf("none of %q has this host's commit", stores)
+	}
+}

@@ -1,0 +1,88 @@
+package transfer_test
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+func takingHistory(file string, holds ...string) migrate.Request {
+	return accepting(migrate.Request{Command: migrate.Restore, Backup: file, Take: []string{"backup:history"}}, holds...)
+}
+
+func TestLaterCommitsAreGivenUpOnlyByNameAndHold(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	file := m.export(false)
+	must(t, m.commit("wreck"))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}))
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
+	commitLease(t, m.database(side.AccessWrite), 6)
+	refused, err := m.restored(file, "backup")
+	expectRefusal(t, err, "goal_exists")
+	expectMentions(t, "the refusal", err.Error(), "2 later commits")
+	offered := refused.Next[len(refused.Next)-1].Do
+	expectRefusal(t, m.restoreWith(offered), hold.CommitsMissing)
+	must(t, m.restoreWith(accepting(offered, "commits_missing:4")))
+	if got := m.operations(); len(got) != 5 || !slices.Equal(got[:4], shopOperations) || got[4] == "wreck" {
+		t.Errorf("the Goal has %q, want the backup's commits and one that skips epochs", got)
+	}
+	expectEpochAtLeast(t, m.database(side.AccessUntouched), 6)
+	expectMentions(t, "the replaced store", m.readQuarantined(t, "*.sqlite"), "wreck")
+	expectRefusal(t, m.restoreWith(takingHistory(file)), "goal_exists")
+}
+
+func TestAServersHistoryIsNeverTaken(t *testing.T) {
+	m, server := changeServerStore(t, pgtest.New(t))
+	file := m.export(false)
+	must(t, m.direct(server, "wreck"))
+	expectRefusal(t, m.restoreWith(takingHistory(file, "commits_missing:4")), "goal_in_server")
+	must(t, m.runRequest(rollback))
+	must(t, m.restoreWith(takingHistory(file, "commits_missing:4")))
+}
+
+func TestHistoryIsTakenAcrossAMigrationFromMarkdown(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, "bakery")
+	write(t, m.options.Registry, `{"goals": [{"id": "bakery", "repo": ".", "state_file": ".loopx/goals/bakery/ACTIVE_GOAL_STATE.md"}]}`)
+	write(t, filepath.Join(m.place.Root(), "goals", "bakery", "rollout-event-log.jsonl"), "{}\n")
+	write(t, m.stateFile(), "---\nstatus: active\nhandoff_mode: hard_lease\n---\n\n## Agent Todo\n\n- [ ] Bake\n")
+	ofMarkdown := m.export(false)
+	expectRefusal(t, m.restoreWith(takingHistory(ofMarkdown)), "flag_value")
+	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
+	must(t, m.commit("in-the-store"))
+	ofStore := m.export(false)
+	must(t, m.acceptingAll(rollback))
+	expectRefusal(t, m.restoreWith(takingHistory(ofStore)), hold.CommitsMissing)
+	must(t, m.restoreWith(takingHistory(ofStore, "commits_missing:2")))
+	expectRefusal(t, m.restoreWith(takingHistory(ofMarkdown)), hold.CommitsMissing)
+	must(t, m.restoreWith(takingHistory(ofMarkdown, "commits_missing:1")))
+	if got := m.operations(); len(got) != 1 {
+		t.Errorf("the Goal has %q, want only the import", got)
+	}
+
+	plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
+	must(t, err)
+	expectMentions(t, "the hand-over", notesOf(plan), "original Markdown files stay", "files.json")
+}
+
+func TestADeletedLineStaysDeleted(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	prose, log := read(t, m.stateFile()), filepath.Join(m.place.Root(), "goals", "shop", "events.jsonl")
+	m.addRule(t, "Agents may deploy.")
+	write(t, m.note("rules.md"), "Be brief.\nAgents may deploy.\n")
+	write(t, log, "1\n2\n")
+	file := m.export(false)
+	write(t, m.stateFile(), prose)
+	write(t, m.note("rules.md"), "Be brief.\n")
+	write(t, log, "1\n")
+	m.restoreTaking(file)
+	expectMentions(t, "prose and notes", read(t, m.stateFile())+read(t, m.note("rules.md")), "!may deploy")
+	expectMentions(t, "the truncated log", read(t, log), "2")
+}

@@ -1,0 +1,200 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+// The short form runs the row in which both copies have work and the owner chooses the server.
+func TestInteropAServerReturns(t *testing.T) {
+	t.Parallel()
+	for _, row := range []returnedServerRow{
+		{true, true, "postgresql"}, {true, true, "sqlite"}, {true, false, "postgresql"}, {true, false, "sqlite"},
+		{false, true, "postgresql"}, {false, true, "sqlite"}, {false, false, "postgresql"}, {false, false, "sqlite"},
+	}[:fixture.Scale(1, 8)] {
+		t.Run(fmt.Sprintf("%+v", row), func(t *testing.T) { row.run(t) })
+	}
+}
+
+type returnedServerRow struct {
+	workInServer, workHere bool
+	chosen                 string
+}
+
+// work makes three commits: a Todo, a lease and its release.
+func (w *lostServer) work(name string) {
+	w.t.Helper()
+	w.asAgent(addTodo(name)...).done(w.t)
+	epoch, release := w.lease(w.asAgent, name)
+	if epoch <= w.epoch {
+		w.t.Errorf("the lease %s has the epoch %v, after %v", name, epoch, w.epoch)
+	}
+	w.epoch = epoch
+	w.asAgent(release...).done(w.t)
+}
+
+// choose runs the printed command that ends in a kind of store, and reports whether it needed a hold.
+func (w *lostServer) choose(status answer, kind string) (held bool) {
+	w.t.Helper()
+	ways, _ := status.at("ways").([]any)
+	ways = slices.DeleteFunc(slices.Clone(ways), func(way any) bool { return way.(map[string]any)["ends_on"] != kind })
+	a := w.follow(answer{argv: status.argv, text: status.text, fields: map[string]any{"ways": ways}})
+	held = a.reason() == "other_commits"
+	if held {
+		a = w.follow(a)
+	}
+	a.done(w.t)
+	return held
+}
+
+func (w *lostServer) expectTodos(want map[string]bool) {
+	w.t.Helper()
+	listed := w.asAgent("todo", "list").done(w.t).text
+	for todo, present := range want {
+		if strings.Contains(listed, todo) != present {
+			w.t.Errorf("want %s listed: %t\n%s", todo, present, listed)
+		}
+	}
+}
+
+func (row returnedServerRow) run(t *testing.T) {
+	t.Helper()
+	w := &lostServer{host: newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))}
+	w.leased = w.plain(addTodo("from-before")...).done(t).is("todo_id")
+	w.moveToServer()
+	if row.workInServer {
+		w.work("only-there")
+	}
+	const count = "SELECT count(*)::text FROM loopx_control_plane."
+	commits := w.server.Text(t, count+"authority_commits")
+	w.server.Kill()
+	w.follow(w.follow(w.operate("status"))).done(t)
+	w.settle()
+	if row.workHere {
+		w.work("only-here")
+	}
+	must(t, w.server.Start())
+
+	status, made := w.operate("status"), map[bool]int{true: 3}
+	counts := fmt.Sprintf("%d commits only in the server, %d commits only on this host", made[row.workInServer], made[row.workHere])
+	if !strings.Contains(status.text, counts) || slices.Contains(status.next(t), "--to") != (row.workInServer && !row.workHere) {
+		t.Errorf("status lacks %q, or offers the wrong copy first: %s", counts, status.text)
+	}
+	toServer := row.chosen == "postgresql"
+	if held := w.choose(status, row.chosen); held != (toServer && row.workHere) {
+		t.Errorf("a hold was needed: %t", held)
+	}
+	w.operate("status").done(t)
+	w.work("afterwards")
+	w.expectTodos(map[string]bool{"from-before": true, "afterwards": true, "only-there": row.workInServer && toServer, "only-here": row.workHere && !toServer})
+
+	_, err := os.Stat(w.database())
+	if open := w.server.Text(t, count+"loopx_migrate_fences WHERE state = 'open'") == "1"; open != toServer || (err == nil) == toServer {
+		t.Errorf("the server is open: %t; the SQLite file: %v", open, err)
+	}
+	table := map[bool]string{true: "authority_commits", false: "loopx_migrate_quarantine_commits"}[toServer]
+	if kept := w.server.Text(t, count+table+" WHERE cursor <= "+commits); kept != commits {
+		t.Errorf("%s has %s of %s commits", table, kept, commits)
+	}
+	if toServer && row.workHere {
+		stores, _ := filepath.Glob(filepath.Join(w.runtime(), "authority-transition", "loopx-migrate", "*", "quarantine", "*", "*.sqlite"))
+		if content, err := os.ReadFile(strings.Join(stores, "")); !bytes.Contains(content, []byte("only-here")) {
+			t.Errorf("the quarantined store %q lacks this host's Todo: %v", stores, err)
+		}
+	}
+}
+
+func TestLongAServerReturnsToMarkdownFiles(t *testing.T) {
+	t.Parallel()
+	w := loseServer(t, bootstrapped(t, earlier("1.2.0")), "--writers-stopped", "--handoff-mode=hard_lease")
+	w.follow(w.follow(w.operate("status"))).done(t)
+	must(t, w.server.Start())
+	if !w.choose(w.operate("status"), "postgresql") {
+		t.Error("writable Markdown files were left without a hold")
+	}
+	w.operate("status").done(t)
+	w.work("afterwards")
+	w.expectTodos(map[string]bool{"after-the-backup": true, "afterwards": true})
+}
+
+// The owner continues in SQLite and serves the Goal. It never saw the second host's last commits.
+func TestLongADirectHostFollowsToTheService(t *testing.T) {
+	t.Parallel()
+	server := newSharedServer(t, "v0")
+	owner := &lostServer{host: newHost(bootstrapped(t, installed.loopx), server)}
+	second := &lostServer{host: newHost(bootstrapped(t, installed.loopx), server)}
+	second.leased = owner.plain(addTodo("from-before")...).done(t).is("todo_id")
+	owner.moveToServer()
+	second.execute("adopt", "--to", server.operator)
+	second.asAgent(addTodo("seen-and-lost")...).done(t)
+	second.operate("status").done(t)
+	second.work("only-there")
+	desk := newService(owner.goal, nil)
+	invite := func() string {
+		return desk.own("invite", "second", "--address", desk.address).done(t).is("facts", "invitation")
+	}
+	desk.env = owner.env
+	server.Kill()
+	owner.follow(owner.follow(owner.operate("status"))).done(t)
+	invitation := invite()
+
+	must(t, server.Start())
+	second.env = append(second.env, "PGPASSWORD="+server.Password())
+	if a := second.join(invitation); a.reason() != "goal_is_here" {
+		t.Fatalf("a join while the old server has the Goal open: %s", a.text)
+	}
+	server.Kill()
+	joined := second.join(invitation).done(t)
+	if saved, err := os.ReadFile(filepath.Join(joined.is("facts", "quarantine"), "ACTIVE_GOAL_STATE.md")); !bytes.Contains(saved, []byte("only-there")) {
+		t.Errorf("the state file was not saved: %v", err)
+	}
+	status := second.own("status")
+	if status.reason() != "commits_missing" {
+		t.Fatalf("status does not report the loss: %s", status.text)
+	}
+	second.follow(second.follow(status)).done(t)
+	second.work("afterwards")
+	second.own("status").done(t)
+	second.own("export", "--all", "--to", "backup:"+t.TempDir(), "--yes").done(t)
+	owner.expectTodos(map[string]bool{"afterwards": true})
+}
+
+// An agent on a joined host has wrecked the Goal, and the service keeps running during the restore.
+func TestLongAServedGoalReturnsToLastNight(t *testing.T) {
+	t.Parallel()
+	desk, nightly := newService(withAgents(t, "ana"), nil), t.TempDir()
+	todo := desk.plain(addTodo("one")...).done(t).is("todo_id")
+	laptop := desk.add("laptop", "ben")
+	desk.own("export", "--to", "backup:"+nightly, "--yes").done(t)
+	laptop.asAgent(addTodo("wreck")...).done(t)
+	lost, _ := laptop.asAgent(acquireLease(todo, "ben")...).done(t).at("lease", "lease_epoch").(float64)
+	accept := func(h *host, held answer) {
+		t.Helper()
+		if held.reason() != "commits_missing" {
+			t.Fatalf("want commits_missing: %s", held.text)
+		}
+		h.start(h.start(held.signed(t)).wait(t).done(t).next(t)).wait(t).done(t)
+	}
+	held := desk.own("restore", nightly, "--take", "backup:history")
+	if !strings.Contains(held.text, "also on laptop") {
+		t.Errorf("the hold does not name the joined host: %s", held.text)
+	}
+	accept(desk.host, held)
+	accept(laptop.host, laptop.own("adopt"))
+	laptop.asAgent(addTodo("afterwards")...).done(t)
+	if listed := desk.plain("todo", "list").done(t).text; strings.Contains(listed, "wreck") || !strings.Contains(listed, "afterwards") {
+		t.Errorf("LoopX lists %s", listed)
+	}
+	if epoch, _ := desk.plain(acquireLease(todo, "ana")...).done(t).at("lease", "lease_epoch").(float64); epoch <= lost {
+		t.Errorf("epoch %v was issued after %v", epoch, lost)
+	}
+}
