@@ -1,12 +1,14 @@
 package transfer_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	migrate "github.com/loopx-project/loopx-migrate"
@@ -150,6 +152,29 @@ func TestWorkOnThisHostIsLeftOnlyUnderAHold(t *testing.T) {
 		t.Error("the quarantined store takes writes")
 	}
 	must(t, m.acceptingAll(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}))
+}
+
+// storesWithLateCommit calls commit when an adoption first changes the server, which is after its last comparison.
+type storesWithLateCommit struct {
+	side.Stores
+	commit func()
+}
+
+func (s storesWithLateCommit) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	if ref.Lead.Doing.Command == cutover.CommandAdopt {
+		s.commit()
+	}
+	return s.Stores.Open(ctx, ref)
+}
+
+func TestACommitAfterTheComparisonStopsTheReturn(t *testing.T) {
+	m, _, _ := withReturnedServer(t)
+	goal := m.goal()
+	goal.Flow.Stores = storesWithLateCommit{goal.Flow.Stores, sync.OnceFunc(func() { must(t, m.commit("late")) })}
+	expectRefusal(t, m.apply(goal, adoptTo), "plan_changed")
+	if got := m.operations(); !slices.Contains(got, "late") {
+		t.Errorf("the Goal has %q, without the late commit", got)
+	}
 }
 
 func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen(t *testing.T) {
