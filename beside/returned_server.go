@@ -149,7 +149,7 @@ func (a *adoption) recordReturnedServer(context.Context) error {
 // fenceLocalStore fences the selected SQLite database at the commit that was compared. A writer that has it open could
 // otherwise commit to it in the quarantine. A journal has no fence, and every write opens it by its path.
 func (a *adoption) fenceLocalStore(ctx context.Context) error {
-	i := slices.IndexFunc(a.copies, func(c reconcile.Copy) bool { return c.Selected && c.Ref.Kind == authority.KindSQLite })
+	i := slices.IndexFunc(a.copies, func(c reconcile.Copy) bool { return c.Selected && !c.Unfenced && !a.storeTraits(c.Ref.Kind).Bare })
 	if i < 0 {
 		return nil
 	}
