@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -29,13 +30,15 @@ import (
 // the Goal out of the server.
 //
 // Finally, Adopt gives up a lost server; a rollback request can be passed for that purpose. If such a
-// server comes back, Adopt fences and quarantines the Goal in it.
+// server comes back, Adopt fences and quarantines the Goal in it, or continues with it if r.To names it.
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
+	var next []cutover.Way
+	var stateFileIsOutdated bool
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
-			lost = a.lost
+			lost, next = a.lost, a.next
 			return a.plan, err
 		},
 		Do: func(ctx context.Context, op cutover.Operation) (cutover.Result, error) {
@@ -53,7 +56,7 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 			if a.host.Place != nil {
 				result.Facts["leads"] = a.host.Place.Name
 			}
-			if a.action == actionReconcile {
+			if a.action == actionReconcile || a.action == actionReturn {
 				result.Facts["authority"] = string(a.chosen.Ref.Kind)
 			}
 			if a.takesOver {
@@ -66,9 +69,16 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 				result.Facts["reserved_operations"] = strconv.Itoa(a.reserved)
 			}
 			a.addLostServerFacts(result.Facts)
+			stateFileIsOutdated = a.savedStateFile != "" && a.lost == nil
 			return result, err
 		},
 	})
+	if next != nil {
+		result.Next = next
+	}
+	if err == nil && stateFileIsOutdated {
+		renderStateFile(ctx, f, r)
+	}
 	return result, explainLostServerHold(lost, err)
 }
 
@@ -84,6 +94,7 @@ type adoption struct {
 	host      manifest.Host
 	serverRef side.Ref
 	plan      cutover.Plan
+	next      []cutover.Way // the next steps after a refusal, if not those of the Goal's state
 	// operation identifies this command in the server, which records it with each change that the
 	// command makes.
 	operation     authority.Operation
@@ -114,7 +125,11 @@ type adoption struct {
 	closesManifest bool             // the manifest will no longer describe the Goal
 
 	lost           *reconcile.LostServer // the server that is given up, if any
-	savedStateFile string                // where the state file that showed its commits was saved
+	savedStateFile string                // where a copy of the state file was saved
+
+	returned        lostserver.Server    // the server that was given up and has come back, if any
+	leftInServer    reconcile.Comparison // what that server had when it was closed
+	authorityIsLive bool                 // this host's store takes writes while that server is closed
 }
 
 // planAdoption examines the Goal and returns an adoption with its plan. It changes nothing.
@@ -148,7 +163,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err != nil {
 		return a, err
 	}
-	if len(a.plan.Holds) == 0 && a.action != actionJoin && a.action != actionCloseServer {
+	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionFollow, actionCloseServer, actionReturn}, a.action) {
 		return a, a.nothingToAdoptError(ctx)
 	}
 	a.plan.Accepted, err = hold.Accept(a.plan.Holds, r.Accept)
@@ -336,14 +351,9 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
 	}
-	had := false
-	err := a.flow.Goal().With(ctx, a.serverRef, func(store side.History) (err error) {
-		if owned, ok := store.(side.Led); ok {
-			had, err = owned.Had(ctx, a.knownIdentity)
-		}
-		return err
-	})
+	had, err := reconcile.HadIdentity(ctx, a.flow.Goal(), a.serverRef, a.knownIdentity)
 	if err == nil && !had {
+		a.next = a.adviseFollowing()
 		err = hold.Refuse(hold.KindUnproved, "selected_store_mismatch",
 			"the selector names the identity %s, which the database never had; its identity is %s", a.knownIdentity, current)
 	}
@@ -404,7 +414,10 @@ func (a *adoption) addHold(code, record, detail, effect string) {
 // execute carries out the plan and records the accepted holds in the manifest.
 func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	if a.action == actionCloseServer {
-		return runInOrder(ctx, a.closeReturnedServer, a.takeOwnershipAndAddChecksums, a.forgetClosedServer)
+		return runInOrder(ctx, a.closeReturnedServer, a.takeOwnershipAndAddChecksums, a.skipEpochsOfClosedServer, a.forgetReturnedServer)
+	}
+	if a.action == actionReturn {
+		return a.returnToServer(ctx, op)
 	}
 	if err := a.ensureRootID(); err != nil {
 		return err
@@ -417,6 +430,9 @@ func (a *adoption) execute(ctx context.Context, op cutover.Operation) error {
 	switch a.action {
 	case actionJoin:
 		steps = []func(context.Context) error{a.saveHostSettings, func(ctx context.Context) error { return a.joinServer(ctx, op) }}
+	case actionFollow:
+		steps = []func(context.Context) error{a.saveStateFile, a.blockLostOperationIDs, a.skipLostLeaseEpochs, a.saveHostSettings, a.updateManifest,
+			func(ctx context.Context) error { return a.joinServer(ctx, op) }}
 	case actionLeave:
 		steps = []func(context.Context) error{a.saveHostSettings, a.disconnectHostFromServer}
 	case actionReconcile:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -275,7 +276,7 @@ func (n Night) describeNextStep(w position.Way) string {
 	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
 	case w.Ends != "":
 		outcome = ", ends on " + w.Ends.Called()
-	case w.Do.Command != position.CommandAdopt:
+	case w.Do.Command != position.CommandAdopt && w.Do.Command != position.CommandRollback:
 		outcome = ", ends frozen"
 	}
 	return n.describeCommandPurpose(w.Do) + outcome + ":"
@@ -295,6 +296,8 @@ func (n Night) describeCommandPurpose(r position.Request) string {
 		return "migrate"
 	case position.CommandAdopt:
 		return n.adoptNextStepLabel(r)
+	case "restore":
+		return "restore a backup"
 	case position.CommandRollback:
 		return "roll back"
 	case position.CommandAbort:
@@ -323,7 +326,10 @@ func (n Night) abortNextStepLabel() string {
 }
 
 func (n Night) adoptNextStepLabel(r position.Request) string {
+	returned := slices.ContainsFunc(n.health.Warnings, func(w cutover.Warning) bool { return w.Reason == reason.ServerLost })
 	switch {
+	case r.To.Tenant != "" && returned:
+		return "continue with the server"
 	case r.To.Tenant != "":
 		return "join the shared Goal"
 	case r.Detach:
