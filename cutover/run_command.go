@@ -31,7 +31,7 @@ type stepCommand struct {
 }
 
 // makePlan plans the command, applies the request's acceptances to its holds, and adds its effects
-// on other hosts and tenants of a server.
+// on other hosts of a server.
 func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	p, err := c.plan(pl, ctx)
 	if err != nil {
@@ -46,13 +46,15 @@ func (c stepCommand) makePlan(ctx context.Context, pl planner) (Plan, error) {
 	if selected := pl.seen.Observation.Selector.Selection; selected != nil && movingCommands[pl.r.Command] == side.Leaves {
 		from = manifest.Binding{Kind: selected.Provider, Tenant: selected.TenantID}
 	}
-	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant})
+	// The move does nothing to another tenant's Goal of the same name, so that hint stays out of the digest.
+	hints, errHints := side.Bystanders(ctx, pl.f.Goal(), manifest.Binding{}, manifest.Binding{Kind: pl.r.To.Kind, Tenant: pl.r.To.Tenant})
+	affected, err := side.Bystanders(ctx, pl.f.Goal(), from, manifest.Binding{})
 	p.Effects = append(p.Effects, affected...)
 	p.Notes = append(p.Notes, pl.previewNotesOnOptions()...)
-	for _, text := range affected {
+	for _, text := range append(hints, affected...) {
 		p.Notes = append(p.Notes, Note{"Server", text})
 	}
-	return p, err
+	return p, errors.Join(errHints, err)
 }
 
 // migrationCommands returns the commands that run migration steps, by name.
