@@ -48,7 +48,7 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if kind != authority.KindSQLite && kind != authority.KindPostgreSQL {
 		return nil, usageError("flag_value", "--to is %q and must be sqlite or postgres", c.String("to"))
 	}
-	open, run := demogoal.Markdown, e.runDemoForPeople
+	open, run := fixtures.GoalFileV0, e.runDemoForPeople
 	if g.output == outputJSON {
 		open, run = fixtures.Promoted, e.runDemoForJSON
 	}

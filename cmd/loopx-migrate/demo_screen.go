@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"path/filepath"
-	"regexp"
+	"slices"
+	"strings"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
@@ -19,89 +20,163 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 func demoRegistryPath(dir string) string {
 	return filepath.Join(dir, "project", ".loopx", "registry.json")
 }
 
-// demoUser simulates the operator's input: it accepts the suggested handoff mode and answers yes to all other
-// questions.
-type demoUser struct{ screen *bytes.Buffer }
-
-func (o demoUser) Read(p []byte) (int, error) {
-	reply := "\n"
-	if bytes.HasSuffix(o.screen.Bytes(), []byte("[y/N] ")) {
-		reply = "y\n"
-	}
-	o.screen.WriteString(reply)
-	return copy(p, reply), nil
+// demoTour is the demo for people. It runs the real commands, without LoopX, which may not be installed.
+type demoTour struct {
+	*env
+	teller  *demo.Teller
+	dir     string
+	command *subcommand // selects the Goal
+	story   demo.Story
+	old     authority.Transaction // a commit from before the migration
 }
 
-// runDemoForPeople is the demo for people. It runs the real commands on a Markdown Goal, without LoopX,
-// which may not be installed.
-func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) (err error) {
-	if err := faultio.MkdirAll(filepath.Join(dir, "runtime"), 0o700); err != nil {
-		return err
-	}
-	set, err := goals.Open(goals.Choice{Registry: demoRegistryPath(dir), GoalID: demogoal.ID}, e.readSurroundings)
-	if err != nil {
-		return err
-	}
-	home, err := set.Home(demogoal.ID)
-	if err != nil {
-		return err
-	}
-	story := demo.Story{Flow: migrate.At(home, migrate.Options{}).Flow, Target: cutover.Target{Kind: authority.KindSQLite}}
-	e.displayRoot, e.cache = dir, &sharedCache{locationShown: true}
-	s := &subcommand{parent: e, choice: set.Choice, set: set, typedGlobals: []string{"--loopx=none", "--progress=none"},
-		words: []string{cutover.CommandCutover, "--to=sqlite", "--max-stall=1m"}}
-	to := "sqlite"
-	if server != nil {
-		story.ToServer(server)
-		s.typedGlobals = append(s.typedGlobals, "--postgres="+story.Flow.Server, "--tenant="+demo.Tenant)
-		s.words[1], to = "--to=postgres", "postgres"
-		s.addFlags("--accept="+hold.RehearsalMissing, "--owner=demo", "--reason=the Goal is disposable")
-	}
+// demoStep is a command, or else an action of a simulated agent that returns what happened.
+type demoStep struct {
+	heading, command string
+	act              func(context.Context) (string, error)
+}
 
+func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
+	tour := &demoTour{env: e, teller: t, dir: dir}
+	if err := tour.openGoal(dir, demo.Goal); err != nil {
+		return err
+	}
+	freeze, promote := "freeze --to sqlite", "promote --yes"
+	if server != nil {
+		tour.story.ToServer(server)
+		tour.command.typedGlobals = append(tour.command.typedGlobals, "--postgres="+tour.story.Flow.Server, "--tenant="+demo.Tenant)
+		freeze = "freeze --to postgres --accept " + holdNeedsHook + " --owner demo --reason disposable"
+		promote += " --accept " + hold.RehearsalMissing + " --owner demo --reason disposable"
+	}
+	for _, step := range []demoStep{
+		{act: tour.introduce},
+		{heading: "1. Preview. A command changes nothing until you add --confirm or --yes.", command: freeze},
+		{heading: "2. Freeze the journal under a writer fence. Further previews are left out.", command: freeze + " --yes"},
+		{act: tour.tryToWrite},
+		{heading: "3. Import the whole history.", command: "import --yes"},
+		{heading: "4. Ask both stores the same questions.", command: "compare --yes"},
+		{heading: "5. Promote the copy. The command cutover does steps 2 to 5 at once.", command: promote},
+		{heading: "6. Work goes on.", act: tour.retryOldOperation},
+		{act: tour.addTodo},
+		{heading: "7. Roll back. The new work is kept.", command: "rollback --yes"},
+		{act: tour.findTodoInJournal},
+		{heading: "8. A Goal in Markdown moves in the same way.", act: tour.openMarkdownGoal},
+		{command: "cutover --to sqlite --writers-stopped --handoff-mode auto \\\n    --max-stall 1m --yes"},
+	} {
+		if err := tour.showStep(ctx, step); err != nil {
+			return err
+		}
+	}
+	return t.Say("\nFor your own Goals, which your LoopX then checks, run:\n  " + screen.Shell(e.program) + " cutover --all --to sqlite --confirm\n")
+}
+
+func (d *demoTour) openGoal(dir, id string) error {
+	set, err := goals.Open(goals.Choice{Registry: demoRegistryPath(dir), GoalID: id}, d.readSurroundings)
+	if err != nil {
+		return err
+	}
+	home, err := set.Home(id)
+	if err != nil {
+		return err
+	}
+	d.displayRoot, d.cache = dir, &sharedCache{locationShown: true}
+	d.story = demo.Story{Flow: migrate.At(home, migrate.Options{}).Flow, Target: cutover.Target{Kind: authority.KindSQLite}}
+	d.command = &subcommand{parent: d.env, choice: set.Choice, set: set, typedGlobals: []string{"--loopx=none", "--progress=none"}}
+	return nil
+}
+
+func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 	var out bytes.Buffer
-	defer func() { err = errors.Join(err, t.Say(out.String())) }()
-	out.WriteString("A disposable Goal, with its Todos in " + filepath.Base(home.Registration.StateFile) + ".\n")
-	out.WriteString("$ loopx-migrate cutover --to " + to + " --max-stall 1m --confirm\n")
-	if err := e.runDemoCommand(ctx, s, &out, &out); err != nil {
-		return err
+	defer func() { err = errors.Join(err, d.teller.Say(out.String())) }()
+	if step.heading != "" {
+		out.WriteString("\n" + step.heading + "\n")
 	}
-	const todo = "Print shipping labels"
-	if err := demogoal.AddTodo(ctx, e.stores, story.Store(), todo); err != nil {
-		return err
+	if step.act == nil {
+		out.WriteString("$ loopx-migrate " + step.command + "\n")
+		return d.runCommand(ctx, strings.Fields(strings.ReplaceAll(step.command, "\\\n", "")), &out)
 	}
-	out.WriteString("\nAn agent adds \"" + todo + "\". A rollback keeps it (preview left out):\n$ loopx-migrate rollback --confirm\n")
-	if err := e.runDemoCommand(ctx, s.withWords(cutover.CommandRollback), &bytes.Buffer{}, &out); err != nil {
-		return err
+	happened, err := step.act(ctx)
+	if err == nil {
+		out.WriteString(screen.Wrap(happened, screen.Width) + "\n")
 	}
-	state, err := system.ReadFile(home.Registration.StateFile)
-	out.WriteString("$ grep Print " + filepath.Base(home.Registration.StateFile) + "\n")
-	out.Write(regexp.MustCompile(`(?m)^.*Print.*\n`).Find(state))
-	out.WriteString("\nFor your own Goals, which your LoopX then checks, run:\n  " + screen.Shell(e.program) + " cutover --all --to sqlite --confirm\n")
 	return err
 }
 
-// runDemoCommand runs a command as --confirm does. It writes the dialog to questions and the outcome to
-// result.
-func (e *env) runDemoCommand(ctx context.Context, s *subcommand, questions *bytes.Buffer, result io.Writer) error {
-	d := &dialog{out: questions, prompt: newPrompt(demoUser{questions}, questions), shownRows: map[string]bool{},
-		ownerAndReasonFlags: []string{"--owner=demo", "--reason=the Goal is disposable"}}
-	a, err := d.confirmAndExecute(ctx, s, s.run(ctx))
-	if err != nil {
-		return err
+// runCommand prints a command's result without its advice. Of a preview that --yes executes, only a comparison is shown.
+func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Buffer) error {
+	command := d.command.withWords(withoutFlags(words, "yes")...)
+	a := command.run(ctx)
+	if canExecute(a) && slices.Contains(words, "--yes") {
+		if a.Command == cutover.CommandCompare {
+			if err := screen.Tables(out, a.Tables[:1], out, false); err != nil {
+				return err
+			}
+		}
+		a = command.executePreview(ctx, a)
 	}
 	if a.Refusal != nil {
 		return a.Refusal
 	}
-	a.Next = nil
-	if a.Command == cutover.CommandRollback {
-		a.Tables, a.Facts = nil, nil
+	a.Next, a.Facts = nil, nil
+	for i, table := range a.Tables {
+		a.Tables[i].Rows = slices.DeleteFunc(table.Rows, func(row screen.Row) bool { return row.Cells[0] == "LoopX" })
 	}
-	return answer.Printer{Stdout: result, Now: e.now}.Text(a)
+	return answer.Printer{Stdout: out, Now: d.now}.Text(a)
+}
+
+func (d *demoTour) journal() side.Ref {
+	return d.story.Flow.Goal().Ref(authority.KindFile, side.AccessUntouched)
+}
+
+func (d *demoTour) introduce(ctx context.Context) (_ string, err error) {
+	d.old, err = demogoal.ReadOldCommit(ctx, d.stores, d.journal())
+	return "This is a disposable copy of " + demo.Goal + ", a Goal in a JSON journal. Every command is really executed. " +
+		"LoopX is not needed: its agents are simulated.", err
+}
+
+func (d *demoTour) tryToWrite(ctx context.Context) (string, error) {
+	_, err := writer.Writer{Place: d.story.Flow.Place, Stores: d.stores}.Write(ctx, "demo-frozen")
+	if err == nil {
+		return "", errors.New("the fence did not refuse the demo's write")
+	}
+	if refusal := hold.AsRefusal(err); refusal.Kind == hold.KindRefused {
+		return screen.Coded("An agent tries to write, and is refused", refusal.Reason), nil
+	}
+	return "", err
+}
+
+func (d *demoTour) retryOldOperation(ctx context.Context) (string, error) {
+	receipt, err := demogoal.Retry(ctx, d.stores, d.story.Store(), d.old)
+	return fmt.Sprintf("An agent retries the old operation %s. It is not applied again: %s answers with the original receipt, of commit %s.",
+		d.old.OperationID, d.story.Target.Kind.Called(), receipt.Cursor), err
+}
+
+const demoTodo = "Print shipping labels"
+
+func (d *demoTour) addTodo(ctx context.Context) (string, error) {
+	return fmt.Sprintf("An agent adds the Todo %q.", demoTodo), demogoal.AddTodo(ctx, d.stores, d.story.Store(), demoTodo)
+}
+
+func (d *demoTour) findTodoInJournal(ctx context.Context) (string, error) {
+	head, err := side.Ask(ctx, d.stores, d.journal(), side.History.Load)
+	if err == nil && !bytes.Contains(head.Projection, []byte(demoTodo)) {
+		err = errors.New("the journal lacks the demo's Todo")
+	}
+	return fmt.Sprintf("The journal now has %q, in commit %s.", demoTodo, head.Cursor), err
+}
+
+func (d *demoTour) openMarkdownGoal(context.Context) (string, error) {
+	dir := filepath.Join(d.dir, "markdown")
+	if err := errors.Join(demogoal.Unpack(demogoal.Markdown, dir), faultio.MkdirAll(filepath.Join(dir, "runtime"), 0o700)); err != nil {
+		return "", err
+	}
+	return "In another project, " + demogoal.ID + " has its Todos in ACTIVE_GOAL_STATE.md.", d.openGoal(dir, demogoal.ID)
 }

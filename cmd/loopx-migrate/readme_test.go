@@ -43,11 +43,14 @@ func TestREADMECommands(t *testing.T) {
 	cmd := exec.Command("sh", "-c", demo)
 	cmd.Dir = root
 	out, err := cmd.Output()
-	story := regexp.MustCompile(`(?s)Markdown files -> SQLite.*Migrated shop to SQLite.*Rolled shop back.*\n- \[ \] Print shipping labels\n.*cutover --all`)
+	story := regexp.MustCompile(`(?s)231 commits.*is refused.*Receipts .*identical.*original\s+receipt.*Rolled harbour-crane back.*in commit 232.*Migrated shop.*cutover --all`)
 	if err != nil || !story.Match(out) {
 		t.Errorf("%s: %v\n%s", demo, err, out)
 	}
-	fitsOneScreen(t, "the demo", string(out))
+	fits(t, "the demo", string(out))
+	if lines := strings.Count(string(out), "\n"); lines > 75 {
+		t.Errorf("the demo has %d lines, want about 70", lines)
+	}
 	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
 	if err != nil || !strings.Contains(string(ci), "\n"+test+"\n") {
 		t.Errorf(".ci/run does not run the README's test command: %v", err)
