@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -48,15 +49,13 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	if details {
 		return tables
 	}
-	var passed int
-	var failed []string
+	var arms, failed []string
+	for _, arm := range r.Arms {
+		arms = append(arms, wording.Store(arm.Kind))
+	}
 	for _, c := range r.Checks {
-		switch c.Outcome {
-		case parity.Equal:
-			passed++
-		case parity.Differs, parity.Failed:
+		if c.Outcome == parity.Differs || c.Outcome == parity.Failed {
 			failed = append(failed, string(c.Name))
-		default:
 		}
 	}
 	titles := map[parity.Verdict]string{parity.Qualified: "The stores match.", parity.Drifted: "The stores differ.",
@@ -67,7 +66,8 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	} else if c.Operations != 0 {
 		operations = fmt.Sprint(c.Operations)
 	}
-	summary := screen.Pairs(titles[r.Verdict], "Operations", operations, "Passed", screen.Count(passed, "check"),
+	summary := screen.Pairs(titles[r.Verdict], "Operations", operations,
 		"Failed", strings.Join(failed, ", "), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
+	summary.Rows = append(wording.Parity(arms, r.Checks).Rows, summary.Rows...)
 	return append([]screen.Table{summary}, tables[2:]...) // skip the tables of arms and checks, and keep the differences
 }

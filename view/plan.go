@@ -68,7 +68,8 @@ func planOverviewTable(p cutover.Plan) screen.Table {
 	var accepted []string
 	for _, group := range hold.ByKind(p.Holds) {
 		if group.Holds[0].Accepted && group.Code != hold.WritersRunning && group.Code != hold.OldRelease { // accepting either one only confirms that old writers are stopped
-			accepted = append(accepted, codeWithMeaning(group.Code)+" ("+group.Examples()+")")
+			meaning, _, _ := strings.Cut(codeWithMeaning(group.Code), ". ") // the rest helps to decide, and that is done
+			accepted = append(accepted, meaning+" ("+group.Examples()+")")
 		}
 	}
 	t.Rows = append(t.Rows, screen.Pairs("", "Downtime", wording.Downtime(p), "Handoff", wording.Handoff(p), "Changes", wording.Changes(p),

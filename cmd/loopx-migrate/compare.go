@@ -13,7 +13,7 @@ import (
 func (e *env) compareCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "compare",
-		Usage: "check the parity of two stores",
+		Usage: "check that two stores have the same head, receipts and history",
 		Description: "With --left and --right two stores are compared outside any migration;\n" +
 			"nothing is recorded then.",
 		Flags: append([]cli.Flag{

@@ -169,6 +169,9 @@ func (d *dialog) resolveHolds(ctx context.Context, s *subcommand, preview *answe
 			break
 		}
 		preview = d.previewWithAssumedAnswers(ctx, s, s.run(ctx))
+		if len(preview.Tables) > 0 { // the operator has just accepted them
+			preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, func(row screen.Row) bool { return row.Cells[0] == "Accepted" })
+		}
 	}
 	return preview, nil
 }

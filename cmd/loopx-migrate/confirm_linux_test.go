@@ -115,7 +115,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	writeFile(t, l.stateFile(0)+".lock", []byte(lock))
 	c := l.atTerminal(confirmOne).typeAfter("edits there are erased", "").typeAfter("Enter: soft_claim", "\n").typeAfter("last wrote to g00", "").typeAfter("migrate? [y/N]", "y\n")
-	c.typeAfter("Migrated g00 to SQLite.", "").typeAfter("edits there are erased", "").typeAfter("~/.loopx/authority/sqlite-v0, outside the project", "").expectExit(0, "Agents can write")
+	c.typeAfter("Migrated g00 to SQLite.", "").typeAfter("~/.loopx/authority/sqlite-v0, outside the project", "").expectExit(0, "Agents can write")
 	if n := strings.Count(c.read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.read)
 	}

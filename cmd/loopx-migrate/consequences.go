@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -17,7 +18,7 @@ import (
 // showConsequences adds notes to the preview or result of a move that say what it changes for the user.
 func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
 	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortenPath}
-	at := len(a.Tables) - 1
+	at, moved := len(a.Tables)-1, manifest.Binding{}
 	switch p := result.Plan; {
 	case len(a.Tables) == 0:
 		return
@@ -29,24 +30,45 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 		if err != nil || snap.Manifest == nil {
 			return // the Goal's health reports this error
 		}
-		move.From, move.To = snap.Manifest.Source.Kind, result.Authority()
-		if move.Rollback = result.Phase == manifest.PhaseRolledBack; move.Rollback {
-			move.From = snap.Manifest.Target.Kind
+		move.Done, move.Rollback = true, result.Phase == manifest.PhaseRolledBack
+		moved = snap.Manifest.Source
+		if move.Rollback && snap.Manifest.Rollback != nil {
+			moved = snap.Manifest.Rollback.RolledBackFrom
 		}
+		move.From, move.To = moved.Kind, result.Authority()
 	default:
 		return
 	}
 	t := &a.Tables[at]
 	for i, row := range t.Rows {
-		if row.Cells[0] == "Data" && result.Plan == nil && move.From == authority.KindLegacy { // files have no commits to count
-			t.Rows[i].Cells[1] = "every Todo and lease verified against the Markdown files"
+		if row.Cells[0] == "Data" && move.Done {
+			t.Rows[i].Cells[1] = describeMovedData(moved, result)
 		}
+	}
+	if move.Done { // the preview has shown them
+		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return isServerCaveat(row.Cells[0], row.Cells[1]) })
 	}
 	var added screen.Table
 	for _, note := range move.Consequences() {
 		added.Add(note.Label, note.Text)
 	}
 	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
+}
+
+func isServerCaveat(label, text string) bool {
+	return slices.Contains(sharedgoal.Consequences(), sharedgoal.Note{Label: label, Text: text})
+}
+
+// describeMovedData says what a finished move has verified of the store that it left.
+func describeMovedData(from manifest.Binding, result cutover.Result) string {
+	if from.Kind == authority.KindLegacy { // files have no commits to count
+		return "every Todo and lease verified against the Markdown files"
+	}
+	text := screen.Count(from.Cursor, "commit") + " and " + screen.Count(from.Receipts, "receipt") + " verified"
+	if later := result.Facts["exported_transactions"]; later != "" {
+		text += ", " + later + " made since the migration"
+	}
+	return text
 }
 
 // shortenPath abbreviates a path for display: relative to the demo's folder, or with ~ for the home

@@ -25,7 +25,7 @@ import (
 
 func (e *env) gatewayCommand() *cli.Command {
 	return &cli.Command{
-		Name: "gateway", Usage: "serve Goals to this host's agents, and with --listen to other hosts",
+		Name: "gateway", Usage: "serve Goals to local agents, and with --listen to other hosts",
 		Description: "The gateway holds the database credential and serves the Goals that the\n" +
 			"selectors of its runtime root name. Agents reach it with exec --socket, or\n" +
 			"with the variables of --print-env. They load a hook that LoopX does not support.\n" +

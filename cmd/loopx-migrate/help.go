@@ -30,7 +30,7 @@ func helpText(program cmdline.Command, path []string) string {
 // commonTasks are the commands that most users need.
 var commonTasks = []cmdline.Task{
 	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
-	{Title: "Check and recover", Commands: []string{"status", "resume"}},
+	{Title: "Check and recover", Commands: []string{"rehearse", "compare", "status", "resume"}},
 	{Title: "Back up", Commands: []string{"export", "restore"}},
 	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook"}},
 }

@@ -24,7 +24,7 @@ func (g globals) localLoopX() sharing.LoopX {
 
 func (e *env) joinCommand() *cli.Command {
 	return &cli.Command{
-		Name: "join", Usage: "work on another host's Goal, with an invitation from standard input",
+		Name: "join", Usage: "work on another host's Goal, by an invitation on standard input",
 		Description: "Run it in the project's folder, which may be a clone. It registers the Goal with\n" +
 			"LoopX, stores this host's token, and keeps a copy of what it replaces. There is\n" +
 			"no preview; work that the service lacks is refused. On a host that has joined,\n" +

@@ -258,6 +258,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
 		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
 	}
+	if row.Status == goalMoved { // the overview has shown the consequences
+		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return isServerCaveat(n.Label, n.Text) })
+	}
 	home, err := row.command.set.Home(row.Goal)
 	if err != nil || b.request.Command != cutover.CommandCutover {
 		return notes

@@ -38,7 +38,7 @@ func (e *env) rehearseCommand() *cli.Command {
 		Description: "The source is only read. Copies that would be production under another name are\n" +
 			"refused. The result is what cutover and promote take as --rehearsal.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH (legacy is the source or nothing)"},
+			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH; only a Goal in Markdown also has a legacy arm"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},
 			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},

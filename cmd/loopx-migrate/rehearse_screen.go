@@ -43,6 +43,9 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
+	if r.Result == evidence.Passed {
+		t.Rows = append(t.Rows, parityTable(r).Rows...)
+	}
 	add("Checks", summarizePassedChecks(r))
 	for _, weakness := range failures.KnownWeaknesses(r) {
 		add("Note", weakness)
@@ -61,6 +64,17 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	}
 	add("Not checked", joinFirstDistinct(unchecked))
 	return t
+}
+
+// parityTable leaves out the row of the arms, since each has a row of its own.
+func parityTable(r *evidence.Rehearsal) screen.Table {
+	var checks []parity.Check
+	for _, v := range r.Verdicts {
+		if v.By == "parity" {
+			checks = append(checks, parity.Check{Name: parity.CheckName(v.Check), Outcome: v.Outcome, Compared: v.Compared, Total: v.Total})
+		}
+	}
+	return wording.Parity(nil, checks)
 }
 
 // summarizePassedChecks counts the checks that passed, and how many of them ran LoopX's commands or its store

@@ -54,7 +54,7 @@ var layers = []layer{
 	{"internal/discovery", nouns + base + "internal/registry internal/transfer/record manifest fence hold goals", "the one search for all Goals of a machine; it changes nothing"},
 	{"internal/transfer/record", nouns + base + "manifest hold", "the intent of a restore or hand-over, for the engine to see"},
 	{"internal/transfer", nouns + base + "internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record internal/validation internal/lostserver", "restores and hand-overs go by the flow's protocol"},
-	{"internal/wording", nouns + "fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
+	{"internal/wording", nouns + "parity fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},

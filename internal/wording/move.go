@@ -16,6 +16,8 @@ type Move struct {
 	Registration fence.Registration
 	From, To     authority.Kind
 	Rollback     bool
+	// Done leaves out the warnings, which the preview has shown.
+	Done bool
 	// Several says that the notes apply to several Goals, so they name only folders that all Goals of the
 	// runtime root share.
 	Several bool
@@ -33,7 +35,9 @@ func (m Move) Consequences() (notes []cutover.Note) {
 	original, outside := folder.Retired(""), ""
 	if m.From == authority.KindLegacy {
 		original = folder.Frozen("")
-		add("Markdown", "the file's Todo sections become a display; edits there are erased")
+		if !m.Done {
+			add("Markdown", "the file's Todo sections become a display; edits there are erased")
+		}
 		if !pathname.Within(m.Place.SQLiteDir(), m.Registration.Project) {
 			outside = ", outside the project"
 		}
