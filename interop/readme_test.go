@@ -180,7 +180,7 @@ func firstBlock(t *testing.T, page, language, containing string) string {
 func TestREADMEOpening(t *testing.T) {
 	t.Parallel()
 	o := workForAnAfternoon(t)
-	loopxError, shown := firstBlock(t, "README.md", "text", ""), firstBlock(t, "README.md", "console", "")
+	loopxError, shown := firstBlock(t, "README.md", "text", "Canonical"), firstBlock(t, "README.md", "console", "")
 	if out, err := o.try(installed.loopx, "shop", append(todoAddWords("Too early"), "--goal-id", "shop")...); err == nil || !strings.Contains(out, loopxError) {
 		t.Fatalf("README shows the error %q, and LoopX says (%v)\n%s", loopxError, err, out)
 	}
@@ -215,4 +215,35 @@ func TestREADMEOpening(t *testing.T) {
 		}
 	}
 	o.loopx(installed.loopx, "shop", "task-lease", "acquire", "--todo-id", o.leased, "--owner", "ana", "--idempotency-key", "again")
+}
+
+// requireREADMEScreen types the command of one of README's screens, answers yes if it asks, and compares the screens.
+func requireREADMEScreen(t *testing.T, term terminal, command string) {
+	shown := firstBlock(t, "README.md", "console", "$ loopx-migrate "+command)
+	typed, _, _ := strings.Cut(strings.TrimPrefix(shown, "$ "), "\n")
+	term.await("$")
+	term.tmux("send", typed, "Enter")
+	if strings.Contains(typed, "--confirm") {
+		term.await("[y/N]")
+		term.tmux("send", "y", "Enter")
+	}
+	printed := strings.TrimSuffix(term.await("\n$"), "\n$")
+	varies := regexp.MustCompile(`[\d.]+ (m?s|[kM]B)\b|\s+\(\S*/loopx\)| --max-stall \S+`) // times, sizes and LoopX's path
+	if varies.ReplaceAllString(printed, "") != varies.ReplaceAllString(shown, "") {
+		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, printed)
+	}
+}
+
+func TestREADMERehearsal(t *testing.T) { // not parallel: the terminal waits only three minutes
+	o := workForAnAfternoon(t)
+	requireREADMEScreen(t, openTerminal(t, filepath.Join(o.home, "thesis"), o.env), "rehearse")
+}
+
+func TestREADMERollback(t *testing.T) {
+	t.Parallel()
+	g := newGoal(t, goalV1)
+	g.do(cutoverTo("sqlite")...)
+	g.add("later-work").done(t)
+	env := []string{"HOME=" + g.root, "TMPDIR=" + filepath.Join(installed.home, "tmp"), "PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}
+	requireREADMEScreen(t, openTerminal(t, filepath.Join(g.root, "project"), env), "rollback")
 }

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs the LoopX releases and the Node.js runtime that the interop tests run
 # against, into a private folder. Nothing outside that folder is written. Earlier
-# releases stand beside the current one, in FOLDER/loopx-VERSION: three for the short form
+# releases stand beside the current one, in FOLDER/loopx-VERSION: five for the short form
 # of the tests, and those of the whole matrix with LOOPX_MIGRATE_LONG=1.
 #
 #   scripts/interop-install.sh [FOLDER]      (default: .interop in the repository)
@@ -13,8 +13,8 @@
 set -u
 
 LOOPX_VERSION=2.1.1
-LOOPX_EARLIER='0.5.1 0.5.2 1.2.0'
-[ "${LOOPX_MIGRATE_LONG:-}" != 1 ] || LOOPX_EARLIER="$LOOPX_EARLIER 0.5.4 1.0.0 1.0.5 1.1.0 1.2.4 1.3.0 1.4.2 2.0.0"
+LOOPX_EARLIER='0.5.1 0.5.2 1.0.5 1.2.0 1.4.2'
+[ "${LOOPX_MIGRATE_LONG:-}" != 1 ] || LOOPX_EARLIER="$LOOPX_EARLIER 0.5.4 1.0.0 1.1.0 1.2.4 1.3.0 2.0.0"
 NODE_VERSION=24.21.0
 
 say()  { printf 'interop-install: %s\n' "$*" >&2; }
