@@ -53,7 +53,7 @@ func (m *manyGoals) wrap(script string) {
 	must(m.t, os.MkdirAll(filepath.Dir(path), 0o700))
 	must(m.t, os.WriteFile(path, fmt.Appendf(nil, `#!/bin/sh
 real='%s'
-[ "$1" = --version ] && exec "$real" "$@"
+case " $* " in " --version "|*" quota "*) exec "$real" "$@";; esac
 for word; do goal=${word#--goal-id=}; done
 cd "$HOME"
 await() { until [ -e "$1" ]; do sleep 0.05; done; }

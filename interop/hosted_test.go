@@ -275,7 +275,7 @@ func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.verified(c.db.Port()), fmt.Sprint(":", c.db.Port()), "", 1), fmt.Sprint("PGPORT=", c.db.Port())}
-	if text := c.works(env, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover); strings.Contains(text, "Agents can work") {
+	if text := c.works(env, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover); strings.Contains(text, "Agents can ") {
 		t.Errorf("the hook has no password, and the move says: %s", text)
 	}
 	c.fails(nil, agentWrite(), ".pgpass")

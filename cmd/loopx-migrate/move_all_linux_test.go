@@ -54,8 +54,9 @@ func TestAllFitsATerminal_Slow(t *testing.T) {
 	c := l.atTerminal(confirmOne+registry+" --all --wait 1s --progress plain").typeAfter("migrate, after", "").typeAfter("[y/N]", "y\n")
 	c.typeAfter("1 waiting for leases", "").expectExit(3, "next:")
 	for line := range strings.Lines(c.read) {
-		// A path is never broken, so that it can be copied.
-		if line = strings.TrimSpace(line); utf8.RuneCountInString(line) > 80 && !strings.Contains(line, dir) || strings.Contains(line, " blocked") {
+		line = strings.TrimSpace(line)
+		isCopied := strings.Contains(line, dir) || strings.HasPrefix(line, "loopx ") // a path or command is never broken
+		if utf8.RuneCountInString(line) > 80 && !isCopied || strings.Contains(line, " blocked") {
 			t.Errorf("%q in\n%s", line, c.read)
 		}
 	}

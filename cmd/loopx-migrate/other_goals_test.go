@@ -23,6 +23,7 @@ func TestAllMovesTheEnclosingProjectAndNamesTheRest(t *testing.T) {
 	l := newLaptop(t, 1)
 	inside, _ := l.unlistedProject(1)
 	l.unlistedProject(2)
+	l.unlistedProject(0) // it is listed as well
 	for _, named := range []string{"--registry=" + filepath.Join(l.home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.home, ".loopx")} {
 		if out := l.saysIn(inside, 0, named+" status --all", "g00"); strings.Contains(out, "Not included") {
 			t.Errorf("%s does not limit the search:\n%s", named, out)

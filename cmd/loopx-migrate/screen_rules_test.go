@@ -167,7 +167,7 @@ var (
 // parsePrintedCommands counts the commands on a screen, and returns the errors of those that the program cannot parse.
 func parsePrintedCommands(text string) (count int, err error) {
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
-	for _, match := range commandOnScreen.FindAllStringSubmatch(text, -1) {
+	for _, match := range commandOnScreen.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 		count++
 		words := shellWord.FindAllString(match[1]+match[2], -1)
 		for i, word := range words {
