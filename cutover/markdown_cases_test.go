@@ -156,7 +156,8 @@ func TestFilesNothingIsDropped(t *testing.T) {
 			before := fixture.TreeHash(t, r.dir)
 			_, err := r.try(freezeFiles())
 			refusal := hold.AsRefusal(err)
-			blocks := func(h hold.Hold) bool { return h.Code == c.refused && h.Record != "" && !h.Acceptable }
+			ownerDecides := name == "cut" // it looks like a Goal that never had a Todo
+			blocks := func(h hold.Hold) bool { return h.Code == c.refused && h.Record != "" && h.Acceptable == ownerDecides }
 			if refusal.Kind != hold.KindRefused || !slices.ContainsFunc(refusal.Holds, blocks) {
 				t.Errorf("%s: %v, %+v", name, err, refusal.Holds)
 			}

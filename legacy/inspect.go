@@ -309,7 +309,7 @@ func (d *Document) todoLookAlikeFinding(i int, t task, old *Row) Finding {
 	return f
 }
 
-// criticalFields are the fields that raise a hold if the two grammars read them differently.
+// criticalFields are the fields that block a migration if the two grammars read them differently.
 var criticalFields = []string{"todo_id", "role", "status", "claimed_by", "archive_state"}
 
 // compareRow reports the fields of one Todo that the two grammars read differently. It ignores the index,
@@ -334,7 +334,7 @@ func (g *Goal) compareRow(later, old *Row) {
 		}
 		weight := Note
 		if slices.Contains(criticalFields, name) {
-			weight = Acceptable
+			weight = Blocking
 		}
 		g.addFinding(Finding{Code: CodeReadingsDiffer, Weight: weight, TodoID: later.TodoID, Line: later.Line, Key: name,
 			Detail: "LoopX 0.5.1 and later releases read this field differently"})

@@ -98,7 +98,7 @@ func storeName[T ~string](kind T) string {
 // storeNameWithArticle returns a store's name for use in a sentence. Product names get no article.
 func storeNameWithArticle(kind authority.Kind) string {
 	name := storeName(kind)
-	if kind == authority.KindFile || strings.IndexFunc(name, unicode.IsLower) == 0 {
+	if strings.HasSuffix(name, "journal") || strings.IndexFunc(name, unicode.IsLower) == 0 {
 		return "the " + name
 	}
 	return name
