@@ -32,7 +32,11 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 	if has("shadow_outbox_pending") {
 		add("authority-shadow", "drain", onGoal) // it changes the revision that the rollback has to name
 	} else if has("shadow_capture_active") {
-		if revision := pl.readShadowRevision(); revision != "" {
+		journal := pl.readShadowJournal()
+		if strings.HasSuffix(journal.Text("schema_version"), "_v0") {
+			p.Notes = append(p.Notes, Note{"Shadow", "releases after LoopX 1.2.0 cannot end this capture: install 1.2.0 for the command below"})
+		}
+		if revision := journal.Text("provider_revision"); revision != "" {
 			add("coordination-shadow", "rollback", onGoal, "--provider-revision="+revision, "--execute")
 		}
 	}
@@ -45,17 +49,17 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 	}
 }
 
-// readShadowRevision returns the revision of the journal that LoopX's shadow capture writes, or "".
-func (pl planner) readShadowRevision() string {
+// readShadowJournal returns the journal that LoopX's shadow capture writes, or nil.
+func (pl planner) readShadowJournal() canonical.Map {
 	text, err := system.ReadFile(filepath.Join(pl.f.Place.Root(), "authority-shadow", "file-v0", filepath.Base(pl.f.Place.Journal())))
 	if err != nil {
-		return ""
+		return nil
 	}
 	journal, err := canonical.Append(nil, text)
-	if err != nil {
-		return ""
+	if err != nil || canonical.Kind(journal) != canonical.Object {
+		return nil
 	}
-	return canonical.Text(canonical.Member(journal, "provider_revision"))
+	return canonical.MapOf(journal)
 }
 
 func agentsAndClaimants(goal *legacy.Goal, registered []string) []string {

@@ -59,7 +59,8 @@ const startsShadow = "$old configure-goal --coordination-runtime-shadow-file --e
 func TestPrintedCommandEndsAShadowCapture(t *testing.T) {
 	t.Parallel()
 	m, move := turnCondition{inMarkdown: true, script: startsShadow}.prepare(t)
-	m.run(regexp.MustCompile(`(?m)^ +loopx coordination-shadow rollback .*`).FindString(m.expect(move, 3, "shadow_capture_active")))
+	preview := m.expect(move, 3, "shadow_capture_active", "install 1.2.0 for the command below")
+	m.run(`PATH=$(dirname $old):$PATH; ` + regexp.MustCompile(`(?m)^ +loopx coordination-shadow rollback .*`).FindString(preview))
 	m.expect(move, 0, "Agents can work")
 }
 
