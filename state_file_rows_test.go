@@ -173,3 +173,13 @@ func TestOnlyRowsThatLoopXRendersAreSaidToBeErased(t *testing.T) {
 		}
 	}
 }
+
+func TestADisplayWithoutTheLastActorIsNotEdited(t *testing.T) {
+	t.Parallel()
+	b := newBakery(t, fixture.BakeryState)
+	b.edit("todo_oven ", "todo_oven last_actor_agent_id=ana ")
+	b.run(leaveFiles)
+	b.run(project)
+	b.edit(" last_actor_agent_id=ana", "") // as LoopX 1.2 renders it
+	b.needsNothing()
+}

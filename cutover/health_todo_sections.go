@@ -107,7 +107,8 @@ func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, fou
 	release := x.findLoopXRelease(ctx)
 	untested := release != "" && !release.Known()
 	_, unparsed := legacy.Parse(state).Read(legacy.Later)
-	code, why, need := legacy.CodeStateUnreadable, "", "correct that in the state file"
+	var why string
+	code, need := legacy.CodeStateUnreadable, "correct that in the state file"
 	switch conflict := findMergeConflict(state); {
 	case conflict != nil:
 		code, why, need = legacy.CodeStateConflict, hold.AsRefusal(conflict).Sentence, "take either side of the conflict"

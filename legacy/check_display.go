@@ -84,7 +84,14 @@ func (d *Document) rowsOfRegion(r section) []*Row {
 // findChangedRow returns the first line at which a section's rows are not exactly its Todos in order, or 0.
 func findChangedRow(s section, rows []*Row, todos []canonical.Map) int {
 	for i, row := range rows {
-		if i == len(todos) || differingField(markdownFields(row.record()), markdownFields(todos[i])) != "" {
+		if i == len(todos) {
+			return row.Line
+		}
+		shown, stored := markdownFields(row.record()), markdownFields(todos[i])
+		if shown["last_actor_agent_id"] == nil { // LoopX 1.2 and 1.3 store it without showing it
+			delete(stored, "last_actor_agent_id")
+		}
+		if differingField(shown, stored) != "" {
 			return row.Line
 		}
 	}
