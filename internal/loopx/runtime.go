@@ -69,7 +69,7 @@ func (s *Session) StartRuntime(ctx context.Context, p Program) {
 	if interpreter == "" {
 		return
 	}
-	apart := *s
+	apart := s.AsTyped()
 	apart.command, apart.needsCleanShutdown = []string{interpreter}, &atomic.Bool{} // its failure needs no clean shutdown
 	if p.python != nil && p.python.Env["PATH"] != "" {                              // a version manager's shim may choose Node.js
 		apart.Env = append(slices.Clone(s.Env), "PATH="+p.python.Env["PATH"])
