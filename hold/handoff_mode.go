@@ -82,7 +82,7 @@ func unregisteredOwnerHolds(goal *legacy.Goal, agents []string) (holds []Hold) {
 	for _, row := range goal.Listing.Rows {
 		if owner := row.Fields.Text("claimed_by"); owner != "" && !row.Archived && !row.Done && !slices.Contains(agents, owner) {
 			holds = append(holds, Hold{Code: "claim_owner_not_registered", Record: row.TodoID, Acceptable: true,
-				Detail: owner + " claimed this Todo but is not an agent of the Goal; the claim stays, and keeps other agents from the Todo"})
+				Detail: "the agent " + owner + " claimed this Todo but is not registered; the claim stays, and keeps other agents from the Todo"})
 		}
 	}
 	return holds

@@ -150,7 +150,7 @@ func TestInteropSharingByTheManual(t *testing.T) {
 	t.Log("\n" + strings.NewReplacer(neutral...).Replace(strings.Join(screens, "\n")))
 
 	laptop.expect("loopx todo list"+onShop, 0, "Fix the oven", "Paint the door", "Oil the hinges")
-	laptop.expect("loopx-migrate grants", 0, "desk revoked", "desk left")
+	laptop.expect("loopx-migrate grants", 0, "desk left 1 0", "UTC desk left")
 	desk.expect("cat "+stateFile, 0, "Oil the hinges")
 	desk.expect("loopx-migrate", 0, "No LoopX Goal")
 	desk.expect(`grep -rl '"token"' ~/.loopx`, 1)

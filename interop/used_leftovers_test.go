@@ -94,12 +94,15 @@ func TestLongAllUsedGoalsOfAHome(t *testing.T) {
 		all = append(all, u)
 	}
 	owner.run("mkdir ~/gone && cd ~/gone && " + earlier("1.2.0") + " bootstrap --project . --objective Bake --goal-id gone && rm -r ~/gone")
-	owner.expect("cd && loopx-migrate", 6, "loopx-migrate cutover --all --to sqlite")
+	if first := owner.expect("cd && loopx-migrate", 6, "loopx-migrate cutover --all --to sqlite"); strings.Contains(first, "state_file_edited") {
+		t.Errorf("nobody has edited the display of a journal:\n%s", first)
+	}
 
 	term := openTerminal(t, owner.home, owner.env)
 	term.tmux("resize-window", "-y", "300")
+	const limit = " --max-stall 5m" // on a busy machine the default would undo a move now and then
 	screen := term.await("$")
-	for keys := "loopx-migrate cutover --all --to sqlite --confirm"; !strings.HasSuffix(screen, "\n$"); {
+	for keys := "loopx-migrate cutover --all --to sqlite --confirm" + limit; !strings.HasSuffix(screen, "\n$"); {
 		term.tmux("send", keys, "Enter")
 		screen = term.awaitMatch(func(now, before string) bool {
 			return now != before && regexp.MustCompile(`(\[y/N\]|Enter: [a-z_ ]+\]|\n\$)$`).MatchString(now)

@@ -118,7 +118,7 @@ func (c turnCondition) prepare(t *testing.T) (m teammate, move string) {
 	m = newOwner(t, "desk")
 	m.env = append(m.env, "old="+earlier("1.2.0"), "state="+oldStateFile, "root="+filepath.Join(m.home, ".codex", "loopx"))
 	m.run("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
-	move = migrates + " --accept loopx_no_turn --reason test"
+	move = migrates + " --accept loopx_no_turn --owner ops --reason test"
 	if !c.inMarkdown {
 		m.run(migrates + " --no-loopx-check && loopx " + addsTodo + "'Buy flour'")
 		move = "loopx-migrate cutover --to file --max-stall 5m --yes" + onShop

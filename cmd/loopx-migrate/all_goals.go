@@ -186,12 +186,13 @@ func (r *goalRow) needsCutover() bool {
 }
 
 // commandForBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
-// Goals need a cutover, and cutover --all would move no other Goal, it returns that command instead.
+// Goals need a cutover, and cutover --all would move no Goal that was put where it is on purpose, it returns that command instead.
 func (e *env) commandForBlockedGoals(stopped, all []*goalRow) []string {
 	first := stopped[0]
 	shouldStay := func(r *goalRow) bool {
 		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.answer.Refusal != nil
-		return !r.needsCutover() && r.store != authority.KindSQLite && !isBlocked
+		isUnmigrated := slices.Index(r.answer.Next, cutover.CommandCutover) == 0 && r.store != authority.KindPostgreSQL
+		return !isUnmigrated && r.store != authority.KindSQLite && !isBlocked
 	}
 	if len(stopped) == 1 || !first.needsCutover() || slices.ContainsFunc(all, shouldStay) {
 		if goal, err := migrate.Open(e.optionsWithLocation(e.globals)); err == nil && goal.Found == first.command.choice {

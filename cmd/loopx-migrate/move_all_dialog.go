@@ -200,7 +200,9 @@ func (b *batch) overviewTables() []screen.Table {
 	for _, row := range b.rowsWithStatus(goalBlocked) {
 		held = append(held, planOf(row.answer))
 	}
-	notes := b.notesTable(slices.Concat(b.rowsWithStatus(goalReady), b.rowsShownAs(goalWaiting), b.rowsShownAs(goalUnconfirmed)))
+	notes := b.notesTable(slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool {
+		return r.Status == goalSkipped || r.shownStatus() == goalBlocked
+	}))
 	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, wording.CommandTables(held...), []screen.Table{notes})
 }
 
