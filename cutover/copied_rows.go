@@ -47,7 +47,7 @@ func (f *Flow) renderStateFileAfterImport(ctx context.Context, r Request, result
 	case err != nil:
 		return []Note{{"Warning", "the state file may show Todos twice (" + hold.AsRefusal(err).Sentence + "); `loopx-migrate project --confirm` updates it"}}
 	case saved != "":
-		return []Note{{stateFileLabel, "its rows are now in LoopX's sections; the old file is saved in the migration folder"}}
+		return []Note{{stateFileLabel, "its rows are now in LoopX's sections; the old file is saved beside the original"}}
 	}
 	return nil
 }

@@ -3,8 +3,10 @@ package cutover
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -22,16 +24,23 @@ func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, la
 		return ctx.Err()
 	}
 	for _, fault := range forecast.Faults {
-		where, path := "the state file", pl.f.Registration.StateFile
+		at := pl.f.Registration
+		where, path := "the state file", at.StateFile
+		if inProject, err := filepath.Rel(at.Project, path); err == nil && filepath.IsLocal(inProject) {
+			where = inProject
+		}
 		if line := findLineOfTodo(path, fault.TodoID); line != "" {
-			where, path = "line "+line+" of "+where, path+":"+line
+			where, path = "line "+line+" of "+where+" or the metadata below it", path+":"+line
 		}
 		quote := strconv.Quote(fault.Message)
 		if forecast.LostByMove {
 			p.Holds = append(p.Holds, hold.Hold{Code: "loopx_no_turn", Record: cmp.Or(fault.TodoID, p.GoalID), Acceptable: true, Local: "[" + path + "]",
 				Detail: "after the move, " + c.Name() + " would give agents no turn: " + quote})
 		} else {
-			p.Notes = append(p.Notes, Note{"Turns", "LoopX gives no turn for ordinary work: " + quote + ". Mend " + where + " now, while it can be edited"})
+			if strings.Contains(fault.Message, "registered") {
+				quote += " (registered: " + cmp.Or(strings.Join(at.Agents, ", "), "none") + ")"
+			}
+			p.Notes = append(p.Notes, Note{"Warning", "LoopX gives no turn for ordinary work: " + quote + ". Mend " + where + " before you migrate, while it can be edited"})
 		}
 	}
 	p.Holds = hold.OncePerRecord(p.Holds)

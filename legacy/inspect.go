@@ -184,7 +184,7 @@ func (g *Goal) inspectRow(row *Row) {
 		add(CodeRoleContradicts, Note, "the line says "+role+"; the section counts")
 	}
 	if box, _ := parseTask(g.Document.lineText(row.Line - 1)); box.status() == "done" && !row.Done || box.status() == "open" && row.Status == "done" {
-		add("box_contradicts_status", Note, "its box disagrees with status="+row.Status+"; LoopX goes by the status, and its next write resets the box")
+		add("box_contradicts_status", Note, "its box disagrees with status="+row.Status+"; LoopX goes by the status and will reset the box, so change the status if you meant it")
 	}
 	for _, line := range row.metadataReadAsText {
 		g.addFinding(Finding{Code: CodeMetadataIsText, TodoID: row.TodoID, Line: line, Detail: "no key of this metadata has a value, so LoopX reads the comment as text"})

@@ -48,6 +48,9 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	if move.Done { // the preview has shown them
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return isServerCaveat(row.Cells[0], row.Cells[1]) })
 	}
+	if move.Done && result.LoopX != nil && result.LoopX.Turn.Withheld != "" {
+		t.Add("Turns", result.LoopX.Turn.Withheld+"; `loopx status` says what the Goal waits for")
+	}
 	var added screen.Table
 	for _, note := range move.Consequences() {
 		added.Add(note.Label, note.Text)

@@ -32,6 +32,8 @@ type Report struct {
 type Turn struct {
 	Given           bool // unless the Goal's own rules withhold it, as a gate does
 	Refusal, Remedy string
+	// Withheld says why a healthy Goal gets no ordinary turn now, as a clause.
+	Withheld string
 }
 
 // Values of Report.Status.

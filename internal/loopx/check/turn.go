@@ -179,6 +179,9 @@ func findTodoID(message string) string {
 func (c Checker) addTurn(ctx context.Context, report *loopx.Report, kind authority.Kind, turn string, err error) *loopx.Report {
 	if err == nil {
 		report.Turn.Given = turn != ""
+		if why, isWithheld := strings.CutPrefix(turn, "; "); isWithheld {
+			report.Turn.Withheld = why
+		}
 		return report
 	}
 	failed := c.failureReport(ctx, kind, err)
