@@ -36,13 +36,14 @@ func (e *env) rehearseCommand() *cli.Command {
 		Name:  "rehearse",
 		Usage: "try a migration and its rollback on disposable copies",
 		Description: "The source is only read. Copies that would be production under another name are\n" +
-			"refused. The result is what cutover and promote take as --rehearsal.",
+			"refused. The result is what cutover and promote take as --rehearsal.\n" +
+			"To test a changed LoopX, name its program with --loopx PATH.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "arms", Value: "file,sqlite", Usage: "`KINDS` to rehearse beside the source's own: file, sqlite, postgresql, nokv:WORKBENCH; only a Goal in Markdown also has a legacy arm"},
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for the postgresql arm; without it a private server is started"},
 			&cli.StringSliceFlag{Name: "production", Usage: "a `PATH|URL` that no copy may be (can be repeated)"},
 			&cli.StringFlag{Name: "workload", Usage: "`FILE` of operations, or recorded: the end of the source's own history"},
-			&cli.IntFlag{Name: "operations", Value: rehearsal.DefaultOperations, Usage: "length `N` of the built-in or the recorded workload"},
+			&cli.IntFlag{Name: "operations", Value: rehearsal.DefaultOperations, Usage: "length `N` of the recorded workload, or of the built-in one, rounded up to whole cycles"},
 			&cli.DurationFlag{Name: "max-stall", Value: time.Minute, Usage: "the longest downtime `TIME` that the promotion may cause"},
 			&cli.StringFlag{Name: "work-dir", Usage: "make the copies in this `DIR` instead of the system's folder for temporary files"},
 			&cli.StringFlag{Name: "out", Usage: "write the result to `FILE`, which must not be there yet"},
