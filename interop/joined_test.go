@@ -88,7 +88,7 @@ func TestLongJoinInClones(t *testing.T) {
 	desk.invite("loopx-migrate", "again", address, m)
 	m.run("rm -rf ~/" + shop + " && " + clone + " && " + joins)
 	works(m)
-	desk.expect("loopx-migrate grants", 0, "busy revoked", "again joined")
+	desk.expect("loopx-migrate grants", 0, "busy left", "again joined")
 	desk.invite("loopx-migrate", "itself", address, desk)
 	desk.expect(joins, 3, "serves "+shop+" itself")
 }
