@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -68,6 +69,10 @@ func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state [
 	stores := []manifest.Binding{seen.Authority()}
 	if m := seen.Snapshot.Manifest; m != nil {
 		stores = append(stores, m.Source, m.Target)
+	}
+	givenUp, _ := lostserver.List(manifest.Open(g.Place)) // status reports a list that cannot be read
+	for _, server := range givenUp {
+		stores = append(stores, manifest.Binding{Kind: authority.KindPostgreSQL, Identity: server.Identity})
 	}
 	for _, store := range stores {
 		if strings.HasPrefix(string(revision), string(store.Identity)+":") {

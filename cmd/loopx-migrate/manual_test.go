@@ -72,7 +72,7 @@ func TestManualTasks_Slow(t *testing.T) {
 			t.Parallel()
 			project := filepath.Join(fixture.Copy(t, task.goal), "project")
 			env := append(os.Environ(), "HOME="+t.TempDir(), "LOOPX_MIGRATE_REGISTRY="+project+"/.loopx/registry.json")
-			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse", " rehearse --operations 20",
+			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse --out", " rehearse --operations 20 --out",
 				" cutover", " cutover" + task.answers, "-- loopx ", "-- echo "}
 			if task.endsIn == "PostgreSQL" {
 				db := pgtest.New(t)
