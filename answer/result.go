@@ -30,7 +30,8 @@ func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *A
 	if result.Health != nil {
 		a.Fact("health", *result.Health)
 	}
-	if a.Fact("effect", result.Effect); result.Effect != "" {
+	a.Fact("effect", result.Effect)
+	if result.Effect != "" {
 		a.Effect = view.Sentence(result.Effect)
 	}
 	switch {
@@ -83,7 +84,8 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	var done screen.Table
 	if rest["outage_ms"] != "" {
 		goal, to := cmp.Or(l.Goal, "the Goal"), result.Authority().Called()
-		if a.Sentence = "Migrated " + goal + " to " + to + "."; result.Phase == manifest.PhaseRolledBack {
+		a.Sentence = "Migrated " + goal + " to " + to + "."
+		if result.Phase == manifest.PhaseRolledBack {
 			a.Sentence = "Rolled " + goal + " back to " + to + "."
 		}
 		a.authorityChanged, done = true, migrationSummary(rest, result.Downtime())

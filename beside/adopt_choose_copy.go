@@ -113,7 +113,8 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	if err == nil {
 		var inServer reconcile.Copy
 		inServer, err = reconcile.ReadServer(ctx, g, a.serverRef, a.serverState)
-		if inServer.Selected = a.selectorNamesServer(); inServer.End() > 0 || inServer.Damaged {
+		inServer.Selected = a.selectorNamesServer()
+		if inServer.End() > 0 || inServer.Damaged {
 			copies = append(copies, inServer)
 		}
 	}

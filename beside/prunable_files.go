@@ -81,7 +81,8 @@ func newLeftoverSurvey(ctx context.Context, f *cutover.Flow) (s *leftoverSurvey,
 	closed, err := f.Folder.Closed()
 	for _, id := range closed {
 		snap, failed := f.Folder.LoadClosed(id)
-		if err = errors.Join(err, failed); snap.Manifest != nil {
+		err = errors.Join(err, failed)
+		if snap.Manifest != nil {
 			s.manifests[id] = snap.Manifest
 		}
 	}
@@ -113,7 +114,8 @@ func (s *leftoverSurvey) listLeftovers(ctx context.Context, wanted func(name str
 			if l.Needed, err = s.reasonToKeep(ctx, &l); err != nil {
 				return nil, err
 			}
-			if l.What = l.description(); l.Needed == "" && s.isNeededForRollback(&l) {
+			l.What = l.description()
+			if l.Needed == "" && s.isNeededForRollback(&l) {
 				l.Needed, l.Hold = "a rollback needs it", holdRollbackGivenUp
 			}
 			all = append(all, l)

@@ -45,7 +45,8 @@ func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr
 		return saveErr
 	}
 	kind := r.direction().fromKind
-	if err := r.performAbort(context.WithoutCancel(ctx)); !r.oldStoreWritable {
+	err := r.performAbort(context.WithoutCancel(ctx))
+	if !r.oldStoreWritable {
 		return errors.Join(saveErr, err)
 	}
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: saveErr,

@@ -173,7 +173,8 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 		h.downgradeAnswer(no, h.Reason, "its server is unreachable")
 		h.Cause = cause
 	}
-	if x.checkSharedGoal(); h.Joined && h.err != nil {
+	x.checkSharedGoal()
+	if h.Joined && h.err != nil {
 		h.Cause = hold.AsRefusal(h.err).Sentence
 	}
 	if x.checkRegistryOfJoinedHost() {

@@ -28,15 +28,18 @@ func (x examination) checkLoopXCanUseGoal(ctx context.Context, head authority.He
 	if known != nil && known.Remedy != "" && freshReport != nil && freshReport.Status != loopx.NotChecked && !freshReport.Unusable() {
 		h.warn(known.Reason, "agents can work only until LoopX's background process ends: "+known.Summary)
 	}
-	if h.LoopX = known; freshReport != nil {
-		if h.LoopX = freshReport; freshReport.Tells() {
+	h.LoopX = known
+	if freshReport != nil {
+		h.LoopX = freshReport
+		if freshReport.Tells() {
 			known = freshReport
 		}
 	}
 	if x.checkHook(freshReport) {
 		return
 	}
-	if x.checkHookCanLogIn(ctx, freshReport); known == nil || !x.Position.Live() {
+	x.checkHookCanLogIn(ctx, freshReport)
+	if known == nil || !x.Position.Live() {
 		return
 	}
 	recheck := Request{Command: "status", CheckLoopX: true}

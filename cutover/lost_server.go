@@ -40,7 +40,8 @@ func (f *Flow) askGivenUpServers(ctx context.Context) (report func(*Status)) {
 		case <-patience:
 		}
 		cancel()
-		if <-answered; err != nil {
+		<-answered
+		if err != nil {
 			s.Health.warn(hold.AsRefusal(err).Reason, "the list of lost servers, "+lostserver.FileName+", cannot be read: "+hold.AsRefusal(err).Sentence)
 		}
 		for _, server := range servers {

@@ -35,7 +35,8 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	// The cursor is left out: the whole history must fit the target, even if part is copied already.
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
 	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
-		if p.clearsTarget = true; old.MigrationID != p.MigrationID {
+		p.clearsTarget = true
+		if old.MigrationID != p.MigrationID {
 			p.Effects = append(p.Effects, "quarantine the copy that migration "+old.MigrationID+" left in "+target.Kind.Called()+"; it was never published")
 			p.Notes = append(p.Notes, Note{"Old copy", "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"})
 		}

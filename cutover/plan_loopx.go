@@ -121,7 +121,8 @@ func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspe
 	}
 	p := Plan{Holds: slices.Clone(inspection.Holds)}
 	layout := loopx.Layout{Kind: inspection.Stores[live].Kind, Selected: true, Fence: inspection.Observation.WriterFence.Schema}
-	if _, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false); len(p.Holds) < len(inspection.Holds) {
+	_, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false)
+	if len(p.Holds) < len(inspection.Holds) {
 		inspection.Holds = p.Holds
 		inspection.updateStateAndNextSteps(slices.DeleteFunc(inspection.sight.Holds, isUnknownFieldsHold))
 	}

@@ -169,7 +169,8 @@ func (r *run) preCopyRollback(ctx context.Context, d direction) error {
 	if err != nil {
 		return err
 	}
-	if r.report = &report; report.Verdict != parity.Qualified {
+	r.report = &report
+	if report.Verdict != parity.Qualified {
 		return rollbackCopyDiffersError()
 	}
 	r.newVerified, r.comparedBeforeFreeze = &built, true

@@ -33,7 +33,8 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	if checked != nil && !checked.Turn.Given && h.Answer == yes { // LoopX was not asked about a turn, or did not tell
 		h.Summary = "agents can write to " + h.describeGoal()
 	}
-	if result.Health, result.Agents = &h, h.Agents; err == nil {
+	result.Health, result.Agents = &h, h.Agents
+	if err == nil {
 		// Use the status's next steps only if the Goal is otherwise idle and has a problem that stops agents.
 		// In all other cases the command's own suggestion stays: the next step of an open migration, or a
 		// rollback after a finished one.

@@ -266,7 +266,8 @@ func (d direction) compareStoresForRollback(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if d.run.report = &report; report.Verdict != parity.Qualified {
+		d.run.report = &report
+		if report.Verdict != parity.Qualified {
 			return rollbackCopyDiffersError()
 		}
 	}
@@ -456,7 +457,8 @@ func (d direction) verifyOldStoreAndTestFreeze(ctx context.Context) (p side.Proo
 		_, _ = try()
 	}()
 	defer func() {
-		if found, failed := try(); err == nil {
+		found, failed := try()
+		if err == nil {
 			err = d.checkTestWriteRefused(found, failed)
 		}
 	}()

@@ -40,8 +40,11 @@ func Look(ctx context.Context, ids []string, flows Flows) (found []State, err er
 			return nil, err
 		} else if err != nil {
 			s.Health = cutover.Unexamined(id, err)
-		} else if s, _ = flow.Status(ctx); ctx.Err() != nil { // any other error is reported in s.Health
-			return nil, ctx.Err()
+		} else {
+			s, _ = flow.Status(ctx) // s.Health reports the error
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
 		}
 		state := State{Goal: id, Authority: string(s.Verdict.Kind), State: s.State, Live: s.Health.Live, Health: &s.Health}
 		switch {

@@ -33,7 +33,8 @@ func UnholdableInNoKV(document authority.NoKVDocument) func(authority.Row) []Hol
 		if document.Full != 0 {
 			return nil // an earlier commit was already reported
 		}
-		if document.Add(row.Transaction); document.Full == 0 {
+		document.Add(row.Transaction)
+		if document.Full == 0 {
 			return nil
 		}
 		return []Hold{{Code: string(authority.ReasonCapacity), Record: row.OperationID, Cursor: row.Cursor,

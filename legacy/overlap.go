@@ -66,7 +66,8 @@ func segmentKey(segment string) string {
 
 func (t *scopeTree) add(scope []string, lease int) {
 	for _, segment := range scope {
-		if t.below = min(t.below, lease); segment == "**" {
+		t.below = min(t.below, lease)
+		if segment == "**" {
 			break
 		}
 		key := segmentKey(segment)

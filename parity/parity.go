@@ -119,7 +119,8 @@ func newComparison(arms []Arm, options Options) (*comparison, error) {
 		}
 		names[arm.Name] = true
 		s := &armState{Arm: arm, digestBefore: arm.Before}
-		if c.sides = append(c.sides, s); s.hasHistory() {
+		c.sides = append(c.sides, s)
+		if s.hasHistory() {
 			c.withHistory = append(c.withHistory, s)
 		}
 	}

@@ -217,7 +217,8 @@ func (t *trial) compareTodoList(ctx context.Context, name string, list loopx.Rep
 	}
 	v := newVerdict(name, t.arm)
 	defer func() { t.run.report.Verdicts = append(t.run.report.Verdicts, v.CheckVerdict) }()
-	if v.compareValue("error_code", "", t.Refusal(list)); v.Total > 0 {
+	v.compareValue("error_code", "", t.Refusal(list))
+	if v.Total > 0 {
 		return nil
 	}
 	h := head.Of(now.Projection)

@@ -205,7 +205,8 @@ func (h *workloadRunner) scanRecentRows(ctx context.Context, o Operation) (strin
 			rows++
 			seen = fmt.Appendf(seen, "%d %q %s %s %s\n", row.Cursor-h.base, row.OperationID, row.Events, row.Receipts, authority.DigestOf(row.Projection))
 		}
-		if after = page.Next; !page.HasMore {
+		after = page.Next
+		if !page.HasMore {
 			return fmt.Sprintf("read %d rows sha256:%s", rows, authority.DigestOf(seen)), nil
 		}
 	}

@@ -162,7 +162,8 @@ func summarizeHealth(ctx context.Context, flow *cutover.Flow) *evidence.Health {
 		}
 	}
 	if r := s.Health.LoopX; r != nil {
-		if h.LoopX, h.CheckedAt = string(r.Version), r.CheckedAt; r.Unusable() && !r.CheckedAt.IsZero() {
+		h.LoopX, h.CheckedAt = string(r.Version), r.CheckedAt
+		if r.Unusable() && !r.CheckedAt.IsZero() {
 			h.Check = "failed"
 		} else if !r.CheckedAt.IsZero() {
 			h.Check = "passed"

@@ -78,7 +78,8 @@ func revertLeasesInMemory(base *legacy.Files, kept legacy.Files) ([]string, hold
 		if !strings.HasSuffix(e.Name, ".json") || strings.Contains(e.Name, ".lock") || isThere == wasThere && bytes.Equal(now.Bytes, then.Bytes) {
 			continue
 		}
-		if names = append(names, e.Name); !e.Regular {
+		names = append(names, e.Name)
+		if !e.Regular {
 			h.Acceptable, h.Detail = false, "a link or folder has the name of a lease file; move it away"
 		}
 	}

@@ -110,7 +110,8 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	known, _ := g.Folder.Seen() // damage to this file is reported separately, and is not the store's fault
 	ref.Marked = known.Cursor
 	glance, err := g.Stores.Glance(ctx, ref)
-	if result.Mark = glance.Mark; ref.Kind == authority.KindFile {
+	result.Mark = glance.Mark
+	if ref.Kind == authority.KindFile {
 		result.Mark = string(glance.End.Revision)
 	}
 	if err == nil && result.At[0] == OwnPlace && glance.Candidate == "" {

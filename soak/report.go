@@ -90,7 +90,8 @@ func Look(ctx context.Context, dir string, stores side.Stores) (Report, error) {
 		return r, nil
 	}
 	c, err := auditStore(ctx, stores, p.storeRef(dir, a.storeSuffix), a.receipts)
-	if r.Check = &c; c.Err() != nil {
+	r.Check = &c
+	if c.Err() != nil {
 		r.Verdict = SoakFailed
 	}
 	return r, err

@@ -39,7 +39,8 @@ type Check struct {
 // addFinding counts a finding, and lists it unless maxListedFindings are already listed.
 func (c *Check) addFinding(f Finding) {
 	f.Check = c.Name
-	if c.Total++; len(c.Findings) < maxListedFindings {
+	c.Total++
+	if len(c.Findings) < maxListedFindings {
 		c.Findings = append(c.Findings, f)
 	}
 }

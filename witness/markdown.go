@@ -192,7 +192,8 @@ func (m *markdown) sectionRoles() ([]string, error) {
 			if found == nil || (found[2] == "begin") != (role == "") || role != "" && role != found[1] {
 				return nil, fileDefect("format", "line "+itoa(i+1), "a region marker does not fit")
 			}
-			if role = found[1]; found[2] == "end" {
+			role = found[1]
+			if found[2] == "end" {
 				role = ""
 			}
 		case marked && is && role != "":

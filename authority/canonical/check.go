@@ -75,7 +75,8 @@ func scanCanonical(src []byte) scanResult {
 func canonicalPrefixLength(src []byte) int {
 	s := newScanner(src)
 	defer s.release()
-	if s.prefix = true; !s.scanDocument() {
+	s.prefix = true
+	if !s.scanDocument() {
 		return 0
 	}
 	return s.pos

@@ -215,7 +215,8 @@ func longStringEnd(src []byte, i int) int {
 		for slashes < n && src[i+n-1-slashes] == '\\' {
 			slashes++
 		}
-		if i += n + 1; slashes%2 == 0 {
+		i += n + 1
+		if slashes%2 == 0 {
 			return i
 		}
 	}

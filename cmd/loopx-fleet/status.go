@@ -63,9 +63,13 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 		}
 		last := *e.answer
 		*e.answer = answer{command: "status"}
-		if next := e.showStatusOnce(ctx, l, plan); len(e.answer.headlines) > 0 {
+		next := e.showStatusOnce(ctx, l, plan)
+		if len(e.answer.headlines) > 0 {
 			err = next
-		} else if *e.answer = last; ctx.Err() == nil { // keep the last screen: the database may become reachable again
+			continue
+		}
+		*e.answer = last // keep the last screen: the database may become reachable again
+		if ctx.Err() == nil {
 			e.answer.sentence = "The last refresh failed: " + hold.AsRefusal(next).Sentence + "."
 		}
 	}
@@ -160,7 +164,8 @@ func (e *env) listHosts(ctx context.Context, _ *cli.Context, l *ledger.Ledger) e
 		table.Mark(problem != "", h.Host, strconv.Itoa(goals), said)
 	}
 	e.answer.addFact("hosts", s.Hosts)
-	if e.answer.sentence = fmt.Sprintf("Hosts: %d.", len(s.Hosts)); len(s.Hosts) > 0 {
+	e.answer.sentence = fmt.Sprintf("Hosts: %d.", len(s.Hosts))
+	if len(s.Hosts) > 0 {
 		e.answer.tables = []screen.Table{table}
 	}
 	return nil

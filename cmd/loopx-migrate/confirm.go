@@ -84,10 +84,12 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	if err == nil {
 		preview, err = d.confirmAndExecute(ctx, s, preview)
 	}
-	if e.globals.Choice = s.choice; err != nil {
+	e.globals.Choice = s.choice
+	if err != nil {
 		return &answer.Answer{Goal: s.choice.GoalID, Effect: d.describeChangesMade()}, err
 	}
-	if g.Choice = s.choice; d.prompt != nil && preview.Refusal == nil {
+	g.Choice = s.choice
+	if d.prompt != nil && preview.Refusal == nil {
 		d.offerHookAfterCommand(ctx, c, g, s, preview)
 	}
 	if preview.Refusal != nil && d.effect != "" {

@@ -185,7 +185,8 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	if words.WantsJSON(args[:end], set) {
 		mode = outputJSON
 	}
-	if e.outputMode = mode; mode == outputJSON {
+	e.outputMode = mode
+	if mode == outputJSON {
 		e.progress.Mute()
 	}
 	switch {

@@ -47,7 +47,8 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 		if execute {
 			a.Status, a.Sentence = answer.Done, "Wrote no backup, since every Goal was handed over or is served by another host."
 		}
-		if a.Show(append([]screen.Table{backupsTable(rows)}, omitted...)...); len(ready) > 0 {
+		a.Show(append([]screen.Table{backupsTable(rows)}, omitted...)...)
+		if len(ready) > 0 {
 			a.Next = append(slices.Clone(e.words), "--yes")
 		}
 		return a, firstBackupError(a, rows)
@@ -61,7 +62,8 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 	}
 	written := 0
 	for _, row := range ready {
-		if row.recordResult(goalFailed, row.command.executePreview(ctx, row.answer)); row.answer.Refusal == nil {
+		row.recordResult(goalFailed, row.command.executePreview(ctx, row.answer))
+		if row.answer.Refusal == nil {
 			row.Status, written = answer.Done, written+1
 		} else if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -86,7 +88,8 @@ func (e *env) findGoalsToBackUp(g globals) (rows []*goalRow, err error) {
 	}
 	for _, found := range all {
 		row := &goalRow{Goal: found.ID}
-		if rows = append(rows, row); found.Set != nil {
+		rows = append(rows, row)
+		if found.Set != nil {
 			row.command = e.newGoalRows([]discovery.Found{found})[0].command
 			continue
 		}

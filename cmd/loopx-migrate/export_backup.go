@@ -20,7 +20,8 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	if c.IsSet("from") || c.IsSet("through") {
 		return nil, usageError("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
 	}
-	if r.Backup = pathname.Expand(file); isStdoutPath(file) {
+	r.Backup = pathname.Expand(file)
+	if isStdoutPath(file) {
 		r.Backup = backup.Stdio
 	}
 	// Do not create the folder: if a drive is not mounted, the backup would go to the disk below its mount

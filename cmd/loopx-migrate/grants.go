@@ -156,7 +156,8 @@ func summarizeAgents(invited, registered []string) string {
 // root. If they name only stores by URL, the permissions of the file system and the database server apply
 // instead.
 func (e *env) checkGrant(ctx context.Context, g globals, r cutover.Request) error {
-	if g.Choice = e.globals.Choice; g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
+	g.Choice = e.globals.Choice
+	if g.GoalID == "" || g.RuntimeRoot == "" && g.Registry == "" {
 		return nil
 	}
 	flow, err := e.openFlow(g)

@@ -47,7 +47,8 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	switch {
 	case !r.Execute:
 		a.Show(e.hookTable(title, plan))
-		if a.Next = []string{"hook"}; remove {
+		a.Next = []string{"hook"}
+		if remove {
 			a.Next = append(a.Next, "--remove")
 		}
 		a.Next = append(a.Next, "--operation-id", r.OperationID, "--plan-digest", digest, "--execute")

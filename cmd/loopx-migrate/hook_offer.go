@@ -57,7 +57,8 @@ func (e *env) offerHook(ctx context.Context, g globals, flow *cutover.Flow, ask 
 	if canExecute(result) {
 		d.printLine(strings.TrimSuffix(text, hookRemedy))
 		d.printLine("")
-		if d.printNewRows(result.Tables...); d.askForConfirmation(ctx, "Install the hook now?") != nil {
+		d.printNewRows(result.Tables...)
+		if d.askForConfirmation(ctx, "Install the hook now?") != nil {
 			return state, text
 		}
 		result = s.executePreview(ctx, result)

@@ -116,7 +116,8 @@ func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
 		if err != nil {
 			return side.Ref{}, err
 		}
-		if g.GoalID = h.Place.GoalID(); at.Own() {
+		g.GoalID = h.Place.GoalID()
+		if at.Own() {
 			place = &h.Place
 		}
 	}

@@ -68,7 +68,8 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 	}
 	a.Show(e.storeInspectionTables(seen)...)
 	a.Show(view.Holds(seen.Holds, e.details), view.Programs(found))
-	if a.Headline = a.Sentence; refused != nil {
+	a.Headline = a.Sentence
+	if refused != nil {
 		a.Headline = ""
 		if len(a.Tables) > 0 {
 			a.Headline = flow.Place.GoalID() + " cannot be moved now."

@@ -57,7 +57,8 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 		fmt.Sprintf(done, invitation.GoalID, invitation.Address, goal.Host),
 		"Agents of all hosts: " + cmp.Or(strings.Join(goal.Agents, ", "), "none yet") + ".",
 	}
-	if a.Fact("quarantine", goal.Kept); goal.Kept != "" {
+	a.Fact("quarantine", goal.Kept)
+	if goal.Kept != "" {
 		lines = append(lines, "Copies of the files that were here are in "+goal.Kept)
 	}
 	if goal.Warnings != nil {

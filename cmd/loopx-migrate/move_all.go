@@ -209,7 +209,8 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	default:
 		return true
 	}
-	if row.Facts = map[string]any{"health": s.Health}; s.Health.Answer == "no" {
+	row.Facts = map[string]any{"health": s.Health}
+	if s.Health.Answer == "no" {
 		row.Sentence += "; " + s.Health.Summary
 	}
 	row.Status = goalSkipped
@@ -223,7 +224,8 @@ func (b *batch) previewRow(ctx context.Context, row *goalRow) {
 	for row.command.addFlags(b.typedFlagsForHolds(holdsOf(preview))...) {
 		preview = row.command.run(ctx)
 	}
-	if row.recordResult(goalBlocked, b.previewWithAssumedAnswers(ctx, row.command, preview)); canExecute(row.answer) {
+	row.recordResult(goalBlocked, b.previewWithAssumedAnswers(ctx, row.command, preview))
+	if canExecute(row.answer) {
 		row.Status = goalReady
 	}
 }
@@ -290,7 +292,8 @@ func (b *batch) addStatusCounts(a *answer.Answer) {
 
 // summarize counts the Goals, and returns the error that the command ends with.
 func (b *batch) summarize(a *answer.Answer) error {
-	if b.addStatusCounts(a); b.stoppedAt != nil {
+	b.addStatusCounts(a)
+	if b.stoppedAt != nil {
 		return b.stoppedBatchError(a)
 	}
 	return b.blockedGoalsError(a)

@@ -63,7 +63,8 @@ func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Requ
 	}
 	facts, _ := a.Facts["result"].(map[string]string)
 	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
-	if a.Headline = "Freed " + screen.Size(freed) + "."; facts["rollback"] != "" {
+	a.Headline = "Freed " + screen.Size(freed) + "."
+	if facts["rollback"] != "" {
 		a.Headline += " The migration is final and cannot be rolled back."
 	}
 	if !e.details {

@@ -91,7 +91,8 @@ func (s *pruneBatch) listLeftovers(ctx context.Context) error {
 			return ctx.Err()
 		}
 		row.Goal = row.command.choice.GoalID
-		if row.recordResult(goalSkipped, a); a.Refusal != nil {
+		row.recordResult(goalSkipped, a)
+		if a.Refusal != nil {
 			row.Status = goalBlocked
 		}
 		all, _ := a.Facts["leftovers"].([]beside.Leftover)
@@ -171,7 +172,8 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 		if canExecute(a) {
 			a = command.executePreview(ctx, a)
 		}
-		if row.recordResult(goalFailed, a); a.Refusal == nil {
+		row.recordResult(goalFailed, a)
+		if a.Refusal == nil {
 			row.Status, freed = goalMoved, append(freed, chosen...)
 			if finishes {
 				final++
@@ -188,11 +190,13 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 // firstError returns the error of the first Goal that could not be examined or pruned.
 func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
 	i := slices.IndexFunc(s.rows, func(row *goalRow) bool { return row.Status == goalBlocked || row.Status == goalFailed })
-	if a.Effect = a.Sentence; i < 0 {
+	a.Effect = a.Sentence
+	if i < 0 {
 		return ctx.Err()
 	}
 	row := s.rows[i]
-	if a.Goal = row.Goal; a.Next == nil {
+	a.Goal = row.Goal
+	if a.Next == nil {
 		a.Next = row.commandForGoal(beside.CommandPrune)
 	}
 	return hold.Refuse(row.answer.Refusal.Kind, row.Reason, "%s", row.Sentence)

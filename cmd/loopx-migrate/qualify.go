@@ -39,7 +39,8 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 	}
 	ledger, err := qualify.Run(ctx, qualify.Config{Dir: c.String("dir"), Profile: qualify.Machine(version, buildEnvironment(), scratch.Dir), Stores: scratch,
 		Clock: e.now, Quick: c.Bool("quick"), History: c.Int("history"), Writer: qualify.Writer(e.executablePath, childEnvironment(), scratch), Watch: e.progressCallback()})
-	if err = errors.Join(err, stop()); ledger == nil {
+	err = errors.Join(err, stop())
+	if ledger == nil {
 		return nil, err
 	}
 	a := &answer.Answer{Status: answer.Done, Sentence: ledger.Sentence(), Tables: view.Qualification(ledger)}

@@ -88,7 +88,8 @@ func (d *dialog) chooseHandoffMode(ctx context.Context, commands ...*subcommand)
 		return cmp.Or(err, notConfirmedError())
 	}
 	for _, s := range commands {
-		if s.suggestedMode = ""; mode != suggested {
+		s.suggestedMode = ""
+		if mode != suggested {
 			s.words = withoutFlags(s.words, "handoff-mode")
 			s.addFlags("--handoff-mode=" + mode)
 		}

@@ -78,7 +78,8 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 	a.Fact("rehearsal", report)
 	a.Headline = map[evidence.Result]string{evidence.Passed: "The rehearsal passed. " + report.GoalID + " was not changed.",
 		evidence.Failed: "The rehearsal failed.", evidence.Incomplete: "The rehearsal is incomplete."}[report.Result]
-	if a.Tables = []screen.Table{rehearsalSummary(report, e.details)}; e.details {
+	a.Tables = []screen.Table{rehearsalSummary(report, e.details)}
+	if e.details {
 		a.Show(view.Rehearsal(report)...)
 	}
 	if out != "" {

@@ -85,7 +85,8 @@ func summarizePassedChecks(r *evidence.Rehearsal) string {
 		if v.Outcome != parity.Equal {
 			continue
 		}
-		if passed++; v.By == "loopx" && strings.HasPrefix(v.Check, failures.StoreChecks) {
+		passed++
+		if v.By == "loopx" && strings.HasPrefix(v.Check, failures.StoreChecks) {
 			storeCode++
 		} else if v.By == "loopx" {
 			commands++

@@ -48,7 +48,8 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	result, err := e.goal.Run(ctx, r)
 	others := transfer.OtherVersions(result.Facts)
 	a := e.resultAnswer(r, result)
-	if e.showConsequences(a, e.goal.Flow, result); len(others) > 0 {
+	e.showConsequences(a, e.goal.Flow, result)
+	if len(others) > 0 {
 		a.Fact(factTakeOthers, e.restoreCommandWithTakeFlags(r.Backup, id, others))
 	}
 	switch {

@@ -41,7 +41,8 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 		if row.answer != nil { // its file cannot be read
 			continue
 		}
-		if r.previewGoal(ctx, row); ctx.Err() != nil {
+		r.previewGoal(ctx, row)
+		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
@@ -111,7 +112,8 @@ func (e *env) newRestoreBatch(ctx context.Context, c *cli.Context, g globals) (*
 
 // addGoal adds a Goal's row and looks for its project. If the Goal cannot be previewed, the row says why.
 func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) {
-	if r.rows = append(r.rows, row); choice.HandOver != "" {
+	r.rows = append(r.rows, row)
+	if choice.HandOver != "" {
 		row.Status, row.Reason, row.Sentence = goalSkipped, "handed_over", "it was handed over"
 		r.remarks.Add(row.Goal, describeLaterHandOver(choice))
 		return
@@ -123,7 +125,8 @@ func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) 
 		return
 	}
 	project := transfer.FindProject(choice.File, row.Goal, home)
-	if r.projects[row] = project; project.Exists || project.Err != nil { // the preview reports the error
+	r.projects[row] = project
+	if project.Exists || project.Err != nil { // the preview reports the error
 		row.command.typedGlobals = append(slices.Clone(row.command.typedGlobals), "--registry="+filepath.Join(cmp.Or(project.New, home), ".loopx", "registry.json"))
 		return
 	}
@@ -133,7 +136,8 @@ func (r *restoreBatch) addGoal(row *goalRow, choice backup.Choice, home string) 
 
 // previewGoal previews one Goal's restore, and marks the Goal as skipped if no part of it is missing.
 func (r *restoreBatch) previewGoal(ctx context.Context, row *goalRow) {
-	if r.previewRow(ctx, row); row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
+	r.previewRow(ctx, row)
+	if row.answer.Refusal != nil && transfer.NothingMissing(row.answer.Refusal.Err) {
 		row.Status, row.Sentence = goalSkipped, "it"+strings.TrimPrefix(row.Sentence, "Goal "+row.Goal)
 		r.addFollowUpCommands(row, row.answer)
 	}
@@ -191,7 +195,8 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 			return
 		}
 		a := row.command.executePreview(ctx, row.answer)
-		if row.recordResult(goalMoved, a); a.Refusal != nil {
+		row.recordResult(goalMoved, a)
+		if a.Refusal != nil {
 			row.Status = goalFailed
 			r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
 			continue

@@ -69,7 +69,8 @@ func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, er
 		}
 	}
 	a := &answer.Answer{Status: s.State}
-	if a.Fact("health", s.Health); err != nil {
+	a.Fact("health", s.Health)
+	if err != nil {
 		return a, err
 	}
 	a.Fact("state", s.State, "authority", view.AuthorityFacts(s.Verdict))

@@ -68,7 +68,8 @@ func (s *subcommand) run(ctx context.Context) *answer.Answer {
 	e := newEnv(p.executablePath, p.stdout, p.stderr)
 	e.program, e.now, e.random, e.getenv, e.probe = p.program, p.now, p.random, p.getenv, p.probe
 	e.progress, e.cache, e.asSubcommand, e.displayRoot = p.progress, p.cache, s, p.displayRoot
-	if e.stores, e.opener = p.opener, p.opener; s.isReadOfOneGoalInBatch() {
+	e.stores, e.opener = p.opener, p.opener
+	if s.isReadOfOneGoalInBatch() {
 		e.stores = p.stores
 	}
 	a := e.parseAndRun(ctx, slices.Concat(s.typedGlobals, s.words))

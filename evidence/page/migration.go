@@ -131,7 +131,8 @@ func (r migrationData) result() (badge string, kind severity, summary string) {
 		summary = fmt.Sprintf("The move between %s and %s is not finished.", from, to)
 	}
 	if h := r.health; h != nil {
-		if summary += " " + healthSummary(*h); h.Answer == "no" {
+		summary += " " + healthSummary(*h)
+		if h.Answer == "no" {
 			kind = bad
 		}
 	} else if o := r.observed; o != nil { // bundles without health.json must render unchanged

@@ -22,7 +22,8 @@ func sanitizeText(text string) string {
 	var b strings.Builder
 	length, marks := 0, 0
 	for _, r := range text {
-		if marks++; !unicode.Is(unicode.M, r) {
+		marks++
+		if !unicode.Is(unicode.M, r) {
 			marks = 0
 		}
 		if length++; length > maxTextLength {

@@ -151,7 +151,8 @@ func (i *inventory) setFrozenSince(key fleet.Key, since time.Time) {
 	if i.frozen[key].Equal(since) {
 		return
 	}
-	if i.frozen[key] = since; since.IsZero() {
+	i.frozen[key] = since
+	if since.IsZero() {
 		delete(i.frozen, key)
 	}
 	signalWithoutBlocking(i.news)

@@ -33,7 +33,8 @@ const (
 func (a *agent) surveyLoop(ctx context.Context, took time.Duration) {
 	for n := 1; ctx.Err() == nil; n++ {
 		a.pause(ctx, min(max(delayShort, restFactor*took), longestRest))
-		if waitForSignal(ctx, surveyEvery, a.inventory.moved); ctx.Err() == nil {
+		waitForSignal(ctx, surveyEvery, a.inventory.moved)
+		if ctx.Err() == nil {
 			took = a.surveyGoals(ctx, n%straysEvery == 0)
 		}
 	}
@@ -122,7 +123,8 @@ func withStatus(one fleet.Goal, status child.Answer) fleet.Goal {
 	if status.Facts.FrozenFor != nil {
 		one.Frozen = &status.Facts.Since
 	}
-	if one = withHealth(one, status.Facts.Health); status.Exit != 0 {
+	one = withHealth(one, status.Facts.Health)
+	if status.Exit != 0 {
 		one.Problem = status.Code
 	}
 	if status.Code == "authority_missing" && status.Facts.Running == nil {

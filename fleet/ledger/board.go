@@ -187,7 +187,8 @@ func loadStalls(ctx context.Context, tx pgx.Tx, s *fleet.Stalls, plans []string)
 		s.Counts[bucket] = count
 		s.Sum += sum
 		s.Median, s.P95, s.Longest = parts[0], parts[1], parts[2]
-		if s.Over += over; over > 0 {
+		s.Over += over
+		if over > 0 {
 			s.One = &fleet.Key{Host: one[0], Registry: one[1], Goal: one[2]}
 		}
 		return nil

@@ -113,7 +113,8 @@ func (s *selection) checkSpace() error {
 	for _, file := range s.files {
 		need += s.f.members[file.name].size + block
 		for dir := path.Dir(file.rest); dir != "." && !folders[[2]string{file.dir, dir}]; dir = path.Dir(dir) {
-			if folders[[2]string{file.dir, dir}], need = true, need+block; len(folders) > maxFolders {
+			folders[[2]string{file.dir, dir}], need = true, need+block
+			if len(folders) > maxFolders {
 				return invalidBackupError("the Goal has more than %d folders", maxFolders)
 			}
 		}
@@ -162,7 +163,8 @@ func (s *selection) copyMembers(ctx context.Context) error {
 				err = s.stageCopy(further, first, buffer)
 			}
 		}
-		if delete(pending, stored); err == nil && len(pending) == 0 {
+		delete(pending, stored)
+		if err == nil && len(pending) == 0 {
 			return enough
 		}
 		return err

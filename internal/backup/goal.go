@@ -41,7 +41,8 @@ func registryRank(name string) int {
 func (f *File) findGoals() error {
 	own := f.manifest.own
 	f.Created, f.OperationID, f.HandOver, f.HandOverID = truncateName(f.manifest.CreatedAt), own.OperationID, own.HandOver, truncateName(own.HandOverID)
-	if f.ExecuteBits = own.ExecuteBits || f.manifest.OwnText == nil; own.Store == authority.KindPostgreSQL {
+	f.ExecuteBits = own.ExecuteBits || f.manifest.OwnText == nil
+	if own.Store == authority.KindPostgreSQL {
 		f.Tenant = own.Tenant
 	}
 	f.registries = slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return registryRank(name) < 0 })
@@ -65,7 +66,8 @@ func (f *File) findGoals() error {
 
 // Goal returns the backup's description of the Goal with this id.
 func (f *File) Goal(id string) (g Goal, err error) {
-	if g.ID = id; !slices.Contains(f.IDs, id) {
+	g.ID = id
+	if !slices.Contains(f.IDs, id) {
 		return g, hold.Refuse(hold.KindRefused, "backup_lacks_goal", "the backup has no Goal %q", id)
 	}
 	if err := checkID(id); err != nil || f.Portable {

@@ -128,10 +128,12 @@ func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 			c.HandOver = cmp.Or(c.HandOver, newest.path)
 			continue
 		}
-		if c.Path, c.File = newest.path, file; err != nil {
+		c.Path, c.File = newest.path, file
+		if err != nil {
 			refusal := *hold.AsRefusal(err)
 			refusal.Sentence = filepath.Base(newest.path) + ": " + refusal.Sentence
-			if c.Err = &refusal; i+1 < len(files) {
+			c.Err = &refusal
+			if i+1 < len(files) {
 				refusal.Sentence += "; the one before it is " + files[i+1].path
 			}
 		}

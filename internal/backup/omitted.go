@@ -191,7 +191,8 @@ func filesOfGoal(part parts.File, id, top string) (found []string) {
 		}
 		rest := file[len(resolved):]
 		if belongsToGoal(part, goal, filepath.ToSlash(rest), func() []byte { return readBeginning(file, system.MaxMarker) }) {
-			if found = append(found, top+rest); part != parts.Automations {
+			found = append(found, top+rest)
+			if part != parts.Automations {
 				return fs.SkipAll
 			}
 		}

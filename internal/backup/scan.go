@@ -192,7 +192,8 @@ func (s *scanner) readMember(m *member, content io.Reader) error {
 	sum.Sum(m.sha256[:0])
 	switch {
 	case manifest && (name == manifestName || bytes.Contains(text.Bytes(), []byte("loopx_state_backup_v"))):
-		if s.otherManifest = ""; s.manifestAt != "" && s.manifestAt != name && pathDepth(s.manifestAt) == pathDepth(name) {
+		s.otherManifest = ""
+		if s.manifestAt != "" && s.manifestAt != name && pathDepth(s.manifestAt) == pathDepth(name) {
 			s.otherManifest = s.manifestAt
 		}
 		s.manifestAt, s.manifest = name, text.Bytes()

@@ -116,7 +116,8 @@ func (s *selection) selectHistory() error {
 	// states that it read a store.
 	if archive != "" && (captured != "" || s.f.manifest.own.Store != "") {
 		s.Archive = filepath.Join(s.stage.Dir, "authority.jsonl")
-		if s.add(archive, s.Archive); captured != "" {
+		s.add(archive, s.Archive)
+		if captured != "" {
 			s.add(captured, place.WriterFence())
 		}
 		return nil
@@ -171,7 +172,8 @@ func (s *selection) selectStoreFiles(selected authority.Kind, migration string) 
 		}
 	}
 	store, beside := place.Database(), place.Database()+"-wal"
-	if s.Kind = authority.KindSQLite; selected == authority.KindFile {
+	s.Kind = authority.KindSQLite
+	if selected == authority.KindFile {
 		s.Kind, store, beside = selected, place.Journal(), place.StoreIdentity()
 	}
 	name, err := s.f.requireIntactFile(s.memberNamesForStagedFile(store)...)

@@ -91,7 +91,8 @@ func (p *pool) acquireProcess() (*process, error) {
 	one.expiry = time.AfterFunc(processLifetime, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if one.expired = true; slices.Contains(p.idle, one) {
+		one.expired = true
+		if slices.Contains(p.idle, one) {
 			p.stopProcess(one)
 		}
 	})

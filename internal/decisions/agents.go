@@ -74,7 +74,8 @@ func withoutAgentRegistrations(policy, former registry.Object) registry.Object {
 		coordination = withKeysOf(coordination, before, keyAgentModel)
 	}
 	policy = slices.Clone(policy)
-	if policy.Set(keyCoordination, coordination.JSON()); len(coordination) == 0 && before == nil {
+	policy.Set(keyCoordination, coordination.JSON())
+	if len(coordination) == 0 && before == nil {
 		policy.Delete(keyCoordination)
 	}
 	return policy

@@ -88,7 +88,8 @@ func (s *Set) filterCadence(cadence *Cadence) {
 			s.recordWithheld(partCadence, "it has too many rules, or one that LoopX refuses")
 			return
 		}
-		if scopes[scope] = true; parts.IsHostPath(rule.Reference) {
+		scopes[scope] = true
+		if parts.IsHostPath(rule.Reference) {
 			rules[i].Reference = "serving host"
 			s.recordWithheld("the owner's reference in the cadence", reasonPrivate)
 		}

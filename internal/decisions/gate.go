@@ -55,7 +55,8 @@ func (s *Set) readHistory(place authority.Place) {
 		return
 	}
 	newest := runs.newest
-	if s.History = (&History{HasRun: newest != nil}); newest == nil || newest.Gate == nil {
+	s.History = (&History{HasRun: newest != nil})
+	if newest == nil || newest.Gate == nil {
 		return
 	}
 	gate := newest.Gate.Gate
@@ -68,7 +69,8 @@ func (s *Set) readHistory(place authority.Place) {
 }
 
 func (s *Set) filterHistory(history *History) {
-	if s.History = history; history == nil || history.Gate == nil {
+	s.History = history
+	if history == nil || history.Gate == nil {
 		return
 	}
 	gate := *history.Gate

@@ -242,7 +242,8 @@ func (h Host) Install(ctx context.Context, u Update) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.syncParts(ctx); len(r.differingParts) == 0 && digestOf(r.followRecord) == r.storedDigest {
+	r.syncParts(ctx)
+	if len(r.differingParts) == 0 && digestOf(r.followRecord) == r.storedDigest {
 		return r.combinedError()
 	}
 	lock, err := lockfile.AcquireKernel(ctx, h.recordPath(), 2*lockWait, "loopx-migrate follow")

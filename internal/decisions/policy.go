@@ -256,7 +256,8 @@ func editEntry(ctx context.Context, path, goal string, write bool,
 	if err != nil {
 		return false, err
 	}
-	if plan(r); !differs || !write {
+	plan(r)
+	if !differs || !write {
 		return differs, nil
 	}
 	var canceled error

@@ -126,7 +126,8 @@ func numberLines(state string) (lines []proseLine) {
 		if end == nil {
 			return append(lines, proseLine{number, state})
 		}
-		if lines = append(lines, proseLine{number, state[:end[0]] + "\n"}); state[end[0]] == '\n' || state[end[0]] == '\r' {
+		lines = append(lines, proseLine{number, state[:end[0]] + "\n"})
+		if state[end[0]] == '\n' || state[end[0]] == '\r' {
 			number++
 		}
 		state = state[end[1]:]
@@ -281,7 +282,8 @@ func mergePieces(owners, local []piece, replaced []pieceKind) (merged []piece) {
 func joinPieces(pieces []piece) string {
 	var state strings.Builder
 	for i, p := range pieces {
-		if state.WriteString(p.text); i < len(pieces)-1 && !strings.HasSuffix(p.text, "\n") {
+		state.WriteString(p.text)
+		if i < len(pieces)-1 && !strings.HasSuffix(p.text, "\n") {
 			state.WriteString("\n")
 		}
 	}

@@ -56,7 +56,8 @@ func (h Host) Compare(ctx context.Context, u Update) (report Report, err error) 
 			"The next command of LoopX asks it to.")
 	}
 
-	if report.OwnStop = r.ownStop; r.ownStop {
+	report.OwnStop = r.ownStop
+	if r.ownStop {
 		warn("This host has stopped the Goal for itself, and the owner does not resume it. To work again, run `" +
 			screen.Shell([]string{"loopx", "goal-lifecycle", "--goal-id", h.Place.GoalID(), "--operation", "resume", "--actor-kind", "owner", "--execute"}) + "`.")
 	}

@@ -84,7 +84,8 @@ func readRuns(place authority.Place) (runSummary, error) {
 		return s.runSummary, nil
 	}
 	found, err := summarizeRuns(io.LimitReader(file, info.Size()))
-	if found.size = info.Size(); err == nil {
+	found.size = info.Size()
+	if err == nil {
 		summaryCache.Store(path, cachedSummary{info, found})
 	}
 	return found, err

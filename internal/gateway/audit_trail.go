@@ -105,7 +105,8 @@ func Trail(place authority.Place) (events []Event, err error) {
 					return nil, hold.Refuse(hold.KindRefused, "service_file_unusable", "%s", newer)
 				}
 			}
-			if l.Versioned = l.Schema != ""; err == nil { // skip a partial line: its commit was never applied
+			l.Versioned = l.Schema != ""
+			if err == nil { // skip a partial line: its commit was never applied
 				events = append(events, l.Event)
 			}
 		}

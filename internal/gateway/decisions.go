@@ -81,7 +81,8 @@ func (j joinedGoal) registerAndFetchDecisions(ctx context.Context, joining bool)
 		return f, nil
 	}
 	refused, err := j.registerAgents(ctx, f.Description, agents)
-	if f.registerErr = err; err == nil && len(refused) < len(agents) {
+	f.registerErr = err
+	if err == nil && len(refused) < len(agents) {
 		// If this fetch fails, the next poll brings the updated list of agents.
 		if d, update, err := j.fetchDecisions(ctx, joining); err == nil && update.Digest != "" {
 			f.Description, f.update = d, update

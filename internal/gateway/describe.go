@@ -102,7 +102,8 @@ func (g *servedGoal) recordHostOutdated(host string, outdated bool) error {
 	if slices.Contains(list.Hosts, host) == outdated {
 		return nil
 	}
-	if list.Hosts = slices.DeleteFunc(list.Hosts, func(name string) bool { return name == host }); outdated {
+	list.Hosts = slices.DeleteFunc(list.Hosts, func(name string) bool { return name == host })
+	if outdated {
 		list.Hosts = append(list.Hosts, host)
 	}
 	list.header = header{outdatedSchema, g.place.GoalID()}

@@ -224,7 +224,8 @@ func (s *server) keepJoinedGoalCurrent(ctx context.Context, place authority.Plac
 			j.host.OnUndo = s.OnUndo
 			d, err = j.installDecisions(ctx, false)
 		}
-		if w.report(ctx, err); d.Glance.End.Revision == "" {
+		w.report(ctx, err)
+		if d.Glance.End.Revision == "" {
 			return
 		}
 		select {
@@ -247,7 +248,8 @@ func (f *todoFollower) follow(ctx context.Context, j joinedGoal, d Description) 
 	if changed {
 		recordSeenCursor(ctx, j.host.Place, j.client, d.Glance.End.Cursor)
 	}
-	if f.revision = d.Glance.End.Revision; changed || !f.validationsOffered {
+	f.revision = d.Glance.End.Revision
+	if changed || !f.validationsOffered {
 		err = j.offerValidations(ctx, d.WantedValidations)
 		f.validationsOffered = err == nil
 	}

@@ -59,7 +59,8 @@ func loadAgentLog(place authority.Place) (l agentLog, err error) {
 	if err = readRecord(place, agentLogName, agentLogSchema, &l); errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	if l.header = (header{agentLogSchema, place.GoalID()}); l.Requests == nil {
+	l.header = (header{agentLogSchema, place.GoalID()})
+	if l.Requests == nil {
 		l.Requests = map[string]agentRequest{}
 	}
 	return l, err

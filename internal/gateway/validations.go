@@ -113,7 +113,8 @@ func (g *servedGoal) exchangeValidations(ctx context.Context, c caller, argument
 	needed := validation.Digests(validation.Needs(head.Projection))
 	has, _ := OfferedValidations(g.place, needed) // a damaged record is replaced, and the hosts offer again
 	before := len(has)
-	if maps.Copy(has, validation.Verified(offers, needed)); len(has) > before {
+	maps.Copy(has, validation.Verified(offers, needed))
+	if len(has) > before {
 		delete(g.wanted, g.place)
 		if err := writeRecord(g.place, offeredName, offeredCommands{header{offeredSchema, g.place.GoalID()}, selectCommands(has, needed)}); err != nil {
 			g.Log.Error("cannot keep a validation command", "goal", g.place.GoalID(), "error", err)

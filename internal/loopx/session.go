@@ -116,7 +116,8 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 // For returns a copy of the session that runs its commands in the installation's project.
 func (s *Session) For(i *Installation) *Session {
 	in := *s
-	if in.workDir = i.Dir(); s.as != nil {
+	in.workDir = i.Dir()
+	if s.as != nil {
 		in.workDir = i.projectDir()
 	}
 	return &in
@@ -235,7 +236,8 @@ func (s *Session) execute(ctx context.Context, args []string, out *output) error
 	cmd := s.newCommand(ctx, slices.Concat(s.command, args))
 	cmd.Stdout, cmd.Stderr = &out.stdout, &out.stderr
 	cmd.Stdin = strings.NewReader("") // under Wine, Python does not start on the null device
-	if err := cmd.Run(); cmd.ProcessState == nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
 		return err
 	}
 	out.exit = cmd.ProcessState.ExitCode()

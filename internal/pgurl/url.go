@@ -129,7 +129,8 @@ func (a *Address) readQuery(query string) error {
 		if err := a.set(name, value); err != nil {
 			return err
 		}
-		if afterSecret = afterSecret || secret; !secret {
+		afterSecret = afterSecret || secret
+		if !secret {
 			a.public, separator = a.public+separator+pair, "&"
 		}
 	}

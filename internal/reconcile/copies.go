@@ -180,7 +180,8 @@ func copyLocations(g *side.Goal, m *manifest.Manifest) ([]side.Ref, error) {
 		if err != nil {
 			return nil, err
 		}
-		if ref.Proved = 0; at.counts && ref.Path != "" {
+		ref.Proved = 0
+		if at.counts && ref.Path != "" {
 			refs = append(refs, ref)
 		}
 	}

@@ -162,7 +162,8 @@ var parityField = field{flag: "page", commands: onlyFor(imports, compare, promot
 		if !flags.IsSet("page") {
 			return nil
 		}
-		if r.Parity.PageSizes = []int{flags.Int("page")}; flags.Int("page") < 1 {
+		r.Parity.PageSizes = []int{flags.Int("page")}
+		if flags.Int("page") < 1 {
 			return hold.Refuse(hold.KindUsage, "flag_value", "--page must be at least 1")
 		}
 		return nil
@@ -181,7 +182,8 @@ var parityField = field{flag: "page", commands: onlyFor(imports, compare, promot
 	},
 	addToFingerprint: func(r Request, arguments map[string]string) {
 		o := r.Parity
-		if arguments["parity"] = ""; o.MinimumOperations != 0 || len(o.RequireEventKinds)+len(o.PageSizes) > 0 {
+		arguments["parity"] = ""
+		if o.MinimumOperations != 0 || len(o.RequireEventKinds)+len(o.PageSizes) > 0 {
 			arguments["parity"] = fmt.Sprintf("%d %q %v", o.MinimumOperations, o.RequireEventKinds, o.PageSizes)
 		}
 	}}

@@ -46,7 +46,8 @@ func formatProse(text, indent string, wrap bool) string {
 // Coded appends a reason code, if there is one, to a sentence in parentheses. Users never see a code without
 // a sentence.
 func Coded(sentence, code string) string {
-	if sentence = strings.TrimSuffix(sentence, "."); code == "" {
+	sentence = strings.TrimSuffix(sentence, ".")
+	if code == "" {
 		return sentence + "."
 	}
 	return sentence + " (" + code + ")."

@@ -56,7 +56,8 @@ func Check(ctx context.Context, g *side.Goal) (r Report) {
 	var err error
 	if head.Projection != nil && gateway.Joined(g.Place) {
 		r.decisions, err = gateway.CompareDecisions(ctx, g.Place)
-		if r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated); gateway.IsDecisionsPending(err) {
+		r.serviceOutdated = errors.Is(err, gateway.ErrServiceOutdated)
+		if gateway.IsDecisionsPending(err) {
 			r.decisions.Obstacle = err
 		} else if !r.serviceOutdated {
 			r.addUnknown("Whether the owner's decisions are in force here", err)

@@ -90,7 +90,8 @@ func (o omissions) formatLineRanges(reason string) string {
 		if lines.Reason != reason {
 			continue
 		}
-		if ranges = append(ranges, strconv.Itoa(lines.First)); lines.Last > lines.First {
+		ranges = append(ranges, strconv.Itoa(lines.First))
+		if lines.Last > lines.First {
 			ranges[len(ranges)-1] += "-" + strconv.Itoa(lines.Last)
 		}
 	}

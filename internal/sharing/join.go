@@ -180,7 +180,8 @@ func (j *joinRun) collectLocalWork(ctx context.Context) (work gateway.Work, err 
 		work.Commits, work.Todos = append(work.Commits, head.Mark), append(work.Todos, head.todos...)
 	}
 	if seen, err := j.f.Folder.Seen(); err == nil && j.changesService() && seen.Identity == j.oldLink.Alias {
-		if j.seen = seen; seen.Mark != "" { // a service that has this commit has the same Goal
+		j.seen = seen
+		if seen.Mark != "" { // a service that has this commit has the same Goal
 			work.Commits = append(work.Commits, gateway.Mark{Cursor: seen.Cursor, Operation: seen.Mark})
 		}
 	}

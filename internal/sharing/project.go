@@ -149,7 +149,8 @@ func (p *project) readStateFile(entry registry.Object) (err error) {
 	if repo := entry.Text("repo"); repo != "" && !p.ownsEntry(entry) {
 		named = strings.TrimPrefix(filepath.ToSlash(named), filepath.ToSlash(repo)+"/")
 	}
-	if at.StateFile = pathname.Resolve(filepath.FromSlash(named), at.Project); at.Outside() {
+	at.StateFile = pathname.Resolve(filepath.FromSlash(named), at.Project)
+	if at.Outside() {
 		return hold.Refuse(hold.KindRefused, hold.StateOutside, "the Goal's state file %s is outside the project, or behind a link that leaves it", named)
 	}
 	if p.state, err = legacy.ReadState(at.StateFile); errors.Is(err, fs.ErrNotExist) {
@@ -177,7 +178,8 @@ func (p *project) prepareTemplate(ctx context.Context, l LoopX, objective string
 	}
 	if p.recoveredEntry != nil {
 		// Drop a stop, because the join discards the list of the owner's stops.
-		if t.entry = slices.Clone(p.recoveredEntry); p.state == nil {
+		t.entry = slices.Clone(p.recoveredEntry)
+		if p.state == nil {
 			t.entry.Delete(activationKeys...)
 		}
 		return t, nil

@@ -23,7 +23,8 @@ func Writable(path string, uid int) error {
 		if file, _ := Of(info); file.UID == uid {
 			bits = 0o200
 		}
-		if err = nil; uid != 0 && info.Mode()&bits == 0 {
+		err = nil
+		if uid != 0 && info.Mode()&bits == 0 {
 			err = unix.EACCES
 		}
 	}

@@ -69,7 +69,8 @@ func (x *restore) listCommands(ctx context.Context) error {
 		return err
 	}
 	brought, known := &commandSet{set: map[string]bool{}}, &commandSet{set: map[string]bool{"": true, x.loopxCheckCommand(): true}}
-	if brought.noteIfScanFailed("the state file", brought.addText(x.backupState)); x.entry != nil {
+	brought.noteIfScanFailed("the state file", brought.addText(x.backupState))
+	if x.entry != nil {
 		brought.noteIfScanFailed("the "+partEntry, brought.addJSON(x.entry.JSON(), parts.IsCommandKey))
 	}
 	if !x.keepsStore { // LoopX runs the acceptance criteria in the head
@@ -83,7 +84,8 @@ func (x *restore) listCommands(ctx context.Context) error {
 		if base, rest, isFile := splitName(name); isFile {
 			part, _ := parts.Classify(x.goal.ID, base, rest)
 			_ = known.addFolder(ctx, part, file)
-		} else if text, _ := x.quarantinedOrBackupVersion(name, nil); name == nameEntry {
+		} else if name == nameEntry {
+			text, _ := x.quarantinedOrBackupVersion(name, nil)
 			own = append(own, text)
 		}
 	}

@@ -134,7 +134,8 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 		return err
 	}
 	if m := d.status.Manifest; m != nil && d.handedOver == nil {
-		if d.recordedHead = m.Source; m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0 {
+		d.recordedHead = m.Source
+		if m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0 {
 			d.recordedHead = m.Rollback.RolledBackFrom
 		}
 	}
@@ -321,7 +322,8 @@ func (x *restore) readCopies(ctx context.Context) error {
 		return err
 	}
 	for _, c := range damaged {
-		if d.noteCursorAndEpochs(c.Claimed, nil); reconcile.InPlace(g, c.Ref) {
+		d.noteCursorAndEpochs(c.Claimed, nil)
+		if reconcile.InPlace(g, c.Ref) {
 			d.damaged, d.damagedVerifiedTo = true, max(d.damagedVerifiedTo, c.End())
 			x.addNote("Replaces", "a damaged store, of which "+screen.Count(c.End(), "commit")+" can be verified")
 		}
@@ -341,7 +343,8 @@ func (x *restore) readHead(ctx context.Context) error {
 		return nil
 	}
 	now, err := side.Ask(ctx, x.f.Stores, side.Beside(x.f.Goal(), store), side.History.Load)
-	if d.head = now.Projection; d.handedOver != nil {
+	d.head = now.Projection
+	if d.handedOver != nil {
 		return ctx.Err() // that store may be lost; its commands then count as new
 	}
 	return err

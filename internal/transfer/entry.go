@@ -175,7 +175,8 @@ func flattenJSON(text []byte, skip func(path []string) bool) []byte {
 func newEntry(id string, coordination registry.Object) registry.Object {
 	entry, _ := registry.ParseObject([]byte(`{"id": "", "domain": "project-goal-control-plane", "status": "active", "role": "controller",
 		"repo": "", "state_file": "", "authority_sources": [], "adapter": {"kind": "generic_project_goal_v0", "status": "connected"}}`))
-	if entry.SetText("id", id); coordination != nil {
+	entry.SetText("id", id)
+	if coordination != nil {
 		entry.Set("coordination", coordination.JSON())
 	}
 	return entry

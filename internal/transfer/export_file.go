@@ -153,7 +153,8 @@ func makeLockedWorkFolder(work string, wait time.Duration) (release func(), err 
 		if locked {
 			err = faultio.RemoveAll(work)
 		}
-		if unlock(); err != nil {
+		unlock()
+		if err != nil {
 			return nil, err
 		}
 		if known && pathname.Exists(work) {

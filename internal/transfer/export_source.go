@@ -68,7 +68,8 @@ func (s *exportSource) findStore(ctx context.Context, f *cutover.Flow) error {
 	}
 	state, _ := legacy.ReadState(s.StateFile) // the inventory reports an unreadable state file
 	unfenced := now.Verdict.Kind == authority.KindLegacy && o.Selector.Selection != nil && (state == nil || reconcile.ShownCursor(state) > 0)
-	if s.Store = now.Authority(); !now.Verdict.Blocked && !unfenced {
+	s.Store = now.Authority()
+	if !now.Verdict.Blocked && !unfenced {
 		return nil
 	}
 	cause := cmp.Or(now.Verdict.Detail, "the writer fence is missing")

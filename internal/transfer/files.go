@@ -201,7 +201,8 @@ func (x *restore) findFilesOnlyHere(ctx context.Context, folders []goalFolder) e
 			if stays[resolved] || !x.file.Carries(f.File) || x.keepsStore && f.Base == parts.Root && parts.Leases.Contains(f.id, rest) {
 				return nil
 			}
-			if stays[resolved] = true; x.choices.sourceOf(toValidUTF8(name)) != takeHost {
+			stays[resolved] = true
+			if x.choices.sourceOf(toValidUTF8(name)) != takeHost {
 				x.removes[toValidUTF8(name)] = true
 				x.recordOutcome(partVersions{name: toValidUTF8(name)}, removed, "the hand-over does not have it")
 			}

@@ -98,7 +98,8 @@ func (x *restore) readHistory(ctx context.Context) (read bool, err error) {
 	case canonical.Text(canonical.Member(h.head, "goal_id")) != x.goal.ID:
 		return false, hold.Refuse(hold.KindRefused, "backup_invalid", "the history in the backup is that of another Goal")
 	}
-	if x.plan.Source.Cursor = h.End.Cursor; x.contents.Kind != authority.KindLegacy { // an import's commit contains the time, so its digest varies
+	x.plan.Source.Cursor = h.End.Cursor
+	if x.contents.Kind != authority.KindLegacy { // an import's commit contains the time, so its digest varies
 		x.plan.Source.Logical = h.Logical
 	}
 	// These holds would block a migration, where the Goal can be repaired first. A backup cannot be repaired, so

@@ -203,7 +203,8 @@ func (x *restore) mergeInstructions(agent string, here, theirs preferences) {
 			continue
 		}
 		if x.chooseVersion(v) {
-			if x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell())}); i >= 0 {
+			x.instructions = append(x.instructions, record.Instruction{Agent: agent, Record: string(r.Spell())})
+			if i >= 0 {
 				x.unchosen[name] = instructionJSON(agent, here.records[i])
 			}
 		} else if !v.equal {

@@ -35,7 +35,8 @@ func (x *restore) describePlan() {
 	if len(x.restoredKinds) > 0 {
 		x.addNote("Restores", strings.Join(x.restoredKinds, ", "))
 	}
-	if p.Notes = append(p.Notes, x.differenceNotes(true)...); len(x.takeValuesToReverseChoices()) > 0 {
+	p.Notes = append(p.Notes, x.differenceNotes(true)...)
+	if len(x.takeValuesToReverseChoices()) > 0 {
 		x.addNote("To choose", "add --take backup:PART or --take host:PART; without :PART it stands for every part that differs")
 	}
 	p.Notes = append(p.Notes, x.warningNotes()...)

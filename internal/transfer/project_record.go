@@ -32,7 +32,8 @@ func (x *restore) chooseProjectRecord(context.Context) error {
 	v.absent = here.IsZero()
 	chosen := here
 	if x.chooseVersion(v) {
-		if chosen = theirs; !v.absent {
+		chosen = theirs
+		if !v.absent {
 			x.unchosen[projectRecordFile] = recordJSON(here)
 		}
 	} else if !v.equal {

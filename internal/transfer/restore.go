@@ -248,7 +248,8 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if x.head = x.history.head; x.keepsStore {
+	x.head = x.history.head
+	if x.keepsStore {
 		x.head, x.plan.Target.Kind = x.here.head, x.here.currentAuthority().Kind
 		if x.head != nil && x.contents.Kind == authority.KindLegacy {
 			if lacking := legacy.Unknown(x.backupState, x.head); len(lacking) > 0 {
@@ -270,12 +271,14 @@ func (x *restore) choosePartVersions(ctx context.Context) error {
 	if err := runInOrder(ctx, steps...); err != nil {
 		return err
 	}
-	if x.plan.Limits["parts"] = x.nonStorePartsDigest(); !x.keepsStore {
+	x.plan.Limits["parts"] = x.nonStorePartsDigest()
+	if !x.keepsStore {
 		return nil
 	}
 	// Agents keep working during this restore, so the plan depends on the state file only if it replaces that
 	// file.
-	if delete(x.plan.Limits, "replaces"); x.state != nil {
+	delete(x.plan.Limits, "replaces")
+	if x.state != nil {
 		x.plan.Limits["state_file"] = authority.DigestOf(x.here.state).String()
 	}
 	return nil
@@ -298,7 +301,8 @@ func (x *restore) checkNewStore(ctx context.Context) error {
 		return err
 	}
 	room, err := x.f.Goal().Room(manifest.Binding{Kind: authority.KindSQLite}, x.history.Lineage)
-	if x.plan.Holds = append(x.plan.Holds, room...); err != nil {
+	x.plan.Holds = append(x.plan.Holds, room...)
+	if err != nil {
 		return err
 	}
 	return x.checkLoopXCompatibility(ctx)

@@ -90,7 +90,8 @@ func countRunIndexRows(index stagedFile) (here map[authority.Digest]int, lacking
 		return nil
 	}), eachLine(index.staged, func(row []byte) error {
 		if here[index.rowDigest(row)] == 0 && len(bytes.TrimSpace(row)) > 0 {
-			if lacking++; bytes.Contains(row, []byte(`"operator_gate":`)) {
+			lacking++
+			if bytes.Contains(row, []byte(`"operator_gate":`)) {
 				gates++
 			}
 		}

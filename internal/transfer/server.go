@@ -66,7 +66,8 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 		return unconfirmed
 	}
 	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
-	if x.here.lostServer = lost; lost != nil {
+	x.here.lostServer = lost
+	if lost != nil {
 		return nil
 	}
 	return cmp.Or(err, unconfirmed)

@@ -59,7 +59,8 @@ func (x *restore) locateStateFile() error {
 	folder, name := path.Split(rest)
 	usual := slices.ContainsFunc(parts.Copied(), func(p parts.File) bool { return p.Name == parts.Notes.Name && folder == p.Path(id)+"/" })
 	if !usual || path.Ext(name) != ".md" || !filepath.IsLocal(name) {
-		if rest = parts.Notes.Path(id) + "/ACTIVE_GOAL_STATE.md"; x.goal.StateFile != "" {
+		rest = parts.Notes.Path(id) + "/ACTIVE_GOAL_STATE.md"
+		if x.goal.StateFile != "" {
 			x.addNote("State file", "moves to "+rest+", since a backup may not choose another place")
 		}
 	}

@@ -79,7 +79,8 @@ func planAbandon(f *cutover.Flow, r cutover.Request, open *record.Record) (cutov
 	if err != nil || !in.canUndo() {
 		return cutover.Plan{}, cmp.Or(err, open.Refusal())
 	}
-	if p.Effects = []string{"discard the interrupted restore"}; in.blocksWriters() {
+	p.Effects = []string{"discard the interrupted restore"}
+	if in.blocksWriters() {
 		p.Effects = append(p.Effects, "put back the store, state file and registry entry that it replaced, and unfreeze the Goal")
 	}
 	return p, nil

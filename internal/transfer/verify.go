@@ -38,7 +38,8 @@ type VerifiedGoal struct {
 // root, so it cannot tell which holds a restore would raise.
 func Verify(ctx context.Context, stores side.Stores, file *backup.File, id string) (found VerifiedGoal, err error) {
 	goal, err := file.Goal(id)
-	if found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant}); err != nil {
+	found = (VerifiedGoal{GoalID: id, Project: goal.Project, Tenant: file.Tenant})
+	if err != nil {
 		return found, err
 	}
 	dir, err := filepath.Abs(filepath.Join(os.TempDir(), "loopx-migrate-verify-"+uuid.NewString()))
@@ -105,7 +106,8 @@ func (v *VerifiedGoal) audit(ctx context.Context, history authority.Auditor) err
 }
 
 func (v *VerifiedGoal) readMarkdown(ctx context.Context, stage backup.Stage, contents backup.Contents) error {
-	if v.Markdown = true; contents.Retained != nil {
+	v.Markdown = true
+	if contents.Retained != nil {
 		if err := v.auditArchive(ctx, filepath.Join(stage.Place.Root(), filepath.FromSlash(contents.Retained.Where))); err != nil {
 			return err
 		}

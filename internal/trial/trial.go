@@ -73,7 +73,8 @@ func runChecks(ctx context.Context, dir string) error {
 		{"rename with replacement", func() error { return errors.Join(faultio.Rename(c, b), requireContent(b, "a")) }},
 		{"directory flush", func() error { return faultio.SyncDir(dir) }},
 	} {
-		if err := check.run(); ctx.Err() != nil {
+		err := check.run()
+		if ctx.Err() != nil {
 			return ctx.Err()
 		} else if _, reported := errors.AsType[syscall.Errno](err); reported && !system.Unsupported(err) {
 			return err // an I/O error does not show that the file system lacks the feature

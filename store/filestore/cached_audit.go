@@ -53,7 +53,8 @@ func (s *Store) replayCachedAudit(ctx context.Context, visit func(authority.Row)
 	if halt, is := errors.AsType[*stopError](err); is {
 		return lineage, true, halt.err
 	}
-	if same := d.isUnchanged(ctx, before.sum); ctx.Err() != nil {
+	same := d.isUnchanged(ctx, before.sum)
+	if ctx.Err() != nil {
 		return lineage, true, ctx.Err()
 	} else if err != nil || !same {
 		return lineage, true, modifiedError().Because(err)

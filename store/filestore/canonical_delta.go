@@ -29,7 +29,8 @@ func (c *rowReader) readCanonicalDeltaRow(r *row, arena *[]byte) (delta canonica
 	}
 	s.pos -= 2
 	text := s.text[at[0]:s.pos]
-	if s.expect(ending); s.failed() {
+	s.expect(ending)
+	if s.failed() {
 		return delta, false
 	}
 	// The ending may also occur inside a value. What precedes it is then incomplete and does not parse.

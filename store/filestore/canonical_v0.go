@@ -28,7 +28,8 @@ func (c *rowReader) readCanonicalV0Row(r *row, arena *[]byte) error {
 			c.lastLength = len(text)
 			r.span = span{start, start + int64(len(text))}
 			r.entry = parts.toEntry(text)
-			if c.length = len(r.projection); c.verified {
+			c.length = len(r.projection)
+			if c.verified {
 				return nil
 			}
 			return c.checkCanonical(r)

@@ -115,7 +115,8 @@ func (d *document) diagnoseRows(ctx context.Context) error {
 	}
 	rows := authority.Cursor(0)
 	err := d.eachRawRow(ctx, func(place authority.Cursor, raw []byte, at span) (err error) {
-		if rows = place; replayer == nil {
+		rows = place
+		if replayer == nil {
 			_, err = decodeRow(place, raw, at, nil)
 		}
 		return err

@@ -94,7 +94,8 @@ func (v *view) readRowStart(i int, take func(*splitter)) error {
 		if err != nil {
 			return err
 		}
-		if take(s); !s.failed() {
+		take(s)
+		if !s.failed() {
 			// Adapt to the longest of the recent rows, so that few rows need a second read.
 			v.ahead.prefix.Store(max(int64(s.pos+s.pos/4), v.prefixSize()*7/8))
 			return nil
@@ -112,7 +113,8 @@ func (v *view) readRowTail(i int, take func(*splitter)) error {
 	if err != nil {
 		return err
 	}
-	if take(s); s.failed() || string(s.text[s.pos:]) != "}" {
+	take(s)
+	if s.failed() || string(s.text[s.pos:]) != "}" {
 		return modifiedError()
 	}
 	return nil

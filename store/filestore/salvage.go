@@ -88,7 +88,8 @@ func (c *salvageScanner) decodeIfValid(place authority.Cursor, raw []byte) *row 
 	if err != nil {
 		return nil
 	}
-	if r.previous = c.revision; r.checkRevision(c.hasher) != nil {
+	r.previous = c.revision
+	if r.checkRevision(c.hasher) != nil {
 		return nil
 	}
 	return r

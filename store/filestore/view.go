@@ -140,13 +140,15 @@ func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.readerAt(first)
-	if c.end = v.document.rows.end; last < authority.Cursor(len(v.at)) {
+	c.end = v.document.rows.end
+	if last < authority.Cursor(len(v.at)) {
 		c.end = v.at[last]
 	}
 	var arena []byte
 	for c.next <= last {
 		wanted := c.next >= first // earlier rows only serve to rebuild the state
-		if arena = arena[:0]; wanted {
+		arena = arena[:0]
+		if wanted {
 			arena = make([]byte, 0, cap(arena)) // the caller will keep this row's text
 		}
 		r, err := c.readRow(&arena)
@@ -169,7 +171,8 @@ func (v *view) readRows(ctx context.Context, first, last authority.Cursor) (rows
 // that a reader that fails is never reused.
 func (v *view) readerAt(first authority.Cursor) *rowReader {
 	c := v.reader
-	if v.reader = nil; c != nil && c.next == first {
+	v.reader = nil
+	if c != nil && c.next == first {
 		return c
 	}
 	from := first

@@ -96,7 +96,8 @@ func (c *Candidate) Append(_ context.Context, row authority.Row) error {
 		before = c.rows[n-1].Revision
 	}
 	t.Revision = c.base.revision(before, t)
-	if c.sizer.Add(t); c.sizer.Length() > authority.NoKVLimit {
+	c.sizer.Add(t)
+	if c.sizer.Length() > authority.NoKVLimit {
 		return c.store.wrapError("bulk_load", capacityError(t, c.sizer.Length()))
 	}
 	c.rows = append(c.rows, authority.Row{Transaction: t, StateDigest: row.StateDigest})

@@ -114,7 +114,8 @@ func (a *audit) run(ctx context.Context, s *session) error {
 func (a *audit) verifySealedHistory(ctx context.Context, s *session) error {
 	around := s.queueOrphanReport(a.startCursor)
 	s.queueForeignObjectsQuery(func(name string, _ bool) {
-		if a.addFinding("extra_object", "pg_catalog", name); strings.HasPrefix(name, restrictivePolicy) {
+		a.addFinding("extra_object", "pg_catalog", name)
+		if strings.HasPrefix(name, restrictivePolicy) {
 			a.restrictingPolicy = name
 		}
 	})

@@ -34,7 +34,8 @@ func buildPoolConfig(server Server) (*pgxpool.Config, error) {
 	c := config.ConnConfig
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	c.StatementCacheCapacity, c.DescriptionCacheCapacity = 0, 0
-	if c.ConnectTimeout = cmp.Or(c.ConnectTimeout, server.ConnectWait); server.ConnectWait != DefaultConnectWait {
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, server.ConnectWait)
+	if server.ConnectWait != DefaultConnectWait {
 		c.ConnectTimeout = min(c.ConnectTimeout, server.ConnectWait)
 	}
 	config.BeforeConnect = func(_ context.Context, next *pgx.ConnConfig) error {

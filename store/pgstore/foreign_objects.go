@@ -38,7 +38,8 @@ func (s *Store) ForeignObjects(ctx context.Context) (all, onDelete []string, err
 	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
 		all, onDelete = nil, nil
 		in.queueForeignObjectsQuery(func(name string, interceptsDelete bool) {
-			if all = append(all, name); interceptsDelete {
+			all = append(all, name)
+			if interceptsDelete {
 				onDelete = append(onDelete, name)
 			}
 		})

@@ -78,7 +78,8 @@ func (s *Store) withReadTransaction(ctx context.Context, work func(*session) err
 		if l == nil {
 			return work(nil)
 		}
-		if err := l.inReadTransaction(ctx, func() error { return work(l.session) }); !s.detectWrite(l) {
+		err := l.inReadTransaction(ctx, func() error { return work(l.session) })
+		if !s.detectWrite(l) {
 			return err
 		}
 	}

@@ -61,7 +61,8 @@ func (s *Store) auditedView(ctx context.Context) (*view, error) {
 		if err == nil && steady {
 			return v, nil
 		}
-		if err = errors.Join(err, v.reader.close()); steady {
+		err = errors.Join(err, v.reader.close())
+		if steady {
 			return nil, err
 		}
 	}
@@ -255,7 +256,8 @@ func (v *view) Outline(ctx context.Context, after authority.Cursor, limit int) (
 // reused.
 func (v *view) replayerFor(in *session, to uint64) (p *replayer, from uint64, err error) {
 	p = v.lastReplayer
-	if v.lastReplayer = nil; p != nil && p.cursor == to-1 {
+	v.lastReplayer = nil
+	if p != nil && p.cursor == to-1 {
 		return p, to, nil
 	}
 	start := checkpointFor(to)

@@ -151,7 +151,8 @@ var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)
 
 func (c *comparer) compareObjects(at memberPath, want, got map[string]any) {
 	if id := todoID(want); id != "" {
-		if at.todo = id; id != todoID(got) { // all other members differ because of that
+		at.todo = id
+		if id != todoID(got) { // all other members differ because of that
 			want, got = map[string]any{"todo_id": id}, map[string]any{"todo_id": todoID(got)}
 		}
 	}

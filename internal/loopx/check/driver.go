@@ -85,7 +85,8 @@ func (d Driver) Work(ctx context.Context, projection authority.Canonical) (w Wor
 		if h.Todos.Text(a.todo) != nil {
 			return w, &loopx.RunError{Why: "todo add answered with " + a.todo + ", which the Goal already had"}
 		}
-		if a.claimAndComplete(ctx); a.err != nil {
+		a.claimAndComplete(ctx)
+		if a.err != nil {
 			return w, a.err
 		}
 		if !a.refused {

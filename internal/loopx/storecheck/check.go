@@ -218,7 +218,8 @@ func (c *checker) callConcurrently(calls ...call) [][]byte {
 	for i := 0; i < len(answers) && err == nil; i++ {
 		answers[i], err = canonical.Append(nil, answers[i])
 	}
-	if c.fail(err); c.stopped() {
+	c.fail(err)
+	if c.stopped() {
 		return none
 	}
 	return answers
@@ -294,7 +295,8 @@ func (c *checker) expectRefusal(s subject, answer []byte) {
 	if c.stopped() {
 		return
 	}
-	if c.expect(s, answer, statusMember("failed")); c.stopped() {
+	c.expect(s, answer, statusMember("failed"))
+	if c.stopped() {
 		c.Difference.Values["expected"] = "failed or unavailable"
 	}
 }

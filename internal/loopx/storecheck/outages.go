@@ -15,7 +15,8 @@ func (w *writeCheck) checkConnectionOutages() {
 		t = w.nextSyntheticCommit()
 		relay.outage, relay.outageHit = o, false
 		answer := w.call("commitAuthority", requestFor(t, w.lastCommit().Revision))
-		if relay.outage = noOutage; !relay.outageHit { // the adapter has no such statement
+		relay.outage = noOutage
+		if !relay.outageHit { // the adapter has no such statement
 			w.expectApplied(about, t, answer)
 			w.skip(about, "the adapter has no statement at which the connection could be broken")
 			return t, false

@@ -77,7 +77,8 @@ func (c *checker) estimateBytesPerCall(format authority.Format, headBytes int) i
 
 func (c *checker) journalBytes() int {
 	info, err := os.Stat(c.store.Path)
-	if c.fail(err); err != nil {
+	c.fail(err)
+	if err != nil {
 		return 1
 	}
 	return int(info.Size())
@@ -117,7 +118,8 @@ func (r readCheck) readPages(ctx context.Context) {
 	affordable := max(3, readBudget/(2*r.callCost+size*len(r.head.Projection)))
 	for _, n := range sampleEvenly((r.commitCount()+size-1)/size, affordable) {
 		commits := r.readPage(ctx, r.after+authority.Cursor(n*size), size)
-		if read += len(commits); r.hasBatchRead && len(commits) > 0 {
+		read += len(commits)
+		if r.hasBatchRead && len(commits) > 0 {
 			r.expectReceiptBatch("readReceipts", commits)
 		}
 	}
@@ -199,7 +201,8 @@ func (c *checker) compareReceiptBatch(about string, commits []authority.Transact
 // commitAt returns the commit at a cursor as this program reads it, or the zero value after a failure.
 func (r readCheck) commitAt(ctx context.Context, cursor authority.Cursor) authority.Transaction {
 	page, err := r.ours.Scan(ctx, cursor-1, 1)
-	if r.fail(err); len(page.Transactions) == 0 {
+	r.fail(err)
+	if len(page.Transactions) == 0 {
 		return authority.Transaction{}
 	}
 	return page.Transactions[0]

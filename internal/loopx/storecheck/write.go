@@ -222,7 +222,8 @@ func (w *writeCheck) commit(about string, t authority.Transaction) {
 
 func (w *writeCheck) expectApplied(about string, t authority.Transaction, answer []byte) {
 	t.Cursor, t.Revision = w.lastCommit().Cursor+1, authority.Revision(canonical.MapOf(answer).Text("provider_revision"))
-	if w.expect(commitSubject(about, t), answer, statusMember("applied"), textMember("cursor", t.Cursor.String())); w.stopped() {
+	w.expect(commitSubject(about, t), answer, statusMember("applied"), textMember("cursor", t.Cursor.String()))
+	if w.stopped() {
 		return
 	}
 	w.commits, w.bytesHeld = append(w.commits, t), w.bytesHeld+len(t.Projection)

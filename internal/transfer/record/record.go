@@ -197,7 +197,8 @@ func (r Record) write(path, state string) error {
 	if state != Restoring {
 		r.Overwrites, r.Removes, r.OtherVersions, r.Instructions, r.Before = nil, nil, nil, nil, nil
 		r.ProjectRecord, r.Offers = "", ""
-		if r.SchemaVersion = schemaV2; r.FileID == "" {
+		r.SchemaVersion = schemaV2
+		if r.FileID == "" {
 			r.SchemaVersion = schemaV1
 		}
 	}
