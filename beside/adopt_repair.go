@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -97,9 +98,7 @@ func (a *adoption) rebuildStore(ctx context.Context) error {
 // and reads its state again.
 func (a *adoption) fenceServerAtHead(ctx context.Context, id string) error {
 	err := a.withServer(ctx, func(ctx context.Context, server side.Standing) error {
-		if fencer, ok := server.(interface {
-			EngageFenceAtHead(ctx context.Context, fenceID string) error
-		}); ok {
+		if fencer, ok := server.(capability.HeadFencer); ok {
 			return fencer.EngageFenceAtHead(ctx, id)
 		}
 		return server.EngageFence(ctx, id, a.serverState.End)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -29,9 +30,7 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 	server.Identity = "" // open the server whatever its identity; the plan checks that separately
 	g := pl.f.Goal()
 	err = g.With(ctx, g.Live(server, side.AccessUntouched), func(store side.History) error {
-		lister, able := store.(interface {
-			ForeignObjects(context.Context) (all, onDelete []string, err error)
-		})
+		lister, able := store.(capability.ForeignObjectLister)
 		if !able {
 			return nil
 		}
@@ -78,9 +77,7 @@ func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest
 		return nil
 	}
 	_ = g.With(ctx, retired, func(store side.History) error { // Tripped reports a store that cannot be read
-		if tester, able := store.(interface {
-			Obstacle(context.Context) (string, error)
-		}); able {
+		if tester, able := store.(capability.ObstacleFinder); able {
 			if obstacle, _ := tester.Obstacle(ctx); obstacle != "" {
 				holds = []hold.Hold{{Code: foreignObject, Record: g.Where(retired), Detail: "a trigger or constraint in the retired database refuses commits", Local: obstacle}}
 			}

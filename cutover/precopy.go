@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -61,7 +62,7 @@ func (r *run) preCopy(ctx context.Context) error {
 // the work that needs the most disk flushes: it saves a copy of the files and creates an empty local target.
 // The copy's digest is saved in the manifest later, when the files are fenced.
 func (d direction) prepareMarkdownCutover(ctx context.Context) error {
-	files, is := d.from.(interface{ KeepAhead() error })
+	files, is := d.from.(capability.OriginalsKeeper)
 	if !is || d.run.m.Fence != nil { // a resumed run may have fenced the files already
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 )
 
 // checkReusedOperationIDs checks that each store reports a conflict when its first, middle and last operation ids
@@ -57,7 +58,7 @@ func (c *comparison) checkReusedOperationID(ctx context.Context, s *armState, af
 // operationAfter returns the operation id of the row after a cursor, or "" if there is none. It saves a
 // round trip if the view has cached its last operation id.
 func (s *armState) operationAfter(ctx context.Context, after authority.Cursor) (string, error) {
-	if view, ok := s.View.(interface{ LastOperation() string }); ok && after+1 == s.end {
+	if view, ok := s.View.(capability.LastOperationReader); ok && after+1 == s.end {
 		return view.LastOperation(), nil
 	}
 	page, err := s.View.Scan(ctx, after, 1)

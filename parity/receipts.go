@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
@@ -56,9 +57,7 @@ func (s *armState) lookUpReceipt(ctx context.Context, id string) (authority.Rece
 // prefetchReceipts fetches the receipts of a page in one call, if the view supports that. Receipts that it
 // omits or fails to fetch are later looked up one by one.
 func (s *armState) prefetchReceipts(ctx context.Context, page []authority.Transaction) map[string]authority.Receipt {
-	view, can := s.View.(interface {
-		Receipts(context.Context, []string) (map[string]authority.Receipt, error)
-	})
+	view, can := s.View.(capability.ReceiptBatchReader)
 	if !can {
 		return nil
 	}

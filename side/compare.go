@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -113,9 +114,7 @@ func (a *Arm) Open(ctx context.Context, g *Goal, ref Ref) (err error) {
 	}
 	a.View = a.Proved
 	a.CheckCommit = a.store.CheckCommit
-	if view, ok := a.View.(interface {
-		CheckCommit(context.Context, authority.CommitRequest) error
-	}); ok {
+	if view, ok := a.View.(capability.CommitChecker); ok {
 		a.CheckCommit = view.CheckCommit
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -126,6 +127,8 @@ func (s markdownStore) Close(_ context.Context, _ string, save func() error) err
 }
 
 func (s markdownStore) usesOldestFormats() bool { return s.m.Intent != nil && s.m.Intent.OldestFormats }
+
+var _ capability.OriginalsKeeper = markdownStore{}
 
 // KeepAhead saves the copy of the files before the freeze, so that Close need not write it during
 // the downtime unless the files have changed.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -123,9 +124,7 @@ func (s postgresStore) Load(ctx context.Context, rows Rows) (authority.Lineage, 
 // Close fences the Goal by changing its fence row.
 func (s postgresStore) Close(ctx context.Context, fence string, _ func() error) error {
 	return s.g.With(ctx, s.defaultLocationRef(AccessWrite), func(store History) error {
-		if direct, able := store.(interface {
-			EngageFenceAtHead(ctx context.Context, fenceID string) error
-		}); able {
+		if direct, able := store.(capability.HeadFencer); able {
 			return direct.EngageFenceAtHead(ctx, fence)
 		}
 		return s.g.engageStoreFence(ctx, s.defaultLocationRef(AccessWrite), fence)

@@ -49,7 +49,13 @@ func (o Opener) Close() {
 	}
 }
 
-var _ side.Stores = Opener{}
+var (
+	_ side.Stores   = Opener{}
+	_ side.Fencer   = (*sqlitestore.Store)(nil)
+	_ side.Fencer   = (*pgstore.Store)(nil)
+	_ side.Appender = (*filestore.Store)(nil)
+	_ side.Extender = (*filestore.Store)(nil)
+)
 
 func (o Opener) openPostgres(ref side.Ref) (side.History, error) {
 	if ref.Server == "" {

@@ -15,7 +15,7 @@ const (
 )
 
 // everyone may import these: they change nothing, and know no command.
-const everyone = "internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git"
+const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git"
 
 var layers = []layer{
 	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile", "the API: it wires the engine and knows no screen"},
@@ -24,6 +24,7 @@ var layers = []layer{
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
 	{"internal/versioned", nouns + "internal/system internal/atomicfile", "stored records, without a notion of what they mean"},
 	{"internal/lockfile", "internal/system internal/faultio internal/atomicfile", "locks, without a notion of what they guard"},
+	{"internal/capability", "authority", "names optional methods, and knows no store"},
 	{"internal/fixture", nouns + "internal/system internal/faultio internal/atomicfile", "builds test histories from the nouns and from no store's code"},
 	{"internal/pgserver", "internal/system", "starts a server and knows no schema"},
 	{"internal/damage", "authority", "sorts the errors of all stores, and so knows none of them"},

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -169,6 +170,8 @@ func replyWithReport(r writable.Report, err error) (object, error) {
 	text, err := json.Marshal(r)
 	return newReply("checked").raw("report", text), err
 }
+
+var _ capability.ClockSkewReader = (*client)(nil)
 
 // ClockSkew is the server's time minus this host's.
 func (c *client) ClockSkew(ctx context.Context) (time.Duration, error) {

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/writable"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -116,9 +116,7 @@ func (s *server) describeStore(ctx context.Context, store authority.Store, ref s
 		return nil, err
 	}
 	d := Description{Glance: seen, Store: ref.Kind}
-	if clock, has := store.(interface {
-		ClockSkew(context.Context) (time.Duration, error)
-	}); has {
+	if clock, has := store.(capability.ClockSkewReader); has {
 		d.Skew, _ = clock.ClockSkew(ctx) // only for a warning
 	}
 	return d.toReply()

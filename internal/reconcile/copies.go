@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -68,7 +69,7 @@ func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 	c.Claimed = max(c.Claimed, c.End())
 	_ = g.With(ctx, c.Ref, func(store side.History) (err error) { // if the head cannot be read, its fields stay unset
 		var newest authority.Head
-		if journal, is := store.(peeker); is {
+		if journal, is := store.(capability.Peeker); is {
 			c.Format, newest.Projection, err = journal.Peek(ctx)
 			c.Ref.Identity, _ = store.Identity(ctx)
 		} else {
@@ -81,11 +82,6 @@ func Examine(ctx context.Context, g *side.Goal, ref side.Ref) (Copy, error) {
 		return err
 	})
 	return c, ctx.Err()
-}
-
-// peeker is implemented by a journal, whose head can be read without verifying it.
-type peeker interface {
-	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
 
 func (c *Copy) readHistory(ctx context.Context, store authority.Auditor) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -158,11 +159,6 @@ func (r Repair) Audit(ctx context.Context, _ *authority.Bookmark, visit func(aut
 	return trail.Lineage, err
 }
 
-// salvager is a store that can read the rows that follow damaged ones.
-type salvager interface {
-	Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error
-}
-
 var errOtherState = errors.New("the rewritten copy went on from another state")
 
 // forwardedHistory is a history that passes its rows to a trail while a salvager reads it, so that it is read only
@@ -203,7 +199,7 @@ func (t *tail) appendToTrail(ctx context.Context, before Repair, trail *authorit
 		return visitors
 	}
 	err := before.g.With(ctx, t.Ref, func(store side.History) error {
-		if able, is := store.(salvager); is && !t.rewritten {
+		if able, is := store.(capability.Salvager); is && !t.rewritten {
 			return able.Salvage(ctx, prefix, show)
 		}
 		if _, err := prefix.Audit(ctx, nil, nil); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/decisions"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
@@ -20,11 +21,6 @@ import (
 // maxSkew is the clock difference above which a warning is given. It is far more than a synchronized clock drifts,
 // and far less than a lease lasts.
 const maxSkew = 5 * time.Second
-
-// clockSkewReader is a store that knows its server's time minus this host's.
-type clockSkewReader interface {
-	ClockSkew(context.Context) (time.Duration, error)
-}
 
 // Report is what this host lacks to work on a shared Goal.
 type Report struct {
@@ -82,7 +78,7 @@ func (r *Report) checkStore(ctx context.Context, g *side.Goal, ref side.Ref) (he
 		if head, err = store.Load(ctx); err != nil {
 			return err
 		}
-		if server, has := store.(clockSkewReader); has {
+		if server, has := store.(capability.ClockSkewReader); has {
 			if offset, err := server.ClockSkew(ctx); err == nil && offset.Abs() > maxSkew {
 				r.skew = offset
 			}

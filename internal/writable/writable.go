@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -230,9 +231,7 @@ func Damaged() *Finding {
 func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding) error {
 	obstacle, err := side.Patiently(ctx, side.Beside(c.goal, live), func(ref side.Ref) (string, error) {
 		return side.Ask(ctx, c.goal.Stores, ref, func(store side.History, ctx context.Context) (string, error) {
-			if s, able := store.(interface {
-				Obstacle(context.Context) (string, error)
-			}); able {
+			if s, able := store.(capability.ObstacleFinder); able {
 				return s.Obstacle(ctx)
 			}
 			return "", nil
@@ -243,11 +242,6 @@ func (c checker) checkForeignTriggers(ctx context.Context, live manifest.Binding
 			"drop it; sqlite3 lists it with .schema")
 	}
 	return err
-}
-
-// roleLister is a store that can list the database roles that are able to commit, and what blocks the others.
-type roleLister interface {
-	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
 }
 
 // gatewayStore is a store that commits through a gateway. The gateway runs the check itself.
@@ -273,7 +267,7 @@ func (c checker) checkPostgres(ctx context.Context, live manifest.Binding) error
 			}
 			return err
 		}
-		s, able := store.(roleLister)
+		s, able := store.(capability.RoleLister)
 		if !able {
 			return nil
 		}

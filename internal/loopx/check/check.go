@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -81,7 +82,7 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	projection, err := c.Head, error(nil)
 	if projection == nil || live.Kind == authority.KindFile { // a journal's format must be read too
 		projection, err = readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
-			if journal, is := store.(peeker); is {
+			if journal, is := store.(capability.Peeker); is {
 				l.Format, projection, err = journal.Peek(ctx)
 				return projection, err
 			}
@@ -97,11 +98,6 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 		return problem, nil
 	}
 	return c.Installation.NodeProblem(ctx), nil
-}
-
-// peeker is a journal that can return its head cheaply. Its Load would verify every row.
-type peeker interface {
-	Peek(context.Context) (authority.Format, authority.Canonical, error)
 }
 
 func (c Checker) layoutProblem(l loopx.Layout) *loopx.Problem {

@@ -1,0 +1,65 @@
+// Package capability names the methods that only some stores have. Callers find them by a type assertion, and skip
+// a check or take a slower path without them. Each store therefore asserts its own at compile time.
+package capability
+
+import (
+	"context"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+// HeadFencer is a store that can fence whatever head it has, in one transaction.
+type HeadFencer interface {
+	EngageFenceAtHead(ctx context.Context, fenceID string) error
+}
+
+// ForeignObjectLister is a store that lists the database objects that others have attached to its tables.
+type ForeignObjectLister interface {
+	ForeignObjects(context.Context) (all, onDelete []string, err error)
+}
+
+// ObstacleFinder is a store that names a trigger or constraint that would refuse a commit.
+type ObstacleFinder interface {
+	Obstacle(context.Context) (string, error)
+}
+
+// RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
+type RoleLister interface {
+	Writers(context.Context, time.Duration) (able, obstacles []string, err error)
+}
+
+// ClockSkewReader is a store that knows its server's time minus this host's.
+type ClockSkewReader interface {
+	ClockSkew(context.Context) (time.Duration, error)
+}
+
+// Peeker is a journal that can return its head without verifying every row.
+type Peeker interface {
+	Peek(context.Context) (authority.Format, authority.Canonical, error)
+}
+
+// Salvager is a store that can read the rows that follow damaged ones.
+type Salvager interface {
+	Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error
+}
+
+// OriginalsKeeper is a source that can save its files before it is frozen.
+type OriginalsKeeper interface {
+	KeepAhead() error
+}
+
+// LastOperationReader is a view that knows the operation id of its last commit without a scan.
+type LastOperationReader interface {
+	LastOperation() string
+}
+
+// ReceiptBatchReader is a view that looks up the receipts of several operations at once.
+type ReceiptBatchReader interface {
+	Receipts(ctx context.Context, operationIDs []string) (map[string]authority.Receipt, error)
+}
+
+// CommitChecker is a view that can say whether a commit would be refused.
+type CommitChecker interface {
+	CheckCommit(context.Context, authority.CommitRequest) error
+}

@@ -1,0 +1,15 @@
+package filestore
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
+)
+
+var (
+	_ authority.Glancer             = (*Store)(nil)
+	_ capability.Peeker             = (*Store)(nil)
+	_ capability.Salvager           = (*Store)(nil)
+	_ capability.ReceiptBatchReader = (*view)(nil)
+	_ capability.CommitChecker      = (*view)(nil)
+	_ authority.Outliner            = (*view)(nil)
+)

@@ -1,0 +1,18 @@
+package pgstore
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
+)
+
+var (
+	_ authority.Glancer              = (*Store)(nil)
+	_ capability.HeadFencer          = (*Store)(nil)
+	_ capability.ForeignObjectLister = (*Store)(nil)
+	_ capability.RoleLister          = (*Store)(nil)
+	_ capability.ClockSkewReader     = (*Store)(nil)
+	_ capability.Salvager            = (*Store)(nil)
+	_ capability.LastOperationReader = (*view)(nil)
+	_ capability.ReceiptBatchReader  = (*view)(nil)
+	_ capability.CommitChecker       = (*view)(nil)
+)

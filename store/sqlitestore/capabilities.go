@@ -1,0 +1,14 @@
+package sqlitestore
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
+)
+
+var (
+	_ authority.Glancer             = (*Store)(nil)
+	_ capability.ObstacleFinder     = (*Store)(nil)
+	_ capability.Salvager           = (*Store)(nil)
+	_ capability.ReceiptBatchReader = (*view)(nil)
+	_ authority.Outliner            = (*view)(nil)
+)
