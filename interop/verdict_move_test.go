@@ -20,6 +20,7 @@ type turnCondition struct {
 	stopsTurns   bool
 	isRefused    bool   // the move does not take place
 	previewSays  string // in its JSON
+	moveSays     string
 	project, env string // the project's folder and a variable afterwards, if they change
 	short        bool   // also runs without LOOPX_MIGRATE_LONG
 }
@@ -53,7 +54,7 @@ r["goals"].append({**r["goals"][0], "id": "copy"}); json.dump(r, open(p, "w"))'`
 	{name: "stale LOOPX_REGISTRY", stopsTurns: true, isRefused: true, env: "LOOPX_REGISTRY=/nowhere/registry.json"},
 	{name: "tracked registry", stopsTurns: true, short: true, script: "git init -q; git add -f .loopx/registry.json"},
 
-	{name: "gate that an agent is told to repair", inMarkdown: true, short: true, previewSays: "Mend line ",
+	{name: "gate that an agent is told to repair", moveSays: "first have an agent repair a Todo", inMarkdown: true, short: true, previewSays: "Mend line ",
 		script: "$old configure-goal --clear-registered-agents --execute" + onShop + "; $old" + addsUserTodo + "user_gate; $old" + registersBen},
 	{name: "CRLF", script: `sed -i 's/$/\r/' $state`},
 	{name: "git worktree", project: "tree", script: "git init -q; git add $state; " + gitCommit + "; git worktree add -q ../tree"},
@@ -93,6 +94,9 @@ func TestVerdictAfterAMove(t *testing.T) {
 			if (exit != 0) != c.isRefused {
 				t.Errorf("the move exits with %d:\n%s", exit, reports["the move"])
 			}
+			if !strings.Contains(strings.Join(strings.Fields(reports["the move"]), " "), c.moveSays) {
+				t.Errorf("want %q after the move:\n%s", c.moveSays, reports["the move"])
+			}
 			if !c.isRefused {
 				reports["the list after the move"], _ = m.try("loopx-migrate")
 			}
@@ -111,6 +115,14 @@ func TestVerdictAfterAMove(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMoveNamesAGate(t *testing.T) {
+	t.Parallel()
+	m, move := turnCondition{inMarkdown: true, script: "$old" + addsUserTodo + "user_gate --global-gate"}.prepare(t)
+	m.expect(move+" --all", 0, "gives no ordinary turn now")
+	m.expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "gives no ordinary turn now")
+	m.expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run": false`)
 }
 
 // prepare returns the owner of a Goal in this condition, and the command that moves it.

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
@@ -49,13 +50,17 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return isServerCaveat(row.Cells[0], row.Cells[1]) })
 	}
 	if move.Done && result.LoopX != nil && result.LoopX.Turn.Withheld != "" {
-		t.Add("Turns", result.LoopX.Turn.Withheld+"; `loopx status` says what the Goal waits for")
+		t.Add("Turns", explainWithheldTurn(result.LoopX.Turn))
 	}
 	var added screen.Table
 	for _, note := range move.Consequences() {
 		added.Add(note.Label, note.Text)
 	}
 	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
+}
+
+func explainWithheldTurn(turn loopx.Turn) string {
+	return turn.Withheld + "; `loopx status` says what the Goal waits for"
 }
 
 func isServerCaveat(label, text string) bool {

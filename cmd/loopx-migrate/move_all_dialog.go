@@ -271,12 +271,17 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		Several: true, Shorten: b.shortenPath}.Consequences())
 }
 
-// repairsTable says what gives agents their turns back, for each moved Goal that has none.
+// repairsTable says what gives agents their turns back, for each moved Goal that gives no ordinary one.
 func repairsTable(moved []*goalRow) screen.Table {
 	t := screen.Table{Title: "To give agents their turns back"}
 	for _, row := range moved {
-		if report, ok := row.Facts["loopx"].(*loopx.Report); ok && report.Turn.Refusal != "" {
+		report, _ := row.Facts["loopx"].(*loopx.Report)
+		switch {
+		case report == nil:
+		case report.Turn.Refusal != "":
 			t.Add(row.Goal, report.Turn.Remedy)
+		case report.Turn.Withheld != "":
+			t.Add(row.Goal, explainWithheldTurn(report.Turn))
 		}
 	}
 	return t

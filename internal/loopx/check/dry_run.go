@@ -43,7 +43,7 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 		}
 	}
 	found := c.dryRunAndCheckTurn(ctx, run, run, live)
-	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+found.passed+found.turn)
+	report := c.Report(loopx.Compatible, "", c.Name()+" has just "+found.passed+describeTurn(found.turn))
 	if found.refused != nil {
 		report = c.failureReport(ctx, kind, found.refused)
 	} else {
@@ -102,7 +102,8 @@ func (c Checker) goal() loopx.Goal {
 
 // workCheck is the result of the two questions that an agent's work depends on.
 type workCheck struct {
-	passed, turn    string // what LoopX did and said, for the report
+	passed          string // what LoopX did, for the report
+	turn            loopx.Turn
 	refused, noTurn error
 }
 

@@ -44,16 +44,16 @@ type quotaPlan struct {
 	} `json:"groups"`
 }
 
-// checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. Otherwise it returns
-// a suffix for the report's summary, which is empty if the answer has an unknown form.
-func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manifest.Binding) (string, error) {
+// checkAgentsGetTurn fails with a noTurnError if LoopX finds the Goal too unhealthy for a turn. The turn is zero if
+// the answer has an unknown form.
+func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manifest.Binding) (loopx.Turn, error) {
 	goal, err := c.goalInProject()
 	if err := cmp.Or(err, c.checkRunHistory()); err != nil {
-		return "", err
+		return loopx.Turn{}, err
 	}
 	turn, err := askAboutTurn(ctx, c.withTimeLimit(run), goal)
 	if noTurn, is := errors.AsType[noTurnError](err); is && findTodoID(noTurn.cause) != "" && c.givesRepairTurn(ctx, live) {
-		return ", and would first have an agent repair a Todo (" + noTurn.cause + ")", nil
+		return loopx.Turn{Given: true, Withheld: "LoopX would first have an agent repair a Todo (" + noTurn.cause + ")"}, nil
 	}
 	return turn, err
 }
@@ -76,15 +76,15 @@ func (c Checker) goalInProject() (loopx.Goal, error) {
 }
 
 // askAboutTurn is checkAgentsGetTurn by LoopX's answers alone, so that it also serves for a copy.
-func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (string, error) {
+func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (loopx.Turn, error) {
 	reply, err := run(ctx, goal, "quota", "plan")
 	var plan quotaPlan
 	if err != nil || json.Unmarshal(reply.Text, &plan) != nil || plan.Groups == nil {
-		return "", timeoutErrorOrNil(err)
+		return loopx.Turn{}, timeoutErrorOrNil(err)
 	}
 	if reply.Code() != "" {
 		if err := findHealthFault(ctx, run, goal); err != nil {
-			return "", err
+			return loopx.Turn{}, err
 		}
 	}
 	for group, items := range plan.Groups {
@@ -92,15 +92,26 @@ func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (string, err
 			switch {
 			case item.Goal != goal.Place.GoalID():
 			case group == "eligible":
-				return ", and would give a turn", nil
+				return loopx.Turn{Given: true}, nil
 			case group == "blocked_health":
-				return "", noTurnError{cause: cmp.Or(item.Action, item.Quota.Reason, group)}
+				return loopx.Turn{}, noTurnError{cause: cmp.Or(item.Action, item.Quota.Reason, group)}
 			default:
-				return "; by the Goal's own rules it gives no ordinary turn now (" + cmp.Or(item.Quota.Reason, group) + ")", nil
+				return loopx.Turn{Given: true, Withheld: "by the Goal's own rules it gives no ordinary turn now (" + cmp.Or(item.Quota.Reason, group) + ")"}, nil
 			}
 		}
 	}
-	return "", nil
+	return loopx.Turn{}, nil
+}
+
+// describeTurn returns the end of a report's summary.
+func describeTurn(turn loopx.Turn) string {
+	switch {
+	case turn.Withheld != "":
+		return "; " + turn.Withheld
+	case turn.Given:
+		return ", and would give a turn"
+	}
+	return ""
 }
 
 // timeoutErrorOrNil returns err if it is a timeout, and nil otherwise. A LoopX that cannot run at all fails the dry
@@ -176,12 +187,9 @@ func findTodoID(message string) string {
 
 // addTurn adds LoopX's answer about a turn to a report whose other checks have passed. Without a turn, or without an
 // answer in time, the check of a status fails. That of a move passes, since the move has done its work.
-func (c Checker) addTurn(ctx context.Context, report *loopx.Report, kind authority.Kind, turn string, err error) *loopx.Report {
+func (c Checker) addTurn(ctx context.Context, report *loopx.Report, kind authority.Kind, turn loopx.Turn, err error) *loopx.Report {
 	if err == nil {
-		report.Turn.Given = turn != ""
-		if why, isWithheld := strings.CutPrefix(turn, "; "); isWithheld {
-			report.Turn.Withheld = why
-		}
+		report.Turn = turn
 		return report
 	}
 	failed := c.failureReport(ctx, kind, err)

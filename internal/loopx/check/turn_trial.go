@@ -83,7 +83,7 @@ func (c Checker) compareTurnsOnCopies(ctx context.Context, s *loopx.Session, l l
 	}
 	err = c.withCopy(ctx, s, loopx.Layout{Kind: authority.KindLegacy}, nil, func(markdown loopx.Goal, _ string) {
 		turn, _ := askAboutTurn(ctx, run, markdown) // after any failure, LoopX has not found the files healthy
-		forecast.LostByMove = turn != ""
+		forecast.LostByMove = turn.Given
 	})
 	return forecast, err
 }
@@ -131,7 +131,7 @@ func (c Checker) givesRepairTurn(ctx context.Context, live manifest.Binding) (gi
 		l.Format = c.Release.Journal()
 	}
 	_ = c.withCopy(ctx, s, plannedLayout(l, at.Projection), at.Projection, func(copied loopx.Goal, _ string) { // without a copy, the fault stands
-		reply, err := s.Run(ctx, copied, args...)
+		reply, err := c.withTimeLimit(s.Run)(ctx, copied, args...)
 		var decision struct {
 			ShouldRun bool   `json:"should_run"`
 			Action    string `json:"effective_action"`
