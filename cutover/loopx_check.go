@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -232,8 +233,8 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 	if result.LoopX != nil && result.LoopX.TimedOut {
 		err = &hold.Refusal{Kind: hold.KindUnproved, Reason: loopx.CheckFailed, Sentence: f.describeMove(result) + "; " + result.LoopX.Doubt, Err: stoppedCheckError{err}}
 	}
-	if result.LoopX.Unusable() {
-		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", result.LoopX.Summary)
+	if why := f.explainFailedCheck(result.LoopX); why != "" {
+		err = hold.Refuse(hold.KindUnproved, loopx.CheckFailed, "the Goal was moved with all its data, but %s", why)
 		if len(result.Next) == 0 || result.Status == "replayed" {
 			if current, failed := f.readGoalState(context.WithoutCancel(ctx)); failed == nil {
 				result.Next = current.Ways()
@@ -244,6 +245,23 @@ func (f *Flow) addLoopXCompatibility(ctx context.Context, r Request, result Resu
 		result.Status, result.Idle = "", false
 	}
 	return result, err
+}
+
+// explainFailedCheck says why a finished move ends with an error, or returns "". A missing turn is no error, except
+// after an accepted section_repeated, where scripts rely on the exit status.
+func (f *Flow) explainFailedCheck(report *loopx.Report) string {
+	if report.Unusable() {
+		return report.Summary
+	}
+	if report == nil || report.Turn.Refusal == "" {
+		return ""
+	}
+	now, err := f.Folder.Load()
+	isRepeatedSection := func(a manifest.Accepted) bool { return a.Hold == legacy.CodeSectionRepeated }
+	if err == nil && now.Phase() == manifest.PhasePromoted && slices.ContainsFunc(now.Manifest.Accepted, isRepeatedSection) {
+		return report.Turn.Refusal
+	}
+	return ""
 }
 
 // isLatestMove reports whether result belongs to the Goal's latest migration or rollback. A

@@ -20,7 +20,7 @@ func TestLongAMoveWithARepeatedSectionAsksForATurn(t *testing.T) {
 	if judged := shouldRun(); judged.exit == 0 {
 		t.Fatal("LoopX gives a turn:", judged.text)
 	}
-	if moved.exit != 0 || moved.is("facts", "health", "agents_can_work") != "no" || !strings.Contains(moved.is("facts", "health", "summary"), "multiple agent Todo sections") {
+	if moved.exit != 6 || moved.is("facts", "health", "agents_can_work") != "no" || !strings.Contains(moved.is("sentence"), "multiple agent Todo sections") {
 		t.Error(moved.text)
 	}
 
