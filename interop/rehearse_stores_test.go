@@ -111,7 +111,7 @@ func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 func storeChecks(report *evidence.Rehearsal) string {
 	var passed []string
 	for _, v := range report.Verdicts {
-		if name, is := strings.CutPrefix(v.Check, "loopx_store_"); is && v.Outcome == parity.Equal && v.Compared > 0 {
+		if name, is := strings.CutPrefix(v.Check, "loopx_store_"); is && name != "retries" && v.Outcome == parity.Equal && v.Compared > 0 {
 			passed = append(passed, v.By+" "+name+" "+v.Arms[0])
 		}
 	}

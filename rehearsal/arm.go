@@ -50,6 +50,8 @@ type arm struct {
 	// beforeWorkload and afterWorkload are copies of the arm for LoopX to run on; nil if LoopX cannot read
 	// the arm.
 	beforeWorkload, afterWorkload *trial
+	// retryAnswer is the status with which LoopX's store code answered a repeated commit.
+	retryAnswer string
 }
 
 // createArms prepares the base copy, and then copies it once for each arm.

@@ -10,14 +10,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
+	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Names of the checks of LoopX's store code.
 const (
-	checkStoreReads  = failures.StoreChecks + "reads"
-	checkStoreWrites = failures.StoreChecks + "writes"
-	checkStoreSchema = failures.StoreChecks + "schema"
+	checkStoreReads   = failures.StoreChecks + "reads"
+	checkStoreWrites  = failures.StoreChecks + "writes"
+	checkStoreRetries = failures.StoreChecks + "retries"
+	checkStoreSchema  = failures.StoreChecks + "schema"
 )
 
 // byGateway marks a check that ran on the gateway instead of LoopX's PostgreSQL adapter.
@@ -34,6 +36,7 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 	err := r.runInParallel("loopx_store", arms, func(r *run, a *arm) error {
 		return r.runPhase(ctx, a, "loopx_store", func() error { return wrapLoopXError(r.checkLoopXStoreCodeOnArm(ctx, a)) })
 	})
+	r.compareRetries()
 	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
 		r.noteUnchecked("LoopX's remaining commands", "they go through the store code that gave a wrong answer")
 	}
@@ -69,9 +72,12 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	workload := storecheck.Workload{Cyclic: r.workload.Origin == "built_in", Read: func(ctx context.Context, use func(storecheck.View) error) error {
 		return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessUntouched), use)
 	}}
-	_, err = r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
+	written, err := r.runStoreCheck(checkStoreWrites, a.beforeWorkload, func(store storecheck.Store) (storecheck.Result, error) {
 		return runner.Write(ctx, a.beforeWorkload.storeSession(store), store, workload)
 	})
+	if written.Difference == nil {
+		a.retryAnswer = written.Retry
+	}
 	return err
 }
 
@@ -210,4 +216,26 @@ func (t *trial) storeCodeMisreadsCopy(ctx context.Context) bool {
 	defer runner.Close()
 	result, err := runner.Read(ctx, t.Session, t.describeStore())
 	return err == nil && result.Difference != nil
+}
+
+// compareRetries checks that LoopX's journal and SQLite code give the same answer to a repeated commit.
+// PostgreSQL is excluded: even in correct releases, its adapter reports a conflict where the other two
+// return the original result.
+func (r *run) compareRetries() {
+	var arms []string
+	answers := map[string]string{}
+	for _, a := range r.arms {
+		if a.retryAnswer != "" && a.kind != authority.KindPostgreSQL {
+			arms, answers[a.name] = append(arms, a.name), a.retryAnswer
+		}
+	}
+	if len(arms) < 2 {
+		return
+	}
+	v := newVerdict(checkStoreRetries, arms...)
+	v.Compared++
+	if answers[arms[0]] != answers[arms[1]] {
+		v.addDifference(parity.Difference{Code: "loopx_differs", Field: "commitAuthority, a retry of the newest commit: status", Values: answers})
+	}
+	r.report.Verdicts = append(r.report.Verdicts, v.CheckVerdict)
 }

@@ -57,6 +57,8 @@ type Result struct {
 	Compared   uint64
 	Difference *parity.Difference
 	Skipped    []Skipped
+	// Retry is the status of the first commit that was repeated with the same content.
+	Retry string
 	// Weaknesses are the known weaknesses of the release that the check has met.
 	Weaknesses []string
 }

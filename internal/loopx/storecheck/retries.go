@@ -41,7 +41,9 @@ func (w *writeCheck) retryCommit(which string, index, parent int) {
 	t, expected := w.commits[index], w.commits[parent].Revision
 	s := commitSubject("commitAuthority, a retry "+which, t)
 	answer := w.call("commitAuthority", requestFor(t, expected))
-	if canonical.MapOf(answer).Text("status") == "conflict" && w.excuse(retryIsConflict) {
+	status := canonical.MapOf(answer).Text("status")
+	w.Retry = cmp.Or(w.Retry, status)
+	if status == "conflict" && w.excuse(retryIsConflict) {
 		w.compareConflict(s, answer, w.conflictKinds(expected)...)
 		return
 	}
