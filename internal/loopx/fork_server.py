@@ -2,21 +2,27 @@
 
 This process runs no command itself, so commands share imported code and no state. Each request on
 descriptor 3 is a JSON object with three descriptors: output, error output and a pipe for the report.
+The arguments `-c CODE` run that code in place of the script.
 """
+import os
+import sys
+
+SCRIPT = sys.argv[1]
+if not sys.flags.safe_path:  # before other imports, which would find the project's files first
+    sys.path[0] = os.path.dirname(os.path.realpath(SCRIPT))
+
+# ruff: noqa: E402
 import atexit
 import contextlib
 import gc
 import importlib
 import json
-import os
 import runpy
 import signal
 import socket
-import sys
 import threading
 import traceback
 
-SCRIPT, *PRELOAD = sys.argv[1:]
 LONGEST_REQUEST = 1 << 20
 
 
@@ -33,7 +39,10 @@ class ImportRecorder:
 def run_script(args: list[str]) -> int:
     sys.argv = [SCRIPT, *args]
     try:
-        runpy.run_path(SCRIPT, run_name="__main__")
+        if args[0] == "-c":
+            exec(args[1], {})
+        else:
+            runpy.run_path(SCRIPT, run_name="__main__")
     except SystemExit as end:
         if end.code is None or isinstance(end.code, int):
             return end.code or 0
@@ -76,20 +85,28 @@ def import_modules(names: list[str]) -> None:
     gc.enable()
 
 
+def hash_sources() -> None:
+    """Fills LoopX's cache of the digest of its sources. Each command still checks that no file has changed."""
+    name = "loopx.control_plane.effect_runtime"
+    import_modules([name])
+    with contextlib.suppress(Exception):  # another release is only slower
+        sys.modules[name]._runtime_fingerprint()
+
+
 def serve(requests: socket.socket) -> None:
-    if not sys.flags.safe_path:
-        sys.path[0] = os.path.dirname(os.path.realpath(SCRIPT))
     if run_script(["--version"]) != 0:  # the script may say where the package is
         return
     sys.stdout.flush()
-    import_modules(PRELOAD)
+    hash_sources()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     while True:
         text, descriptors, _, _ = socket.recv_fds(requests, LONGEST_REQUEST, 3)
         if not text:
             return
         request = json.loads(text)
-        import_modules(request["imports"] or [])
+        imports = request["imports"] or []
+        if request["args"][0] != "-c":  # such code runs beside the imports
+            import_modules(imports)
         if threading.active_count() > 1:  # a fork would lose that thread, and keep its locks
             return
         if os.fork() == 0:
@@ -101,6 +118,7 @@ def serve(requests: socket.socket) -> None:
                 os._exit(0)
         for descriptor in descriptors:
             os.close(descriptor)
+        import_modules(imports)
 
 
 serve(socket.socket(fileno=3))

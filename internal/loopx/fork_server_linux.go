@@ -24,7 +24,7 @@ type forkServer struct {
 	stop     func() // ends the server, but not running commands
 
 	mu      sync.Mutex
-	imports []string // the modules that commands have imported since the last request
+	imports []string // the modules to import with the next request
 }
 
 // startForkServer starts a forkServer. python is the interpreter, its options and LoopX's script.
@@ -41,13 +41,14 @@ func (s *Session) startForkServer(python, preload []string) (*forkServer, error)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	script := len(python) - 1
-	cmd := s.newCommand(ctx, slices.Concat(python[:script], []string{"-c", forkServerScript, python[script]}, preload))
+	// The last arguments only mark the process and its forks for findSessionProcesses.
+	cmd := s.newCommand(ctx, slices.Concat(python[:script], []string{"-c", forkServerScript, python[script], "--info", s.home}))
 	cmd.ExtraFiles = []*os.File{theirs}
 	if err := cmd.Start(); err != nil {
 		cancel()
 		return nil, errors.Join(err, conn.Close())
 	}
-	return &forkServer{requests: conn.(*net.UnixConn), stop: sync.OnceFunc(func() {
+	return &forkServer{requests: conn.(*net.UnixConn), imports: slices.Clone(preload), stop: sync.OnceFunc(func() {
 		cancel()
 		_, _ = cmd.Wait(), conn.Close() // it was killed, and holds nothing
 	})}, nil

@@ -131,3 +131,20 @@ func TestForkedCommandEndsWithItsChildren(t *testing.T) {
 	}
 	t.Error("the child lives on")
 }
+
+func TestForkServerImportsNothingFromTheProject(t *testing.T) {
+	s := forkingSession(t, false)
+	s.forks.stop()
+	s.workDir = t.TempDir()
+	if err := os.WriteFile(filepath.Join(s.workDir, "json.py"), []byte("open('imported', 'w')\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.ShareImports("loopx.state")
+	s.StartRuntime(t.Context(), Program{})
+	if !sharesImports(t, s) {
+		t.Error("want the first command to find its module imported")
+	}
+	if _, err := os.Stat(filepath.Join(s.workDir, "imported")); err == nil {
+		t.Error("the project's json.py was run")
+	}
+}

@@ -33,7 +33,7 @@ func (s *Session) consoleScript() []string {
 
 // ShareImports makes a session run its commands as forks of one Python process. It has no effect if LoopX
 // is behind a wrapper, or if the system cannot fork. Env must not change afterwards. The modules in preload are
-// imported at once, as far as this LoopX has them.
+// imported before the first command, as far as this LoopX has them.
 func (s *Session) ShareImports(preload ...string) {
 	if python := s.consoleScript(); python != nil {
 		s.forks, _ = s.startForkServer(python, preload) // on failure, commands are only slower
