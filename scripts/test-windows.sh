@@ -56,6 +56,19 @@ fi
 GOOS=windows GOARCH=amd64 go test -vet=off -c -o "$home/pathname.test.exe" ./internal/pathname
 GOOS=windows GOARCH=amd64 go build -tags faultinject -o "$home/loopx-migrate.exe" ./cmd/loopx-migrate
 GOOS=windows GOARCH=amd64 go test -vet=off -c -tags "$tags" -o "$home/platform.test.exe" ./internal/platformtest
-LM_TEST_PROGRAM="Z:$home/loopx-migrate.exe" "${server[@]}" \
-    env -C internal/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@"
+run_tests() {
+    LM_TEST_PROGRAM="Z:$home/loopx-migrate.exe" "${server[@]}" \
+        env -C internal/platformtest wine "$home/platform.test.exe" -test.v -test.timeout 20m "$@" >"$home/log" 2>&1
+}
+status=0
+run_tests "$@" || status=$?
+# Under Wine 8, a Go program very rarely panics while it loads Winsock, before any of our code has run.
+if [ "$status" != 0 ] && grep -qF 'net.init.0()' "$home/log"; then
+    grep -F -A3 'panic' "$home/log" || true
+    echo 'A process could not load Winsock under Wine. Running the tests once more.'
+    status=0
+    run_tests "$@" || status=$?
+fi
+cat "$home/log"
+[ "$status" = 0 ]
 wine "$home/pathname.test.exe"
