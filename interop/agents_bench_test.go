@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 var moves = flag.Int("moves", 200, "completed moves of BenchmarkInteropFailedCommands")
@@ -51,7 +53,7 @@ type team struct {
 	quit    atomic.Bool
 	agents  sync.WaitGroup
 	mu      sync.Mutex
-	answers []answer
+	answers []clitest.Result
 }
 
 func startTeam(g goal) *team {
@@ -59,11 +61,11 @@ func startTeam(g goal) *team {
 	for agent := range 4 {
 		t.agents.Go(func() {
 			for i := 0; !t.quit.Load(); i++ {
-				line := g.loopxLine("todo", "list", "--goal-id", goalID)
+				line := g.loopxArgv("todo", "list", "--goal-id", goalID)
 				if agent%2 == 1 {
-					line = g.addLine(fmt.Sprintf("writer-%d-%d", agent, i))
+					line = g.addArgv(fmt.Sprintf("writer-%d-%d", agent, i))
 				}
-				got := command(g.t, nil, line...)
+				got := testHost(g.t).RunJSON(line...)
 				t.mu.Lock()
 				t.answers = append(t.answers, got)
 				t.mu.Unlock()
@@ -95,15 +97,15 @@ func (t *team) move(i int, counts map[string]float64) {
 	}
 	for range 10 {
 		had := t.answered()
-		until(t.t, "an agent gets an answer", func() bool { return t.answered() > had })
+		clitest.Await(t.t, "an agent gets an answer", func() bool { return t.answered() > had })
 		time.Sleep(time.Duration(i*137%300) * time.Millisecond) // so that moves meet every phase of a command
-		moved := command(t.t, env, ignoringLoopX(t.lineOf(program(t.t, get), words...))...)
-		if moved.reason() == "stall_exceeded" || moved.reason() == "stall_too_long" {
+		moved := testHost(t.t).With(env...).RunJSON(ignoringLoopX(t.migrateArgv(program(t.t, get), words...))...)
+		if moved.Reason() == "stall_exceeded" || moved.Reason() == "stall_too_long" {
 			counts["undone-moves"]++
 			continue
 		}
-		ms, err := strconv.Atoi(moved.done(t.t).is("facts", "result", "outage_ms"))
-		must(t.t, err)
+		ms, err := strconv.Atoi(moved.OK(t.t).Str("facts", "result", "outage_ms"))
+		clitest.Must(t.t, err)
 		counts[kind]++
 		counts["longest-ms-of-"+kind] = max(counts["longest-ms-of-"+kind], float64(ms))
 		return
@@ -118,12 +120,12 @@ func (t *team) stop(counts map[string]float64) (written []string) {
 	t.agents.Wait()
 	for _, a := range t.answers {
 		counts["commands"]++
-		if a.is("status") == "applied" {
-			written = append(written, a.is("operation_id"))
+		if a.Str("status") == "applied" {
+			written = append(written, a.Str("operation_id"))
 		}
-		if a.exit != 0 || !slices.Contains([]string{"", "todo_projection_render_rejected"}, a.is("projection_outbox", "reason_code")) {
+		if a.Exit != 0 || !slices.Contains([]string{"", "todo_projection_render_rejected"}, a.Str("projection_outbox", "reason_code")) {
 			counts["failed"]++
-			t.t.Errorf("%q ended with %d: %s %s%s", a.argv[7:9], a.exit, a.reason(), a.is("error"), a.is("projection_outbox", "reason_code"))
+			t.t.Errorf("%q ended with %d: %s %s%s", a.Argv[7:9], a.Exit, a.Reason(), a.Str("error"), a.Str("projection_outbox", "reason_code"))
 		}
 	}
 	return written
@@ -133,8 +135,8 @@ func (t *team) stop(counts map[string]float64) (written []string) {
 func BenchmarkInteropCheck(b *testing.B) {
 	g := newGoal(b, goalV1)
 	g.forward()
-	argv := slices.DeleteFunc(g.lineOf(program(b, built), "status", "--check-loopx"), func(word string) bool { return word == "--no-loopx-check" })
+	argv := slices.DeleteFunc(g.migrateArgv(program(b, built), "status", "--check-loopx"), func(word string) bool { return word == "--no-loopx-check" })
 	for b.Loop() {
-		command(b, nil, argv...).done(b)
+		testHost(b).RunJSON(argv...).OK(b)
 	}
 }

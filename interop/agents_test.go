@@ -6,6 +6,8 @@ import (
 	"context"
 	"strconv"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // TestInteropAgentsAtWork: two agents have a Todo each and renew their leases all the time, while the
@@ -16,7 +18,7 @@ func TestInteropAgentsAtWork(t *testing.T) {
 	g := newGoal(t, goalV1)
 	var agents []*agent
 	for _, todo := range freeTodos(t, g.list())[:2] {
-		g.acquire(todo).done(t)
+		g.acquire(todo).OK(t)
 		agents = append(agents, startAgent(g, todo))
 	}
 	moves := [][]string{{"cutover", "--to", "sqlite:", "--max-stall", "2m"}, {"rollback"}, {"cutover", "--to", "sqlite:", "--max-stall", "2m"}}
@@ -24,37 +26,37 @@ func TestInteropAgentsAtWork(t *testing.T) {
 		for _, a := range agents {
 			a.renewsTwice()
 		}
-		g.do(move...)
+		g.previewAndExecute(move...)
 	}
 	for _, a := range agents {
 		a.renewsTwice()
 		a.stop()
 		g.loopx("todo", "complete", "--todo-id", a.todo, "--agent-id", "agent-north", "--evidence", "it was done", "--no-follow-up",
-			"--task-lease-idempotency-key", "key-of-"+a.todo, "--task-lease-expected-version", strconv.Itoa(a.version)).done(t)
-		if lease := g.loopx("task-lease", "inspect", "--todo-id", a.todo).done(t); lease.at("active") != false || lease.at("lease", "lease_epoch") != 1.0 {
-			t.Errorf("%s is complete, and its lease is %s", a.todo, lease.text)
+			"--task-lease-idempotency-key", "key-of-"+a.todo, "--task-lease-expected-version", strconv.Itoa(a.version)).OK(t)
+		if lease := g.loopx("task-lease", "inspect", "--todo-id", a.todo).OK(t); lease.At("active") != false || lease.At("lease", "lease_epoch") != 1.0 {
+			t.Errorf("%s is complete, and its lease is %s", a.todo, lease.Text)
 		}
 	}
-	g.sound("sqlite:")
+	g.verifyAll("sqlite:")
 }
 
 // agent renews its lease, one command after the other.
 type agent struct {
 	goal
 	todo    string
-	version int         // of its lease, by the answers that it got
-	answers chan answer // closed when it stops
+	version int                 // of its lease, by the answers that it got
+	answers chan clitest.Result // closed when it stops
 	quit    func()
 }
 
 func startAgent(g goal, todo string) *agent {
 	ctx, quit := context.WithCancel(context.Background())
-	a := &agent{goal: g, todo: todo, version: 1, answers: make(chan answer, 10000), quit: quit}
+	a := &agent{goal: g, todo: todo, version: 1, answers: make(chan clitest.Result, 10000), quit: quit}
 	go func() {
 		defer close(a.answers)
 		for ctx.Err() == nil {
 			got := a.lease("renew", todo, strconv.Itoa(a.version))
-			if got.exit == 0 {
+			if got.Exit == 0 {
 				a.version++
 			}
 			a.answers <- got
@@ -72,7 +74,7 @@ func startAgent(g goal, todo string) *agent {
 func (a *agent) renewsTwice() {
 	a.t.Helper()
 	for range 2 {
-		(<-a.answers).done(a.t)
+		(<-a.answers).OK(a.t)
 	}
 }
 
@@ -81,6 +83,6 @@ func (a *agent) stop() {
 	a.t.Helper()
 	a.quit()
 	for got := range a.answers {
-		got.done(a.t)
+		got.OK(a.t)
 	}
 }

@@ -12,16 +12,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // archive runs a verb of LoopX's authority-archive, which must succeed with that status.
-func (g goal) archive(status, verb string, flags ...string) answer {
+func (g goal) archive(status, verb string, flags ...string) clitest.Result {
 	g.t.Helper()
-	a := command(g.t, nil, g.loopxLine(append([]string{"authority-archive", verb}, flags...)...)...).done(g.t)
-	if a.is("status") != status {
-		g.t.Fatalf("%q answered %q, want %q: %s", a.argv, a.is("status"), status, a.text)
+	a := testHost(g.t).RunJSON(g.loopxArgv(append([]string{"authority-archive", verb}, flags...)...)...).OK(g.t)
+	if a.Str("status") != status {
+		g.t.Fatalf("%q answered %q, want %q: %s", a.Argv, a.Str("status"), status, a.Text)
 	}
 	return a
 }
@@ -31,7 +32,7 @@ func (g goal) loopxToSQLite() {
 	g.t.Helper()
 	plan := filepath.Join(g.t.TempDir(), "plan.json")
 	planned := g.archive("planned", "plan-migration", "--goal-id", goalID, "--plan", plan, "--provider", "sqlite")
-	g.archive("migrated", "migrate", "--goal-id", goalID, "--plan", plan, "--plan-sha256", planned.is("plan_sha256"), "--execute")
+	g.archive("migrated", "migrate", "--goal-id", goalID, "--plan", plan, "--plan-sha256", planned.Str("plan_sha256"), "--execute")
 }
 
 func (g goal) fileSource() export.Source {
@@ -39,15 +40,15 @@ func (g goal) fileSource() export.Source {
 	store, err := filestore.Open(filestore.Options{
 		Dir: filepath.Dir(g.journal()), GoalID: goalID, Mode: filestore.ReadOnly,
 	})
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	return store
 }
 
 func (g goal) sqliteSource() export.Source {
 	g.t.Helper()
 	store, err := sqlitestore.Open(sqlitestore.Options{Path: g.database(), GoalID: goalID})
-	must(g.t, err)
-	g.t.Cleanup(func() { must(g.t, store.Close()) })
+	clitest.Must(g.t, err)
+	g.t.Cleanup(func() { clitest.Must(g.t, store.Close()) })
 	return store
 }
 
@@ -58,7 +59,7 @@ func (g goal) sameArchive(source export.Source) (path string, seal export.Seal) 
 	dir := g.t.TempDir()
 	path, theirs := filepath.Join(dir, "ours.jsonl"), filepath.Join(dir, "theirs.jsonl")
 	seal, err := export.WriteArchive(g.t.Context(), path, source)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	g.archive("exported", "export", "--goal-id", goalID, "--archive", theirs)
 	proved, err := export.ProveArchive(g.t.Context(), theirs)
 	if err != nil || proved.Lineage.Logical != seal.Lineage.Logical {
@@ -69,19 +70,19 @@ func (g goal) sameArchive(source export.Source) (path string, seal export.Seal) 
 		"archive_sha256": seal.SHA256.String(), "commits": seal.Cursor.String(), "source_provider": string(source.Kind()),
 		"source_store_identity": string(seal.Identity), "source_provider_revision": string(seal.Revision),
 	} {
-		if got := verified.is("archive", field); got != want {
+		if got := verified.Str("archive", field); got != want {
 			g.t.Errorf("LoopX reads %s %q in our archive, its seal has %q", field, got, want)
 		}
 	}
 	ours, err := os.ReadFile(path)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	same, err := os.ReadFile(theirs)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	if !bytes.Equal(ours, same) {
 		g.t.Fatal("the archives are not the same bytes")
 	}
 	audited := g.archive("audited", "audit", "--goal-id", goalID, "--archive", path, "--archive-sha256", seal.SHA256.String())
-	if got := audited.is("audit", "compared_commits"); got != seal.Cursor.String() {
+	if got := audited.Str("audit", "compared_commits"); got != seal.Cursor.String() {
 		g.t.Fatalf("LoopX compared %s of %s commits", got, seal.Cursor)
 	}
 	return path, seal
@@ -92,14 +93,14 @@ func (g goal) sameArchive(source export.Source) (path string, seal export.Seal) 
 func TestInteropArchive(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, "goal-file-v1")
-	g.add("before").done(t)
+	g.add("before").OK(t)
 	_, before := g.sameArchive(g.fileSource())
 	g.loopxToSQLite()
 	moved, after := g.sameArchive(g.sqliteSource())
 	if after.Lineage.Logical != before.Lineage.Logical || after.Cursor != 232 {
 		t.Errorf("%s rows with logical digest %s, before %s", after.Cursor, after.Lineage.Logical, before.Lineage.Logical)
 	}
-	g.loopx("todo", "add", "--role", "agent", "--text", "[P2] crane \u2028 \U0001F600 \\", "--task-class", "advancement_task").done(t)
+	g.loopx("todo", "add", "--role", "agent", "--text", "[P2] crane \u2028 \U0001F600 \\", "--task-class", "advancement_task").OK(t)
 	later, _ := g.sameArchive(g.sqliteSource())
 	g.archive("audited", "audit", "--goal-id", goalID, "--archive", moved,
 		"--archive-sha256", after.SHA256.String(), "--allow-newer-head")
@@ -112,11 +113,11 @@ func TestInteropArchive(t *testing.T) {
 func goesOn(t *testing.T, path string, before export.Seal) {
 	t.Helper()
 	archive, err := export.OpenArchive(path)
-	must(t, err)
+	clitest.Must(t, err)
 	rows := 0
 	_, err = archive.Audit(t.Context(), &before.Lineage.End, func(authority.Row) error { rows++; return nil })
-	must(t, err)
-	must(t, archive.Close())
+	clitest.Must(t, err)
+	clitest.Must(t, archive.Close())
 	if rows != 1 {
 		t.Errorf("%d more rows", rows)
 	}
@@ -143,12 +144,12 @@ func TestInteropTamperedArchives(t *testing.T) {
 		if c.Base64 != "" {
 			var err error
 			content, err = base64.StdEncoding.DecodeString(c.Base64)
-			must(t, err)
+			clitest.Must(t, err)
 		}
-		must(t, os.WriteFile(path, content, 0o600))
-		a := command(t, nil, g.loopxLine("authority-archive", "verify", "--archive", path)...)
-		if a.exit != c.Exit || a.is("status") != c.Status || a.is("reason") != c.Reason {
-			t.Errorf("%s: the fixture says %d %s %q: %s", c.Case, c.Exit, c.Status, c.Reason, a.text)
+		clitest.Must(t, os.WriteFile(path, content, 0o600))
+		a := testHost(t).RunJSON(g.loopxArgv("authority-archive", "verify", "--archive", path)...)
+		if a.Exit != c.Exit || a.Str("status") != c.Status || a.Str("reason") != c.Reason {
+			t.Errorf("%s: the fixture says %d %s %q: %s", c.Case, c.Exit, c.Status, c.Reason, a.Text)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // longGoal is a Goal with a v0 journal of 200 transactions of 64 KiB, 13 MB: LoopX
@@ -24,7 +25,7 @@ func longGoal(b *testing.B) goal {
 	const transactions, todos, projection = 200, 40, 64 << 10
 	g := newGoal(b, goalV0)
 	dir := filepath.Dir(g.journal())
-	must(b, os.RemoveAll(dir))
+	clitest.Must(b, os.RemoveAll(dir))
 	fixture.FileV0(b, dir, goalID, fixture.History(1, transactions, todos, projection/todos))
 	return g
 }
@@ -33,7 +34,7 @@ func longGoal(b *testing.B) goal {
 func timed(b *testing.B, argv []string) time.Duration {
 	b.Helper()
 	began := time.Now()
-	command(b, nil, argv...).done(b)
+	testHost(b).RunJSON(argv...).OK(b)
 	return time.Since(began)
 }
 
@@ -50,10 +51,10 @@ func report(b *testing.B, loopx, ours time.Duration) {
 // makes the v1 document, and writes nothing.
 func BenchmarkInteropVerify(b *testing.B) {
 	g := longGoal(b)
-	mine := g.lineOf(program(b, built), "verify", "file:")
+	mine := g.migrateArgv(program(b, built), "verify", "file:")
 	var loopx, ours time.Duration
 	for b.Loop() {
-		loopx += timed(b, g.loopxLine("authority-archive", "upgrade"))
+		loopx += timed(b, g.loopxArgv("authority-archive", "upgrade"))
 		ours += timed(b, mine)
 	}
 	report(b, loopx, ours)
@@ -70,12 +71,12 @@ func BenchmarkInteropImport(b *testing.B) {
 		b.StopTimer()
 		g.restore(before)
 		plan := filepath.Join(b.TempDir(), "plan.json")
-		planned := g.loopx("authority-archive", "plan-migration", "--plan", plan, "--provider", "sqlite").done(b)
+		planned := g.loopx("authority-archive", "plan-migration", "--plan", plan, "--provider", "sqlite").OK(b)
 		mine := g.preview(built, "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(b.TempDir(), "copy.sqlite"))
 		b.StartTimer()
 		ours += timed(b, mine)
-		loopx += timed(b, g.loopxLine("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
-			"--plan-sha256", planned.is("plan_sha256"), "--execute"))
+		loopx += timed(b, g.loopxArgv("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
+			"--plan-sha256", planned.Str("plan_sha256"), "--execute"))
 	}
 	report(b, loopx, ours)
 }
@@ -87,7 +88,7 @@ type spent struct{ clock, processors time.Duration }
 func used(b *testing.B) time.Duration {
 	b.Helper()
 	var r syscall.Rusage
-	must(b, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &r))
+	clitest.Must(b, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &r))
 	total := time.Duration(r.Utime.Nano() + r.Stime.Nano())
 	for _, process := range processes() {
 		stat, err := os.ReadFile(filepath.Join(process, "stat"))
@@ -98,7 +99,7 @@ func used(b *testing.B) time.Duration {
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		for _, ticks := range []string{fields[utime], fields[stime]} {
 			n, err := strconv.Atoi(ticks)
-			must(b, err)
+			clitest.Must(b, err)
 			total += time.Duration(n) * tick
 		}
 	}
@@ -127,16 +128,16 @@ func BenchmarkInteropFiles(b *testing.B) {
 	}
 	state := filepath.Join(g.root, "project", ".codex", "goals", goalID, "ACTIVE_GOAL_STATE.md")
 	text, err := os.ReadFile(state)
-	must(b, err)
-	must(b, os.WriteFile(state, bytes.Replace(text, []byte("\n## Next Action"), []byte(todos.String()+"\n## Next Action"), 1), 0o600))
+	clitest.Must(b, err)
+	clitest.Must(b, os.WriteFile(state, bytes.Replace(text, []byte("\n## Next Action"), []byte(todos.String()+"\n## Next Action"), 1), 0o600))
 	line, before := ignoringLoopX(g.proposed("sqlite")), g.save()
 	var loopx, there, back spent
 	for b.Loop() {
 		loopx.on(b, func() { g.loopxImports("sqlite", "soft_claim") })
 		g.restore(before)
-		there.on(b, func() { g.pastes(line) })
-		home := ignoringLoopX(g.migrate("rollback").next(b))
-		back.on(b, func() { g.pastes(home) })
+		there.on(b, func() { g.runAsPrinted(line) })
+		home := ignoringLoopX(g.migrate("rollback").Next(b))
+		back.on(b, func() { g.runAsPrinted(home) })
 		g.restore(before)
 	}
 	loopx.report(b, "loopx")

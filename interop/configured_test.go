@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The commands that configure leaves in the Goal, one in each place that can hold one. None of them does anything.
@@ -27,13 +28,13 @@ const (
 // configure bootstraps a Goal in the computer's project and configures it with LoopX's own commands. The short form has
 // one setting in each place where LoopX keeps a part of a Goal; the long form (fixture.Long) has one of each kind.
 // The agents are agent-north and agent-south.
-func (c computer) configure() {
-	c.t.Helper()
-	do := func(command string, flags ...string) answer {
-		c.t.Helper()
-		return c.loopx(slices.Concat(strings.Fields(command), []string{"--goal-id", goalID}, flags)...).done(c.t)
+func (u user) configure() {
+	u.T.Helper()
+	do := func(command string, flags ...string) clitest.Result {
+		u.T.Helper()
+		return u.loopx(slices.Concat(strings.Fields(command), []string{"--goal-id", goalID}, flags)...).OK(u.T)
 	}
-	must(c.t, os.WriteFile(filepath.Join(c.project, "GOAL.md"), []byte("# Lift containers\n"), 0o600))
+	clitest.Must(u.T, os.WriteFile(filepath.Join(u.Dir, "GOAL.md"), []byte("# Lift containers\n"), 0o600))
 	do("bootstrap", "--project", ".", "--objective", "Ship it", "--display-name", "Harbour crane", "--domain", "harbour",
 		"--goal-doc", "GOAL.md", "--next-probe", probeCommand, "--write-scope", "src/**")
 	settings := []string{"--execute", "--registered-agent", "agent-north", "--registered-agent", "agent-south",
@@ -42,28 +43,28 @@ func (c computer) configure() {
 		"--boundary-authority-scope", "deploy/**", "--boundary-authority-source", "owner", "--boundary-authority-decision-id", "deploy-1"}
 	do("configure-goal", settings...)
 	todo := do("todo add", "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task",
-		"--validation-command", validationCommand, "--operation-id", "add-winch").is("todo_id")
+		"--validation-command", validationCommand, "--operation-id", "add-winch").Str("todo_id")
 
 	document, err := json.Marshal(map[string]any{"objective": "Ship it", "non_goals": []string{"Paint it"},
 		"scope":    map[string]any{"kind": "all_advancement"},
 		"criteria": []any{map[string]any{"id": "lifts", "description": "It lifts", "validation_argv": strings.Fields(acceptanceCommand)}},
 		"bindings": []any{map[string]any{"todo_id": todo, "criterion_ids": []string{"lifts"}}}})
-	must(c.t, err)
-	file := filepath.Join(c.t.TempDir(), "acceptance.json")
-	must(c.t, os.WriteFile(file, document, 0o600))
+	clitest.Must(u.T, err)
+	file := filepath.Join(u.T.TempDir(), "acceptance.json")
+	clitest.Must(u.T, os.WriteFile(file, document, 0o600))
 	do("goal-acceptance configure", "--document", file, "--execute", "--operation-id", "accept-1",
-		"--expected-provider-revision", do("goal-acceptance inspect").is("provider_revision"))
+		"--expected-provider-revision", do("goal-acceptance inspect").Str("provider_revision"))
 
 	do("automation-cadence", "--min-interval-minutes", "45", "--expected-revision", "0", "--owner-reference", "chat:1", "--execute")
 	revision := "none"
 	instruct := func(verb, key string, flags ...string) {
-		c.t.Helper()
+		u.T.Helper()
 		revision = do("semantic-preference agent "+verb, append(flags, "--agent-id", "agent-north", "--key", key, "--source-ref", "chat:2",
-			"--source-quote", "about "+key, "--expected-revision", revision, "--operation-id", verb+"-"+key, "--execute")...).is("current", "revision")
+			"--source-quote", "about "+key, "--expected-revision", revision, "--operation-id", verb+"-"+key, "--execute")...).Str("current", "revision")
 	}
 	instruct("remember", "loads", "--statement", "Never lift over people")
 	do("operator-gate", "--decision", "approve", "--reason-summary", "Go ahead", "--agent-command", gateCommand)
-	c.editProse("## Non-Goals\n", "## Non-Goals\n\n- Never touch the brakes.\n")
+	u.editProse("## Non-Goals\n", "## Non-Goals\n\n- Never touch the brakes.\n")
 	if !fixture.Long() {
 		return
 	}
@@ -84,23 +85,23 @@ func (c computer) configure() {
 	do("goal-lifecycle", "--operation", "resume", "--actor-kind", "owner", "--reason", "calm", "--execute")
 	do("refresh-state", "--agent-id", "agent-north")
 	do("reward", "--actor-kind", "owner", "--decision", "continue_route", "--reward", "positive", "--reason-summary", "Well done", "--write-active-state-summary")
-	c.editProse("## Operating Contract\n", "## Operating Contract\n\n- Sound the horn first.\n")
-	must(c.t, os.WriteFile(filepath.Join(filepath.Dir(c.stateFile()), "notes.md"), []byte("The rope is new.\n"), 0o600))
+	u.editProse("## Operating Contract\n", "## Operating Contract\n\n- Sound the horn first.\n")
+	clitest.Must(u.T, os.WriteFile(filepath.Join(filepath.Dir(u.stateFile()), "notes.md"), []byte("The rope is new.\n"), 0o600))
 }
 
-func (c computer) stateFile() string {
-	return filepath.Join(c.project, ".loopx", "goals", goalID, "ACTIVE_GOAL_STATE.md")
+func (u user) stateFile() string {
+	return filepath.Join(u.Dir, ".loopx", "goals", goalID, "ACTIVE_GOAL_STATE.md")
 }
 
 // editProse replaces text in the state file, as a person does with an editor.
-func (c computer) editProse(before, after string) {
-	c.t.Helper()
-	text, err := os.ReadFile(c.stateFile())
-	must(c.t, err)
+func (u user) editProse(before, after string) {
+	u.T.Helper()
+	text, err := os.ReadFile(u.stateFile())
+	clitest.Must(u.T, err)
 	if !strings.Contains(string(text), before) {
-		c.t.Fatalf("the state file lacks %q:\n%s", before, text)
+		u.T.Fatalf("the state file lacks %q:\n%s", before, text)
 	}
-	must(c.t, os.WriteFile(c.stateFile(), []byte(strings.Replace(string(text), before, after, 1)), 0o600))
+	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(strings.Replace(string(text), before, after, 1)), 0o600))
 }
 
 // A comparison says which of LoopX's answers must be equal on two computers.
@@ -120,29 +121,29 @@ var maskedFields = []string{"projection_envelope", "rollout_event", "provider_re
 
 // answers asks LoopX about a Goal that configure made. prefix is the command under which LoopX runs, such as
 // "loopx-migrate exec --" on a joined host. The short form asks for one agent, the long form for both.
-func (c computer) answers(compared comparison, prefix ...string) answers {
-	c.t.Helper()
+func (u user) answers(compared comparison, prefix ...string) answers {
+	u.T.Helper()
 	found := answers{}
-	ask := func(reader string) answer {
-		c.t.Helper()
-		a := c.run(slices.Concat(prefix, []string{installed.loopx, "--format", "json"}, strings.Fields(reader), []string{"--goal-id", goalID})...)
+	ask := func(reader string) clitest.Result {
+		u.T.Helper()
+		a := u.RunJSON(slices.Concat(prefix, []string{installed.loopx, "--format", "json"}, strings.Fields(reader), []string{"--goal-id", goalID})...)
 		if reader == "status" { // it answers, but exits 1 where git tracks the registry
 			return a
 		}
-		return a.done(c.t)
+		return a.OK(u.T)
 	}
 	// keep records the fields at the given paths, or all fields without a path. A path that an answer lacks fails the test.
-	keep := func(reader string, a answer, paths ...string) {
-		c.t.Helper()
+	keep := func(reader string, a clitest.Result, paths ...string) {
+		u.T.Helper()
 		if len(paths) == 0 {
-			c.flatten(found, reader+": ", a.fields)
+			u.flatten(found, reader+": ", a.Fields)
 		}
 		for _, path := range paths {
-			value := a.at(strings.Split(strings.TrimSuffix(path, "?"), ".")...)
+			value := a.At(strings.Split(strings.TrimSuffix(path, "?"), ".")...)
 			if value == nil && !strings.HasSuffix(path, "?") {
-				c.t.Fatalf("%s has no %s: %s", reader, path, a.text)
+				u.T.Fatalf("%s has no %s: %s", reader, path, a.Text)
 			}
-			c.flatten(found, reader+": "+strings.TrimSuffix(path, "?"), value)
+			u.flatten(found, reader+": "+strings.TrimSuffix(path, "?"), value)
 		}
 	}
 	drop := func(pattern string) {
@@ -154,11 +155,11 @@ func (c computer) answers(compared comparison, prefix ...string) answers {
 	keep("goal-acceptance", ask("goal-acceptance inspect"))
 	keep("todo list", ask("todo list"), "todos")
 	keep("automation-cadence", ask("automation-cadence"), "enabled", "min_interval_minutes")
-	goals, _ := ask("status").at("run_history", "goals").([]any)
+	goals, _ := ask("status").At("run_history", "goals").([]any)
 	if len(goals) != 1 {
-		c.t.Fatalf("status lists %d Goals", len(goals))
+		u.T.Fatalf("status lists %d Goals", len(goals))
 	}
-	keep("status", answer{fields: goals[0].(map[string]any)}, "display_name", "authority_registry")
+	keep("status", clitest.Result{Fields: goals[0].(map[string]any)}, "display_name", "authority_registry")
 	agents := []string{"agent-north"}
 	if fixture.Long() {
 		agents = append(agents, "agent-south")
@@ -179,15 +180,15 @@ func (c computer) answers(compared comparison, prefix ...string) answers {
 		// The digests cover absolute paths. The storage target names the Goal's creation, which loopx connect refuses at another path.
 		drop(`^history: goals\[0\]\.(index_digest$|registry_goal_digest$|coordination\.storage_target\.)`)
 	}
-	c.keepProse(found, compared)
+	u.keepProse(found, compared)
 	return found
 }
 
 // keepProse records each section of the state file without the Todo regions.
-func (c computer) keepProse(found answers, compared comparison) {
-	c.t.Helper()
-	text, err := os.ReadFile(c.stateFile())
-	must(c.t, err)
+func (u user) keepProse(found answers, compared comparison) {
+	u.T.Helper()
+	text, err := os.ReadFile(u.stateFile())
+	clitest.Must(u.T, err)
 	generated := regexp.MustCompile(`(?ms)^<!-- loopx:todo-region[^\n]* begin -->$.*?^<!-- loopx:todo-region[^\n]* end -->$|^updated_at:[^\n]*`)
 	for i, section := range strings.Split(generated.ReplaceAllString(string(text), ""), "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
@@ -195,24 +196,24 @@ func (c computer) keepProse(found answers, compared comparison) {
 			heading = "front matter"
 		}
 		if compared == afterHandOver || heading != "Next Action" && heading != "Progress Ledger" {
-			c.flatten(found, "prose: "+heading, strings.TrimSpace(section))
+			u.flatten(found, "prose: "+heading, strings.TrimSpace(section))
 		}
 	}
 }
 
-func (c computer) flatten(found answers, path string, value any) {
+func (u user) flatten(found answers, path string, value any) {
 	object, _ := value.(map[string]any)
 	for key, inner := range object {
 		if !slices.Contains(maskedFields, key) {
-			c.flatten(found, strings.ReplaceAll(path+"."+key, ": .", ": "), inner)
+			u.flatten(found, strings.ReplaceAll(path+"."+key, ": .", ": "), inner)
 		}
 	}
 	list, _ := value.([]any)
 	for i, inner := range list {
-		c.flatten(found, fmt.Sprintf("%s[%d]", path, i), inner)
+		u.flatten(found, fmt.Sprintf("%s[%d]", path, i), inner)
 	}
 	if len(object)+len(list) == 0 {
-		found[path] = strings.NewReplacer(c.project, "PROJECT", c.home, "HOME").Replace(fmt.Sprintf("%#v", value))
+		found[path] = strings.NewReplacer(u.Dir, "PROJECT", u.Home, "HOME").Replace(fmt.Sprintf("%#v", value))
 	}
 }
 

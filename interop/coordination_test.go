@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
@@ -17,7 +18,7 @@ import (
 func (g goal) ours() *coordination.Authority {
 	g.t.Helper()
 	store, err := filestore.Open(filestore.Options{Dir: filepath.Dir(g.journal()), GoalID: goalID, Mode: filestore.ReadWrite})
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	return &coordination.Authority{Store: store, Clock: time.Now}
 }
 
@@ -54,13 +55,13 @@ func TestInteropCoordination(t *testing.T) {
 	const todo = "todo_interop_1"
 	apply(createOf(todo))
 	claim := apply(claimOf(todo, "claim-ours"))
-	seen := g.loopx("task-lease", "inspect", "--todo-id", todo).done(t)
-	if seen.at("active") != true || seen.is("lease", "owner") != "agent-north" || seen.is("lease", "idempotency_key") != claim.LeaseID {
-		t.Fatalf("LoopX sees the lease as %s", seen.text)
+	seen := g.loopx("task-lease", "inspect", "--todo-id", todo).OK(t)
+	if seen.At("active") != true || seen.Str("lease", "owner") != "agent-north" || seen.Str("lease", "idempotency_key") != claim.LeaseID {
+		t.Fatalf("LoopX sees the lease as %s", seen.Text)
 	}
-	g.loopx("task-lease", "renew", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", claim.LeaseID, "--expected-version", g.version(todo)).done(t)
+	g.loopx("task-lease", "renew", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", claim.LeaseID, "--expected-version", g.version(todo)).OK(t)
 	g.loopx("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "it was done", "--no-follow-up",
-		"--task-lease-idempotency-key", claim.LeaseID, "--task-lease-expected-version", g.version(todo)).done(t)
+		"--task-lease-idempotency-key", claim.LeaseID, "--task-lease-expected-version", g.version(todo)).OK(t)
 
 	again := a.Apply(t.Context(), claimOf(todo, "claim-ours"))
 	if again.Outcome != coordination.AlreadyApplied || again.Authorization != coordination.AuthorizationSuperseded {
@@ -76,9 +77,9 @@ func TestInteropCoordination(t *testing.T) {
 	lease := apply(claimOf(other, "claim-other"))
 	apply(ourCommand("done-other", coordination.Command{Type: coordination.CompleteWork, TodoID: other, LeaseID: lease.LeaseID, LeaseEpoch: 1,
 		NoFollowup: true, Successors: []string{}}))
-	g.add("after-ours").done(t)
-	if stored := g.receipt("done-other"); stored.is("status") == "missing" {
-		t.Errorf("LoopX does not find our receipt: %s", stored.text)
+	g.add("after-ours").OK(t)
+	if stored := g.receipt("done-other"); stored.Str("status") == "missing" {
+		t.Errorf("LoopX does not find our receipt: %s", stored.Text)
 	}
 	if _, err := a.Store.(authority.Auditor).Audit(t.Context(), nil, nil); err != nil {
 		t.Errorf("the journal of both: %v", err)

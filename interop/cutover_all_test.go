@@ -11,47 +11,45 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // manyGoals is a machine with Markdown Goals g0, g1, ... that LoopX 1.2.0 made, each in its own project.
 type manyGoals struct {
-	t         testing.TB
-	home, tmp string
-	env       []string
+	clitest.Host
+	tmp string
 }
 
 func newManyGoals(t testing.TB, count int) *manyGoals {
-	home, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
-	m := &manyGoals{t: t, home: home, tmp: t.TempDir()}
-	m.env = []string{"HOME=" + home, "TMPDIR=" + m.tmp}
+	m := &manyGoals{Host: clitest.New(t), tmp: t.TempDir()}
+	m.Env = []string{"TMPDIR=" + m.tmp}
 	for i := range count {
 		id := fmt.Sprint("g", i)
-		project := filepath.Join(home, id)
-		must(t, os.Mkdir(project, 0o700))
-		command(t, []string{"HOME=" + home}, "env", "-C", project, earlier("1.2.0"), "--runtime-root", m.runtime(), "--format", "json",
-			"bootstrap", "--project", project, "--objective", "Ship it", "--goal-id", id).done(t)
+		project := filepath.Join(m.Home, id)
+		clitest.Must(t, os.Mkdir(project, 0o700))
+		testHost(t).With("HOME="+m.Home).In(project).RunJSON(earlier("1.2.0"), "--runtime-root", m.runtime(), "--format", "json",
+			"bootstrap", "--project", project, "--objective", "Ship it", "--goal-id", id).OK(t)
 	}
 	return m
 }
 
-func (m *manyGoals) runtime() string  { return filepath.Join(m.home, "runtime") }
+func (m *manyGoals) runtime() string  { return filepath.Join(m.Home, "runtime") }
 func (m *manyGoals) registry() string { return filepath.Join(m.runtime(), "registry.global.json") }
 
-func (m *manyGoals) line(words ...string) []string {
-	return append([]string{program(m.t, built), "--registry", m.registry(), "--output=json", lockWait}, words...)
+func (m *manyGoals) argv(words ...string) []string {
+	return append([]string{program(m.T, built), "--registry", m.registry(), "--output=json", lockWait}, words...)
 }
 
 func (m *manyGoals) cutover(target string, flags ...string) []string {
-	return m.line(append(cutoverTo(target, "--all", "--writers-stopped", "--handoff-mode=soft_claim", "--yes"), flags...)...)
+	return m.argv(append(cutoverTo(target, "--all", "--writers-stopped", "--handoff-mode=soft_claim", "--yes"), flags...)...)
 }
 
 // wrap puts a script before LoopX. It runs in $HOME for a listing, and $goal names the Goal.
 func (m *manyGoals) wrap(script string) {
-	path := filepath.Join(m.home, "bin", "loopx")
-	must(m.t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(m.t, os.WriteFile(path, fmt.Appendf(nil, `#!/bin/sh
+	path := filepath.Join(m.Home, "bin", "loopx")
+	clitest.Must(m.T, os.MkdirAll(filepath.Dir(path), 0o700))
+	clitest.Must(m.T, os.WriteFile(path, fmt.Appendf(nil, `#!/bin/sh
 real='%s'
 case " $* " in " --version "|*" quota "*) exec "$real" "$@";; esac
 for word; do goal=${word#--goal-id=}; done
@@ -61,14 +59,14 @@ await() { until [ -e "$1" ]; do sleep 0.05; done; }
 exec "$real" "$@"
 `, installed.loopx, script), 0o700))
 	// Two processors allow two Goals at a time.
-	m.env = append(m.env, "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"), "GOMAXPROCS=2")
+	m.Env = append(m.Env, "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"), "GOMAXPROCS=2")
 }
 
 // nodeStarts has each Node.js log its start. It returns the variable for that, and what counts the
 // background processes of LoopX and the other starts.
 func nodeStarts(t testing.TB) (variable string, count func() (background, other int)) {
 	script := filepath.Join(t.TempDir(), "log.cjs")
-	must(t, os.WriteFile(script, []byte(`if (require("node:worker_threads").isMainThread)
+	clitest.Must(t, os.WriteFile(script, []byte(`if (require("node:worker_threads").isMainThread)
   require("node:fs").appendFileSync(__filename + ".log", process.argv.includes("--info") ? "b" : "o");`), 0o600))
 	return "NODE_OPTIONS=--require=" + script, func() (int, int) {
 		log, _ := os.ReadFile(script + ".log") // it is missing before the first start
@@ -76,13 +74,13 @@ func nodeStarts(t testing.TB) (variable string, count func() (background, other 
 	}
 }
 
-func statusesOf(a answer) string {
+func statusesOf(a clitest.Result) string {
 	var statuses []string
-	rows, _ := a.at("facts", "goals").([]any)
+	rows, _ := a.At("facts", "goals").([]any)
 	for _, row := range rows {
 		fields, _ := row.(map[string]any)
-		goal := answer{fields: fields}
-		statuses = append(statuses, strings.TrimSuffix(goal.is("status")+":"+goal.is("facts", "loopx", "status"), ":"))
+		goal := clitest.Result{Fields: fields}
+		statuses = append(statuses, strings.TrimSuffix(goal.Str("status")+":"+goal.Str("facts", "loopx", "status"), ":"))
 	}
 	return strings.Join(statuses, " ")
 }
@@ -110,12 +108,12 @@ g1) await g2-listed; echo '{"ok":false,"error_code":"store_locked"}'; exit 1;;
 g2) "$real" "$@" && exec touch g2-listed;;
 esac`)
 	logging, starts := nodeStarts(t)
-	a := command(t, append(m.env, logging), m.cutover("sqlite")...)
-	if got := statusesOf(a); a.exit != 6 || a.reason() != "loopx_check_failed" || got != "done:checked failed:failed done:checked ready:compatible" ||
-		!slices.Contains(a.next(t), "--goal-id=g1") {
-		t.Errorf("%s: %s", got, a.text)
+	a := m.With(logging).RunJSON(m.cutover("sqlite")...)
+	if got := statusesOf(a); a.Exit != 6 || a.Reason() != "loopx_check_failed" || got != "done:checked failed:failed done:checked ready:compatible" ||
+		!slices.Contains(a.Next(t), "--goal-id=g1") {
+		t.Errorf("%s: %s", got, a.Text)
 	}
-	if moved, err := os.ReadFile(filepath.Join(m.home, "moved-with-g0")); bytes.Count(moved, []byte("\n")) != 1 {
+	if moved, err := os.ReadFile(filepath.Join(m.Home, "moved-with-g0")); bytes.Count(moved, []byte("\n")) != 1 {
 		t.Errorf("a second Goal moved before the first had passed: %s, %v", moved, err)
 	}
 	if background, other := starts(); background != 1 || other != 1 {
@@ -128,19 +126,19 @@ func TestLongAllInterruptedInTwoChecks(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 4)
 	m.wrap(`[ $goal = g0 ] || [ -e again ] || { touch $goal-begun; await never; }`)
-	p := start(t, m.env, m.cutover("sqlite")...)
-	awaitThat(t, "two checks run", func() bool {
-		begun, err := filepath.Glob(filepath.Join(m.home, "*-begun"))
+	p := m.Start(m.cutover("sqlite")...)
+	clitest.Await(t, "two checks run", func() bool {
+		begun, err := filepath.Glob(filepath.Join(m.Home, "*-begun"))
 		return err == nil && len(begun) == 2
 	})
-	must(t, p.cmd.Process.Signal(os.Interrupt))
-	if a := p.wait(t); a.exit != 130 || statusesOf(a) != "done:checked done done ready:compatible" {
-		t.Errorf("%s: %s", statusesOf(a), a.text)
+	p.Signal(os.Interrupt)
+	if a := p.WaitJSON(); a.Exit != 130 || statusesOf(a) != "done:checked done done ready:compatible" {
+		t.Errorf("%s: %s", statusesOf(a), a.Text)
 	}
 	nothingIsLeft(t, m.tmp)
-	must(t, os.WriteFile(filepath.Join(m.home, "again"), nil, 0o600))
-	if a := command(t, m.env, m.cutover("sqlite")...).done(t); statusesOf(a) != "skipped skipped skipped done:checked" {
-		t.Error(a.text)
+	clitest.Must(t, os.WriteFile(filepath.Join(m.Home, "again"), nil, 0o600))
+	if a := m.RunJSON(m.cutover("sqlite")...).OK(t); statusesOf(a) != "skipped skipped skipped done:checked" {
+		t.Error(a.Text)
 	}
 }
 
@@ -149,9 +147,9 @@ func TestLongAllBlamesNoGoalForASharedProcess(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 2)
 	m.wrap(`case "$*" in *--dry-run*) exec "$real" "$@";; esac; mkdir "$TMPDIR/used" || { touch failed-once; exit 1; }`)
-	a := command(t, m.env, m.cutover("sqlite")...).done(t)
-	if _, err := os.Stat(filepath.Join(m.home, "failed-once")); err != nil || statusesOf(a) != "done:checked done:checked" {
-		t.Errorf("%v: %s", err, a.text)
+	a := m.RunJSON(m.cutover("sqlite")...).OK(t)
+	if _, err := os.Stat(filepath.Join(m.Home, "failed-once")); err != nil || statusesOf(a) != "done:checked done:checked" {
+		t.Errorf("%v: %s", err, a.Text)
 	}
 	nothingIsLeft(t, m.tmp)
 }
@@ -160,7 +158,7 @@ func TestLongAllSharesOneProcessInEachStore(t *testing.T) {
 	t.Parallel()
 	m, db := newManyGoals(t, 3), pgtest.New(t)
 	server := []string{"--postgres", db.Cluster.Cluster.URL(db.Name, pgtest.Admin), "--tenant", "shop"}
-	command(t, m.env, m.line(append(server, "pg", "install", "--yes")...)...).done(t)
+	m.RunJSON(m.argv(append(server, "pg", "install", "--yes")...)...).OK(t)
 	const checked = "done:checked done:checked done:checked"
 	for _, step := range []struct {
 		want string
@@ -168,11 +166,11 @@ func TestLongAllSharesOneProcessInEachStore(t *testing.T) {
 	}{
 		{checked, m.cutover("file")},
 		{checked, m.cutover("postgres", withAccepted(server, "needs_service_runtime", "rehearsal_missing")...)},
-		{"promoted:checked promoted:checked promoted:checked", m.line(append(server, "status", "--all", "--check-loopx")...)},
-		{checked, m.line(append(server, "rollback", "--all", "--yes")...)},
+		{"promoted:checked promoted:checked promoted:checked", m.argv(append(server, "status", "--all", "--check-loopx")...)},
+		{checked, m.argv(append(server, "rollback", "--all", "--yes")...)},
 	} {
 		logging, starts := nodeStarts(t)
-		a := command(t, append(m.env, logging), step.argv...).done(t)
+		a := m.With(logging).RunJSON(step.argv...).OK(t)
 		if background, other := starts(); background != 1 || other != 1 || statusesOf(a) != step.want {
 			t.Errorf("%q: %d background processes, %d other starts of Node.js: %s", step.argv, background, other, statusesOf(a))
 		}
@@ -185,15 +183,14 @@ func TestBackgroundProcessStartsBeforeTheMoveEnds(t *testing.T) {
 	t.Parallel()
 	g, tmp, gate := newGoal(t, goalV1), t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	logging, starts := nodeStarts(t)
-	p := start(t, []string{logging, "TMPDIR=" + tmp, "LM_PAUSE=1:" + gate, "LM_FAULT_MATCH=provider-"},
-		append([]string{program(t, broken), "--registry", g.registry(), "--runtime-root", g.runtime(), "--goal-id", goalID, "--output=json"}, cutoverTo("sqlite", "--yes")...)...)
-	awaitThat(t, "the move waits and the background process runs", func() bool {
+	p := testHost(t).With(logging, "TMPDIR="+tmp, "LM_PAUSE=1:"+gate, "LM_FAULT_MATCH=provider-").Start(append([]string{program(t, broken), "--registry", g.registry(), "--runtime-root", g.runtime(), "--goal-id", goalID, "--output=json"}, cutoverTo("sqlite", "--yes")...)...)
+	clitest.Await(t, "the move waits and the background process runs", func() bool {
 		_, err := os.Stat(gate + ".reached")
 		background, _ := starts()
 		return err == nil && background > 0
 	})
-	must(t, os.WriteFile(gate, nil, 0o600))
-	p.wait(t).done(t).saysOfLoopX(t, "checked", newest)
+	clitest.Must(t, os.WriteFile(gate, nil, 0o600))
+	wantLoopXReport(t, p.WaitJSON().OK(t), "checked", newest)
 	if background, other := starts(); background != 1 || other != 1 {
 		t.Errorf("Node.js was started %d times by LoopX and %d times for its version", background, other)
 	}

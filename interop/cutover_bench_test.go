@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
@@ -21,15 +22,15 @@ func onBothMachines(b *testing.B, run func(b *testing.B, env []string)) {
 		b.Run(name, func(b *testing.B) {
 			g, tmp := newGoal(b, goalV1), b.TempDir()
 			env := []string{"TMPDIR=" + tmp, "NODE_COMPILE_CACHE="}
-			list := g.loopxLine("todo", "list", "--goal-id", goalID)
+			list := g.loopxArgv("todo", "list", "--goal-id", goalID)
 			if name == "used" {
-				command(b, append(env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=3000"), list...).done(b)
-				awaitThat(b, "LoopX's background process ends", func() bool {
+				testHost(b).With(append(env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=3000")...).RunJSON(list...).OK(b)
+				clitest.Await(b, "LoopX's background process ends", func() bool {
 					locators, err := filepath.Glob(filepath.Join(tmp, "loopx-effect-runtime-*", "runtime-*.json"))
 					return err == nil && len(locators) == 0
 				})
 			}
-			command(b, env, list...).done(b)
+			testHost(b).With(env...).RunJSON(list...).OK(b)
 			run(b, env)
 		})
 	}
@@ -46,30 +47,30 @@ func benchmarkMovesFromMarkdown(b *testing.B, count int) {
 	m := newManyGoals(b, count)
 	for i := range count {
 		for n := range 3 {
-			command(b, []string{"HOME=" + m.home}, earlier("1.2.0"), "--registry", m.registry(), "--format", "json", "todo", "add", "--goal-id", fmt.Sprint("g", i),
-				"--role", "agent", "--task-class", "advancement_task", "--text", fmt.Sprint("[P2] Work ", n)).done(b)
+			testHost(b).With("HOME="+m.Home).RunJSON(earlier("1.2.0"), "--registry", m.registry(), "--format", "json", "todo", "add", "--goal-id", fmt.Sprint("g", i),
+				"--role", "agent", "--task-class", "advancement_task", "--text", fmt.Sprint("[P2] Work ", n)).OK(b)
 		}
 	}
 	before, argv := filepath.Join(b.TempDir(), "home"), m.cutover("sqlite")
-	copied(b, m.home, before)
+	copyTree(b, m.Home, before)
 	programs := []string{argv[0], released.Program(b, "d93e460b", "loopx-migrate")}
 	onBothMachines(b, func(b *testing.B, env []string) {
-		env = append(env, "HOME="+m.home)
+		env = append(env, "HOME="+m.Home)
 		var moves [2]spent
 		var listing spent
 		for b.Loop() {
 			for i, path := range programs {
-				must(b, os.RemoveAll(m.home))
-				copied(b, before, m.home)
+				clitest.Must(b, os.RemoveAll(m.Home))
+				copyTree(b, before, m.Home)
 				moves[i].on(b, func() {
-					if a := command(b, env, append([]string{path}, argv[1:]...)...).done(b); strings.Count(statusesOf(a), "done:checked") != count {
-						b.Fatal(a.text)
+					if a := testHost(b).With(env...).RunJSON(append([]string{path}, argv[1:]...)...).OK(b); strings.Count(statusesOf(a), "done:checked") != count {
+						b.Fatal(a.Text)
 					}
 				})
 			}
 			listing.on(b, func() {
 				for i := range count {
-					command(b, env, installed.loopx, "--registry", m.registry(), "--format", "json", "todo", "list", "--goal-id", fmt.Sprint("g", i)).done(b)
+					testHost(b).With(env...).RunJSON(installed.loopx, "--registry", m.registry(), "--format", "json", "todo", "list", "--goal-id", fmt.Sprint("g", i)).OK(b)
 				}
 			})
 		}
@@ -92,18 +93,18 @@ func BenchmarkInteropCutover(b *testing.B) {
 			for i, path := range programs {
 				g := newGoal(b, goalV1)
 				moves[i].on(b, func() {
-					command(b, env, append([]string{path, "--registry", g.registry(), "--runtime-root", g.runtime(), "--goal-id", goalID, "--output=json"},
-						cutoverTo("sqlite", "--yes")...)...).done(b).saysOfLoopX(b, "checked", newest)
+					wantLoopXReport(b, testHost(b).With(env...).RunJSON(append([]string{path, "--registry", g.registry(), "--runtime-root", g.runtime(), "--goal-id", goalID, "--output=json"},
+						cutoverTo("sqlite", "--yes")...)...).OK(b), "checked", newest)
 				})
 				if i == 0 {
-					dryRun.on(b, func() { command(b, env, append(g.addLine("measured"), "--dry-run")...).done(b) })
+					dryRun.on(b, func() { testHost(b).With(env...).RunJSON(append(g.addArgv("measured"), "--dry-run")...).OK(b) })
 				}
 			}
 			theirs, plan := newGoal(b, goalV1), filepath.Join(b.TempDir(), "plan.json")
 			loopx.on(b, func() {
-				planned := command(b, env, theirs.loopxLine("authority-archive", "plan-migration", "--goal-id", goalID, "--plan", plan, "--provider", "sqlite")...).done(b)
-				command(b, env, theirs.loopxLine("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
-					"--plan-sha256", planned.is("plan_sha256"), "--execute")...).done(b)
+				planned := testHost(b).With(env...).RunJSON(theirs.loopxArgv("authority-archive", "plan-migration", "--goal-id", goalID, "--plan", plan, "--provider", "sqlite")...).OK(b)
+				testHost(b).With(env...).RunJSON(theirs.loopxArgv("authority-archive", "migrate", "--goal-id", goalID, "--plan", plan,
+					"--plan-sha256", planned.Str("plan_sha256"), "--execute")...).OK(b)
 			})
 		}
 		moves[0].report(b, "ours")

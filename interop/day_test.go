@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"golang.org/x/tools/txtar"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 type difference struct{ command, path, why string }
@@ -40,12 +42,12 @@ func newWorker(t testing.TB, loopx string, flags ...string) *worker {
 	t.Helper()
 	w := &worker{goal: bootstrapped(t, loopx, flags...), loopx: loopx, todos: map[string]string{}, scripts: map[string][][]string{}}
 	archive, err := txtar.ParseFile(filepath.Join("testdata", "day.txtar"))
-	must(t, err)
+	clitest.Must(t, err)
 	for _, file := range archive.Files {
 		lines := csv.NewReader(strings.NewReader(string(file.Data))) // that knows quotes
 		lines.Comma, lines.FieldsPerRecord, lines.TrimLeadingSpace = ' ', -1, true
 		w.scripts[file.Name], err = lines.ReadAll()
-		must(t, err)
+		clitest.Must(t, err)
 	}
 	w.works("yesterday")
 	return w
@@ -53,9 +55,9 @@ func newWorker(t testing.TB, loopx string, flags ...string) *worker {
 
 // works runs a script, and fails unless just the lines marked so are refused. The answer to a line that the release
 // has no command for is empty.
-func (w *worker) works(script string) []answer {
+func (w *worker) works(script string) []clitest.Result {
 	w.t.Helper()
-	answers := make([]answer, len(w.scripts[script]))
+	answers := make([]clitest.Result, len(w.scripts[script]))
 	for i, line := range w.scripts[script] {
 		equals, loopx := slices.Index(line, "="), w.loopx
 		marked := func(mark string) bool { return slices.Contains(line[:equals], mark) }
@@ -65,12 +67,12 @@ func (w *worker) works(script string) []answer {
 		case marked("reads"):
 			loopx = installed.loopx
 		}
-		a := command(w.t, nil, w.lineBy(loopx, w.filledIn(line[equals+1:])...)...)
-		if marked("refused") != (a.exit != 0) {
-			w.t.Errorf("%q ended with %d: %s", a.argv, a.exit, a.text)
+		a := testHost(w.t).RunJSON(w.releaseArgv(loopx, w.filledIn(line[equals+1:])...)...)
+		if marked("refused") != (a.Exit != 0) {
+			w.t.Errorf("%q ended with %d: %s", a.Argv, a.Exit, a.Text)
 		}
 		if equals > 0 {
-			w.todos[line[0]] = a.is("todo_id")
+			w.todos[line[0]] = a.Str("todo_id")
 		}
 		answers[i] = a
 	}
@@ -99,7 +101,7 @@ func (w *worker) filledIn(words []string) []string {
 }
 
 // lives works through a day, and does something before each part of it.
-func (w *worker) lives(first, second, third func()) []answer {
+func (w *worker) lives(first, second, third func()) []clitest.Result {
 	w.t.Helper()
 	first()
 	answers := w.works("day")
@@ -113,27 +115,27 @@ func (w *worker) lives(first, second, third func()) []answer {
 func (w *worker) asPrinted(words ...string) {
 	w.t.Helper()
 	a := w.migrate(words...)
-	if a.exit == 3 {
-		a = command(w.t, nil, a.signed(w.t)...)
+	if a.Exit == 3 {
+		a = testHost(w.t).RunJSON(a.NextAccepted(w.t)...)
 	}
-	command(w.t, nil, a.done(w.t).next(w.t)...).done(w.t)
+	testHost(w.t).RunJSON(a.OK(w.t).Next(w.t)...).OK(w.t)
 }
 
 // sameDay fails unless two days had the same answers: the same exit statuses, and the same in every field for as long as
 // the same release worked in both. After that the lists of Todos have to say the same.
-func sameDay(t *testing.T, want, got []answer) {
+func sameDay(t *testing.T, want, got []clitest.Result) {
 	t.Helper()
 	alike := true
 	for i := range want {
 		w, g := want[i], got[i]
-		if w.argv == nil || g.argv == nil {
+		if w.Argv == nil || g.Argv == nil {
 			continue
 		}
-		line := strings.Join(g.argv[7:], " ")
-		alike = alike && w.argv[0] == g.argv[0]
+		line := strings.Join(g.Argv[7:], " ")
+		alike = alike && w.Argv[0] == g.Argv[0]
 		switch {
-		case w.exit != g.exit:
-			t.Errorf("%s ended with %d, and with %d after the move: %s", line, w.exit, g.exit, g.text)
+		case w.Exit != g.Exit:
+			t.Errorf("%s ended with %d, and with %d after the move: %s", line, w.Exit, g.Exit, g.Text)
 		case alike:
 			sameFields(t, line, w, g)
 		case strings.HasPrefix(line, "todo list") && !reflect.DeepEqual(standing(w), standing(g)):
@@ -143,7 +145,7 @@ func sameDay(t *testing.T, want, got []answer) {
 }
 
 // sameFields fails for each field of two answers that differs, unless that is a declared difference.
-func sameFields(t *testing.T, line string, want, got answer) {
+func sameFields(t *testing.T, line string, want, got clitest.Result) {
 	t.Helper()
 	w, g := fields(t, want), fields(t, got)
 	all := maps.Clone(w)
@@ -161,12 +163,12 @@ func sameFields(t *testing.T, line string, want, got answer) {
 var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d[T-]\d\d[:-]\d\d[:-]\d\d[0-9.]*(Z|[+-]00[:-]00)?|\b[0-9a-f]{12,}\b`)
 
 // fields are the values of an answer by their paths.
-func fields(t *testing.T, a answer) map[string]string {
+func fields(t *testing.T, a clitest.Result) map[string]string {
 	t.Helper()
-	text, err := json.Marshal(a.fields)
-	must(t, err)
+	text, err := json.Marshal(a.Fields)
+	clitest.Must(t, err)
 	var all any
-	must(t, json.Unmarshal(passing.ReplaceAll(text, []byte("#")), &all))
+	clitest.Must(t, json.Unmarshal(passing.ReplaceAll(text, []byte("#")), &all))
 	found := map[string]string{}
 	var walk func(path string, value any)
 	walk = func(path string, value any) {
@@ -187,12 +189,12 @@ func fields(t *testing.T, a answer) map[string]string {
 }
 
 // standing is what a list says of each Todo, whichever release made it.
-func standing(list answer) map[string]string {
-	todos, _ := list.at("todos").([]any)
+func standing(list clitest.Result) map[string]string {
+	todos, _ := list.At("todos").([]any)
 	found := map[string]string{}
 	for _, todo := range todos {
-		a := answer{fields: todo.(map[string]any)}
-		found[a.is("text")] = a.is("role") + " " + a.is("status") + " " + a.is("claimed_by")
+		a := clitest.Result{Fields: todo.(map[string]any)}
+		found[a.Str("text")] = a.Str("role") + " " + a.Str("status") + " " + a.Str("claimed_by")
 	}
 	return found
 }
@@ -209,9 +211,9 @@ func TestInteropUsersDay(t *testing.T) {
 		morning := w.save()
 		want := w.lives(stays, stays, stays)
 		w.restore(morning)
-		moves := func() { w.do("cutover", "--to", "file:", "--max-stall", "5m") }
-		sameDay(t, want, w.lives(moves, func() { w.do("rollback") }, moves))
-		w.sound("file:")
+		moves := func() { w.previewAndExecute("cutover", "--to", "file:", "--max-stall", "5m") }
+		sameDay(t, want, w.lives(moves, func() { w.previewAndExecute("rollback") }, moves))
+		w.verifyAll("file:")
 	})
 	t.Run("born in 0.5.2", func(t *testing.T) {
 		t.Parallel()
@@ -230,6 +232,6 @@ func TestInteropUsersDay(t *testing.T) {
 		ours := w.lives(moves, func() { w.asPrinted("rollback"); w.loopx = earlier("0.5.2") }, moves)
 		sameDay(t, files, ours)
 		sameDay(t, theirs, ours)
-		w.sound("sqlite:")
+		w.verifyAll("sqlite:")
 	})
 }

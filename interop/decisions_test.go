@@ -5,58 +5,35 @@ package interop
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// serves runs the service until the test ends. It does not use start, whose time limit is shorter than some tests.
-func (c computer) serves(address string) (listening string, stop func()) {
-	c.t.Helper()
-	log, err := os.Create(filepath.Join(c.t.TempDir(), "service.log"))
-	must(c.t, err)
-	defer log.Close()
-	service := exec.Command(program(c.t, built), "gateway", "--listen", address)
-	service.Dir, service.Env, service.Stderr = c.project, append(os.Environ(), "HOME="+c.home), log
-	must(c.t, service.Start())
-	stop = func() {
-		_ = service.Process.Kill() // it may have been stopped already
-		_ = service.Wait()
-	}
-	c.t.Cleanup(stop)
-	awaitThat(c.t, "the service listens", func() (complete bool) {
-		text, _ := os.ReadFile(log.Name())
-		_, rest, _ := strings.Cut(string(text), " address=")
-		listening, _, complete = strings.Cut(rest, "\n")
-		return complete
-	})
-	return listening, stop
-}
-
-func (c computer) joins(owner computer, address string, flags ...string) answer {
-	c.t.Helper()
-	invitation := owner.tool(append([]string{"invite", "laptop", "--address", address}, flags...)...).done(c.t).is("facts", "invitation")
-	return c.run("sh", "-c", `echo "$1" | "$0" --output=json join`, program(c.t, built), invitation).done(c.t)
+func (u user) joins(owner user, address string, flags ...string) clitest.Result {
+	u.T.Helper()
+	invitation := owner.migrate(append([]string{"invite", "laptop", "--address", address}, flags...)...).OK(u.T).Str("facts", "invitation")
+	return u.RunJSON("sh", "-c", `echo "$1" | "$0" --output=json join`, program(u.T, built), invitation).OK(u.T)
 }
 
 // joinsInClone commits the owner's project with its state file, serves it, and joins it from a clone in another home.
 // The registry stays out of git, because LoopX's status fails in a project that tracks it.
-func (c computer) joinsInClone(owner computer) {
-	c.t.Helper()
-	owner.run("sh", "-c", `git init -q && printf '*.lock\nregistry.json\n' > .gitignore && git add -A && git -c user.name=owner -c user.email=owner@example.invalid commit -qm Start && echo {}`).done(c.t)
-	c.run("sh", "-c", `git clone -q "$0" . && echo {}`, owner.project).done(c.t)
-	address, _ := owner.serves("127.0.0.1:0")
-	c.joins(owner, address)
+func (u user) joinsInClone(owner user) {
+	u.T.Helper()
+	owner.Sh(`git init -q && printf '*.lock\nregistry.json\n' > .gitignore && git add -A && git -c user.name=owner -c user.email=owner@example.invalid commit -qm Start`)
+	u.Run("git", "clone", "-q", owner.Dir, ".").OK(u.T)
+	address, _ := owner.serve(program(owner.T, built), "127.0.0.1:0")
+	u.joins(owner, address)
 }
 
 // TestInteropOwnersDecisionsFollow compares LoopX's answers on the serving host and on a joined one. The
 // short form makes several changes before each comparison, and the long form compares after each.
 func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	t.Parallel()
-	desk, laptop := newComputer(t), newComputer(t)
+	desk, laptop := newUser(t), newUser(t)
 	desk.configure()
 	laptop.joinsInClone(desk)
 	underExec := []string{program(t, built), "exec", "--"}
@@ -83,25 +60,25 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 			compare(after)
 		}
 	}
-	do := func(c computer, command string, flags ...string) {
+	do := func(c user, command string, flags ...string) {
 		t.Helper()
-		c.loopx(append(append(strings.Fields(command), "--goal-id", goalID), flags...)...).done(t)
+		c.loopx(append(append(strings.Fields(command), "--goal-id", goalID), flags...)...).OK(t)
 	}
-	lifecycle := func(c computer, operation string) {
+	lifecycle := func(c user, operation string) {
 		t.Helper()
 		do(c, "goal-lifecycle", "--operation", operation, "--actor-kind", "owner", "--reason", "weather", "--execute")
 	}
 	// Outside the project LoopX reads the machine's registry.
-	outside := computer{t, laptop.home, laptop.home}
-	decides := func(c computer, want, after string) {
+	outside := user{laptop.In(laptop.Home)}
+	decides := func(c user, want, after string) {
 		t.Helper()
-		if a := c.run(append(underExec, installed.loopx, "--format=json", "quota", "should-run", "--goal-id", goalID, "--agent-id", "agent-north")...); a.is("decision") != want {
-			t.Fatalf("after %s the decision is %q, want %q: %s", after, a.is("decision"), want, a.text)
+		if a := c.RunJSON(append(underExec, installed.loopx, "--format=json", "quota", "should-run", "--goal-id", goalID, "--agent-id", "agent-north")...); a.Str("decision") != want {
+			t.Fatalf("after %s the decision is %q, want %q: %s", after, a.Str("decision"), want, a.Text)
 		}
 	}
 	compare("join")
-	if a := laptop.tool("status", "--no-loopx-check"); fmt.Sprint(a.at("facts", "decisions_withheld")) != "[next_probe the operator gate's command]" {
-		t.Errorf("status does not name the commands that stay: %s", a.text)
+	if a := laptop.migrate("status", "--no-loopx-check"); fmt.Sprint(a.At("facts", "decisions_withheld")) != "[next_probe the operator gate's command]" {
+		t.Errorf("status does not name the commands that stay: %s", a.Text)
 	}
 
 	do(desk, "configure-goal", "--execute", "--clear-write-scope", "--clear-waiting-on", "--clear-boundary-authority", "--quota-compute", "0.25", "--registered-agent", "agent-north",
@@ -117,7 +94,7 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	decides(laptop, "skip", "a gate was rejected")
 
 	if fixture.Long() {
-		laptop.run(append(underExec, installed.loopx, "--format=json", "operator-gate", "--goal-id", goalID, "--decision", "approve", "--reason-summary", "Mine")...).done(t)
+		laptop.RunJSON(append(underExec, installed.loopx, "--format=json", "operator-gate", "--goal-id", goalID, "--decision", "approve", "--reason-summary", "Mine")...).OK(t)
 		decides(laptop, "skip", "the joined host overruled the gate")
 		do(desk, "refresh-state", "--agent-id", "agent-north", "--progress-scope", "goal")
 		compare("a later run displaced the gate")
@@ -140,8 +117,8 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 		lifecycle(desk, "resume")
 	}
 	decides(laptop, "skip", "the joined host stopped for itself")
-	if a := laptop.tool("status", "--no-loopx-check"); a.at("facts", "stopped_on_this_host") != true {
-		t.Errorf("status does not name this host's stop: %s", a.text)
+	if a := laptop.migrate("status", "--no-loopx-check"); a.At("facts", "stopped_on_this_host") != true {
+		t.Errorf("status does not name this host's stop: %s", a.Text)
 	}
 }
 
@@ -151,22 +128,22 @@ func TestInteropValidationCommandsAreOffered(t *testing.T) {
 	desk := newService(withAgents(t, "ana"), nil)
 	laptop := desk.add("laptop", "ben")
 	proof := filepath.Join(t.TempDir(), "validated")
-	todo := laptop.asAgent(addTodo("checked", "--validation-command-json", `["touch", "`+proof+`"]`)...).done(t).is("todo_id")
-	awaitThat(t, "the serving host's status names the offer", func() bool {
-		a := desk.own("status", "--no-loopx-check")
-		if strings.Contains(a.text, proof) {
-			t.Fatalf("status prints the command: %s", a.text)
+	todo := laptop.asAgent(addTodo("checked", "--validation-command-json", `["touch", "`+proof+`"]`)...).OK(t).Str("todo_id")
+	clitest.Await(t, "the serving host's status names the offer", func() bool {
+		a := desk.migrateLocally("status", "--no-loopx-check")
+		if strings.Contains(a.Text, proof) {
+			t.Fatalf("status prints the command: %s", a.Text)
 		}
-		return a.at("facts", "validation_offered") != nil && strings.Contains(a.text, "offer the validation command of "+todo)
+		return a.At("facts", "validation_offered") != nil && strings.Contains(a.Text, "offer the validation command of "+todo)
 	})
-	if a := desk.own("project", "--yes"); a.reason() != "validation_offered" || !strings.Contains(a.text, proof) || strings.Contains(desk.stateFile(), todo) {
-		t.Fatalf("without consent: %s", a.text)
+	if a := desk.migrateLocally("project", "--yes"); a.Reason() != "validation_offered" || !strings.Contains(a.Text, proof) || strings.Contains(desk.stateFile(), todo) {
+		t.Fatalf("without consent: %s", a.Text)
 	}
-	desk.own("project", "--yes", "--accept", "validation_offered", "--reason", "it only touches a file").done(t)
+	desk.migrateLocally("project", "--yes", "--accept", "validation_offered", "--reason", "it only touches a file").OK(t)
 	desk.awaitShown(todo)
-	desk.plain(acquireLease(todo, "ana")...).done(t)
-	desk.plain("todo", "complete", "--todo-id", todo, "--agent-id", "ana", "--evidence", "done", "--no-follow-up",
-		"--task-lease-idempotency-key", "ana"+todo, "--task-lease-expected-version", "1").done(t)
+	desk.plainLoopX(acquireLease(todo, "ana")...).OK(t)
+	desk.plainLoopX("todo", "complete", "--todo-id", todo, "--agent-id", "ana", "--evidence", "done", "--no-follow-up",
+		"--task-lease-idempotency-key", "ana"+todo, "--task-lease-expected-version", "1").OK(t)
 	if _, err := os.Stat(proof); err != nil {
 		t.Errorf("LoopX did not run the accepted command: %v", err)
 	}

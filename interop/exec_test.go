@@ -18,16 +18,16 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 func TestInteropExecPassesThrough(t *testing.T) {
 	t.Parallel()
 	home := publicDir(t)
 	under := func(argv ...string) *exec.Cmd {
-		cmd := exec.Command(program(t, built), append([]string{"exec"}, argv...)...)
-		cmd.Env = append(os.Environ(), "HOME="+home, "TMPDIR="+home, "NODE_OPTIONS=--title=kept", "PGPASSWORD=hunter2",
+		agent := clitest.Host{T: t, Home: home}.With("TMPDIR="+home, "NODE_OPTIONS=--title=kept", "PGPASSWORD=hunter2",
 			"LOOPX_MIGRATE_POSTGRES=postgres://agents:hunter2@/none?host="+home)
-		return cmd
+		return agent.Command(append([]string{program(t, built), "exec"}, argv...)...)
 	}
 	for _, c := range []struct {
 		argv        []string
@@ -48,25 +48,25 @@ func TestInteropExecPassesThrough(t *testing.T) {
 	}
 	waiting := under("sh", "-c", "echo; exec sleep 600")
 	out, err := waiting.StdoutPipe()
-	must(t, err)
-	must(t, waiting.Start())
+	clitest.Must(t, err)
+	clitest.Must(t, waiting.Start())
 	_, err = out.Read(make([]byte, 1))
-	must(t, err)
-	must(t, waiting.Process.Signal(syscall.SIGTERM))
+	clitest.Must(t, err)
+	clitest.Must(t, waiting.Process.Signal(syscall.SIGTERM))
 	if err := waiting.Wait(); fmt.Sprint(err) != "signal: terminated" {
 		t.Errorf("after SIGTERM: %v", err)
 	}
 	awaitGateways(t, home, 0)
 	for name, reason := range map[string]string{"help": "command_not_executable", earlier("0.5.2"): "loopx_hook_mismatch"} {
-		if a := command(t, nil, program(t, built), "--output=json", "exec", "--", name); a.reason() != reason {
-			t.Errorf("exec of %s: %s", name, a.text)
+		if a := testHost(t).RunJSON(program(t, built), "--output=json", "exec", "--", name); a.Reason() != reason {
+			t.Errorf("exec of %s: %s", name, a.Text)
 		}
 	}
 }
 
 func awaitGateways(t *testing.T, home string, n int) {
 	t.Helper()
-	awaitThat(t, fmt.Sprint(n, " gateways run"), func() bool {
+	clitest.Await(t, fmt.Sprint(n, " gateways run"), func() bool {
 		sockets, err := filepath.Glob(filepath.Join(home, "loopx-migrate-*", "*", "*.sock"))
 		return err == nil && len(sockets) == n
 	})
@@ -76,7 +76,7 @@ func awaitGateways(t *testing.T, home string, n int) {
 func hookCall(t *testing.T, address string, selector []byte, method string) []string {
 	t.Helper()
 	hook, err := filepath.Abs("../internal/gateway/hook.cjs")
-	must(t, err)
+	clitest.Must(t, err)
 	return []string{"env", "LOOPX_MIGRATE_GATEWAY=" + address, "node", "-e", fmt.Sprintf(
 		`const store = require(%q).openStore("/", %s);
 		if (process.argv[1]) process.setuid(Number(process.argv[1]));
@@ -90,8 +90,8 @@ func TestInteropHookSendsACommitOnce(t *testing.T) {
 	var received atomic.Int32
 	for i := range 3 {
 		listener, err := net.Listen("unix", filepath.Join(dir, fmt.Sprint(i, ".sock")))
-		must(t, err)
-		t.Cleanup(func() { must(t, listener.Close()) })
+		clitest.Must(t, err)
+		t.Cleanup(func() { clitest.Must(t, listener.Close()) })
 		go func() { // a failure here shows in the hook's answer
 			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 				if i > 0 {
@@ -111,9 +111,9 @@ func TestInteropHookSendsACommitOnce(t *testing.T) {
 		{dir, "commitAuthority", "ambiguous", 1}, {dir, "loadAuthority", "missing", 2},
 		{dir + "/absent", "commitAuthority", "failed", 0}, {dir + "/absent", "loadAuthority", "unavailable", 0},
 	} {
-		a := command(t, nil, hookCall(t, c.address, []byte("{}"), c.method)...)
-		if sent := received.Swap(0); a.is("status") != c.status || sent != c.sent {
-			t.Errorf("%+v: sent %d times: %s", c, sent, a.text)
+		a := testHost(t).RunJSON(hookCall(t, c.address, []byte("{}"), c.method)...)
+		if sent := received.Swap(0); a.Str("status") != c.status || sent != c.sent {
+			t.Errorf("%+v: sent %d times: %s", c, sent, a.Text)
 		}
 	}
 }
@@ -122,18 +122,18 @@ func TestInteropHookSendsACommitOnce(t *testing.T) {
 func TestInteropGatewaysOfOneHost(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v1"))
-	h.asAgent(addTodo("on-sqlite")...).done(t) // the background process outlives this exec
+	h.asAgent(addTodo("on-sqlite")...).OK(t) // the background process outlives this exec
 	h.moveToServer()
 	awaitGateways(t, h.home, 0)
 	h.start([]string{"env", "PGPASSWORD=wrong"}, h.agent[2:], []string{"sleep", "600"})
 	first := h.start(h.agent, []string{"sleep", "600"})
 	signal := filepath.Join(h.home, "go")
 	nested := h.start(h.agent, []string{"sh", "-c", `until test -e "$0"; do sleep 0.1; done; exec "$@"`, signal, program(t, built), "exec", "--"},
-		h.lineBy(h.release, addTodo("after-another-exec")...))
+		h.releaseArgv(h.release, addTodo("after-another-exec")...))
 	awaitGateways(t, h.home, 3)
-	first.cancel()
-	must(t, os.WriteFile(signal, nil, 0o600))
-	nested.wait(t).done(t)
+	first.Kill()
+	clitest.Must(t, os.WriteFile(signal, nil, 0o600))
+	nested.WaitJSON().OK(t)
 	if os.Geteuid() == 0 {
 		admitsOnlyItsUsers(t, h)
 	} else {
@@ -146,22 +146,22 @@ func admitsOnlyItsUsers(t *testing.T, h *host) {
 	t.Helper()
 	root := publicDir(t)
 	selector, err := os.ReadFile(h.selector())
-	must(t, err)
+	clitest.Must(t, err)
 	binary, err := os.ReadFile(program(t, built))
-	must(t, err)
-	must(t, os.Mkdir(filepath.Join(root, "authority"), 0o755))
-	must(t, os.WriteFile(filepath.Join(root, "authority", filepath.Base(h.selector())), selector, 0o644))
-	must(t, os.WriteFile(filepath.Join(root, "program"), binary, 0o755))
-	must(t, os.Chown(root, 61000, 61000))
+	clitest.Must(t, err)
+	clitest.Must(t, os.Mkdir(filepath.Join(root, "authority"), 0o755))
+	clitest.Must(t, os.WriteFile(filepath.Join(root, "authority", filepath.Base(h.selector())), selector, 0o644))
+	clitest.Must(t, os.WriteFile(filepath.Join(root, "program"), binary, 0o755))
+	clitest.Must(t, os.Chown(root, 61000, 61000))
 	socket := filepath.Join(root, "socket")
-	awaitListening(t, start(t, []string{"HOME=" + root, "PGPASSWORD=" + h.server.Password()}, "env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
-		filepath.Join(root, "program"), "gateway", "--output=json", "--runtime-root", root, "--socket", socket, "--postgres", h.server.agents, "--allow-user=root"))
-	if a := command(t, nil, append(hookCall(t, socket, selector, "commitAuthority"), "61001")...); a.reason() != "gateway_user_not_admitted" || a.is("status") != "failed" {
-		t.Errorf("a user who is not admitted: %s", a.text)
+	testHost(t).With("HOME="+root, "PGPASSWORD="+h.server.Password()).Start("env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
+		filepath.Join(root, "program"), "gateway", "--output=json", "--runtime-root", root, "--socket", socket, "--postgres", h.server.agents, "--allow-user=root").AwaitText("listening")
+	if a := testHost(t).RunJSON(append(hookCall(t, socket, selector, "commitAuthority"), "61001")...); a.Reason() != "gateway_user_not_admitted" || a.Str("status") != "failed" {
+		t.Errorf("a user who is not admitted: %s", a.Text)
 	}
 	h.agent = []string{program(t, built), "exec", "--socket", socket, "--"}
-	if list := h.asAgent("todo", "list").done(t); len(standing(list)) != 2 {
-		t.Errorf("an admitted user: %s", list.text)
+	if list := h.asAgent("todo", "list").OK(t); len(standing(list)) != 2 {
+		t.Errorf("an admitted user: %s", list.Text)
 	}
 }
 
@@ -170,10 +170,10 @@ func TestInteropRehearsalFromPostgreSQL(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.moveToServer()
-	text, err := json.Marshal(h.operate("rehearse", "--arms=postgresql", "--operations=1").done(t).at("facts", "rehearsal"))
-	must(t, err)
+	text, err := json.Marshal(h.migrateAsOperator("rehearse", "--arms=postgresql", "--operations=1").OK(t).At("facts", "rehearsal"))
+	clitest.Must(t, err)
 	var report evidence.Rehearsal
-	must(t, json.Unmarshal(text, &report))
+	clitest.Must(t, json.Unmarshal(text, &report))
 	if arms := checked(&report, "loopx_works"); !slices.Equal(arms, []string{"postgresql", "sqlite"}) {
 		t.Errorf("LoopX worked on %v", arms)
 	}
@@ -195,19 +195,19 @@ func TestInteropExecByRelease(t *testing.T) {
 				if release < "1.4" { // its Goals begin in legacy files
 					cutover = append(cutover, "--writers-stopped", "--handoff-mode=hard_lease")
 				}
-				preview := h.operate(cutover...)
-				refused := command(t, nil, program(t, built), "--output=json", "exec", "--", h.release)
-				if preview.exit != 3 || !strings.Contains(preview.text, "loopx_too_old") || refused.reason() != "loopx_hook_mismatch" {
-					t.Errorf("not refused:\n%s\n%s", preview.text, refused.text)
+				preview := h.migrateAsOperator(cutover...)
+				refused := testHost(t).RunJSON(program(t, built), "--output=json", "exec", "--", h.release)
+				if preview.Exit != 3 || !strings.Contains(preview.Text, "loopx_too_old") || refused.Reason() != "loopx_hook_mismatch" {
+					t.Errorf("not refused:\n%s\n%s", preview.Text, refused.Text)
 				}
 				return
 			}
 			h.moveToServer()
-			todo := h.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Work").done(t).is("todo_id")
-			h.asAgent("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key").done(t)
+			todo := h.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Work").OK(t).Str("todo_id")
+			h.asAgent("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key").OK(t)
 			h.asAgent("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",
-				"--task-lease-idempotency-key", "key", "--task-lease-expected-version", "1").done(t)
-			h.asAgent("todo", "list").done(t)
+				"--task-lease-idempotency-key", "key", "--task-lease-expected-version", "1").OK(t)
+			h.asAgent("todo", "list").OK(t)
 			if status := h.server.Text(t, `SELECT t ->> 'status' FROM loopx_control_plane.authority_heads, jsonb_array_elements(head -> 'todos') t
 				WHERE t ->> 'todo_id' = $1`, todo); status != "done" {
 				t.Errorf("the server has the Todo as %s", status)

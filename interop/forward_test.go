@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 const (
@@ -26,8 +27,8 @@ func upgraded(t *testing.T, name string) goal {
 
 func (g goal) upgrade() {
 	g.t.Helper()
-	if a := command(g.t, nil, g.loopxLine("authority-archive", "upgrade", "--execute")...).done(g.t); a.is("status") != "upgraded" {
-		g.t.Fatalf("LoopX's upgrade: %s", a.text)
+	if a := testHost(g.t).RunJSON(g.loopxArgv("authority-archive", "upgrade", "--execute")...).OK(g.t); a.Str("status") != "upgraded" {
+		g.t.Fatalf("LoopX's upgrade: %s", a.Text)
 	}
 }
 
@@ -50,7 +51,7 @@ func TestInteropForward(t *testing.T) {
 			g := c.goal(t)
 			before := g
 			if !c.reads {
-				g.list().refused(t, "provider_protocol_violation")
+				g.list().WantRefusal(t, 1, "provider_protocol_violation")
 				before = c.twin(t)
 			}
 			list, history := before.list(), before.export()
@@ -65,7 +66,7 @@ func TestInteropForward(t *testing.T) {
 			g.worksOn(after)
 			g.matches(history, allowNewerHead)
 			history.begins(t, g.export())
-			g.sound("sqlite:")
+			g.verifyAll("sqlite:")
 		})
 	}
 }
@@ -73,21 +74,21 @@ func TestInteropForward(t *testing.T) {
 // forwardProved is forward with LoopX's answers to the frozen Goal in between.
 func (g goal) forwardProved() {
 	g.t.Helper()
-	frozen := g.do("freeze", "--to", "sqlite:")
-	if probe := frozen.is("facts", "result", "probe"); probe != "loopx: local_authority_selector_invalid" {
+	frozen := g.previewAndExecute("freeze", "--to", "sqlite:")
+	if probe := frozen.Str("facts", "result", "probe"); probe != "loopx: local_authority_selector_invalid" {
 		g.t.Errorf("freeze was proved by %q", probe)
 	}
 	g.refusesAll("local_authority_selector_invalid")
 	for _, step := range []string{"import", "compare", "promote"} {
-		g.do(step)
+		g.previewAndExecute(step)
 	}
-	probes, _ := g.migrate("status").done(g.t).at("facts", "migration", "fence", "probes").([]any)
+	probes, _ := g.migrate("status").OK(g.t).At("facts", "migration", "fence", "probes").([]any)
 	if len(probes) != 1 {
 		g.t.Fatalf("the record holds the probes %v, want one", probes)
 	}
-	probe := answer{fields: probes[0].(map[string]any)}
-	if probe.is("by") != "loopx" || probe.is("answer") != "local_authority_selector_invalid" || probe.at("refused") != true {
-		g.t.Errorf("the record of the fence's proof: %v", probe.fields)
+	probe := clitest.Result{Fields: probes[0].(map[string]any)}
+	if probe.Str("by") != "loopx" || probe.Str("answer") != "local_authority_selector_invalid" || probe.At("refused") != true {
+		g.t.Errorf("the record of the fence's proof: %v", probe.Fields)
 	}
 }
 
@@ -96,49 +97,49 @@ func (g goal) forwardProved() {
 func (g goal) refusesAll(reason string) {
 	g.t.Helper()
 	tree := fixture.TreeHash(g.t, g.root)
-	for _, a := range []answer{
+	for _, a := range []clitest.Result{
 		g.list(), g.receipt("turn-0003"), g.loopx("task-lease", "inspect", "--todo-id", "todo_0043"),
 		g.add("refused"), g.acquire("todo_0043"),
 		g.loopx("todo", "complete", "--todo-id", "todo_0043", "--agent-id", "agent-north", "--evidence", "none", "--no-follow-up"),
 	} {
-		a.refused(g.t, reason)
-		if a.at("legacy_fallback_used") == true {
-			g.t.Errorf("%q fell back: %s", a.argv, a.text)
+		a.WantRefusal(g.t, 1, reason)
+		if a.At("legacy_fallback_used") == true {
+			g.t.Errorf("%q fell back: %s", a.Argv, a.Text)
 		}
 	}
 	fixture.Unchanged(g.t, g.root, tree)
 }
 
 // worksOn uses every verb that writes, on Todos of the list that nobody has.
-func (g goal) worksOn(list answer) {
+func (g goal) worksOn(list clitest.Result) {
 	g.t.Helper()
 	free := freeTodos(g.t, list)
 	g.leases(free[0])
 	g.completes(free[1])
 	g.addsOnce("after-promotion")
-	if got := g.list().done(g.t).at("todo_count"); got != list.at("todo_count").(float64)+1 {
-		g.t.Errorf("%v Todos after one was added to %v", got, list.at("todo_count"))
+	if got := g.list().OK(g.t).At("todo_count"); got != list.At("todo_count").(float64)+1 {
+		g.t.Errorf("%v Todos after one was added to %v", got, list.At("todo_count"))
 	}
 }
 
 // leases takes a lease, renews it and gives it back.
 func (g goal) leases(todo string) {
 	g.t.Helper()
-	g.acquire(todo).done(g.t)
-	g.lease("renew", todo, g.version(todo)).done(g.t)
-	g.lease("release", todo, g.version(todo)).done(g.t)
-	if a := g.loopx("task-lease", "inspect", "--todo-id", todo).done(g.t); a.at("active") != false {
-		g.t.Errorf("the lease is released and LoopX says %s", a.text)
+	g.acquire(todo).OK(g.t)
+	g.lease("renew", todo, g.version(todo)).OK(g.t)
+	g.lease("release", todo, g.version(todo)).OK(g.t)
+	if a := g.loopx("task-lease", "inspect", "--todo-id", todo).OK(g.t); a.At("active") != false {
+		g.t.Errorf("the lease is released and LoopX says %s", a.Text)
 	}
 }
 
 // version is the version of the lease a Todo has.
 func (g goal) version(todo string) string {
 	g.t.Helper()
-	a := g.loopx("task-lease", "inspect", "--todo-id", todo).done(g.t)
-	version, held := a.at("lease", "version").(float64)
+	a := g.loopx("task-lease", "inspect", "--todo-id", todo).OK(g.t)
+	version, held := a.At("lease", "version").(float64)
 	if !held {
-		g.t.Fatalf("%s has no lease: %s", todo, a.text)
+		g.t.Fatalf("%s has no lease: %s", todo, a.Text)
 	}
 	return strconv.Itoa(int(version))
 }
@@ -147,54 +148,54 @@ func (g goal) version(todo string) string {
 func (g goal) completes(todo string) {
 	g.t.Helper()
 	g.loopx("todo", "claim", "--todo-id", todo, "--claimed-by", "agent-south", "--agent-id", "agent-south",
-		"--task-lease-idempotency-key", "claim-of-"+todo).done(g.t)
+		"--task-lease-idempotency-key", "claim-of-"+todo).OK(g.t)
 	g.loopx("todo", "complete", "--todo-id", todo, "--agent-id", "agent-south", "--evidence", "it was done", "--no-follow-up",
-		"--task-lease-idempotency-key", "claim-of-"+todo, "--task-lease-expected-version", g.version(todo)).done(g.t)
+		"--task-lease-idempotency-key", "claim-of-"+todo, "--task-lease-expected-version", g.version(todo)).OK(g.t)
 }
 
 // addsOnce adds a Todo under an operation id, and finds the same receipt wherever it
 // is asked for again.
-func (g goal) addsOnce(operation string) answer {
+func (g goal) addsOnce(operation string) clitest.Result {
 	g.t.Helper()
-	added := g.add(operation).done(g.t)
-	if added.is("status") != "applied" {
-		g.t.Fatalf("todo add: %s", added.text)
+	added := g.add(operation).OK(g.t)
+	if added.Str("status") != "applied" {
+		g.t.Fatalf("todo add: %s", added.Text)
 	}
 	g.replays(added)
 	other := g.loopx("todo", "add", "--role", "agent", "--text", "[P2] Other work", "--task-class", "advancement_task", "--operation-id", operation)
-	other.refused(g.t, "coordination_operation_identity_mismatch")
+	other.WantRefusal(g.t, 1, "coordination_operation_identity_mismatch")
 	return added
 }
 
 // replays offers an operation of addsOnce again and fails unless LoopX answers with
 // the receipt and cursor it gave first.
-func (g goal) replays(first answer) {
+func (g goal) replays(first clitest.Result) {
 	g.t.Helper()
-	operation := first.is("operation_id")
-	again := g.add(operation).done(g.t)
-	if again.is("status") != "replayed" || again.at("changed") == true {
-		g.t.Errorf("%s again: %s", operation, again.text)
+	operation := first.Str("operation_id")
+	again := g.add(operation).OK(g.t)
+	if again.Str("status") != "replayed" || again.At("changed") == true {
+		g.t.Errorf("%s again: %s", operation, again.Text)
 	}
-	stored := g.receipt(operation).done(g.t)
-	receipts, _ := stored.at("receipts").([]any)
-	if len(receipts) != 1 || !reflect.DeepEqual(receipts[0], first.at("original_receipt")) ||
-		!reflect.DeepEqual(again.at("original_receipt"), first.at("original_receipt")) {
-		g.t.Errorf("%s was answered %v, again %v, and by receipt %v", operation, first.at("original_receipt"), again.at("original_receipt"), receipts)
+	stored := g.receipt(operation).OK(g.t)
+	receipts, _ := stored.At("receipts").([]any)
+	if len(receipts) != 1 || !reflect.DeepEqual(receipts[0], first.At("original_receipt")) ||
+		!reflect.DeepEqual(again.At("original_receipt"), first.At("original_receipt")) {
+		g.t.Errorf("%s was answered %v, again %v, and by receipt %v", operation, first.At("original_receipt"), again.At("original_receipt"), receipts)
 	}
-	if first.is("cursor") != again.is("cursor") || first.is("cursor") != stored.is("cursor") {
-		g.t.Errorf("%s stands at cursor %s, again %s, by receipt %s", operation, first.is("cursor"), again.is("cursor"), stored.is("cursor"))
+	if first.Str("cursor") != again.Str("cursor") || first.Str("cursor") != stored.Str("cursor") {
+		g.t.Errorf("%s stands at cursor %s, again %s, by receipt %s", operation, first.Str("cursor"), again.Str("cursor"), stored.Str("cursor"))
 	}
 }
 
 // freeTodos are open Todos of agents without a claim.
-func freeTodos(t testing.TB, list answer) []string {
+func freeTodos(t testing.TB, list clitest.Result) []string {
 	t.Helper()
 	var free []string
-	todos, _ := list.at("todos").([]any)
+	todos, _ := list.At("todos").([]any)
 	for _, todo := range todos {
-		a := answer{fields: todo.(map[string]any)}
-		if a.is("status") == "open" && a.is("role") == "agent" && a.is("claimed_by") == "" {
-			free = append(free, a.is("todo_id"))
+		a := clitest.Result{Fields: todo.(map[string]any)}
+		if a.Str("status") == "open" && a.Str("role") == "agent" && a.Str("claimed_by") == "" {
+			free = append(free, a.Str("todo_id"))
 		}
 	}
 	if len(free) < 2 {
@@ -210,21 +211,21 @@ func TestInteropWritten(t *testing.T) {
 	g.worksOn(g.list())
 	history, list := g.export(), g.list()
 	row, seen := g.authority()
-	stores, _ := seen.done(t).at("facts", "stores").([]any)
+	stores, _ := seen.OK(t).At("facts", "stores").([]any)
 	if row != "fence engaged, no selector, a journal" || len(stores) != 1 {
-		t.Fatalf("inspect: %q, %s", row, seen.text)
+		t.Fatalf("inspect: %q, %s", row, seen.Text)
 	}
-	journal := answer{fields: stores[0].(map[string]any)}
-	if journal.at("verified") != true || journal.is("cursor") != list.is("authority_read", "cursor") ||
-		journal.is("provider_revision") != list.is("authority_read", "provider_revision") || journal.is("format") != "file-v1" {
-		t.Errorf("inspect reads %v, LoopX %v", journal.fields, list.at("authority_read"))
+	journal := clitest.Result{Fields: stores[0].(map[string]any)}
+	if journal.At("verified") != true || journal.Str("cursor") != list.Str("authority_read", "cursor") ||
+		journal.Str("provider_revision") != list.Str("authority_read", "provider_revision") || journal.Str("format") != "file-v1" {
+		t.Errorf("inspect reads %v, LoopX %v", journal.Fields, list.At("authority_read"))
 	}
-	g.migrate("verify", "file:").done(t)
-	g.do("cutover", "--to", "sqlite:", "--max-stall", "2m")
+	g.migrate("verify", "file:").OK(t)
+	g.previewAndExecute("cutover", "--to", "sqlite:", "--max-stall", "2m")
 	sameList(t, list, g.list())
 	history.begins(t, g.export())
 	g.matches(history, "")
-	g.sound("sqlite:")
+	g.verifyAll("sqlite:")
 	if _, err := os.Stat(g.journal()); !os.IsNotExist(err) {
 		t.Errorf("the journal is still at LoopX's place: %v", err)
 	}

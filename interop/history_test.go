@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // archived is a whole history as LoopX exported it.
@@ -36,20 +37,20 @@ type transaction struct {
 func (g goal) export() archived {
 	g.t.Helper()
 	a := archived{path: filepath.Join(g.t.TempDir(), "archive.jsonl")}
-	exported := g.loopx("authority-archive", "export", "--archive", a.path).done(g.t)
-	a.sha256 = exported.is("archive", "archive_sha256")
+	exported := g.loopx("authority-archive", "export", "--archive", a.path).OK(g.t)
+	a.sha256 = exported.Str("archive", "archive_sha256")
 	text, err := os.ReadFile(a.path)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, len(text)+1)
 	for lines.Scan() {
 		var row transaction
-		must(g.t, json.Unmarshal(lines.Bytes(), &row))
+		clitest.Must(g.t, json.Unmarshal(lines.Bytes(), &row))
 		if row.Kind == "transaction" {
 			a.transactions = append(a.transactions, row)
 		}
 	}
-	must(g.t, lines.Err())
+	clitest.Must(g.t, lines.Err())
 	return a
 }
 
@@ -77,7 +78,7 @@ func (a archived) begins(t testing.TB, later archived) {
 }
 
 // audit has LoopX compare an archive with the live store.
-func (g goal) audit(a archived, flags ...string) answer {
+func (g goal) audit(a archived, flags ...string) clitest.Result {
 	g.t.Helper()
 	return g.loopx("authority-archive", "audit", append([]string{"--archive", a.path, "--archive-sha256", a.sha256}, flags...)...)
 }
@@ -87,17 +88,17 @@ func (g goal) audit(a archived, flags ...string) answer {
 func (g goal) matches(a archived, newerHead string) {
 	g.t.Helper()
 	if newerHead == "" {
-		found := g.audit(a).done(g.t)
-		if found.is("status") != "audited" {
-			g.t.Errorf("LoopX's audit: %s", found.text)
+		found := g.audit(a).OK(g.t)
+		if found.Str("status") != "audited" {
+			g.t.Errorf("LoopX's audit: %s", found.Text)
 		}
 		return
 	}
-	if exact := g.audit(a); exact.exit != 1 || exact.is("audit", "reason_code") != "archive_target_has_newer_commits" {
-		g.t.Errorf("LoopX's audit of a store that went on: %d %s", exact.exit, exact.text)
+	if exact := g.audit(a); exact.Exit != 1 || exact.Str("audit", "reason_code") != "archive_target_has_newer_commits" {
+		g.t.Errorf("LoopX's audit of a store that went on: %d %s", exact.Exit, exact.Text)
 	}
-	if prefix := g.audit(a, newerHead).done(g.t); prefix.is("audit", "scope") != "retained_prefix" {
-		g.t.Errorf("LoopX's audit of the beginning: %s", prefix.text)
+	if prefix := g.audit(a, newerHead).OK(g.t); prefix.Str("audit", "scope") != "retained_prefix" {
+		g.t.Errorf("LoopX's audit of the beginning: %s", prefix.Text)
 	}
 }
 
@@ -105,28 +106,28 @@ const allowNewerHead = "--allow-newer-head"
 
 // sameList fails unless two answers of todo list say the same, apart from where they
 // were read.
-func sameList(t testing.TB, before, after answer) {
+func sameList(t testing.TB, before, after clitest.Result) {
 	t.Helper()
 	place := map[string]bool{"authority_read": true, "state_file": true, "project": true}
-	for _, key := range slices.Sorted(maps.Keys(before.fields)) {
-		if !place[key] && !reflect.DeepEqual(before.fields[key], after.fields[key]) {
-			t.Errorf("todo list: %s was %v and is %v", key, before.fields[key], after.fields[key])
+	for _, key := range slices.Sorted(maps.Keys(before.Fields)) {
+		if !place[key] && !reflect.DeepEqual(before.Fields[key], after.Fields[key]) {
+			t.Errorf("todo list: %s was %v and is %v", key, before.Fields[key], after.Fields[key])
 		}
 	}
 	for _, key := range []string{"cursor", "todo_read_model"} {
-		if b, a := before.at("authority_read", key), after.at("authority_read", key); b == nil || !reflect.DeepEqual(b, a) {
+		if b, a := before.At("authority_read", key), after.At("authority_read", key); b == nil || !reflect.DeepEqual(b, a) {
 			t.Errorf("todo list: %s was %v and is %v", key, b, a)
 		}
 	}
-	if len(before.fields) != len(after.fields) {
-		t.Errorf("todo list had %d fields and has %d", len(before.fields), len(after.fields))
+	if len(before.Fields) != len(after.Fields) {
+		t.Errorf("todo list had %d fields and has %d", len(before.Fields), len(after.Fields))
 	}
 }
 
 // readBy fails unless LoopX read the list from that store.
-func readBy(t testing.TB, list answer, authority string) {
+func readBy(t testing.TB, list clitest.Result, authority string) {
 	t.Helper()
-	if got := list.done(t).is("authority_read", "source_authority"); got != authority {
+	if got := list.OK(t).Str("authority_read", "source_authority"); got != authority {
 		t.Errorf("LoopX reads from %q, want %q", got, authority)
 	}
 }
@@ -138,9 +139,9 @@ func (g goal) fixtureReceipts(name string, cursors ...int) {
 	all := fixture.ExpectedGoal(g.t, name).Receipts
 	for _, cursor := range cursors {
 		want := all[cursor-1]
-		got := g.receipt(want.OperationID).done(g.t)
-		if digest := fixture.SHA256(fixture.Canonical(got.at("receipts"))); digest != want.ReceiptsSHA256 || got.is("cursor") != want.Cursor {
-			g.t.Errorf("receipt of %s: %s", want.OperationID, got.text)
+		got := g.receipt(want.OperationID).OK(g.t)
+		if digest := fixture.SHA256(fixture.Canonical(got.At("receipts"))); digest != want.ReceiptsSHA256 || got.Str("cursor") != want.Cursor {
+			g.t.Errorf("receipt of %s: %s", want.OperationID, got.Text)
 		}
 	}
 }

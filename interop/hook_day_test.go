@@ -12,18 +12,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // hookedLives is lives for a host whose agents type plain LoopX. It calls a function before the evening and before the night.
-func (h *host) hookedLives(w *worker, evening, night func()) []answer {
+func (h *host) hookedLives(w *worker, evening, night func()) []clitest.Result {
 	h.t.Helper()
-	part := func(script string) []answer {
+	part := func(script string) []clitest.Result {
 		only := *w
 		only.scripts = map[string][][]string{"day": w.scripts[script]}
 		answers := h.lives(&only)
 		for i, line := range w.scripts[script] {
-			if a := answers[i]; slices.Contains(line[:slices.Index(line, "=")], "refused") != (a.exit != 0) {
-				h.t.Errorf("%q ended with %d: %s", a.argv, a.exit, a.text)
+			if a := answers[i]; slices.Contains(line[:slices.Index(line, "=")], "refused") != (a.Exit != 0) {
+				h.t.Errorf("%q ended with %d: %s", a.Argv, a.Exit, a.Text)
 			}
 		}
 		return answers
@@ -40,7 +42,7 @@ func (h *host) hookedLives(w *worker, evening, night func()) []answer {
 func (h *host) keepsSecret(secret string) {
 	h.t.Helper()
 	all, err := filepath.Glob("/proc/[0-9]*")
-	must(h.t, err)
+	clitest.Must(h.t, err)
 	var seen string
 	for _, process := range all {
 		environ, _ := os.ReadFile(filepath.Join(process, "environ")) // it may have ended
@@ -78,15 +80,15 @@ func TestLongDayWithTheHook(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) {
 		h := nextMorning(t)
 		h.server = newSharedServer(t, "v0")
-		must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
-		h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).wait(t).done(t)
+		clitest.Must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+		h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
 		h.moveToServer()
 		got := h.hookedLives(w, func() { h.keepsSecret(h.server.Password()) }, func() { h.execute("rollback") })
 		sameDay(t, want, got)
-		if source := got[0].is("authority_read", "source_authority"); source != "postgresql_v0" {
-			t.Errorf("the day began on %q: %s", source, got[0].text)
+		if source := got[0].Str("authority_read", "source_authority"); source != "postgresql_v0" {
+			t.Errorf("the day began on %q: %s", source, got[0].Text)
 		}
-		h.own("--loopx", h.release, "hook", "--remove", "--yes").done(t)
+		h.migrateLocally("--loopx", h.release, "hook", "--remove", "--yes").OK(t)
 	})
 
 	t.Run("joined host", func(t *testing.T) {
@@ -96,22 +98,22 @@ func TestLongDayWithTheHook(t *testing.T) {
 		elsewhere.restore(morning)
 		replaceIn(t, elsewhere.registry(), h.root, elsewhere.root)
 		for _, gone := range []string{"project/.loopx", "runtime/authority", "runtime/authority-transition"} {
-			must(t, os.RemoveAll(filepath.Join(h.root, gone)))
+			clitest.Must(t, os.RemoveAll(filepath.Join(h.root, gone)))
 		}
 		desk := newService(elsewhere, nil)
-		h.join(desk.own("invite", "laptop", "--address", desk.address).done(t).is("facts", "invitation")).done(t)
-		h.own("--loopx", h.release, "hook", "--yes").done(t)
+		h.join(desk.migrateLocally("invite", "laptop", "--address", desk.address).OK(t).Str("facts", "invitation")).OK(t)
+		h.migrateLocally("--loopx", h.release, "hook", "--yes").OK(t)
 		var link struct{ Token string }
 		text, err := os.ReadFile(filepath.Join(h.runtime(), "authority-transition", "loopx-migrate", h.hash[:16], "service", "link.json"))
-		must(t, err)
-		must(t, json.Unmarshal(text, &link))
+		clitest.Must(t, err)
+		clitest.Must(t, json.Unmarshal(text, &link))
 
 		got := h.hookedLives(w, func() {
 			h.keepsSecret(link.Token)
-			desk.own("cutover", "--to", "file:", "--max-stall=5m", "--yes").done(t)
-		}, func() { desk.own("rollback", "--max-stall=5m", "--yes").done(t) })
+			desk.migrateLocally("cutover", "--to", "file:", "--max-stall=5m", "--yes").OK(t)
+		}, func() { desk.migrateLocally("rollback", "--max-stall=5m", "--yes").OK(t) })
 		for _, a := range want {
-			dropKey(a.fields, "storage_target") // some answers repeat the registry, from which join removes it
+			dropKey(a.Fields, "storage_target") // some answers repeat the registry, from which join removes it
 		}
 		sameDay(t, want, got)
 	})
@@ -121,27 +123,23 @@ func TestLongDayWithTheHook(t *testing.T) {
 func TestLongDashboardWithTheHook(t *testing.T) {
 	t.Parallel()
 	u, desk, stopService := newPlainUser(t)
-	u.migrate("hook", "--yes").done(t)
-	u.types(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Water the beans").done(t)
-	desk.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Grease the winch").done(t)
+	u.migrate("hook", "--yes").OK(t)
+	u.plainLoopX(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Water the beans").OK(t)
+	desk.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Grease the winch").OK(t)
 
 	free, err := net.Listen("tcp", "127.0.0.1:0") // LoopX does not say which port it got for 0
-	must(t, err)
+	clitest.Must(t, err)
 	_, port, _ := strings.Cut(free.Addr().String(), ":")
-	must(t, free.Close())
-	dashboard := start(t, nil, "env", "-i", "HOME="+u.home, "PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR="+u.home, runMark+"="+installed.mark,
+	clitest.Must(t, free.Close())
+	dashboard := testHost(t).Start("env", "-i", "HOME="+u.Home, "PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR="+u.Home, runMark+"="+installed.mark,
 		u.loopxProgram, "serve-status", "--port", port, "--scan-root", t.TempDir())
-	defer func() { dashboard.cancel(); dashboard.wait(t) }()
-	awaitThat(t, "the dashboard listens", func() bool {
-		text, err := os.ReadFile(dashboard.stdout)
-		return err == nil && strings.Contains(string(text), "Serving LoopX status")
-	})
+	dashboard.AwaitText("Serving LoopX status")
 	feed := func() string {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+port+"/status.json", http.NoBody)
-		must(t, err)
+		clitest.Must(t, err)
 		response, err := http.DefaultClient.Do(request)
-		must(t, err)
-		defer func() { must(t, response.Body.Close()) }()
+		clitest.Must(t, err)
+		defer func() { clitest.Must(t, response.Body.Close()) }()
 		body, err := io.ReadAll(response.Body)
 		if err != nil || response.StatusCode != http.StatusOK {
 			t.Fatalf("the feed answers %s (%v): %s", response.Status, err, body)

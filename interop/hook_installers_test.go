@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // installer is one way to install LoopX. Its commands are shell lines that run in the user's home.
@@ -61,7 +62,7 @@ var installers = []installer{
 func installedFiles(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	digests := map[string]string{}
-	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	clitest.Must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -95,55 +96,56 @@ func changedNames(before, after map[string]string) (names []string) {
 func TestLongHookWithEachInstaller(t *testing.T) {
 	t.Parallel()
 	const older = "2.0.0"
-	desk := newComputer(t)
-	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").done(t)
-	address, _ := desk.serves("127.0.0.1:0")
+	desk := newUser(t)
+	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").OK(t)
+	address, _ := desk.serve(program(desk.T, built), "127.0.0.1:0")
 	interpreter, err := filepath.EvalSymlinks(python())
-	must(t, err)
+	clitest.Must(t, err)
 	cache := t.TempDir()
 	constraints := filepath.Join(cache, "constraints.txt")
-	must(t, os.WriteFile(constraints, []byte("loopx<="+newest+"\n"), 0o600))
+	clitest.Must(t, os.WriteFile(constraints, []byte("loopx<="+newest+"\n"), 0o600))
 	env := []string{"PYTHON=" + interpreter, "OLD=" + older, "NEW=" + newest, "PIP_CACHE_DIR=" + filepath.Join(cache, "pip"),
 		"PIP_CONSTRAINT=" + constraints, "PIP_COMPILE=0", "PIP_BREAK_SYSTEM_PACKAGES=1", "UV_PYTHON=" + interpreter, "UV_PYTHON_DOWNLOADS=never"}
 
 	for _, i := range installers {
 		t.Run(i.name, func(t *testing.T) {
-			u := plainUser{computer: newComputer(t)}
-			u.program, u.loopxProgram = filepath.Join(u.home, "loopx-migrate"), filepath.Join(u.home, i.program)
-			copied(t, program(t, built), u.program)
+			u := plainUser{user: newUser(t)}
+			u.program, u.loopxProgram = filepath.Join(u.Home, "loopx-migrate"), filepath.Join(u.Home, i.program)
+			copyTree(t, program(t, built), u.program)
 			t.Cleanup(u.endBackgroundProcesses)
-			prefix := filepath.Join(u.home, i.prefix)
+			prefix := filepath.Join(u.Home, i.prefix)
 			installs := func(line, release string) {
 				t.Helper()
-				command(t, append(slices.Clone(env), "HOME="+u.home), "sh", "-c", inHome+"{ "+line+"; } >&2; status=$?; echo {}; exit $status").done(t)
+				u.With(env...).Sh(inHome + line)
 				if !slices.Contains(changedNames(map[string]string{}, installedFiles(t, prefix)), "loopx-"+release+".dist-info") {
 					t.Fatalf("%s has not installed LoopX %s", line, release)
 				}
 			}
 			expect := func(step, state string) {
 				t.Helper()
-				if a := u.migrate("--no-loopx-check", "status"); a.is("facts", "hook") != state {
-					t.Errorf("after %s the hook is %s, but status says: %s", step, state, a.text)
+				if a := u.migrate("--no-loopx-check", "status"); a.Str("facts", "hook") != state {
+					t.Errorf("after %s the hook is %s, but status says: %s", step, state, a.Text)
 				}
 				a := u.onShared("todo list")
-				if works := state == "installed"; works != (a.exit == 0) || !strings.Contains(a.text, "postgresql_v0") {
-					t.Errorf("after %s the hook is %s, but plain LoopX ends with %d: %s", step, state, a.exit, a.text)
+				if works := state == "installed"; works != (a.Exit == 0) || !strings.Contains(a.Text, "postgresql_v0") {
+					t.Errorf("after %s the hook is %s, but plain LoopX ends with %d: %s", step, state, a.Exit, a.Text)
 				}
 				u.endBackgroundProcesses()
 			}
 			changesOnlyItsLine := func(words ...string) {
 				t.Helper()
 				before := installedFiles(t, prefix)
-				u.migrate(words...).done(t)
+				u.migrate(words...).OK(t)
 				if changed := changedNames(before, installedFiles(t, prefix)); !slices.Equal(changed, []string{"loopx_migrate.pth"}) {
 					t.Errorf("%q has changed %q", words, changed)
 				}
 			}
 
 			installs(i.install, older)
-			owner := computer{t, desk.home, desk.project}
+			owner := desk
+			owner.T = t
 			u.joins(owner, address)
-			defer owner.tool("revoke", "laptop", "--yes") // the next user joins under that name
+			defer owner.migrate("revoke", "laptop", "--yes") // the next user joins under that name
 			changesOnlyItsLine("hook", "--yes")
 			expect("the installation", "installed")
 			installs(i.upgrade, newest)

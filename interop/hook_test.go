@@ -7,28 +7,26 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // privateLoopX copies the installed LoopX, so that a test can install the hook into it or break it.
 func privateLoopX(t testing.TB) (program, sitePackages string) {
 	t.Helper()
 	original, err := filepath.EvalSymlinks(filepath.Dir(filepath.Dir(installed.loopx)))
-	must(t, err)
+	clitest.Must(t, err)
 	venv := filepath.Join(publicDir(t), "venv")
-	if out, err := exec.Command("cp", "-a", original, venv).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	copyTree(t, original, venv)
 	program = filepath.Join(venv, "bin", "loopx")
 	replaceIn(t, program, "#!", "#!"+filepath.Join(venv, "bin", "python")+"\n#")
 	sites, err := filepath.Glob(filepath.Join(venv, "lib", "python*", "site-packages"))
-	must(t, err)
+	clitest.Must(t, err)
 	return program, sites[0]
 }
 
@@ -36,7 +34,7 @@ func privateLoopX(t testing.TB) (program, sitePackages string) {
 func replaceIn(t testing.TB, path string, pairs ...string) (undo func()) {
 	t.Helper()
 	original, err := os.ReadFile(path)
-	must(t, err)
+	clitest.Must(t, err)
 	text := string(original)
 	for pair := range slices.Chunk(pairs, 2) {
 		if !strings.Contains(text, pair[0]) {
@@ -44,49 +42,49 @@ func replaceIn(t testing.TB, path string, pairs ...string) (undo func()) {
 		}
 		text = strings.ReplaceAll(text, pair[0], pair[1])
 	}
-	must(t, os.WriteFile(path, []byte(text), 0o600))
-	return func() { must(t, os.WriteFile(path, original, 0o600)) }
+	clitest.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	return func() { clitest.Must(t, os.WriteFile(path, original, 0o600)) }
 }
 
 // plainUser has a private LoopX, a copy of this program, a local Goal and a joined one.
 type plainUser struct {
-	computer
+	user
 	program, loopxProgram, site string
-	local                       computer // the project of the local Goal
+	local                       user // the project of the local Goal
 }
 
 const localGoal = "garden"
 
-// types runs plain LoopX with an empty environment. TMPDIR and the mark keep its background process within the test.
-func (u plainUser) types(c computer, goal, command string, flags ...string) answer {
-	u.t.Helper()
+// plainLoopX runs plain LoopX with an empty environment. TMPDIR and the mark keep its background process within the test.
+func (u plainUser) plainLoopX(c user, goal, command string, flags ...string) clitest.Result {
+	u.T.Helper()
 	if goal != "" {
 		flags = append(flags, "--goal-id", goal)
 	}
-	return c.run(slices.Concat([]string{"env", "-i", "HOME=" + u.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + u.home,
+	return c.RunJSON(slices.Concat([]string{"env", "-i", "HOME=" + u.Home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + u.Home,
 		runMark + "=" + installed.mark, u.loopxProgram, "--format", "json"}, strings.Fields(command), flags)...)
 }
 
-func (u plainUser) onShared(command string, flags ...string) answer {
-	u.t.Helper()
-	return u.types(u.computer, goalID, command, flags...)
+func (u plainUser) onShared(command string, flags ...string) clitest.Result {
+	u.T.Helper()
+	return u.plainLoopX(u.user, goalID, command, flags...)
 }
 
-func (u plainUser) migrate(words ...string) answer {
-	u.t.Helper()
-	return u.run(append([]string{u.program, "--output=json", "--loopx", u.loopxProgram}, words...)...)
+func (u plainUser) migrate(words ...string) clitest.Result {
+	u.T.Helper()
+	return u.RunJSON(append([]string{u.program, "--output=json", "--loopx", u.loopxProgram}, words...)...)
 }
 
 // endBackgroundProcesses does what their idle limit does after five minutes, and waits for the gateways to end too.
 func (u plainUser) endBackgroundProcesses() {
-	u.t.Helper()
+	u.T.Helper()
 	var killed []string
 	// LoopX takes a process that is not reaped yet for a running one.
 	unreaped := func(process string) bool { _, err := os.Stat(process); return err == nil }
-	awaitThat(u.t, "LoopX's background process and its gateway end", func() (ended bool) {
+	clitest.Await(u.T, "LoopX's background process and its gateway end", func() (ended bool) {
 		ended = true
 		for _, process := range processes() {
-			if args, _ := os.ReadFile(filepath.Join(process, "cmdline")); strings.Contains(string(args), "--info\x00"+u.home+"/") {
+			if args, _ := os.ReadFile(filepath.Join(process, "cmdline")); strings.Contains(string(args), "--info\x00"+u.Home+"/") {
 				var pid int
 				_, _ = fmt.Sscan(filepath.Base(process), &pid)
 				if p, err := os.FindProcess(pid); err == nil {
@@ -107,26 +105,27 @@ func (u plainUser) hasGateway() bool {
 	})
 }
 
-func newPlainUser(t testing.TB) (u plainUser, desk computer, stopService func()) {
-	desk, u = newComputer(t), plainUser{computer: newComputer(t)}
+func newPlainUser(t testing.TB) (u plainUser, desk user, stopService func()) {
+	desk, u = newUser(t), plainUser{user: newUser(t)}
 	u.loopxProgram, u.site = privateLoopX(t)
-	u.program, u.local = filepath.Join(u.home, "loopx-migrate"), computer{t, u.home, filepath.Join(u.home, localGoal)}
+	u.program, u.local = filepath.Join(u.Home, "loopx-migrate"), user{u.In(filepath.Join(u.Home, localGoal))}
 	text, err := os.ReadFile(program(t, built))
-	must(t, errors.Join(err, os.WriteFile(u.program, text, 0o700), os.Mkdir(u.local.project, 0o700)))
+	clitest.Must(t, errors.Join(err, os.WriteFile(u.program, text, 0o700), os.Mkdir(u.local.Dir, 0o700)))
 	t.Cleanup(u.endBackgroundProcesses)
 
-	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").done(t)
-	address, stopService := desk.serves("127.0.0.1:0")
-	u.types(u.local, localGoal, "bootstrap", "--project", ".", "--objective", "Grow it").done(t) // it leaves a background process without the hook
-	if joined := u.joins(desk, address, "--agent", "ana", "--agent", "ben"); joined.is("facts", "hook") != "absent" {
-		t.Errorf("join without a terminal: %s", joined.text)
+	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").OK(t)
+	stopService = desk.startService(program(t, built), "127.0.0.1:0").Kill
+	address := desk.address()
+	u.plainLoopX(u.local, localGoal, "bootstrap", "--project", ".", "--objective", "Grow it").OK(t) // it leaves a background process without the hook
+	if joined := u.joins(desk, address, "--agent", "ana", "--agent", "ben"); joined.Str("facts", "hook") != "absent" {
+		t.Errorf("join without a terminal: %s", joined.Text)
 	}
 	return u, desk, stopService
 }
 
 func namesIn(t testing.TB, dir string) (names []string) {
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	clitest.Must(t, err)
 	for _, entry := range entries {
 		names = append(names, entry.Name())
 	}
@@ -138,43 +137,43 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 	t.Parallel()
 	u, desk, stopService := newPlainUser(t)
 	before := namesIn(t, u.site)
-	if a := u.migrate("hook").done(t); len(a.at("facts", "files").([]any)) != 5 || !slices.Equal(namesIn(t, u.site), before) {
-		t.Errorf("the preview: %s", a.text)
+	if a := u.migrate("hook").OK(t); len(a.At("facts", "files").([]any)) != 5 || !slices.Equal(namesIn(t, u.site), before) {
+		t.Errorf("the preview: %s", a.Text)
 	}
-	u.migrate("hook", "--yes").done(t)
+	u.migrate("hook", "--yes").OK(t)
 
-	u.types(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Water the beans").done(t)
+	u.plainLoopX(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Water the beans").OK(t)
 	if u.hasGateway() {
 		t.Error("a local Goal has started a gateway")
 	}
-	todo := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").done(t).is("todo_id")
-	u.onShared("", acquireLease(todo, "ben")...).done(t)
-	desk.loopx(append(acquireLease(todo, "ana"), "--goal-id", goalID)...).refused(t, "todo_lease_conflict")
+	todo := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").OK(t).Str("todo_id")
+	u.onShared("", acquireLease(todo, "ben")...).OK(t)
+	desk.loopx(append(acquireLease(todo, "ana"), "--goal-id", goalID)...).WantRefusal(t, 1, "todo_lease_conflict")
 
 	for _, step := range [][2]string{{"stop", "skip"}, {"resume", "run"}} {
 		u.endBackgroundProcesses()
-		desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", step[0], "--actor-kind", "owner", "--execute").done(t)
-		if a := u.onShared("quota should-run", "--agent-id", "ben"); a.is("decision") != step[1] {
-			t.Errorf("the first command after a %s: %s", step[0], a.text)
+		desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", step[0], "--actor-kind", "owner", "--execute").OK(t)
+		if a := u.onShared("quota should-run", "--agent-id", "ben"); a.Str("decision") != step[1] {
+			t.Errorf("the first command after a %s: %s", step[0], a.Text)
 		}
 	}
 	if fixture.Long() {
-		u.run(u.program, "exec", "--", u.loopxProgram, "--format=json", "todo", "list", "--goal-id", goalID).done(t)
-		if a := u.migrate("status").done(t); a.is("facts", "hook") != "installed" || !strings.Contains(a.text, "dry run") {
-			t.Errorf("status: %s", a.text)
+		u.RunJSON(u.program, "exec", "--", u.loopxProgram, "--format=json", "todo", "list", "--goal-id", goalID).OK(t)
+		if a := u.migrate("status").OK(t); a.Str("facts", "hook") != "installed" || !strings.Contains(a.Text, "dry run") {
+			t.Errorf("status: %s", a.Text)
 		}
 	}
 
 	stopService()
-	outside := computer{t, u.home, u.home}
+	outside := user{u.In(u.Home)}
 	for range fixture.Scale(1, 2) { // the second listing remembers the failure
-		if a := u.types(outside, "", "quota plan"); !strings.Contains(fmt.Sprint(a.at("groups", "eligible")), localGoal) || !strings.Contains(a.text, "gateway_unreachable") {
-			t.Errorf("without the service, the local Goal must stay eligible: %s", a.text)
+		if a := u.plainLoopX(outside, "", "quota plan"); !strings.Contains(fmt.Sprint(a.At("groups", "eligible")), localGoal) || !strings.Contains(a.Text, "gateway_unreachable") {
+			t.Errorf("without the service, the local Goal must stay eligible: %s", a.Text)
 		}
 	}
 
-	u.migrate("hook", "--remove", "--yes").done(t)
-	if _, err := os.Stat(filepath.Join(u.home, ".local", "state", "loopx-migrate", "plain")); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(namesIn(t, u.site), before) {
+	u.migrate("hook", "--remove", "--yes").OK(t)
+	if _, err := os.Stat(filepath.Join(u.Home, ".local", "state", "loopx-migrate", "plain")); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(namesIn(t, u.site), before) {
 		t.Errorf("after the removal: %v, %v", err, namesIn(t, u.site))
 	}
 }
@@ -183,25 +182,25 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
 	t.Parallel()
 	u, _, _ := newPlainUser(t)
-	u.types(u.local, localGoal, "configure-goal", "--registered-agent", "ana", "--execute").done(t)
-	u.migrate("hook", "--yes").done(t)
-	leased := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch").done(t).is("todo_id")
-	u.onShared("", acquireLease(leased, "ana")...).done(t)
-	complete := func(c computer, goal, todo string) answer {
-		return u.types(c, goal, "todo complete", "--todo-id", todo, "--agent-id", "ana", "--evidence", "done", "--no-follow-up",
+	u.plainLoopX(u.local, localGoal, "configure-goal", "--registered-agent", "ana", "--execute").OK(t)
+	u.migrate("hook", "--yes").OK(t)
+	leased := u.onShared("todo add", "--role", "agent", "--text", "[P1] Grease the winch").OK(t).Str("todo_id")
+	u.onShared("", acquireLease(leased, "ana")...).OK(t)
+	complete := func(c user, goal, todo string) clitest.Result {
+		return u.plainLoopX(c, goal, "todo complete", "--todo-id", todo, "--agent-id", "ana", "--evidence", "done", "--no-follow-up",
 			"--task-lease-idempotency-key", "ana"+todo, "--task-lease-expected-version", "1")
 	}
-	own, plane := filepath.Join(u.home, ".local", "state", "loopx-migrate", "plain"), filepath.Join(u.site, "loopx", "control_plane")
+	own, plane := filepath.Join(u.Home, ".local", "state", "loopx-migrate", "plain"), filepath.Join(u.site, "loopx", "control_plane")
 	remove := func(path string) func() func() {
 		return func() func() {
-			must(t, os.Rename(path, path+".away"))
-			return func() { must(t, os.Rename(path+".away", path)) }
+			clitest.Must(t, os.Rename(path, path+".away"))
+			return func() { clitest.Must(t, os.Rename(path+".away", path)) }
 		}
 	}
 	truncate := func(path string) func() func() {
 		return func() func() {
 			text, err := os.ReadFile(path)
-			must(t, err)
+			clitest.Must(t, err)
 			return replaceIn(t, path, string(text[len(text)/2:]), "")
 		}
 	}
@@ -225,19 +224,19 @@ func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
 	} {
 		u.endBackgroundProcesses()
 		undo := c.apply()
-		todo := u.types(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Work with "+c.name).done(t).is("todo_id")
-		u.types(u.local, localGoal, "", acquireLease(todo, "ana")...).done(t)
-		complete(u.local, localGoal, todo).done(t)
-		if a := complete(u.computer, goalID, leased); a.exit == 0 {
-			t.Fatalf("%s: the shared Goal is not refused: %s", c.name, a.text)
+		todo := u.plainLoopX(u.local, localGoal, "todo add", "--role", "agent", "--text", "[P1] Work with "+c.name).OK(t).Str("todo_id")
+		u.plainLoopX(u.local, localGoal, "", acquireLease(todo, "ana")...).OK(t)
+		complete(u.local, localGoal, todo).OK(t)
+		if a := complete(u.user, goalID, leased); a.Exit == 0 {
+			t.Fatalf("%s: the shared Goal is not refused: %s", c.name, a.Text)
 		}
-		status := u.run("sh", "-c", `"$0" --loopx "$1" --no-loopx-check status | tr -s ' \n' ' ' >&2; echo {}`, program(t, built), u.loopxProgram)
-		if !strings.Contains(status.text, c.why) {
-			t.Errorf("%s: status says %s", c.name, status.text)
+		status := u.Run(program(t, built), "--loopx", u.loopxProgram, "--no-loopx-check", "status")
+		if !strings.Contains(status.Unwrapped(), c.why) {
+			t.Errorf("%s: want %q\n%s", c.name, c.why, status)
 		}
 		undo()
 	}
-	complete(u.computer, goalID, leased).done(t)
+	complete(u.user, goalID, leased).OK(t)
 }
 
 // TestLongPlainLoopXOnPostgreSQL: one background process works through a cutover and a rollback. The password is only in ~/.pgpass.
@@ -246,40 +245,39 @@ func TestLongPlainLoopXOnPostgreSQL(t *testing.T) {
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
 	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + h.home, runMark + "=" + installed.mark}
-	must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
-	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).wait(t).done(t)
+	clitest.Must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
+	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
 	if settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json")); err != nil || strings.Contains(string(settings), h.server.Password()) {
 		t.Errorf("the hook's settings: %s, %v", settings, err)
 	}
-	todo := h.asAgent(addTodo("before")...).done(t).is("todo_id")
+	todo := h.asAgent(addTodo("before")...).OK(t).Str("todo_id")
 	h.moveToServer()
-	h.asAgent(acquireLease(todo, "agent-north")...).done(t)
+	h.asAgent(acquireLease(todo, "agent-north")...).OK(t)
 	h.asAgent("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",
-		"--task-lease-idempotency-key", "agent-north"+todo, "--task-lease-expected-version", "1").done(t)
+		"--task-lease-idempotency-key", "agent-north"+todo, "--task-lease-expected-version", "1").OK(t)
 	if commits := h.server.Text(t, "SELECT count(*) FROM loopx_control_plane.authority_commits"); commits != "4" {
 		t.Errorf("PostgreSQL has %s commits, want the creation, the Todo, its lease and its completion", commits)
 	}
 	h.execute("rollback")
-	h.asAgent(addTodo("after")...).done(t)
+	h.asAgent(addTodo("after")...).OK(t)
 }
 
 // BenchmarkHook measures the processor time that the installed hook adds to a command on a local Goal,
 // and to another Python program. The two forms run in turns. Run it with -benchtime=15x.
 func BenchmarkHook(b *testing.B) {
 	u, _, _ := newPlainUser(b)
-	u.migrate("hook", "--yes").done(b)
+	u.migrate("hook", "--yes").OK(b)
 	line := filepath.Join(u.site, "loopx_migrate.pth")
 	cost := func(argv ...string) float64 {
-		run := exec.Command(argv[0], argv[1:]...)
-		run.Dir, run.Env = u.local.project, append(os.Environ(), "HOME="+u.home, "TMPDIR="+u.home)
-		must(b, run.Run())
+		run := u.local.With("TMPDIR=" + u.Home).Command(argv...)
+		clitest.Must(b, run.Run())
 		return (run.ProcessState.UserTime() + run.ProcessState.SystemTime()).Seconds()
 	}
 	pair := func(argv ...string) (with, without float64) {
 		with = cost(argv...)
-		must(b, os.Rename(line, line+".away"))
+		clitest.Must(b, os.Rename(line, line+".away"))
 		without = cost(argv...)
-		must(b, os.Rename(line+".away", line))
+		clitest.Must(b, os.Rename(line+".away", line))
 		return with, without
 	}
 	var ratios, extras []float64

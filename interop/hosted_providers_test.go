@@ -15,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -33,7 +34,7 @@ func (c *customer) verified(port int) string {
 func (c *customer) altering(begin, end string) (string, func(), func()) {
 	alter := func(statement string) func() {
 		return func() {
-			c.db.Exec(c.t, "ALTER ROLE "+c.role+" "+statement)
+			c.db.Exec(c.T, "ALTER ROLE "+c.role+" "+statement)
 			c.cutConnections()
 		}
 	}
@@ -49,7 +50,7 @@ func (c *customer) behindProxy(answer func() *pgproto3.ErrorResponse) (url strin
 		}
 		return answer()
 	}}
-	return c.url(proxy.Start(c.t, c.db.Cluster), "?sslmode=prefer"), func() { active.Store(true); c.cutConnections() }, func() { active.Store(false) }
+	return c.url(proxy.Start(c.T, c.db.Cluster), "?sslmode=prefer"), func() { active.Store(true); c.cutConnections() }, func() { active.Store(false) }
 }
 
 var behaviours = map[string]behaviour{
@@ -69,18 +70,18 @@ var behaviours = map[string]behaviour{
 		url, begin, _ := c.altering("BYPASSRLS CREATEROLE CREATEDB REPLICATION", "")
 		begin()
 		// Another tenant's Goal of the same name is then visible to every query that forgets its tenant.
-		c.works([]string{"LOOPX_MIGRATE_POSTGRES=" + url}, "mkdir ../other && cd ../other && export HOME=$PWD && loopx bootstrap --goal-id shop --objective Other && "+
-			"loopx-migrate pg install --yes && "+strings.Replace(scriptedCutover, "--tenant shop", "--tenant other", 1))
+		c.With("LOOPX_MIGRATE_POSTGRES=" + url).Sh("mkdir ../other && cd ../other && export HOME=$PWD && loopx bootstrap --goal-id shop --objective Other && " +
+			"loopx-migrate pg install --yes && " + strings.Replace(scriptedCutover, "--tenant shop", "--tenant other", 1))
 		return url, begin, func() {}
 	}},
 	"replaces its certificate authority": {cause: "sslrootcert", set: func(c *customer) (string, func(), func()) {
 		right, err := os.ReadFile(c.ca)
-		must(c.t, err)
-		other, _ := pgtest.Certificate(c.t, "earlier")
+		clitest.Must(c.T, err)
+		other, _ := pgtest.Certificate(c.T, "earlier")
 		wrong, err := os.ReadFile(other)
-		must(c.t, err)
-		return c.verified(c.db.Port()), func() { must(c.t, os.WriteFile(c.ca, wrong, 0o600)); c.cutConnections() },
-			func() { must(c.t, os.WriteFile(c.ca, right, 0o600)) }
+		clitest.Must(c.T, err)
+		return c.verified(c.db.Port()), func() { clitest.Must(c.T, os.WriteFile(c.ca, wrong, 0o600)); c.cutConnections() },
+			func() { clitest.Must(c.T, os.WriteFile(c.ca, right, 0o600)) }
 	}},
 	"has no connection left": {cause: "too many connections", set: func(c *customer) (string, func(), func()) {
 		return c.altering("CONNECTION LIMIT 0", "CONNECTION LIMIT 5")
@@ -97,7 +98,7 @@ var behaviours = map[string]behaviour{
 
 // startPgBouncer puts PgBouncer in transaction mode before the server, with the server's certificate, and returns its port.
 func (c *customer) startPgBouncer() int {
-	t := c.t
+	t := c.T
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
@@ -105,25 +106,24 @@ func (c *customer) startPgBouncer() int {
 		}
 	}
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	clitest.Must(t, err)
 	port, dir := free.Addr().(*net.TCPAddr).Port, publicDir(t)
-	must(t, free.Close())
+	clitest.Must(t, free.Close())
 	for _, name := range []string{"server.crt", "server.key"} {
 		text, err := os.ReadFile(filepath.Join(c.db.Dir, "data", name))
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
+		clitest.Must(t, err)
+		clitest.Must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
 	}
-	must(t, os.WriteFile(filepath.Join(dir, "users"), []byte(`"`+c.role+`" "`+rentedPassword+`"`+"\n"), 0o644))
-	must(t, os.WriteFile(filepath.Join(dir, "ini"), fmt.Appendf(nil, "[databases]\n* = host=127.0.0.1 port=%d\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"+
+	clitest.Must(t, os.WriteFile(filepath.Join(dir, "users"), []byte(`"`+c.role+`" "`+rentedPassword+`"`+"\n"), 0o644))
+	clitest.Must(t, os.WriteFile(filepath.Join(dir, "ini"), fmt.Appendf(nil, "[databases]\n* = host=127.0.0.1 port=%d\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"+
 		"listen_port = %d\nunix_socket_dir =\npool_mode = transaction\ndefault_pool_size = 3\nauth_type = scram-sha-256\nauth_file = %[3]s/users\n"+
 		"client_tls_sslmode = require\nclient_tls_cert_file = %[3]s/server.crt\nclient_tls_key_file = %[3]s/server.key\n", c.db.Port(), port, dir), 0o644))
-	cmd := exec.CommandContext(t.Context(), program, filepath.Join(dir, "ini"))
+	argv := []string{program, filepath.Join(dir, "ini")}
 	if os.Geteuid() == 0 {
-		cmd.Args = append(cmd.Args, "-u", "nobody")
+		argv = append(argv, "-u", "nobody")
 	}
-	must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
-	awaitThat(t, "PgBouncer listens", func() bool {
+	testHost(t).Start(argv...)
+	clitest.Await(t, "PgBouncer listens", func() bool {
 		conn, err := net.Dial("tcp", free.Addr().String())
 		return err == nil && conn.Close() == nil
 	})
@@ -141,7 +141,7 @@ func TestLongHostedDatabases(t *testing.T) {
 			env := []string{"LOOPX_MIGRATE_POSTGRES=" + url}
 			c.db.Exec(t, "CREATE DATABASE spare OWNER "+c.role)
 			spare := " '" + strings.NewReplacer(":s3%3Ac%5Cret", "", "/"+c.db.Name+"?", "/spare?").Replace(url) + "'"
-			c.works(env, "loopx-migrate pg install --yes && loopx-migrate hook --yes && loopx-migrate pg install --yes --postgres"+spare)
+			c.With(env...).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && loopx-migrate pg install --yes --postgres" + spare)
 			for _, command := range [][2]string{
 				{"rehearse", "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server" + spare},
 				{"cutover", scriptedCutover},
@@ -151,18 +151,18 @@ func TestLongHostedDatabases(t *testing.T) {
 				{"rollback", "loopx-migrate rollback --max-stall 5m --yes"},
 			} {
 				begin()
-				text, exit := c.try(env, command[1])
+				r := c.With(env...).Shell(command[1])
 				end()
-				if exit == 0 {
+				if r.Exit == 0 {
 					continue
 				}
-				t.Logf("%s ended with %d: %s", command[0], exit, text)
-				if b.cause == "" || strings.Contains(b.works, command[0]) || !strings.Contains(text, b.cause) {
+				t.Log(r)
+				if b.cause == "" || strings.Contains(b.works, command[0]) || !strings.Contains(r.Unwrapped(), b.cause) {
 					t.Errorf("%s should work, or name %q", command[0], b.cause)
 				}
-				c.works(env, command[1])
+				c.With(env...).Sh(command[1])
 			}
-			c.works(nil, agentWrite())
+			c.Sh(agentWrite())
 		})
 	}
 }
@@ -173,18 +173,18 @@ func TestLongAReplicaIsNotALoss(t *testing.T) {
 	replica := c.db.On(c.db.Standby(t))
 	c.db.Exec(t, "ALTER SYSTEM SET synchronous_commit = remote_apply", "SELECT pg_reload_conf()")
 	primary := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}
-	c.works(primary, "loopx-migrate pg install --yes && "+scriptedCutover)
+	c.With(primary...).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
 	c.db.WaitForNobody(t)
 	replica.Exec(t, "SELECT pg_wal_replay_pause()")
-	c.works(primary, "loopx-migrate exec -- "+agentWrite()+" && loopx-migrate status")
+	c.With(primary...).Sh("loopx-migrate exec -- " + agentWrite() + " && loopx-migrate status")
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(replica.Port(), "")}
 	for _, command := range []string{"status", "adopt", "rollback --yes", "export --to backup:../shop.tar.gz --yes", "exec -- " + agentWrite()} {
-		text, exit := c.try(env, "loopx-migrate "+command)
-		if exit == 0 || !strings.Contains(text, "standby") || !strings.Contains(text, "primary") || strings.Contains(text, "--accept") {
-			t.Errorf("%s ended with %d: %s", command, exit, text)
+		r := c.With(env...).Shell("loopx-migrate " + command)
+		if r.Exit == 0 || !strings.Contains(r.Unwrapped(), "standby") || !strings.Contains(r.Unwrapped(), "primary") || strings.Contains(r.Unwrapped(), "--accept") {
+			t.Errorf("want a failure that names the standby and the primary, and offers no hold\n%s", r)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(c.home, "shop.tar.gz")); err != nil {
+	if _, err := os.Stat(filepath.Join(c.Home, "shop.tar.gz")); err != nil {
 		t.Error(err)
 	}
 }

@@ -3,10 +3,8 @@
 package interop
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,19 +12,17 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // customer has one LoopX of their own, one Goal, and a rented database with one role, a password and TLS.
 type customer struct {
-	t             *testing.T
-	db            *pgtest.Database
-	role, ca      string
-	home, project string
-	program       string
-	// bare is all that cron gives a command.
-	bare []string
+	clitest.Host // with only the variables that cron gives a command
+	db           *pgtest.Database
+	role, ca     string
+	program      string
 }
 
 const rentedPassword = `s3:c\ret`
@@ -34,19 +30,19 @@ const rentedPassword = `s3:c\ret`
 func newCustomer(t *testing.T) *customer {
 	t.Helper()
 	cluster := pgtest.Own(t)
-	c := &customer{t: t, ca: cluster.UseTLS(t, false), home: publicDir(t)}
+	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true}, ca: cluster.UseTLS(t, false)}
 	c.db = cluster.Database(t)
-	c.role, c.project = c.db.Role(t, "team"), filepath.Join(c.home, "shop")
+	c.role, c.Dir = c.db.Role(t, "team"), filepath.Join(c.Home, "shop")
 	c.db.Exec(t, "ALTER DATABASE "+c.db.Name+" OWNER TO "+c.role, "ALTER ROLE "+c.role+" PASSWORD '"+rentedPassword+"'")
 	loopx, _ := privateLoopX(t)
 	c.program = filepath.Join(filepath.Dir(loopx), "loopx-migrate")
-	must(t, os.Symlink(program(t, built), c.program))
-	must(t, os.Mkdir(c.project, 0o700))
-	c.bare = []string{"HOME=" + c.home, "TMPDIR=" + c.home, "PATH=" + filepath.Dir(loopx) + ":" + os.Getenv("PATH")}
+	clitest.Must(t, os.Symlink(program(t, built), c.program))
+	clitest.Must(t, os.Mkdir(c.Dir, 0o700))
+	c.Env = []string{"TMPDIR=" + c.Home, "PATH=" + filepath.Dir(loopx) + ":" + os.Getenv("PATH")}
 	for _, name := range []string{runMark, "LOOPX_USAGE_PING", "LOOPX_EFFECT_RUNTIME_IDLE_MS", "NODE_COMPILE_CACHE", "LOOPX_MIGRATE_SHARED_PIDS"} {
-		c.bare = append(c.bare, name+"="+os.Getenv(name))
+		c.Env = append(c.Env, name+"="+os.Getenv(name))
 	}
-	c.works(nil, "git init -q && loopx bootstrap --goal-id shop --objective Ship && "+agentWrite())
+	c.Sh("git init -q && loopx bootstrap --goal-id shop --objective Ship && " + agentWrite())
 	return c
 }
 
@@ -61,53 +57,28 @@ func (c *customer) url(port int, query string) string {
 	return fmt.Sprintf("postgres://%s:s3%%3Ac%%5Cret@127.0.0.1:%d/%s%s", c.role, port, c.db.Name, query)
 }
 
-// try runs a shell command in the project. Its output goes to a file, since LoopX leaves processes behind.
-func (c *customer) try(env []string, script string) (text string, exit int) {
-	c.t.Helper()
-	out, err := os.CreateTemp(c.home, "out")
-	must(c.t, err)
-	defer out.Close()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", script)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.project, slices.Concat(c.bare, env), out, out
-	_ = cmd.Run() // the exit status tells
-	written, err := os.ReadFile(out.Name())
-	must(c.t, err)
-	return strings.Join(strings.Fields(string(written)), " "), cmd.ProcessState.ExitCode()
-}
-
-func (c *customer) works(env []string, script string) string {
-	c.t.Helper()
-	text, exit := c.try(env, script)
-	if exit != 0 {
-		c.t.Fatalf("%s ended with %d: %s", script, exit, text)
-	}
-	return text
-}
-
-func (c *customer) fails(env []string, script string, words ...string) {
-	c.t.Helper()
-	text, exit := c.try(env, script)
-	if exit == 0 || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) }) {
-		c.t.Errorf("%s %s ended with %d, want a failure with %q: %s", env, script, exit, words, text)
+func (c *customer) wantFailure(env []string, script string, words ...string) {
+	c.T.Helper()
+	r := c.With(env...).Shell(script)
+	if r.Exit == 0 || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(r.Unwrapped(), word) }) {
+		c.T.Errorf("with %q, want a failure that says %q\n%s", env, words, r)
 	}
 }
 
 func (c *customer) setPassword(password string) {
-	c.t.Helper()
-	must(c.t, os.WriteFile(filepath.Join(c.home, ".pgpass"), []byte("*:*:*:*:"+strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password)+"\n"), 0o600))
+	c.T.Helper()
+	clitest.Must(c.T, os.WriteFile(filepath.Join(c.Home, ".pgpass"), []byte("*:*:*:*:"+strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password)+"\n"), 0o600))
 }
 
 func (c *customer) cutConnections() {
-	c.t.Helper()
-	c.db.Exec(c.t, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '"+c.role+"'")
+	c.T.Helper()
+	c.db.Exec(c.T, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '"+c.role+"'")
 }
 
 // restartLoopX ends LoopX's background process, so that the hook's next gateway reads its settings.
 func (c *customer) restartLoopX() {
-	c.t.Helper()
-	plainUser{computer: computer{t: c.t, home: c.home}, program: c.program}.endBackgroundProcesses()
+	c.T.Helper()
+	plainUser{user: user{c.Host}, program: c.program}.endBackgroundProcesses()
 }
 
 const scriptedCutover = "loopx-migrate cutover --to postgres --tenant shop --max-stall 5m --yes " +
@@ -118,17 +89,17 @@ const scriptedCutover = "loopx-migrate cutover --to postgres --tenant shop --max
 func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
-	ca, err := filepath.Rel(c.project, c.ca)
-	must(t, err)
+	ca, err := filepath.Rel(c.Dir, c.ca)
+	clitest.Must(t, err)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""), "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + ca}
-	pgpass, line := filepath.Join(c.home, ".pgpass"), fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.role)
-	c.fails(env, scriptedCutover, "pg install", "hook --confirm", line+"PASSWORD")
+	pgpass, line := filepath.Join(c.Home, ".pgpass"), fmt.Sprintf("127.0.0.1:%d:%s:%s:", c.db.Port(), c.db.Name, c.role)
+	c.wantFailure(env, scriptedCutover, "pg install", "hook --confirm", line+"PASSWORD")
 	if _, err := os.Stat(pgpass); err == nil || c.db.Text(t, "SELECT to_regnamespace('loopx_control_plane')::text") != "" {
 		t.Fatal("--yes has installed something")
 	}
 
 	command, _, _ := strings.Cut(strings.TrimPrefix(firstBlock(t, "docs/postgresql.md", "console", "cutover"), "$ "), "\n")
-	term := openTerminal(t, c.project, slices.Concat(c.bare, env))
+	term := openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", command + " --max-stall 5m"}, {"[Enter: default]", ""}, {"pg install now? [y/N]", "y"},
 		{"copy first? [y/N]", "n"}, {"Accept this hold? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}, {"Migrate now? [y/N]", "y"}} {
 		term.await(turn[0])
@@ -138,23 +109,23 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	if screen := term.await("$"); strings.Contains(screen, "s3:c") || strings.Contains(screen, "s3%") || !strings.Contains(screen, "Migrated shop to PostgreSQL") {
 		t.Fatal(screen)
 	}
-	c.works(nil, agentWrite())
-	c.works(nil, "loopx-migrate status")
-	if text, _ := c.try(nil, "grep -rlF 's3' .loopx ~/.loopx/authority-transition/*/*/host.json ~/.local/state/loopx-migrate/plain/gateway.json | xargs -r grep -E 's3(:|%3A)c'"); text != "" {
+	c.Sh(agentWrite())
+	c.Sh("loopx-migrate status")
+	if text := c.Shell("grep -rlF 's3' .loopx ~/.loopx/authority-transition/*/*/host.json ~/.local/state/loopx-migrate/plain/gateway.json | xargs -r grep -E 's3(:|%3A)c'").Text; text != "" {
 		t.Errorf("the password was recorded: %s", text)
 	}
 
 	c.db.Exec(t, "ALTER ROLE "+c.role+" PASSWORD 'second'")
 	c.cutConnections()
-	c.fails(nil, agentWrite(), ".pgpass")
+	c.wantFailure(nil, agentWrite(), ".pgpass")
 	c.setPassword("second")
-	c.works(nil, agentWrite())
+	c.Sh(agentWrite())
 
 	c.db.Restart(t, "ssl = off")
-	c.fails(nil, agentWrite(), "does not offer TLS")
+	c.wantFailure(nil, agentWrite(), "does not offer TLS")
 	c.db.Restart(t, "ssl = on")
-	c.works(nil, "loopx-migrate rollback --yes")
-	if listed := c.works(nil, "loopx --format json todo list --goal-id shop | grep -o '\"Order [0-9]*' | sort -u | wc -l"); listed != "3" {
+	c.Sh("loopx-migrate rollback --yes")
+	if listed := c.Shell("loopx --format json todo list --goal-id shop | grep -o '\"Order [0-9]*' | sort -u | wc -l").OK(t).Unwrapped(); listed != "3" {
 		t.Errorf("after the rollback LoopX lists %s Todos, want 3", listed)
 	}
 }
@@ -164,7 +135,7 @@ func TestLongHookRefusesWhatExecRefuses(t *testing.T) {
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
 	url := strings.Replace(c.url(c.db.Port(), ""), ":s3%3Ac%5Cret", "", 1)
-	c.works([]string{"LOOPX_MIGRATE_POSTGRES=" + url}, "loopx-migrate pg install --yes && "+scriptedCutover)
+	c.With("LOOPX_MIGRATE_POSTGRES=" + url).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
 	other, key := pgtest.Certificate(t, "other")
 	const list = "loopx todo list --goal-id shop"
 	for _, row := range []struct{ ssl, variables, cause string }{
@@ -184,15 +155,15 @@ func TestLongHookRefusesWhatExecRefuses(t *testing.T) {
 		}
 		c.db.Restart(t, "ssl = "+row.ssl)
 		env := strings.Fields(row.variables)
-		c.works(env, "loopx-migrate hook --yes --postgres "+url)
+		c.With(env...).Sh("loopx-migrate hook --yes --postgres " + url)
 		c.restartLoopX()
 		if row.cause == "" {
-			c.works(env, "loopx-migrate exec -- "+list)
-			c.works(nil, list)
+			c.With(env...).Sh("loopx-migrate exec -- " + list)
+			c.Sh(list)
 			continue
 		}
-		c.fails(env, "loopx-migrate exec -- "+list, row.cause)
-		c.fails(nil, list, row.cause)
+		c.wantFailure(env, "loopx-migrate exec -- "+list, row.cause)
+		c.wantFailure(nil, list, row.cause)
 	}
 }
 
@@ -203,21 +174,21 @@ func TestLongStatusNamesAWeakerRecord(t *testing.T) {
 	c.setPassword(rentedPassword)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), ""), "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + c.ca}
 	old := released.Program(t, "dedd2185", "loopx-migrate")
-	c.works(env, strings.ReplaceAll("loopx-migrate pg install --yes && "+scriptedCutover, "loopx-migrate", old))
-	c.works(env, "loopx-migrate hook --yes")
-	c.works(nil, agentWrite())
-	_, advice, warned := strings.Cut(c.works(env, "loopx-migrate status"), "weaker than")
+	c.With(env...).Sh(strings.ReplaceAll("loopx-migrate pg install --yes && "+scriptedCutover, "loopx-migrate", old))
+	c.With(env...).Sh("loopx-migrate hook --yes")
+	c.Sh(agentWrite())
+	_, advice, warned := strings.Cut(c.With(env...).Shell("loopx-migrate status").OK(t).Unwrapped(), "weaker than")
 	_, stronger, _ := strings.Cut(advice, "--postgres ")
 	if !warned {
 		t.Fatal("status does not warn")
 	}
-	c.works(env, "loopx-migrate hook --yes --postgres "+strings.Fields(stronger)[0])
-	if text := c.works(env, "loopx-migrate status"); strings.Contains(text, "weaker") {
+	c.With(env...).Sh("loopx-migrate hook --yes --postgres " + strings.Fields(stronger)[0])
+	if text := c.With(env...).Shell("loopx-migrate status").OK(t).Unwrapped(); strings.Contains(text, "weaker") {
 		t.Errorf("the advice did not help: %s", text)
 	}
 	c.restartLoopX()
 	c.db.Restart(t, "ssl = off")
-	c.fails(nil, agentWrite(), "does not offer TLS")
+	c.wantFailure(nil, agentWrite(), "does not offer TLS")
 }
 
 // An agent that keeps polling keeps the gateway alive, so only a new connection can bring the new password.
@@ -225,10 +196,10 @@ func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
-	c.works([]string{"LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())}, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover)
-	c.works(nil, agentWrite())
+	c.With("LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())).Sh("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover)
+	c.Sh(agentWrite())
 	const listGateways = `for p in /proc/[0-9]*; do tr '\0' ' ' <$p/cmdline | grep -q "^$PROGRAM .*exec-gateway" && echo $p; done 2>/dev/null; true`
-	gateways := c.works([]string{"PROGRAM=" + c.program}, listGateways)
+	gateways := c.With("PROGRAM=" + c.program).Shell(listGateways).OK(t).Unwrapped()
 
 	var rotated, stopped atomic.Bool
 	var failedBefore, passedAfter, failedAfter atomic.Int64
@@ -237,7 +208,7 @@ func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
 		agents.Go(func() {
 			for !stopped.Load() {
 				after := rotated.Load()
-				switch _, exit := c.try(nil, "loopx todo list --goal-id shop"); {
+				switch exit := c.Shell("loopx todo list --goal-id shop").Exit; {
 				case after && exit == 0:
 					passedAfter.Add(1)
 				case after:
@@ -252,11 +223,11 @@ func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
 	defer stopped.Store(true)
 	c.db.Exec(t, "ALTER ROLE "+c.role+" PASSWORD 'second'")
 	c.cutConnections()
-	awaitThat(t, "the old password is refused", func() bool { return failedBefore.Load() >= 4 })
+	clitest.Await(t, "the old password is refused", func() bool { return failedBefore.Load() >= 4 })
 	c.setPassword("second")
 	rotated.Store(true)
-	awaitThat(t, "the agents have polled again", func() bool { return passedAfter.Load()+failedAfter.Load() >= 4 })
-	if now := c.works([]string{"PROGRAM=" + c.program}, listGateways); failedAfter.Load() > 0 || gateways == "" || now != gateways {
+	clitest.Await(t, "the agents have polled again", func() bool { return passedAfter.Load()+failedAfter.Load() >= 4 })
+	if now := c.With("PROGRAM=" + c.program).Shell(listGateways).OK(t).Unwrapped(); failedAfter.Load() > 0 || gateways == "" || now != gateways {
 		t.Errorf("%d commands failed with the new password; the gateway was %q and is %q", failedAfter.Load(), gateways, now)
 	}
 }
@@ -267,25 +238,25 @@ func TestLongRehearsalOnAnEmptyDatabaseNamesPgInstall(t *testing.T) {
 	c.setPassword(rentedPassword)
 	url := " '" + strings.Replace(c.verified(c.db.Port()), ":s3%3Ac%5Cret", "", 1) + "'"
 	rehearse := "loopx-migrate rehearse --loopx none --operations 10 --arms postgresql --server" + url
-	c.fails(nil, rehearse, "pg install")
-	c.works(nil, "loopx-migrate pg install --yes --postgres"+url+" && "+rehearse)
+	c.wantFailure(nil, rehearse, "pg install")
+	c.Sh("loopx-migrate pg install --yes --postgres" + url + " && " + rehearse)
 }
 
 func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.verified(c.db.Port()), fmt.Sprint(":", c.db.Port()), "", 1), fmt.Sprint("PGPORT=", c.db.Port())}
-	if text := c.works(env, "loopx-migrate pg install --yes && loopx-migrate hook --yes && "+scriptedCutover); strings.Contains(text, "Agents can ") {
+	if text := c.With(env...).Shell("loopx-migrate pg install --yes && loopx-migrate hook --yes && " + scriptedCutover).OK(t).Unwrapped(); strings.Contains(text, "Agents can ") {
 		t.Errorf("the hook has no password, and the move says: %s", text)
 	}
-	c.fails(nil, agentWrite(), ".pgpass")
-	c.fails(env, "loopx-migrate status --all", "hook's password")
+	c.wantFailure(nil, agentWrite(), ".pgpass")
+	c.wantFailure(env, "loopx-migrate status --all", "hook's password")
 
 	// PGPASSWORD is that of another role than the hook's.
-	agents, pgpass := c.db.Role(t, "agents"), filepath.Join(c.home, ".pgpass")
+	agents, pgpass := c.db.Role(t, "agents"), filepath.Join(c.Home, ".pgpass")
 	asAgents := strings.Replace(c.verified(c.db.Port()), c.role+":s3%3Ac%5Cret", agents, 1)
-	c.works(env, "loopx-migrate hook --yes --postgres '"+asAgents+"'")
-	term := openTerminal(t, c.project, slices.Concat(c.bare, []string{"PGPASSWORD=" + rentedPassword}))
+	c.With(env...).Sh("loopx-migrate hook --yes --postgres '" + asAgents + "'")
+	term := openTerminal(c.With("PGPASSWORD=" + rentedPassword))
 	term.await("$")
 	term.tmux("send-keys", "loopx-migrate hook --confirm; echo ended with $?", "Enter")
 	term.tmux("send-keys", "y", "Enter")
@@ -294,16 +265,16 @@ func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
 		t.Errorf("~/.pgpass has %s", text)
 	}
 
-	c.works(env, "loopx-migrate hook --remove --yes")
-	term = openTerminal(t, c.project, slices.Concat(c.bare, env))
+	c.With(env...).Sh("loopx-migrate hook --remove --yes")
+	term = openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", "loopx-migrate hook --confirm"}, {"hook now? [y/N]", "y"}, {"password now? [y/N]", "y"}} {
 		term.await(turn[0])
 		term.tmux("send-keys", turn[1], "Enter")
 	}
 	term.awaitText("can connect")
 	c.restartLoopX()
-	c.works(nil, agentWrite())
-	c.works(env, "loopx-migrate status --all")
+	c.Sh(agentWrite())
+	c.With(env...).Sh("loopx-migrate status --all")
 }
 
 // People set a project up before they think of its backup.
@@ -312,14 +283,14 @@ func TestLongRestoreBesideAServerAfterBootstrap(t *testing.T) {
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.verified(c.db.Port())}
-	c.works(env, "echo '- Tests first.' >> .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate pg install --yes && "+scriptedCutover+
+	c.With(env...).Sh("echo '- Tests first.' >> .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate pg install --yes && " + scriptedCutover +
 		" && loopx-migrate export --to backup:../shop.tar.gz --yes")
 	const onLaptop = "mkdir -p ../laptop/shop && cd ../laptop/shop && export HOME=$(dirname $PWD) && "
 	const restore = "loopx-migrate restore ../../shop.tar.gz --take backup --yes"
-	c.works(env, onLaptop+"git init -q && loopx bootstrap --goal-id shop --objective Other")
-	c.fails(env, onLaptop+restore, "is open in PostgreSQL", "adopt --to")
-	c.works(env, onLaptop+"loopx-migrate adopt --to postgres --tenant shop --yes && "+restore)
-	if text := c.works(env, onLaptop+"cat .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate exec -- loopx todo list --goal-id shop"); !strings.Contains(text, "Tests first.") ||
+	c.With(env...).Sh(onLaptop + "git init -q && loopx bootstrap --goal-id shop --objective Other")
+	c.wantFailure(env, onLaptop+restore, "is open in PostgreSQL", "adopt --to")
+	c.With(env...).Sh(onLaptop + "loopx-migrate adopt --to postgres --tenant shop --yes && " + restore)
+	if text := c.With(env...).Shell(onLaptop + "cat .loopx/goals/shop/ACTIVE_GOAL_STATE.md && loopx-migrate exec -- loopx todo list --goal-id shop").OK(t).Unwrapped(); !strings.Contains(text, "Tests first.") ||
 		!strings.Contains(text, "Order ") {
 		t.Errorf("the laptop has %s", text)
 	}
@@ -330,10 +301,10 @@ func TestLongASecondHostJoinsInATerminal(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}
-	c.works(env, "loopx-migrate pg install --yes && "+scriptedCutover)
+	c.With(env...).Sh("loopx-migrate pg install --yes && " + scriptedCutover)
 	c.restartLoopX()
-	c.works(nil, "rm -r .loopx ~/.loopx && loopx bootstrap --goal-id shop --objective Ship")
-	term := openTerminal(t, c.project, slices.Concat(c.bare, env))
+	c.Sh("rm -r .loopx ~/.loopx && loopx bootstrap --goal-id shop --objective Ship")
+	term := openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", "loopx-migrate adopt --to postgres --tenant shop --confirm"},
 		{"adopt now? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}} {
 		term.await(turn[0])
@@ -343,5 +314,5 @@ func TestLongASecondHostJoinsInATerminal(t *testing.T) {
 	if screen := term.await("$"); strings.Contains(screen, "cannot work") || !strings.Contains(screen, "Plain loopx reaches") {
 		t.Errorf("the result does not say that agents can work:\n%s", screen)
 	}
-	c.works(nil, agentWrite())
+	c.Sh(agentWrite())
 }

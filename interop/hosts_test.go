@@ -13,7 +13,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -25,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
@@ -38,21 +38,18 @@ type sharedServer struct {
 func newSharedServer(t testing.TB, format string) *sharedServer {
 	t.Helper()
 	cluster, err := pgserver.New(pgserver.Programs())
-	must(t, err)
-	t.Cleanup(func() { must(t, cluster.Remove()) })
+	clitest.Must(t, err)
+	t.Cleanup(func() { clitest.Must(t, cluster.Remove()) })
 	s := &sharedServer{Database: &pgtest.Database{Cluster: &pgtest.Cluster{Cluster: cluster}, Name: "postgres"}}
 	certificate := s.requireTLS(t)
 	if format == "v1" {
-		psql := exec.Command(s.Program("psql"), "-q", "-v", "ON_ERROR_STOP=1", s.DSN(pgtest.Admin))
-		psql.Stdin = strings.NewReader(string(fixture.Read(t, "postgresql-v1-fresh", "dump.sql")))
-		if out, err := psql.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		admin := clitest.Host{T: t, Stdin: fixture.Read(t, "postgresql-v1-fresh", "dump.sql")}
+		admin.Run(s.Program("psql"), "-q", "-v", "ON_ERROR_STOP=1", s.DSN(pgtest.Admin)).OK(t)
 	}
 	operator, agents := s.Role(t, "operator"), s.Role(t, "agents")
-	preview := command(t, nil, program(t, built), "--output=json", "--postgres", cluster.URL(s.Name, pgtest.Admin),
+	preview := testHost(t).RunJSON(program(t, built), "--output=json", "--postgres", cluster.URL(s.Name, pgtest.Admin),
 		"pg", "install", "--operator-role", operator, "--runtime-role", agents, "--bind", agents+"=acme")
-	command(t, nil, preview.done(t).next(t)...).done(t)
+	testHost(t).RunJSON(preview.OK(t).Next(t)...).OK(t)
 	if got := s.Text(t, "SELECT schema_version FROM loopx_control_plane.authority_store_metadata"); !strings.HasSuffix(got, format) {
 		t.Fatalf("the database has the format %s, want %s", got, format)
 	}
@@ -65,27 +62,27 @@ func newSharedServer(t testing.TB, format string) *sharedServer {
 func (s *sharedServer) requireTLS(t testing.TB) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	clitest.Must(t, err)
 	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	signed, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	must(t, err)
+	clitest.Must(t, err)
 	private, err := x509.MarshalPKCS8PrivateKey(key)
-	must(t, err)
+	clitest.Must(t, err)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})
 	for name, content := range map[string][]byte{
 		"server.crt": certificate, "server.key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
 		"pg_hba.conf": []byte("local all all trust\nhostssl all all 127.0.0.1/32 scram-sha-256\n"),
 	} {
 		path := filepath.Join(s.Dir, "data", name)
-		must(t, os.WriteFile(path, content, 0o600))
+		clitest.Must(t, os.WriteFile(path, content, 0o600))
 		if s.Owner != nil {
-			must(t, os.Chown(path, s.Owner.UID, s.Owner.GID))
+			clitest.Must(t, os.Chown(path, s.Owner.UID, s.Owner.GID))
 		}
 	}
 	s.Exec(t, "ALTER SYSTEM SET ssl = on", "SELECT pg_reload_conf()")
-	awaitThat(t, "TLS is on", func() bool { return s.Text(t, "SHOW ssl") == "on" })
+	clitest.Await(t, "TLS is on", func() bool { return s.Text(t, "SHOW ssl") == "on" })
 	path := filepath.Join(publicDir(t), "root.crt")
-	must(t, os.WriteFile(path, certificate, 0o644))
+	clitest.Must(t, os.WriteFile(path, certificate, 0o644))
 	return path
 }
 
@@ -93,8 +90,8 @@ func (s *sharedServer) requireTLS(t testing.TB) string {
 func publicDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "lmgw")
-	must(t, err)
-	must(t, os.Chmod(dir, 0o755))
+	clitest.Must(t, err)
+	clitest.Must(t, os.Chmod(dir, 0o755))
 	t.Cleanup(func() {
 		for _, process := range processes() { // LoopX's background process would create it again
 			var pid int
@@ -103,18 +100,9 @@ func publicDir(t testing.TB) string {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
-		must(t, os.RemoveAll(dir))
+		clitest.Must(t, os.RemoveAll(dir))
 	})
 	return dir
-}
-
-func awaitThat(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting until", what)
-		}
-	}
 }
 
 // host is a Goal with a home, a temporary directory and possibly a network of its own.
@@ -142,64 +130,55 @@ func (h *host) connected(url string, words ...string) []string {
 	return append([]string{"env", "PGPASSWORD=" + h.server.Password(), program(h.t, built), "--postgres", url}, words...)
 }
 
-func (h *host) start(parts ...[]string) *process {
+func (h *host) start(parts ...[]string) *clitest.Process {
 	h.t.Helper()
-	return start(h.t, h.env, slices.Concat(h.enter, slices.Concat(parts...))...)
+	return testHost(h.t).With(h.env...).Start(slices.Concat(h.enter, slices.Concat(parts...))...)
 }
 
-func (h *host) startAgent(words ...string) *process {
+func (h *host) startAgent(words ...string) *clitest.Process {
 	h.t.Helper()
-	return h.start(h.agent, h.lineBy(h.release, words...))
+	return h.start(h.agent, h.releaseArgv(h.release, words...))
 }
 
-func (h *host) asAgent(words ...string) answer { h.t.Helper(); return h.startAgent(words...).wait(h.t) }
-
-func (h *host) plain(words ...string) answer {
+func (h *host) asAgent(words ...string) clitest.Result {
 	h.t.Helper()
-	return h.start(h.lineBy(h.release, words...)).wait(h.t)
+	return h.startAgent(words...).WaitJSON()
 }
 
-func (h *host) operate(words ...string) answer {
+func (h *host) plainLoopX(words ...string) clitest.Result {
 	h.t.Helper()
-	return h.start(h.connected(h.server.operator, "--registry", h.registry(), "--goal-id", goalID, "--tenant=acme", "--loopx", h.release, "--output=json", lockWait), words).wait(h.t)
+	return h.start(h.releaseArgv(h.release, words...)).WaitJSON()
+}
+
+func (h *host) migrateAsOperator(words ...string) clitest.Result {
+	h.t.Helper()
+	return h.start(h.connected(h.server.operator, "--registry", h.registry(), "--goal-id", goalID, "--tenant=acme", "--loopx", h.release, "--output=json", lockWait), words).WaitJSON()
 }
 
 // execute previews a command, accepts its holds and runs it.
-func (h *host) execute(words ...string) answer {
+func (h *host) execute(words ...string) clitest.Result {
 	h.t.Helper()
 	password := []string{"env", "PGPASSWORD=" + h.server.Password()}
-	a := h.operate(words...)
-	if a.exit == 3 {
-		a = h.start(password, a.signed(h.t)).wait(h.t)
+	a := h.migrateAsOperator(words...)
+	if a.Exit == 3 {
+		a = h.start(password, a.NextAccepted(h.t)).WaitJSON()
 	}
-	return h.start(password, a.done(h.t).next(h.t)).wait(h.t).done(h.t)
+	return h.start(password, a.OK(h.t).Next(h.t)).WaitJSON().OK(h.t)
 }
 
-func (h *host) moveToServer(flags ...string) answer {
+func (h *host) moveToServer(flags ...string) clitest.Result {
 	h.t.Helper()
 	return h.execute(append([]string{"cutover", "--to", h.server.operator, "--max-stall=5m"}, flags...)...)
 }
 
 // startService starts a gateway, and gives agents the environment that it prints.
-func (h *host) startService() *process {
+func (h *host) startService() *clitest.Process {
 	h.t.Helper()
 	service := h.start(h.connected(h.server.agents, "gateway", "--output=json", "--registry", h.registry()))
-	awaitListening(h.t, service)
-	variables := h.start([]string{program(h.t, built), "gateway", "--print-env", "--output=json"}).wait(h.t).done(h.t).is("facts", "environment")
+	service.AwaitText("listening")
+	variables := h.start([]string{program(h.t, built), "gateway", "--print-env", "--output=json"}).WaitJSON().OK(h.t).Str("facts", "environment")
 	h.agent = []string{"sh", "-ac", variables + `exec "$@"`, "agent"}
 	return service
-}
-
-func awaitListening(t testing.TB, service *process) {
-	t.Helper()
-	t.Cleanup(service.cancel)
-	awaitThat(t, "the gateway listens", func() bool {
-		if refusal, _ := os.ReadFile(service.stdout); len(refusal) > 0 {
-			t.Fatalf("the gateway ended: %s", refusal)
-		}
-		log, err := os.ReadFile(service.stdout + ".err")
-		return err == nil && strings.Contains(string(log), "listening")
-	})
 }
 
 // isolate gives the host a network namespace from which only the server can be reached.
@@ -237,8 +216,8 @@ func (h *host) ownNetwork(address string) net.Listener {
 		h.t.Log("the hosts share a network namespace:", err)
 		return nil
 	}
-	must(h.t, err)
-	h.t.Cleanup(func() { must(h.t, listener.Close()) })
+	clitest.Must(h.t, err)
+	h.t.Cleanup(func() { clitest.Must(h.t, listener.Close()) })
 	return listener
 }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // laterRelease is the release that laterLoopX imitates.
@@ -73,12 +75,12 @@ func upgradeToLater(t testing.TB, site string) {
 
 	// The PostgreSQL store is no longer public.
 	rewriteFiles(t, in("control_plane/*/*.ts"), strings.NewReplacer("postgresql_authority_store.ts", "private_store.ts").Replace)
-	must(t, os.Rename(in("control_plane/coordination/postgresql_authority_store.ts"), in("control_plane/coordination/private_store.ts")))
+	clitest.Must(t, os.Rename(in("control_plane/coordination/postgresql_authority_store.ts"), in("control_plane/coordination/private_store.ts")))
 
 	script, err := os.ReadFile(filepath.Join("testdata", "imitation.py"))
-	must(t, err)
-	must(t, os.WriteFile(in("imitation.py"), script, 0o644))
-	must(t, os.WriteFile(in("control_plane/effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o644))
+	clitest.Must(t, err)
+	clitest.Must(t, os.WriteFile(in("imitation.py"), script, 0o644))
+	clitest.Must(t, os.WriteFile(in("control_plane/effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o644))
 	for path, changes := range laterBehaviour {
 		for _, change := range changes {
 			rewriteFiles(t, in(path), func(source string) string {
@@ -87,7 +89,7 @@ func upgradeToLater(t testing.TB, site string) {
 		}
 	}
 	record := filepath.Join(site, "loopx-"+laterRelease+".dist-info")
-	must(t, os.Rename(filepath.Join(site, "loopx-"+newest+".dist-info"), record))
+	clitest.Must(t, os.Rename(filepath.Join(site, "loopx-"+newest+".dist-info"), record))
 	replaceIn(t, filepath.Join(record, "METADATA"), "\nVersion: "+newest, "\nVersion: "+laterRelease)
 }
 
@@ -95,13 +97,13 @@ func upgradeToLater(t testing.TB, site string) {
 func rewriteFiles(t testing.TB, pattern string, change func(string) string) {
 	t.Helper()
 	paths, err := filepath.Glob(pattern)
-	must(t, err)
+	clitest.Must(t, err)
 	altered := false
 	for _, path := range paths {
 		old, err := os.ReadFile(path)
-		must(t, err)
+		clitest.Must(t, err)
 		if text := change(string(old)); text != string(old) {
-			must(t, os.WriteFile(path, []byte(text), 0o600))
+			clitest.Must(t, os.WriteFile(path, []byte(text), 0o600))
 			altered = true
 		}
 	}
@@ -111,7 +113,7 @@ func rewriteFiles(t testing.TB, pattern string, change func(string) string) {
 }
 
 // addDoneRows writes n done Todos, and an open one with a long text, into the state file of a Goal in Markdown.
-func (s *scene) addDoneRows(n int) {
+func (s *movedGoal) addDoneRows(n int) {
 	rows := "- [ ] [P2] " + strings.Repeat("Sweep the yard. ", 12) + "The end.\n  <!-- loopx:todo todo_id=todo_long status=open task_class=advancement_task -->\n"
 	for i := range n {
 		rows += fmt.Sprintf("- [x] [P2] Chore %d\n  <!-- loopx:todo todo_id=todo_chore%02d status=done task_class=advancement_task no_followup=true -->\n", i, i)
@@ -119,9 +121,9 @@ func (s *scene) addDoneRows(n int) {
 	replaceIn(s.t, s.stateFile(), "## Agent Todo\n\n", "## Agent Todo\n\n"+rows)
 }
 
-func (s *scene) stateText() string {
+func (s *movedGoal) stateText() string {
 	text, err := os.ReadFile(s.stateFile())
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	return string(text)
 }
 
@@ -131,16 +133,16 @@ func TestLongImitationDiffersFromTheNewestRelease(t *testing.T) {
 	d := markdownScene(t)
 	d.addDoneRows(12)
 	d.release, d.path = laterRelease, laterLoopX(t)
-	requireTexts(t, d.ask("todo", "list").text, "Canonical authority is required")
+	requireTexts(t, d.ask("todo", "list").Text, "Canonical authority is required")
 	d.move(cutoverTo("sqlite:", "--writers-stopped")...)
 	clear(d.todos) // the oldest are about to be archived
 	d.works("sqlite_v0")
 	requireTexts(t, d.stateText(), "archived_count=3 active_done_omitted=5", "todo_id=todo_long omitted_fields=text", "...\n")
-	requireTexts(t, d.ask("todo", "list").done(t).text, `"$ref"`, "The end.")
-	requireTexts(t, d.ask("quota", "should-run", "--agent-id", "agent-north").done(t).text, `"should_run":true`)
-	command(t, []string{"LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio"}, d.lineBy(d.path, "todo", "list")...).done(t)
+	requireTexts(t, d.ask("todo", "list").OK(t).Text, `"$ref"`, "The end.")
+	requireTexts(t, d.ask("quota", "should-run", "--agent-id", "agent-north").OK(t).Text, `"should_run":true`)
+	testHost(t).With("LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio").RunJSON(d.releaseArgv(d.path, "todo", "list")...).OK(t)
 	replaceIn(t, d.registry(), `"status": "active"`, `"status": "paused"`)
-	requireTexts(t, d.ask("todo", "list").text, "authority-archive upgrade")
+	requireTexts(t, d.ask("todo", "list").Text, "authority-archive upgrade")
 }
 
 func requireTexts(t testing.TB, got string, wanted ...string) {

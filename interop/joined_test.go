@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -24,14 +25,14 @@ const (
 )
 
 // invite has a release's program put an invitation into the guest's home.
-func (m teammate) invite(program, name, address string, guest teammate) {
-	m.t.Helper()
-	m.run(program + " invite " + name + " --agent ben --address " + address + " > " + filepath.Join(guest.home, "invitation"))
+func (u user) invite(program, name, address string, guest user) {
+	u.T.Helper()
+	u.Sh(program + " invite " + name + " --agent ben --address " + address + " > " + filepath.Join(guest.Home, "invitation"))
 }
 
-func (m teammate) firstTodo() string {
-	m.t.Helper()
-	return regexp.MustCompile(`todo_[0-9a-f]{24}`).FindString(m.run("cat " + stateFile))
+func (u user) firstTodo() string {
+	u.T.Helper()
+	return regexp.MustCompile(`todo_[0-9a-f]{24}`).FindString(u.Sh("cat " + stateFile))
 }
 
 func acquires(todo, owner, ttl string) string {
@@ -39,27 +40,27 @@ func acquires(todo, owner, ttl string) string {
 }
 
 // joinedTeam is a team whose teammate has joined in an empty folder.
-func joinedTeam(t *testing.T) (desk, laptop teammate, address string, stop func()) {
+func joinedTeam(t *testing.T) (desk, laptop user, address string, stop func()) {
 	desk, laptop = newTeam(t)
 	address, stop = desk.serve(program(t, built), "127.0.0.1:0")
 	desk.invite("loopx-migrate", "laptop", address, laptop)
-	must(t, os.Mkdir(laptop.project, 0o700))
-	laptop.run(joins)
+	clitest.Must(t, os.Mkdir(laptop.Dir, 0o700))
+	laptop.Sh(joins)
 	return desk, laptop, address, stop
 }
 
 func TestLongJoinInClones(t *testing.T) {
 	t.Parallel()
 	desk, _ := newTeam(t)
-	desk.run("loopx todo add --role agent --text 'Not in any clone'" + onShop)
+	desk.Sh("loopx todo add --role agent --text 'Not in any clone'" + onShop)
 	address, _ := desk.serve(program(t, built), "127.0.0.1:0")
 	// The registry is the desk's, as in a repository that has tracked it.
-	clone := "cd && git clone -q " + desk.project + " " + shop + " && cd " + shop + " && cp " + desk.project + "/.loopx/registry.json .loopx"
-	works := func(m teammate) {
-		m.t.Helper()
-		m.expect("cat "+stateFile, 0, "Fix the oven", "Not in any clone")
-		m.expect("cd && "+underExec+"todo list"+onShop, 0, "Not in any clone") // through the machine's registry
-		m.expect("loopx-migrate status", 0, "LIVE on another host")
+	clone := "cd && git clone -q " + desk.Dir + " " + shop + " && cd " + shop + " && cp " + desk.Dir + "/.loopx/registry.json .loopx"
+	works := func(m user) {
+		m.T.Helper()
+		m.Expect("cat "+stateFile, 0, "Fix the oven", "Not in any clone")
+		m.Expect("cd && "+underExec+"todo list"+onShop, 0, "Not in any clone") // through the machine's registry
+		m.Expect("loopx-migrate status", 0, "LIVE on another host")
 	}
 	for name, change := range map[string]string{
 		"absent-paths":  "sed -i 's#/desk/#/absent/#g' .loopx/registry.json",
@@ -67,71 +68,71 @@ func TestLongJoinInClones(t *testing.T) {
 		"state-only":    "rm .loopx/registry.json",
 		"registry-only": "rm -r .loopx/goals",
 	} {
-		m := newTeammate(t, filepath.Dir(desk.home), name)
+		m := newTeammate(t, filepath.Dir(desk.Home), name)
 		desk.invite("loopx-migrate", name, address, m)
-		m.run(clone + " && " + change + " && " + joins)
+		m.Sh(clone + " && " + change + " && " + joins)
 		works(m)
 	}
 
-	m := newTeammate(t, filepath.Dir(desk.home), "busy")
+	m := newTeammate(t, filepath.Dir(desk.Home), "busy")
 	desk.invite("loopx-migrate", "busy", address, m)
-	m.run(clone + ` && sed -i 's/^- \[ \] .*oven/- [ ] My own idea\n&/' ` + stateFile)
-	m.expect(joins, 3, "goal_is_here", "1 Todo that the service lacks")
-	m.expect("test -e ~/.loopx", 1)
-	m.run("git checkout -q . && echo 'My note' >> " + stateFile + " && " + joins)
-	m.expect("grep -rh 'My note' ~/.loopx/authority-transition/loopx-migrate/*/quarantine", 0, "My note")
-	m.expect("git clone -q . ../second && cd ../second && loopx-migrate join < ~/invitation", 3, "run join in that project")
+	m.Sh(clone + ` && sed -i 's/^- \[ \] .*oven/- [ ] My own idea\n&/' ` + stateFile)
+	m.Expect(joins, 3, "goal_is_here", "1 Todo that the service lacks")
+	m.Expect("test -e ~/.loopx", 1)
+	m.Sh("git checkout -q . && echo 'My note' >> " + stateFile + " && " + joins)
+	m.Expect("grep -rh 'My note' ~/.loopx/authority-transition/loopx-migrate/*/quarantine", 0, "My note")
+	m.Expect("git clone -q . ../second && cd ../second && loopx-migrate join < ~/invitation", 3, "run join in that project")
 
 	// The clone is deleted and made again: with the used invitation, and with a new one.
-	m.run("rm -rf ~/" + shop + " && " + clone + " && " + joins)
+	m.Sh("rm -rf ~/" + shop + " && " + clone + " && " + joins)
 	works(m)
 	desk.invite("loopx-migrate", "again", address, m)
-	m.run("rm -rf ~/" + shop + " && " + clone + " && " + joins)
+	m.Sh("rm -rf ~/" + shop + " && " + clone + " && " + joins)
 	works(m)
-	desk.expect("loopx-migrate grants", 0, "busy left", "again joined")
+	desk.Expect("loopx-migrate grants", 0, "busy left", "again joined")
 	desk.invite("loopx-migrate", "itself", address, desk)
-	desk.expect(joins, 3, "serves "+shop+" itself")
+	desk.Expect(joins, 3, "serves "+shop+" itself")
 }
 
 func TestLongAJoinedHostOutlastsItsService(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, stop := joinedTeam(t)
-	desk.expect("loopx-migrate status", 0, "The service is running", "laptop (last seen")
+	desk.Expect("loopx-migrate status", 0, "The service is running", "laptop (last seen")
 	stop()
-	desk.expect("loopx-migrate status", 0, "The service is not running")
+	desk.Expect("loopx-migrate status", 0, "The service is not running")
 
 	// The service returns once the agent has found it gone.
 	absent, err := net.Listen("tcp", address)
-	must(t, err)
-	add := start(t, laptop.env, "sh", "-c", "cd "+laptop.project+" && "+underExec+"--format json todo add --role agent --text Waited"+onShop)
+	clitest.Must(t, err)
+	add := laptop.Start("sh", "-c", underExec+"--format json todo add --role agent --text Waited"+onShop)
 	for range 8 { // more than exec and its gateway try by themselves meanwhile
 		conn, err := absent.Accept()
-		must(t, err)
-		must(t, conn.Close())
+		clitest.Must(t, err)
+		clitest.Must(t, conn.Close())
 	}
-	must(t, absent.Close())
+	clitest.Must(t, absent.Close())
 	_, stop = desk.serve(program(t, built), address)
-	add.wait(t).done(t)
+	add.WaitJSON().OK(t)
 	stop()
 
 	other := t.TempDir()
 	_, err = gateway.Certificate(other, "", "")
-	must(t, err)
+	clitest.Must(t, err)
 	key := filepath.Join(other, "loopx-migrate-service", "private", "self-signed.pem")
 	_, stop = desk.serve(program(t, built), address, "--tls-cert", key, "--tls-key", key)
-	desk.expect("cat ~/gateway.log", 0, "key has changed", "hosts=laptop")
-	desk.expect("loopx-migrate status; loopx-migrate grants", 0, "locks out laptop", "laptop locked out")
+	desk.Expect("cat ~/gateway.log", 0, "key has changed", "hosts=laptop")
+	desk.Expect("loopx-migrate status; loopx-migrate grants", 0, "locks out laptop", "laptop locked out")
 	stop()
 
 	for _, command := range []string{"status", "inspect", "adopt", "rollback", "cutover --to sqlite", "resume", "project", "export --to backup:../shop.tar.gz"} {
-		if out, _ := laptop.try("loopx-migrate " + command); strings.Contains(strings.ToLower(out), "postgres") {
+		if out := laptop.Shell("loopx-migrate " + command).Text; strings.Contains(strings.ToLower(out), "postgres") {
 			t.Errorf("%s on a joined host:\n%s", command, out)
 		}
 	}
-	laptop.expect("loopx-migrate status", 7, "loopx-migrate leave")
-	laptop.expect("loopx-migrate leave && ls ~/.loopx/authority-transition/loopx-migrate/*/service", 0, "link.json")
-	laptop.expect("loopx-migrate leave --yes", 0, "revoke laptop")
-	laptop.expect("cd && loopx status && cat "+filepath.Join(laptop.project, stateFile), 0, "Waited")
+	laptop.Expect("loopx-migrate status", 7, "loopx-migrate leave")
+	laptop.Expect("loopx-migrate leave && ls ~/.loopx/authority-transition/loopx-migrate/*/service", 0, "link.json")
+	laptop.Expect("loopx-migrate leave --yes", 0, "revoke laptop")
+	laptop.Expect("cd && loopx status && cat "+filepath.Join(laptop.Dir, stateFile), 0, "Waited")
 }
 
 // TestLongALostLeaseIsNotIssuedAgain: the serving host's store, and then its whole machine, goes back to before a joined host's lease.
@@ -142,20 +143,20 @@ func TestLongALostLeaseIsNotIssuedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			desk, laptop, address, stop := joinedTeam(t)
 			todo := desk.firstTodo()
-			desk.run("cp -a ~/" + restored + " ~/older")
-			laptop.expect(underExec+acquires(todo, "ben", "3600"), 0, `"lease_epoch":1`)
+			desk.Sh("cp -a ~/" + restored + " ~/older")
+			laptop.Expect(underExec+acquires(todo, "ben", "3600"), 0, `"lease_epoch":1`)
 			stop()
-			desk.run("rm -r ~/" + restored + " && mv ~/older ~/" + restored)
+			desk.Sh("rm -r ~/" + restored + " && mv ~/older ~/" + restored)
 			desk.serve(program(t, built), address)
 			if name == "store" {
-				laptop.expect(underExec+"todo add --role agent --text Refused"+onShop, 1, "lacks commits")
-				desk.expect("loopx-migrate status", 6, "missing")
-				desk.run(accept + "other_commits:2")
+				laptop.Expect(underExec+"todo add --role agent --text Refused"+onShop, 1, "lacks commits")
+				desk.Expect("loopx-migrate status", 6, "missing")
+				desk.Sh(accept + "other_commits:2")
 			}
-			laptop.run(underExec + "todo add --role agent --text Later" + onShop)
-			laptop.expect("loopx-migrate status", 6, "the service has lost commits")
-			laptop.run(accept + "commits_missing:3 && loopx-migrate status")
-			desk.expect("loopx "+acquires(todo, "ana", "3600"), 0, `"lease_epoch":3`)
+			laptop.Sh(underExec + "todo add --role agent --text Later" + onShop)
+			laptop.Expect("loopx-migrate status", 6, "the service has lost commits")
+			laptop.Sh(accept + "commits_missing:3 && loopx-migrate status")
+			desk.Expect("loopx "+acquires(todo, "ana", "3600"), 0, `"lease_epoch":3`)
 		})
 	}
 }
@@ -165,17 +166,17 @@ func TestLongAFastClockGetsNoLeaseEarly(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, stop := joinedTeam(t)
 	stop()
-	root, now := filepath.Join(desk.home, ".loopx"), func() time.Time { return time.Now().Add(-20 * time.Second) }
+	root, now := filepath.Join(desk.Home, ".loopx"), func() time.Time { return time.Now().Add(-20 * time.Second) }
 	certificate, err := gateway.Certificate(root, "", "")
-	must(t, err)
+	clitest.Must(t, err)
 	listener, err := gateway.ListenTCP(address)
-	must(t, err)
+	clitest.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
 		ended <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: store.Opener{}, Root: root, Now: now})
 	}()
-	defer func() { cancel(); must(t, <-ended) }()
+	defer func() { cancel(); clitest.Must(t, <-ended) }()
 
 	todo := desk.firstTodo()
 	var held struct {
@@ -183,9 +184,9 @@ func TestLongAFastClockGetsNoLeaseEarly(t *testing.T) {
 			ExpiresAt time.Time `json:"expires_at"`
 		} `json:"lease"`
 	}
-	must(t, json.Unmarshal([]byte(desk.run("loopx "+acquires(todo, "ana", "1"))), &held))
+	clitest.Must(t, json.Unmarshal([]byte(desk.Sh("loopx "+acquires(todo, "ana", "1"))), &held))
 	time.Sleep(time.Until(held.Lease.ExpiresAt))
-	laptop.expect(underExec+acquires(todo, "ben", "3600"), 0, `"lease_epoch":2`)
+	laptop.Expect(underExec+acquires(todo, "ben", "3600"), 0, `"lease_epoch":2`)
 	if early := held.Lease.ExpiresAt.Sub(now()); early > 0 || held.Lease.ExpiresAt.IsZero() {
 		t.Errorf("the lease was taken %s before it expired on the service, at %s", early, held.Lease.ExpiresAt)
 	}
@@ -199,29 +200,29 @@ func TestLongSharingWithRelease040(t *testing.T) {
 		desk, laptop := newTeam(t)
 		address, stop := desk.serve(old, "127.0.0.1:0")
 		desk.invite(old, "laptop", address, laptop)
-		desk.run("cp -a ~/.loopx/authority ~/older")
-		laptop.run("git clone -q " + desk.project + " " + shop + " && cd " + shop + ` && sed -i 's/^- \[ \] .*oven/- [ ] My own idea\n&/' ` + stateFile)
-		laptop.expect(joins, 3, "that the service lacks")
-		laptop.run("git checkout -q . && " + joins + " && " + underExec + acquires(desk.firstTodo(), "ben", "3600"))
-		laptop.expect("loopx-migrate status", 0, "LIVE on another host")
-		laptop.expect("loopx-migrate leave --yes", 0, "revoke laptop")
+		desk.Sh("cp -a ~/.loopx/authority ~/older")
+		laptop.Sh("git clone -q " + desk.Dir + " " + shop + " && cd " + shop + ` && sed -i 's/^- \[ \] .*oven/- [ ] My own idea\n&/' ` + stateFile)
+		laptop.Expect(joins, 3, "that the service lacks")
+		laptop.Sh("git checkout -q . && " + joins + " && " + underExec + acquires(desk.firstTodo(), "ben", "3600"))
+		laptop.Expect("loopx-migrate status", 0, "LIVE on another host")
+		laptop.Expect("loopx-migrate leave --yes", 0, "revoke laptop")
 		stop()
-		desk.run("rm -r ~/.loopx/authority && mv ~/older ~/.loopx/authority")
-		desk.expect("loopx-migrate status", 6, "missing")
+		desk.Sh("rm -r ~/.loopx/authority && mv ~/older ~/.loopx/authority")
+		desk.Expect("loopx-migrate status", 6, "missing")
 	})
 	t.Run("joined host", func(t *testing.T) {
 		desk, laptop := newTeam(t)
 		address, stop := desk.serve(current, "127.0.0.1:0")
 		desk.invite(current, "laptop", address, laptop)
-		must(t, os.Mkdir(laptop.project, 0o700))
-		laptop.run(old + " join < ~/invitation && " + old + " exec -- loopx " + acquires(desk.firstTodo(), "ben", "3600") + " && " + old + " status")
-		desk.expect("loopx "+acquires(desk.firstTodo(), "ana", "3600"), 1, "todo_lease_conflict")
-		laptop.run(underExec + "todo add --role agent --text Upgraded" + onShop + " && loopx-migrate status")
+		clitest.Must(t, os.Mkdir(laptop.Dir, 0o700))
+		laptop.Sh(old + " join < ~/invitation && " + old + " exec -- loopx " + acquires(desk.firstTodo(), "ben", "3600") + " && " + old + " status")
+		desk.Expect("loopx "+acquires(desk.firstTodo(), "ana", "3600"), 1, "todo_lease_conflict")
+		laptop.Sh(underExec + "todo add --role agent --text Upgraded" + onShop + " && loopx-migrate status")
 		stop()
 		desk.serve(old, address)
-		laptop.run(underExec + "todo add --role agent --text Downgraded" + onShop + " && loopx-migrate status")
+		laptop.Sh(underExec + "todo add --role agent --text Downgraded" + onShop + " && loopx-migrate status")
 		// The old service refuses one patch, and the host sends the whole state. It also counts a poll that hangs up as a refusal.
-		if out := desk.expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 "); strings.Count(out, "invalid_commit_request") != 1 {
+		if out := desk.Expect(old+" grants && "+old+" status", 0, "laptop joined ben 3 "); strings.Count(out, "invalid_commit_request") != 1 {
 			t.Errorf("want one refused patch:\n%s", out)
 		}
 	})

@@ -2,7 +2,11 @@
 
 package interop
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+)
 
 // waysOut are the commands that lead out of a rollback that died, and the store that
 // LoopX goes on with after each.
@@ -27,7 +31,7 @@ func TestInteropRollbackDiesBeforeItFroze(t *testing.T) {
 		readBy(t, list, "sqlite_v0")
 		g.leadsOut(way.command, way.authority, list)
 		g.replays(late)
-		g.sound(way.store)
+		g.verifyAll(way.store)
 	}
 }
 
@@ -46,20 +50,20 @@ func TestInteropRollbackDiesFrozen(t *testing.T) {
 		g.restore(promoted)
 		g.killed(fences, "rollback")
 		// The first writer takes away the lock file that the dead process left.
-		g.add("too-early").refused(t, "local_authority_selector_invalid")
+		g.add("too-early").WantRefusal(t, 1, "local_authority_selector_invalid")
 		g.refusesAll("local_authority_selector_invalid")
 		g.leadsOut(way.command, way.authority, list)
 		g.matches(history, "")
 		g.addsOnce("after-" + way.command)
-		g.sound(way.store)
+		g.verifyAll(way.store)
 	}
 }
 
 // leadsOut runs a command that ends a rollback that died, and fails unless LoopX then
 // reads the same Todos from the store that it names.
-func (g goal) leadsOut(command, authority string, list answer) {
+func (g goal) leadsOut(command, authority string, list clitest.Result) {
 	g.t.Helper()
-	g.do(command)
+	g.previewAndExecute(command)
 	after := g.list()
 	readBy(g.t, after, authority)
 	sameList(g.t, list, after)

@@ -11,18 +11,19 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // imitate copies the installation of 2.1.1 as another release, with texts replaced in its sources, and returns its program.
 func imitate(t *testing.T, release string, replacements ...string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
-	must(t, err)
+	clitest.Must(t, err)
 	prefix := t.TempDir()
 	packages := filepath.Join(prefix, "lib", "python3", "site-packages")
 	replacements = append(replacements, `__version__ = "`+newest+`"`, `__version__ = "`+release+`"`)
 	used := map[string]bool{}
-	must(t, filepath.WalkDir(found[0], func(path string, entry fs.DirEntry, err error) error {
+	clitest.Must(t, filepath.WalkDir(found[0], func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -42,12 +43,12 @@ func imitate(t *testing.T, release string, replacements ...string) string {
 	if len(used) != len(replacements)/2 {
 		t.Fatalf("only %v were found", used)
 	}
-	must(t, os.Mkdir(filepath.Join(packages, "loopx-"+release+".dist-info"), 0o700))
+	clitest.Must(t, os.Mkdir(filepath.Join(packages, "loopx-"+release+".dist-info"), 0o700))
 	python, path := filepath.Join(environmentOf(newest), "bin", "python"), filepath.Join(prefix, "bin", "loopx")
 	layFile(t, path, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+packages+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
-	must(t, os.Chmod(path, 0o700))
+	clitest.Must(t, os.Chmod(path, 0o700))
 	// Without bytecode each command would compile the package again.
-	command(t, nil, "sh", "-c", `"$0" -m compileall -q "$1" >&2; echo '{}'`, python, packages).done(t)
+	testHost(t).RunJSON("sh", "-c", `"$0" -m compileall -q "$1" >&2; echo '{}'`, python, packages).OK(t)
 	return path
 }
 
@@ -62,17 +63,17 @@ func withScopes(t *testing.T) string {
 func TestLongLaterRelease(t *testing.T) {
 	t.Parallel()
 	later := withScopes(t)
-	upgrade := func(d *desk) { d.release, d.path = "2.4.1", later }
+	upgrade := func(d *installedGoal) { d.release, d.path = "2.4.1", later }
 
 	t.Run("Markdown", func(t *testing.T) {
-		d := markdownDesk(t, newest)
+		d := installedMarkdownGoal(t, newest)
 		upgrade(d)
 		d.move(cutoverTo("sqlite:", "--writers-stopped")...)
 		d.works("sqlite_v0")
 	})
 
-	journal := func(t *testing.T) *desk {
-		d := markdownDesk(t, newest)
+	journal := func(t *testing.T) *installedGoal {
+		d := installedMarkdownGoal(t, newest)
 		d.ownImport()
 		upgrade(d)
 		d.works("file_v0")
@@ -83,28 +84,28 @@ func TestLongLaterRelease(t *testing.T) {
 	}
 	t.Run("journal", func(t *testing.T) {
 		d := journal(t)
-		d.tool("inspect").done(t)
-		preview := d.tool(cutoverTo("sqlite:")...).done(t)
-		if preview.saysOfLoopX(t, "compatible", "worked on a disposable copy"); !strings.Contains(preview.text, "are copied unchanged") {
-			t.Errorf("no note names the fields: %s", preview.text)
+		d.migrate("inspect").OK(t)
+		preview := d.migrate(cutoverTo("sqlite:")...).OK(t)
+		if wantLoopXReport(t, preview, "compatible", "worked on a disposable copy"); !strings.Contains(preview.Text, "are copied unchanged") {
+			t.Errorf("no note names the fields: %s", preview.Text)
 		}
 		d.refuses(cutoverTo("sqlite:", "--no-loopx-check"), "contract_unknown", "material_change_scope")
-		d.run(program(t, built), "--registry", d.registry(), "--output=json", "cutover", "--all", "--to=sqlite", "--max-stall=2m", "--yes").done(t)
+		d.run(program(t, built), "--registry", d.registry(), "--output=json", "cutover", "--all", "--to=sqlite", "--max-stall=2m", "--yes").OK(t)
 		d.works("sqlite_v0")
 		d.move("rollback")
 		d.works("file_v0")
 		for _, step := range [][]string{{"import", "--to=sqlite:"}, {"freeze"}, {"import"}, {"compare"}, {"promote"}} {
-			d.execute(step...).done(t)
+			d.execute(step...).OK(t)
 		}
 		d.works("sqlite_v0")
 
 		d.wrap(`case "$*" in */file/*" todo add "*) echo '{"ok":false,"error":"disk on fire"}'; exit 1; esac; exec "$real" "$@"`)
-		if a := d.tool("rollback"); a.exit != 3 || !strings.Contains(a.text, "disk on fire") || strings.Contains(a.text, newest) {
-			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head: %s", a.text)
+		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") || strings.Contains(a.Text, newest) {
+			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head: %s", a.Text)
 		}
 		d.install(newest)
-		if a := d.tool("status", "--check-loopx"); !strings.Contains(a.text, "upgrade LoopX to 2.3.0 or later") {
-			t.Error(a.text)
+		if a := d.migrate("status", "--check-loopx"); !strings.Contains(a.Text, "upgrade LoopX to 2.3.0 or later") {
+			t.Error(a.Text)
 		}
 	})
 
@@ -119,20 +120,20 @@ func TestLongReleaseThatExecRefuses(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release = imitate(t, "2.4.1", "openLocalAuthorityStoreHandle", "openAuthorityHandle")
-	h.plain("todo", "list").done(t)
-	if a := h.operate("rehearse", "--arms=postgresql", "--operations=1"); a.exit != 4 || !strings.Contains(a.text, "loopx_hook_mismatch") {
-		t.Errorf("the rehearsal: %s", a.text)
+	h.plainLoopX("todo", "list").OK(t)
+	if a := h.migrateAsOperator("rehearse", "--arms=postgresql", "--operations=1"); a.Exit != 4 || !strings.Contains(a.Text, "loopx_hook_mismatch") {
+		t.Errorf("the rehearsal: %s", a.Text)
 	}
 	before := fixture.TreeHash(t, h.root)
-	if a := h.operate("cutover", "--to", h.server.operator); a.exit != 3 || !strings.Contains(a.text, `"code": "loopx_hook_mismatch"`) {
-		t.Errorf("the preview: %s", a.text)
+	if a := h.migrateAsOperator("cutover", "--to", h.server.operator); a.Exit != 3 || !strings.Contains(a.Text, `"code": "loopx_hook_mismatch"`) {
+		t.Errorf("the preview: %s", a.Text)
 	}
 	fixture.Unchanged(t, h.root, before)
 	h.moveToServer()
-	if a := command(t, nil, program(t, built), "--output=json", "exec", "--", h.release); a.reason() != "loopx_hook_mismatch" {
-		t.Errorf("exec: %s", a.text)
+	if a := testHost(t).RunJSON(program(t, built), "--output=json", "exec", "--", h.release); a.Reason() != "loopx_hook_mismatch" {
+		t.Errorf("exec: %s", a.Text)
 	}
-	if a := h.operate("status"); a.is("facts", "loopx", "reason_code") != "loopx_hook_mismatch" || a.is("facts", "agents_can") == "read and write" {
-		t.Errorf("status: %s", a.text)
+	if a := h.migrateAsOperator("status"); a.Str("facts", "loopx", "reason_code") != "loopx_hook_mismatch" || a.Str("facts", "agents_can") == "read and write" {
+		t.Errorf("status: %s", a.Text)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // layout is a generated home with a project, and the way a command is started in it.
@@ -22,10 +23,10 @@ type layout struct {
 	sloppy                        bool // LoopX finds the Goal, but some of its commands fail on the registry
 }
 
-func layFile(t *testing.T, path string, text []byte) {
+func layFile(t testing.TB, path string, text []byte) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(t, os.WriteFile(path, text, 0o600))
+	clitest.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	clitest.Must(t, os.WriteFile(path, text, 0o600))
 }
 
 // generateLayout puts decoy state files wherever a wrong rule would look.
@@ -41,7 +42,7 @@ func generateLayout(t *testing.T, seed uint64) layout {
 	}
 	for link, target := range map[string]string{"link": "src/" + name, "deep": project + "/sub", "worktree/.loopx": "../link/.loopx",
 		"link.json": project + "/.loopx/registry.json", "dangling": "src/later", "src/" + name + "/linked.md": "sub/state.md"} {
-		must(t, os.Symlink(target, filepath.Join(l.Home, link)))
+		clitest.Must(t, os.Symlink(target, filepath.Join(l.Home, link)))
 	}
 	entry := map[string]any{"id": l.ID, "status": "active", "State_File": "sub/state.md",
 		"repo":       pick(project, project+"/", "~/link", "~/deep/..", l.Home+"//src/./"+name, ".", "sub"),
@@ -60,7 +61,7 @@ func generateLayout(t *testing.T, seed uint64) layout {
 	}
 	text, err := json.Marshal(map[string]any{"schema_version": "0.1", "goals": entries,
 		"common_runtime_root": pick("", "", ".local", "../run", "~/run", "~/deep/../run", "~/dangling", l.Home+"/link/run/")})
-	must(t, err)
+	clitest.Must(t, err)
 	const global = "/registry.global.json"
 	machine := pick("/.loopx"+global, "/.codex/loopx"+global, "/.codex/loopx/settings.json", "/.codex/loopx"+global+".lock", "/unused")
 	for _, path := range []string{project + "/.loopx/registry.json", project + "/flat.json", l.Home + machine} {
@@ -82,13 +83,13 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 	}
 	list := filepath.Join(t.TempDir(), "layouts.json")
 	text, err := json.Marshal(layouts)
-	must(t, err)
+	clitest.Must(t, err)
 	layFile(t, list, text)
-	theirs := command(t, nil, filepath.Join(filepath.Dir(installed.loopx), "python"), filepath.Join(fixture.Root(t), "interop/testdata/locate.py"), list)
+	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), filepath.Join(fixture.Root(t), "interop/testdata/locate.py"), list)
 	var same, refused, migrated int
 	for i, l := range layouts {
 		seed := strconv.Itoa(i)
-		if theirs.at(seed, "error") != nil {
+		if theirs.At(seed, "error") != nil {
 			continue
 		}
 		t.Run(seed, func(t *testing.T) {
@@ -96,14 +97,14 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 			t.Setenv("HOME", l.Home)
 			t.Setenv("LOOPX_REGISTRY", l.Variable)
 			set, err := goals.Open(goals.Choice{Registry: l.Flag}, goals.Environment)
-			must(t, err)
+			clitest.Must(t, err)
 			home, err := set.Home(l.ID)
 			if err != nil && l.ambiguous && strings.Contains(err.Error(), "registry_ambiguous") {
 				refused++
 				return
 			}
-			if err != nil || home.Place.Root() != theirs.is(seed, "root") || home.Registration.StateFile != theirs.is(seed, "state") {
-				t.Fatalf("%+v\nresolver: %+v, %v\nLoopX: %v", l, home, err, theirs.at(seed))
+			if err != nil || home.Place.Root() != theirs.Str(seed, "root") || home.Registration.StateFile != theirs.Str(seed, "state") {
+				t.Fatalf("%+v\nresolver: %+v, %v\nLoopX: %v", l, home, err, theirs.At(seed))
 			}
 			if same++; migrated < fixture.Scale(1, 8) && !l.sloppy && !home.Registration.Outside() {
 				migrated++
@@ -119,14 +120,14 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 
 // migrateLayout lets LoopX's command line judge: it writes only behind a fence in the root that it resolves.
 func migrateLayout(t *testing.T, ours string, l layout, home goals.Home) {
-	must(t, os.MkdirAll(home.Place.Root(), 0o700))
-	u := projectUser{t: t, ours: ours, dir: l.Cwd, id: l.ID}
+	clitest.Must(t, os.MkdirAll(home.Place.Root(), 0o700))
+	u := projectUser{Host: testHost(t).In(l.Cwd), ours: ours, id: l.ID}
 	if l.Flag != "" {
 		u.flags = []string{"--registry=" + l.Flag}
 	}
 	u.follow("cutover --to sqlite: --max-stall 5m --writers-stopped --handoff-mode soft_claim")
-	added := u.loopx("", addSoup).done(t)
+	added := u.loopx("", addSoup).OK(t)
 	if state, err := os.ReadFile(home.Registration.StateFile); err != nil || !strings.Contains(string(state), "Soup") {
-		t.Errorf("LoopX did not write to the state file: %v\n%s", err, added.text)
+		t.Errorf("LoopX did not write to the state file: %v\n%s", err, added.Text)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // filesGoal is a Goal in the legacy files: LoopX 0.5.1's small one under the Goal id and
@@ -24,7 +26,7 @@ func newFilesGoal(t *testing.T) *filesGoal {
 	t.Helper()
 	g := newGoal(t, filepath.Join("legacy", "small"))
 	for _, parent := range []string{"project/.codex/goals", "runtime/goals"} {
-		must(t, os.Rename(filepath.Join(g.root, parent, "demo-small"), filepath.Join(g.root, parent, goalID)))
+		clitest.Must(t, os.Rename(filepath.Join(g.root, parent, "demo-small"), filepath.Join(g.root, parent, goalID)))
 	}
 	f := &filesGoal{goal: g}
 	renamed := strings.NewReplacer("demo-small", goalID, "alice", "agent-north", "bob", "agent-south",
@@ -34,8 +36,8 @@ func newFilesGoal(t *testing.T) *filesGoal {
 	}
 	f.put(f.state(), strings.Replace(f.read(f.state()), "adapter_id: harbour-crane\n", "adapter_id: harbour-crane\nhandoff_mode: hard_lease\n", 1))
 	f.edit(f.leaseFile("todo_fce99541009e"), `"status": "active"`, `"status": "released"`)
-	must(t, os.Remove(f.state()+".lock"))
-	must(t, os.Remove(f.leaseFile(".task-leases.lock")))
+	clitest.Must(t, os.Remove(f.state()+".lock"))
+	clitest.Must(t, os.Remove(f.leaseFile(".task-leases.lock")))
 	for _, hold := range []string{"receipts_not_replayable", "legacy_read_only_in_loopx_2_1"} {
 		f.accepted = append(f.accepted, "--accept", hold+":"+goalID)
 	}
@@ -56,13 +58,13 @@ func (f *filesGoal) leaseFile(id string) string {
 func (f *filesGoal) read(path string) string {
 	f.t.Helper()
 	text, err := os.ReadFile(path)
-	must(f.t, err)
+	clitest.Must(f.t, err)
 	return string(text)
 }
 
 func (f *filesGoal) put(path, text string) {
 	f.t.Helper()
-	must(f.t, os.WriteFile(path, []byte(text), 0o600))
+	clitest.Must(f.t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func (f *filesGoal) edit(path, from, to string) {
@@ -94,10 +96,10 @@ var filesFields = []string{"index", "source_section", "schema_version", "created
 	"resume_condition", "resume_ready", "content_revision", "review_materials"}
 
 // todos are the listed Todos by id, without the fields in which files and store differ.
-func todosOf(t testing.TB, list answer) map[string]any {
+func todosOf(t testing.TB, list clitest.Result) map[string]any {
 	t.Helper()
 	found := map[string]any{}
-	todos, _ := list.done(t).at("todos").([]any)
+	todos, _ := list.OK(t).At("todos").([]any)
 	for _, todo := range todos {
 		fields := maps.Clone(todo.(map[string]any))
 		for _, name := range filesFields {
@@ -110,7 +112,7 @@ func todosOf(t testing.TB, list answer) map[string]any {
 }
 
 // sameTodos fails unless LoopX listed the same Todos twice, field by field.
-func sameTodos(t testing.TB, before, after answer) {
+func sameTodos(t testing.TB, before, after clitest.Result) {
 	t.Helper()
 	b, a := todosOf(t, before), todosOf(t, after)
 	for _, id := range slices.Sorted(maps.Keys(b)) {
@@ -124,29 +126,29 @@ func sameTodos(t testing.TB, before, after answer) {
 }
 
 // readsFiles fails unless LoopX reads the legacy files.
-func (f *filesGoal) readsFiles() answer {
+func (f *filesGoal) readsFiles() clitest.Result {
 	f.t.Helper()
-	list := f.list().done(f.t)
-	if list.is("source") != "markdown_active_state" || list.is("authority_read", "cursor") != "" {
-		f.t.Errorf("LoopX does not read the files: %s", list.text)
+	list := f.list().OK(f.t)
+	if list.Str("source") != "markdown_active_state" || list.Str("authority_read", "cursor") != "" {
+		f.t.Errorf("LoopX does not read the files: %s", list.Text)
 	}
 	return list
 }
 
 func (f *filesGoal) into(target string, accepted ...string) {
 	f.t.Helper()
-	frozen := f.do(append([]string{"freeze", "--to", target, "--writers-stopped"}, accepted...)...)
-	if probe := frozen.is("facts", "result", "probe"); !strings.HasPrefix(probe, "loopx: ") {
+	frozen := f.previewAndExecute(append([]string{"freeze", "--to", target, "--writers-stopped"}, accepted...)...)
+	if probe := frozen.Str("facts", "result", "probe"); !strings.HasPrefix(probe, "loopx: ") {
 		f.t.Errorf("freeze was proved by %q", probe)
 	}
 	for _, step := range []string{"import", "compare", "promote"} {
-		f.do(step)
+		f.previewAndExecute(step)
 	}
 }
 
 func (f *filesGoal) back() {
 	f.t.Helper()
-	f.do(append(append([]string{"rollback"}, f.accepted...), "--owner", "ops", "--reason", "known")...)
+	f.previewAndExecute(append(append([]string{"rollback"}, f.accepted...), "--owner", "ops", "--reason", "known")...)
 }
 
 // TestInteropFilesThereAndBack takes a Goal out of its files, has LoopX work on it, brings
@@ -165,7 +167,7 @@ func TestInteropFilesThereAndBack(t *testing.T) {
 func (f *filesGoal) thereAndBack(target, authority string) {
 	f.t.Helper()
 	before, prose := f.readsFiles(), f.prose()
-	f.add("too-early").refused(f.t, "canonical_authority_required")
+	f.add("too-early").WantRefusal(f.t, 1, "canonical_authority_required")
 	f.into(target)
 	list := f.list()
 	readBy(f.t, list, authority)
@@ -173,10 +175,10 @@ func (f *filesGoal) thereAndBack(target, authority string) {
 	f.worksOnFiles()
 	first := f.addsOnce("on-the-target")
 	for i := range 4 {
-		f.add(fmt.Sprintf("more-%d", i)).done(f.t)
+		f.add(fmt.Sprintf("more-%d", i)).OK(f.t)
 	}
 	list, history, epoch := f.list(), f.export(), f.epoch("todo_fce99541009e")
-	f.sound(target)
+	f.verifyAll(target)
 
 	f.back()
 	if got := f.epoch("todo_fce99541009e"); got != epoch {
@@ -186,13 +188,13 @@ func (f *filesGoal) thereAndBack(target, authority string) {
 	if got := f.prose(); !slices.Equal(got, prose) {
 		f.t.Errorf("the prose is now %q, was %q", got, prose)
 	}
-	f.add("too-late").refused(f.t, "canonical_authority_required")
-	f.migrate("status").done(f.t)
-	f.migrate("inspect").done(f.t)
+	f.add("too-late").WantRefusal(f.t, 1, "canonical_authority_required")
+	f.migrate("status").OK(f.t)
+	f.migrate("inspect").OK(f.t)
 
-	old := f.loopxLine("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P2] Added by 0.5.2", "--task-class", "advancement_task")
+	old := f.loopxArgv("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P2] Added by 0.5.2", "--task-class", "advancement_task")
 	old[0] = earlier("0.5.2")
-	command(f.t, nil, old...).done(f.t)
+	testHost(f.t).RunJSON(old...).OK(f.t)
 	f.endsLease("todo_fce99541009e")
 	between := f.readsFiles()
 	if got, want := len(todosOf(f.t, between)), len(todosOf(f.t, list))+1; got != want {
@@ -207,22 +209,22 @@ func (f *filesGoal) thereAndBack(target, authority string) {
 	}
 	f.replays(first)
 	f.loopx("task-lease", "acquire", "--todo-id", "todo_fce99541009e", "--owner", "agent-north", "--idempotency-key", "second-time",
-		"--ttl-seconds", "600", "--write-scope", "interop/second-time/**").done(f.t)
+		"--ttl-seconds", "600", "--write-scope", "interop/second-time/**").OK(f.t)
 	if got := f.epoch("todo_fce99541009e"); got <= epoch {
 		f.t.Errorf("the epoch of a lease was %v before the way back, and is %v after the next one taken", epoch, got)
 	}
 	f.addsOnce("second-time")
-	f.sound(target)
+	f.verifyAll(target)
 }
 
 // endsLease has LoopX 0.5.1 take a lease and give it back: it removes the file, and with it the epoch.
 func (f *filesGoal) endsLease(todo string) {
 	f.t.Helper()
 	for _, words := range [][]string{{"acquire", "--ttl-seconds", "600", "--write-scope", "interop/by-0.5.1/**"}, {"release"}} {
-		line := f.loopxLine(append([]string{"task-lease", words[0], "--goal-id", goalID, "--todo-id", todo, "--owner", "agent-north",
+		line := f.loopxArgv(append([]string{"task-lease", words[0], "--goal-id", goalID, "--todo-id", todo, "--owner", "agent-north",
 			"--idempotency-key", "by-0.5.1"}, words[1:]...)...)
 		line[0] = earlier("0.5.1")
-		command(f.t, nil, line...).done(f.t)
+		testHost(f.t).RunJSON(line...).OK(f.t)
 	}
 	if _, err := os.Stat(f.leaseFile(todo)); !os.IsNotExist(err) {
 		f.t.Errorf("the file of a lease that ended: %v", err)
@@ -232,7 +234,7 @@ func (f *filesGoal) endsLease(todo string) {
 // epoch is the epoch of the lease that a Todo had last.
 func (f *filesGoal) epoch(todo string) float64 {
 	f.t.Helper()
-	epoch, _ := f.loopx("task-lease", "inspect", "--todo-id", todo).done(f.t).at("lease", "lease_epoch").(float64)
+	epoch, _ := f.loopx("task-lease", "inspect", "--todo-id", todo).OK(f.t).At("lease", "lease_epoch").(float64)
 	return epoch
 }
 
@@ -240,8 +242,8 @@ func (f *filesGoal) epoch(todo string) float64 {
 func (f *filesGoal) worksOnFiles() {
 	f.t.Helper()
 	f.leases("todo_fce99541009e")
-	f.loopx("todo", "update", "--todo-id", "todo_cb537be46f07", "--agent-id", "agent-north", "--note", "50% | a=b <c>").done(f.t)
-	f.add("to-complete").done(f.t)
+	f.loopx("todo", "update", "--todo-id", "todo_cb537be46f07", "--agent-id", "agent-north", "--note", "50% | a=b <c>").OK(f.t)
+	f.add("to-complete").OK(f.t)
 	f.completes(f.todoOf("to-complete"))
 }
 
@@ -269,10 +271,10 @@ func TestInteropFilesReleasesRaceTheFreeze(t *testing.T) {
 		f.put(f.leaseFile(id), lease)
 	}
 	held := todos[len(todos)-1]
-	release := func(id string) answer {
+	release := func(id string) clitest.Result {
 		return f.loopx("task-lease", "release", "--todo-id", id, "--owner", "agent-north", "--idempotency-key", "small-run-1", "--expected-version", "1")
 	}
-	answers := map[string]answer{}
+	answers := map[string]clitest.Result{}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -284,21 +286,21 @@ func TestInteropFilesReleasesRaceTheFreeze(t *testing.T) {
 	<-ended
 	answers[held] = release(held)
 	for _, step := range []string{"import", "compare", "promote"} {
-		f.do(step)
+		f.previewAndExecute(step)
 	}
 	released := 0
 	for _, id := range todos {
-		a := f.loopx("task-lease", "inspect", "--todo-id", id).done(t)
-		status, done := a.is("lease", "status"), answers[id].exit == 0
+		a := f.loopx("task-lease", "inspect", "--todo-id", id).OK(t)
+		status, done := a.Str("lease", "status"), answers[id].Exit == 0
 		if done != (status == "released") || !done && status != "active" {
-			t.Errorf("the release of %s ended with %d, and the store has it as %q: %s", id, answers[id].exit, status, answers[id].text)
+			t.Errorf("the release of %s ended with %d, and the store has it as %q: %s", id, answers[id].Exit, status, answers[id].Text)
 		}
 		if done {
 			released++
 		}
 	}
-	if answers[held].exit == 0 {
-		t.Errorf("a release behind the fence was done: %s", answers[held].text)
+	if answers[held].Exit == 0 {
+		t.Errorf("a release behind the fence was done: %s", answers[held].Text)
 	}
 	t.Logf("%d releases were done, %d refused", released, len(todos)-released)
 }
@@ -315,19 +317,19 @@ func (f *filesGoal) freezeUnderFire(todos []string) {
 			}
 		}
 		a := f.migrate(words...)
-		list, _ := a.at("next", "argv").([]any)
-		if a.exit == 0 && len(list) > 0 {
+		list, _ := a.At("next", "argv").([]any)
+		if a.Exit == 0 && len(list) > 0 {
 			var argv []string
 			for _, word := range list {
 				argv = append(argv, word.(string))
 			}
-			a = command(f.t, nil, argv...)
+			a = testHost(f.t).RunJSON(argv...)
 		}
 		switch {
-		case a.exit == 0:
+		case a.Exit == 0:
 			return
-		case a.exit != 2 && a.exit != 3 && a.exit != 5 && a.exit != 7:
-			f.t.Fatalf("the freeze ended with %d: %s", a.exit, a.text)
+		case a.Exit != 2 && a.Exit != 3 && a.Exit != 5 && a.Exit != 7:
+			f.t.Fatalf("the freeze ended with %d: %s", a.Exit, a.Text)
 		}
 	}
 	f.t.Fatal("no freeze went through")

@@ -7,16 +7,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // moves has LoopX move the Goal to another local store by its own migration.
 func (g goal) moves(provider string) {
 	g.t.Helper()
 	plan := filepath.Join(g.t.TempDir(), "plan.json")
-	planned := g.loopx("authority-archive", "plan-migration", "--plan", plan, "--provider", provider).done(g.t)
-	moved := g.loopx("authority-archive", "migrate", "--plan", plan, "--plan-sha256", planned.is("plan_sha256"), "--execute").done(g.t)
-	if moved.is("status") != "migrated" {
-		g.t.Fatalf("LoopX's migration: %s", moved.text)
+	planned := g.loopx("authority-archive", "plan-migration", "--plan", plan, "--provider", provider).OK(g.t)
+	moved := g.loopx("authority-archive", "migrate", "--plan", plan, "--plan-sha256", planned.Str("plan_sha256"), "--execute").OK(g.t)
+	if moved.Str("status") != "migrated" {
+		g.t.Fatalf("LoopX's migration: %s", moved.Text)
 	}
 }
 
@@ -33,39 +35,39 @@ func TestInteropLoopXMigration(t *testing.T) {
 	g.moves("file")
 	g.addsOnce("after-both")
 	g.stands("file", "fence engaged, selector names file")
-	if a := command(t, nil, before...); a.exit != 3 || a.reason() != "already_authority" {
-		t.Errorf("a plan of before: %d %q: %s", a.exit, a.reason(), a.text)
+	if a := testHost(t).RunJSON(before...); a.Exit != 3 || a.Reason() != "already_authority" {
+		t.Errorf("a plan of before: %d %q: %s", a.Exit, a.Reason(), a.Text)
 	}
 
-	g.do("cutover", "--to", "sqlite:", "--max-stall", "2m")
+	g.previewAndExecute("cutover", "--to", "sqlite:", "--max-stall", "2m")
 	first := g.addsOnce("after-this-tool")
 	g.moves("file")
 	g.replays(first)
-	g.add("after-loopx-again").done(t)
+	g.add("after-loopx-again").OK(t)
 	history := g.export()
-	g.do("cutover", "--to", "sqlite:", "--max-stall", "2m")
+	g.previewAndExecute("cutover", "--to", "sqlite:", "--max-stall", "2m")
 	g.matches(history, "")
-	g.add("in-sqlite").done(t)
+	g.add("in-sqlite").OK(t)
 	history = g.export()
-	g.do("rollback")
+	g.previewAndExecute("rollback")
 	g.matches(history, "")
 	g.replays(first)
-	g.sound("file:")
+	g.verifyAll("file:")
 }
 
 // stands fails unless that store is the authority, for that reason, and what LoopX
 // wrote into it is found good here, to the same end.
 func (g goal) stands(kind, row string) {
 	g.t.Helper()
-	list := g.list().done(g.t)
+	list := g.list().OK(g.t)
 	found, seen := g.authority()
-	if found != row || seen.is("facts", "authority", "kind") != kind {
-		g.t.Errorf("the authority is %q, want %q: %s", found, row, seen.text)
+	if found != row || seen.Str("facts", "authority", "kind") != kind {
+		g.t.Errorf("the authority is %q, want %q: %s", found, row, seen.Text)
 	}
-	verified := g.migrate("verify", kind+":").done(g.t)
-	if verified.is("facts", "store", "cursor") != list.is("authority_read", "cursor") ||
-		verified.is("facts", "store", "provider_revision") != list.is("authority_read", "provider_revision") {
-		g.t.Errorf("verified %s, LoopX reads %v", verified.text, list.at("authority_read"))
+	verified := g.migrate("verify", kind+":").OK(g.t)
+	if verified.Str("facts", "store", "cursor") != list.Str("authority_read", "cursor") ||
+		verified.Str("facts", "store", "provider_revision") != list.Str("authority_read", "provider_revision") {
+		g.t.Errorf("verified %s, LoopX reads %v", verified.Text, list.At("authority_read"))
 	}
 }
 
@@ -76,7 +78,7 @@ func TestInteropContradictions(t *testing.T) {
 	g := newGoal(t, goalV1)
 	g.moves("sqlite")
 	selector, err := os.ReadFile(g.selector())
-	must(t, err)
+	clitest.Must(t, err)
 	made := g.save()
 	for _, c := range []struct {
 		name, loopx, ours string
@@ -98,12 +100,12 @@ func TestInteropContradictions(t *testing.T) {
 		}},
 	} {
 		g.restore(made)
-		must(t, c.spoil())
-		g.list().refused(t, c.loopx)
-		g.add("refused").refused(t, c.loopx)
+		clitest.Must(t, c.spoil())
+		g.list().WantRefusal(t, 1, c.loopx)
+		g.add("refused").WantRefusal(t, 1, c.loopx)
 		_, seen := g.authority()
-		if seen.exit != 6 || seen.reason() != c.ours {
-			t.Errorf("%s: inspect ended with %d %q, want 6 %q: %s", c.name, seen.exit, seen.reason(), c.ours, seen.text)
+		if seen.Exit != 6 || seen.Reason() != c.ours {
+			t.Errorf("%s: inspect ended with %d %q, want 6 %q: %s", c.name, seen.Exit, seen.Reason(), c.ours, seen.Text)
 		}
 	}
 }
@@ -114,17 +116,17 @@ func TestInteropAfterLoopXsImport(t *testing.T) {
 	t.Parallel()
 	f := newFilesGoal(t)
 	prepared := f.loopx("coordination-shadow", "prepare-import", "--operation-id", "import-1", "--provider", "sqlite",
-		"--target-handoff-mode", "hard_lease").done(t)
-	f.loopx("coordination-shadow", "apply-import", "--operation-id", "import-1", "--plan-sha256", prepared.is("cold_import", "plan_sha256"),
-		"--execute", "--writers-stopped").done(t)
+		"--target-handoff-mode", "hard_lease").OK(t)
+	f.loopx("coordination-shadow", "apply-import", "--operation-id", "import-1", "--plan-sha256", prepared.Str("cold_import", "plan_sha256"),
+		"--execute", "--writers-stopped").OK(t)
 	first := f.addsOnce("after-the-import")
-	if a := f.migrate("inspect").done(t); strings.Contains(a.text, "cold_import") {
-		t.Errorf("a completed import is unfinished: %s", a.text)
+	if a := f.migrate("inspect").OK(t); strings.Contains(a.Text, "cold_import") {
+		t.Errorf("a completed import is unfinished: %s", a.Text)
 	}
-	f.do("cutover", "--to", "file:", "--max-stall", "2m")
+	f.previewAndExecute("cutover", "--to", "file:", "--max-stall", "2m")
 	f.replays(first)
 	second := f.addsOnce("in-the-journal")
-	f.do("rollback")
+	f.previewAndExecute("rollback")
 	readBy(t, f.list(), "sqlite_v0")
 	f.replays(second)
 }

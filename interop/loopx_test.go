@@ -4,14 +4,11 @@ package interop
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +17,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -124,127 +122,6 @@ func processes() (folders []string) {
 	return folders
 }
 
-// answer is the JSON object a command printed, and how it ended.
-type answer struct {
-	argv   []string
-	exit   int
-	fields map[string]any
-	text   string // stdout and stderr
-	killed bool
-}
-
-// command runs a program to its end. Output goes to a file: a background process that
-// inherited a pipe would keep the test waiting for its end.
-func command(t testing.TB, env []string, argv ...string) answer {
-	t.Helper()
-	return start(t, env, argv...).wait(t)
-}
-
-// process is a command that runs.
-type process struct {
-	cmd    *exec.Cmd
-	stdout string
-	cancel context.CancelFunc
-}
-
-func start(t testing.TB, env []string, argv ...string) *process {
-	t.Helper()
-	dir := t.TempDir()
-	p := &process{stdout: filepath.Join(dir, "stdout")}
-	out, err := os.Create(p.stdout)
-	must(t, err)
-	defer out.Close()
-	complaints, err := os.Create(p.stdout + ".err")
-	must(t, err)
-	defer complaints.Close()
-	limit := patience
-	if slices.Contains(argv, "rehearse") { // it runs many commands of LoopX in turn
-		limit *= 5
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	p.cancel = cancel
-	p.cmd = exec.CommandContext(ctx, argv[0], argv[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr = out, complaints
-	p.cmd.Dir = dir
-	p.cmd.Env = append(append(os.Environ(), "TMPDIR="+filepath.Join(installed.home, "tmp")), env...)
-	must(t, p.cmd.Start())
-	return p
-}
-
-func (p *process) wait(t testing.TB) answer {
-	t.Helper()
-	defer p.cancel()
-	err := p.cmd.Wait()
-	var ended *exec.ExitError
-	if err != nil && !errors.As(err, &ended) {
-		t.Fatalf("%q: %v", p.cmd.Args, err)
-	}
-	out, err := os.ReadFile(p.stdout)
-	must(t, err)
-	complaints, err := os.ReadFile(p.stdout + ".err")
-	must(t, err)
-	a := answer{argv: p.cmd.Args, exit: p.cmd.ProcessState.ExitCode(), text: string(out) + string(complaints)}
-	a.killed = a.exit < 0
-	if a.killed {
-		return a
-	}
-	if err := json.Unmarshal(out, &a.fields); err != nil {
-		t.Fatalf("%q ended with %d and printed no JSON object: %s", a.argv, a.exit, a.text)
-	}
-	return a
-}
-
-// at is the value at a path of keys, nil when there is none.
-func (a answer) at(path ...string) any {
-	var value any = a.fields
-	for _, key := range path {
-		object, ok := value.(map[string]any)
-		if !ok {
-			return nil
-		}
-		value = object[key]
-	}
-	return value
-}
-
-// is is the string at a path, or the empty string.
-func (a answer) is(path ...string) string {
-	text, _ := a.at(path...).(string)
-	return text
-}
-
-// reason is what LoopX calls error_code or reason_code, depending on the verb.
-func (a answer) reason() string {
-	if code := a.is("reason_code"); code != "" {
-		return code
-	}
-	return a.is("error_code")
-}
-
-// done fails the test unless the command ended well.
-func (a answer) done(t testing.TB) answer {
-	t.Helper()
-	if a.exit != 0 {
-		t.Fatalf("%q ended with %d: %s", a.argv, a.exit, a.text)
-	}
-	return a
-}
-
-// refused fails the test unless the command ended with 1 and named the reason.
-func (a answer) refused(t testing.TB, reason string) {
-	t.Helper()
-	if a.exit != 1 || a.reason() != reason {
-		t.Errorf("%q ended with %d %q, want 1 %q: %s", a.argv, a.exit, a.reason(), reason, a.text)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // goal is a copy of one of LoopX's Goals, and both programs at work on it.
 type goal struct {
 	t    testing.TB
@@ -271,44 +148,44 @@ func (g goal) maintenance() string {
 	return filepath.Join(g.runtime(), "authority-transition", "file-v0", "shadow-management-"+g.hash[:16], "maintenance.ts-effect.lock")
 }
 
-// loopxLine is a command line of LoopX for the Goal.
-func (g goal) loopxLine(words ...string) []string {
+// loopxArgv is a command line of LoopX for the Goal.
+func (g goal) loopxArgv(words ...string) []string {
 	return append([]string{installed.loopx, "--registry", g.registry(), "--runtime-root", g.runtime(), "--format", "json"}, words...)
 }
 
 // loopx runs a verb that takes --goal-id: two words, then its flags.
-func (g goal) loopx(group, verb string, flags ...string) answer {
+func (g goal) loopx(group, verb string, flags ...string) clitest.Result {
 	g.t.Helper()
 	words := append([]string{group, verb, "--goal-id", goalID}, flags...)
-	return command(g.t, nil, g.loopxLine(words...)...)
+	return testHost(g.t).RunJSON(g.loopxArgv(words...)...)
 }
 
-func (g goal) list() answer { g.t.Helper(); return g.loopx("todo", "list") }
+func (g goal) list() clitest.Result { g.t.Helper(); return g.loopx("todo", "list") }
 
-func (g goal) receipt(operation string) answer {
+func (g goal) receipt(operation string) clitest.Result {
 	g.t.Helper()
 	return g.loopx("todo", "receipt", "--operation-id", operation)
 }
 
-// addLine adds a Todo whose text follows from the operation, so that it can be repeated.
-func (g goal) addLine(operation string) []string {
-	return g.loopxLine("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P2] Work for "+operation,
+// addArgv adds a Todo whose text follows from the operation, so that it can be repeated.
+func (g goal) addArgv(operation string) []string {
+	return g.loopxArgv("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P2] Work for "+operation,
 		"--task-class", "advancement_task", "--operation-id", operation)
 }
 
-func (g goal) add(operation string) answer {
+func (g goal) add(operation string) clitest.Result {
 	g.t.Helper()
-	return command(g.t, nil, g.addLine(operation)...)
+	return testHost(g.t).RunJSON(g.addArgv(operation)...)
 }
 
 // acquire takes the lease of a Todo under a key of the same name.
-func (g goal) acquire(todo string) answer {
+func (g goal) acquire(todo string) clitest.Result {
 	g.t.Helper()
 	return g.loopx("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-of-"+todo,
 		"--ttl-seconds", "600", "--write-scope", "interop/"+todo+"/**")
 }
 
-func (g goal) lease(verb, todo, version string) answer {
+func (g goal) lease(verb, todo, version string) clitest.Result {
 	g.t.Helper()
 	return g.loopx("task-lease", verb, "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-of-"+todo, "--expected-version", version)
 }

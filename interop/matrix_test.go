@@ -35,18 +35,18 @@ func TestReleaseMatrix(t *testing.T) {
 	}
 }
 
-// markdownDesk has a Goal in the Markdown files. From 1.4 on only an earlier release makes one.
-func markdownDesk(t *testing.T, release string) *desk {
+// installedMarkdownGoal has a Goal in the Markdown files. From 1.4 on only an earlier release makes one.
+func installedMarkdownGoal(t *testing.T, release string) *installedGoal {
 	if release < "1.4" {
-		return newDesk(t, release)
+		return newInstalledGoal(t, release)
 	}
-	d := newDesk(t, "1.2.0")
+	d := newInstalledGoal(t, "1.2.0")
 	d.install(release)
 	return d
 }
 
 func markdownCell(t *testing.T, release, later string) {
-	d := markdownDesk(t, release)
+	d := installedMarkdownGoal(t, release)
 	if release < "2" {
 		d.works("") // 1.3.0 writes a field at a completion that the oldest list lacks
 	}
@@ -64,7 +64,7 @@ func markdownCell(t *testing.T, release, later string) {
 	d.upgradeTo(later, "sqlite_v0")
 
 	rollback := withAccepted([]string{"rollback"}, "receipts_not_replayable")
-	if strings.Contains(d.tool(rollback...).text, "field_not_in_markdown") {
+	if strings.Contains(d.migrate(rollback...).Text, "field_not_in_markdown") {
 		rollback = withAccepted(rollback, "field_not_in_markdown")
 	}
 	if later < "2" {
@@ -74,26 +74,26 @@ func markdownCell(t *testing.T, release, later string) {
 	}
 	const readOnly = "legacy_read_only_in_loopx_2_1"
 	d.refuses(rollback, readOnly, "LoopX "+later+" only reads a Goal in the Markdown files; LoopX 1.4.2 or earlier")
-	d.execute(withAccepted(rollback, readOnly)...).done(t).saysOfLoopX(t, "not_checked", readOnly)
-	d.ask("todo", "list").done(t)
-	d.addTodo().refused(t, "canonical_authority_required")
+	wantLoopXReport(t, d.execute(withAccepted(rollback, readOnly)...).OK(t), "not_checked", readOnly)
+	d.ask("todo", "list").OK(t)
+	d.addTodo().WantRefusal(t, 1, "canonical_authority_required")
 }
 
-func (d *desk) tooOld(cutover []string) {
+func (d *installedGoal) tooOld(cutover []string) {
 	reason := map[string]string{"0.5.4": "has no stores and keeps writing to the Markdown files", "1.0.5": "cannot take leases in a store"}[d.release]
 	d.refuses(cutover, "loopx_too_old", "LoopX "+d.release+" "+reason+"; upgrade LoopX to 1.1.0 or later")
-	d.execute(withAccepted(cutover, "loopx_too_old")...).done(d.t).saysOfLoopX(d.t, "not_checked", "was accepted")
-	d.tool("status").done(d.t).saysOfLoopX(d.t, "incompatible", reason)
-	todo := d.addTodo().done(d.t).is("todo_id")
+	wantLoopXReport(d.t, d.execute(withAccepted(cutover, "loopx_too_old")...).OK(d.t), "not_checked", "was accepted")
+	wantLoopXReport(d.t, d.migrate("status").OK(d.t), "incompatible", reason)
+	todo := d.addTodo().OK(d.t).Str("todo_id")
 	if d.release == "1.0.5" {
-		d.takeLease(todo).refused(d.t, "legacy_coordination_writer_fenced")
+		d.takeLease(todo).WantRefusal(d.t, 1, "legacy_coordination_writer_fenced")
 	} else if delete(d.todos, todo); todosOf(d.t, d.list())[todo] != nil {
 		d.t.Errorf("LoopX %s wrote to the store", d.release)
 	}
 	d.upgradeTo("1.1.0", "sqlite_v0") // the remedy
 }
 
-func (d *desk) upgradeTo(release, store string) {
+func (d *installedGoal) upgradeTo(release, store string) {
 	if release != d.release {
 		d.install(release)
 		d.works(store)
@@ -101,22 +101,22 @@ func (d *desk) upgradeTo(release, store string) {
 }
 
 func promotedCell(t *testing.T, release, later string) {
-	d := markdownDesk(t, release)
+	d := installedMarkdownGoal(t, release)
 	d.startShadow()
 	d.refuses(cutoverTo("sqlite:", "--writers-stopped"), "shadow_capture_active", "is active")
 	d.promoteShadow()
-	d.addTodo().done(t)
+	d.addTodo().OK(t)
 	d.fromJournal(later)
 }
 
 func importedCell(t *testing.T, release, later string) {
-	d := markdownDesk(t, release)
+	d := installedMarkdownGoal(t, release)
 	d.ownImport()
 	d.fromJournal(later)
 }
 
 // fromJournal goes to SQLite and back without an accepted hold, and keeps every receipt.
-func (d *desk) fromJournal(later string) {
+func (d *installedGoal) fromJournal(later string) {
 	before := d.journalRows()
 	d.move(cutoverTo("sqlite:")...)
 	d.works("sqlite_v0")
@@ -133,12 +133,12 @@ func (d *desk) fromJournal(later string) {
 		inSQLite.transactions[i].Kind, inSQLite.transactions[i].Delta = "", nil
 	}
 	inSQLite.begins(d.t, after)
-	d.tool("manifest", "verify").done(d.t)
-	d.tool("status").done(d.t).saysOfLoopX(d.t, "compatible", later)
+	d.migrate("manifest", "verify").OK(d.t)
+	wantLoopXReport(d.t, d.migrate("status").OK(d.t), "compatible", later)
 }
 
 func migratedCell(t *testing.T, release, later string) {
-	d := markdownDesk(t, release)
+	d := installedMarkdownGoal(t, release)
 	if release < "1.4" {
 		d.startShadow()
 		d.promoteShadow()
@@ -149,9 +149,9 @@ func migratedCell(t *testing.T, release, later string) {
 	d.fromSQLite(later)
 }
 
-func bornCell(t *testing.T, release, later string) { newDesk(t, release).fromSQLite(later) }
+func bornCell(t *testing.T, release, later string) { newInstalledGoal(t, release).fromSQLite(later) }
 
-func (d *desk) fromSQLite(later string) {
+func (d *installedGoal) fromSQLite(later string) {
 	d.move(cutoverTo("file:")...)
 	d.works("file_v0")
 	d.upgradeTo(later, "file_v0")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // asInit runs a command as process 1 of a new PID namespace, as a container's entry point runs.
@@ -45,20 +46,15 @@ fs.promises.rename = (from, to) => {
 require("node:module").syncBuiltinESMExports();
 `
 
-// namespaceLine previews a command without LoopX as its prober, and returns the one that executes it.
-func (g goal) namespaceLine(words ...string) []string {
+// namespaceArgv previews a command without LoopX as its prober, and returns the one that executes it.
+func (g goal) namespaceArgv(words ...string) []string {
 	g.t.Helper()
 	line := []string{program(g.t, broken), "--registry", g.registry(), "--goal-id", goalID, "--output=json", "--lock-timeout=300ms"}
-	return command(g.t, withoutLoopX, append(line, words...)...).done(g.t).next(g.t)
+	return testHost(g.t).With(withoutLoopX...).RunJSON(append(line, words...)...).OK(g.t).Next(g.t)
 }
 
 // withoutLoopX spares these tests the check of the installed LoopX, and declares nothing about namespaces.
 var withoutLoopX = []string{"PATH=/usr/bin:/bin", "LOOPX_MIGRATE_SHARED_PIDS="}
-
-func reaches(t *testing.T, gate string) {
-	t.Helper()
-	until(t, "the process reaches its pause", func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
-}
 
 func TestInteropPausedCommitSurvivesAnotherNamespace(t *testing.T) {
 	t.Parallel()
@@ -67,20 +63,20 @@ func TestInteropPausedCommitSurvivesAnotherNamespace(t *testing.T) {
 			t.Parallel()
 			g, dir := newGoal(t, goalV1), t.TempDir()
 			gate, hook := filepath.Join(dir, "gate"), filepath.Join(dir, "pause.cjs")
-			must(t, os.WriteFile(hook, fmt.Appendf(nil, pauseBeforeCommit, gate, g.journal()), 0o600))
+			clitest.Must(t, os.WriteFile(hook, fmt.Appendf(nil, pauseBeforeCommit, gate, g.journal()), 0o600))
 			words := []string{"cutover", "--to", "sqlite:", "--max-stall", "10m"}
-			cutover := g.namespaceLine(words...)
-			add := start(t, []string{"TMPDIR=" + dir, "NODE_OPTIONS=--require " + hook}, in.loopx(g.addLine("paused"))...)
-			reaches(t, gate)
-			refused := command(t, withoutLoopX, in.tool(cutover)...)
-			must(t, os.WriteFile(gate, nil, 0o600))
-			added := add.wait(t).done(t)
-			if refused.exit != 7 || refused.reason() != "lock_timeout" || name == "tool in a container" && !strings.Contains(refused.text, "--pid=host") {
-				t.Fatalf("the cutover ended with %d: %s", refused.exit, refused.text)
+			cutover := g.namespaceArgv(words...)
+			add := testHost(t).With("TMPDIR="+dir, "NODE_OPTIONS=--require "+hook).Start(in.loopx(g.addArgv("paused"))...)
+			add.AwaitPause(gate)
+			refused := testHost(t).With(withoutLoopX...).RunJSON(in.tool(cutover)...)
+			clitest.Must(t, os.WriteFile(gate, nil, 0o600))
+			added := add.WaitJSON().OK(t)
+			if refused.Exit != 7 || refused.Reason() != "lock_timeout" || name == "tool in a container" && !strings.Contains(refused.Text, "--pid=host") {
+				t.Fatalf("the cutover ended with %d: %s", refused.Exit, refused.Text)
 			}
-			command(t, withoutLoopX, in.tool(g.namespaceLine(words...))...).done(t)
-			if list := g.list().done(t); !strings.Contains(list.text, "Work for paused") {
-				t.Errorf("LoopX answered %s, and the Todo is gone", added.text)
+			testHost(t).With(withoutLoopX...).RunJSON(in.tool(g.namespaceArgv(words...))...).OK(t)
+			if list := g.list().OK(t); !strings.Contains(list.Text, "Work for paused") {
+				t.Errorf("LoopX answered %s, and the Todo is gone", added.Text)
 			}
 		})
 	}
@@ -105,23 +101,22 @@ func TestInteropOurLocksHoldAndExpireInAnotherNamespace(t *testing.T) {
 			t.Parallel()
 			g, gate := newGoal(t, goalV1), filepath.Join(t.TempDir(), "gate")
 			try := func(milliseconds string) string {
-				return command(t, nil, in.loopx([]string{"node", "--input-type=module", "-e", tryMarker, io[0], g.journal(), milliseconds})...).done(t).is("got")
+				return testHost(t).RunJSON(in.loopx([]string{"node", "--input-type=module", "-e", tryMarker, io[0], g.journal(), milliseconds})...).OK(t).Str("got")
 			}
 			env := slices.Concat(withoutLoopX, []string{"LM_FAULT_MATCH=provider-", "LM_PAUSE=1:" + gate})
-			tool := start(t, env, in.tool(g.namespaceLine("cutover", "--to", "sqlite:", "--max-stall", "10m"))...)
-			t.Cleanup(tool.cancel)
-			reaches(t, gate)
+			tool := testHost(t).With(env...).Start(in.tool(g.namespaceArgv("cutover", "--to", "sqlite:", "--max-stall", "10m"))...)
+			tool.AwaitPause(gate)
 			if got := try(fixture.Scale("300", "12000")); got != "EffectRuntimeLockTimeoutError" {
 				t.Errorf("beside a live command: %s", got)
 			}
-			tool.cancel()
-			tool.wait(t)
+			tool.Kill()
+			tool.WaitJSON()
 			if fixture.Long() || name == "tool in a container" { // takes up to ten seconds
 				if got := try("30000"); got != "granted" {
 					t.Errorf("after the kill: %s", got)
 				}
 			}
-			command(t, withoutLoopX, in.tool(g.namespaceLine("resume"))...).done(t)
+			testHost(t).With(withoutLoopX...).RunJSON(in.tool(g.namespaceArgv("resume"))...).OK(t)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/parts"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
@@ -17,25 +18,25 @@ import (
 // A new release of LoopX may keep something of a Goal in a new place. A backup would then lose it silently.
 func TestTheTableOfPartsKnowsEveryFileAndKey(t *testing.T) {
 	t.Parallel()
-	c := newComputer(t)
+	c := newUser(t)
 	c.configure()
-	c.loopx("quota", "should-run", "--goal-id", goalID, "--agent-id", "agent-north").done(t)
-	root := filepath.Join(c.home, ".loopx")
+	c.loopx("quota", "should-run", "--goal-id", goalID, "--agent-id", "agent-north").OK(t)
+	root := filepath.Join(c.Home, ".loopx")
 
 	seen := map[parts.File]bool{}
-	must(t, filepath.WalkDir(c.home, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || backup.Transient(path) || path == filepath.Join(c.project, "GOAL.md") { // the project's own document
+	clitest.Must(t, filepath.WalkDir(c.Home, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || backup.Transient(path) || path == filepath.Join(c.Dir, "GOAL.md") { // the project's own document
 			return err
 		}
-		base, dir := parts.Home, c.home
+		base, dir := parts.Home, c.Home
 		if strings.HasPrefix(path, root+"/") {
 			base, dir = parts.Root, root
-		} else if strings.HasPrefix(path, c.project+"/") {
-			base, dir = parts.Project, c.project
+		} else if strings.HasPrefix(path, c.Dir+"/") {
+			base, dir = parts.Project, c.Dir
 		}
 		part, known := parts.Classify(goalID, base, path[len(dir)+1:])
 		if seen[part] = true; !known {
-			t.Errorf("the table of parts lacks the file %s", path[len(c.home)+1:])
+			t.Errorf("the table of parts lacks the file %s", path[len(c.Home)+1:])
 		}
 		return nil
 	}))
@@ -48,14 +49,14 @@ func TestTheTableOfPartsKnowsEveryFileAndKey(t *testing.T) {
 		t.Errorf("the remembered instructions have the scopes %v: %v", scopes, err)
 	}
 
-	for _, path := range []string{filepath.Join(c.project, ".loopx", "registry.json"), filepath.Join(root, registry.Global)} {
+	for _, path := range []string{filepath.Join(c.Dir, ".loopx", "registry.json"), filepath.Join(root, registry.Global)} {
 		text, err := os.ReadFile(path)
-		must(t, err)
+		clitest.Must(t, err)
 		parsed, err := registry.Parse(text)
-		must(t, err)
+		clitest.Must(t, err)
 		entry := parsed.Entry(goalID)
 		coordination, err := registry.ParseObject(entry.Get("coordination"))
-		must(t, err)
+		clitest.Must(t, err)
 		for prefix, object := range map[string]registry.Object{"": entry, "coordination.": coordination} {
 			for _, field := range object {
 				if _, known := parts.GroupOf(strings.Split(prefix+field.Key, ".")...); !known {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // plainGoal is a Goal as an earlier LoopX leaves it after a day of ordinary use: in its default handoff mode,
@@ -26,24 +27,23 @@ type plainGoal struct {
 // bootstrapped is a new Goal of that release, with two agents.
 func bootstrapped(t testing.TB, loopx string, flags ...string) goal {
 	t.Helper()
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+	root := clitest.TempDir(t)
 	g := goal{t, filepath.Join(root, "goal"), fixture.SHA256([]byte(goalID))}
-	must(t, os.MkdirAll(filepath.Join(g.root, "project"), 0o700))
-	must(t, os.MkdirAll(g.runtime(), 0o700))
-	command(t, nil, append([]string{loopx, "--runtime-root", g.runtime(), "--format", "json", "bootstrap", "--project", filepath.Join(g.root, "project"),
-		"--goal-id", goalID, "--objective", "Ship it", "--no-global-sync"}, flags...)...).done(t)
-	command(t, nil, g.lineBy(loopx, "configure-goal", "--registered-agent", "agent-north", "--registered-agent", "agent-south", "--execute")...).done(t)
+	clitest.Must(t, os.MkdirAll(filepath.Join(g.root, "project"), 0o700))
+	clitest.Must(t, os.MkdirAll(g.runtime(), 0o700))
+	testHost(t).RunJSON(append([]string{loopx, "--runtime-root", g.runtime(), "--format", "json", "bootstrap", "--project", filepath.Join(g.root, "project"),
+		"--goal-id", goalID, "--objective", "Ship it", "--no-global-sync"}, flags...)...).OK(t)
+	testHost(t).RunJSON(g.releaseArgv(loopx, "configure-goal", "--registered-agent", "agent-north", "--registered-agent", "agent-south", "--execute")...).OK(t)
 	return g
 }
 
-// lineBy is a command line of some release for the Goal: its verbs, then its flags.
-func (g goal) lineBy(loopx string, words ...string) []string {
+// releaseArgv is a command line of some release for the Goal: its verbs, then its flags.
+func (g goal) releaseArgv(loopx string, words ...string) []string {
 	flags := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "--") })
 	if flags < 0 {
 		flags = len(words)
 	}
-	line := g.loopxLine(slices.Insert(slices.Clone(words), flags, "--goal-id", goalID)...)
+	line := g.loopxArgv(slices.Insert(slices.Clone(words), flags, "--goal-id", goalID)...)
 	line[0] = loopx
 	return line
 }
@@ -62,54 +62,54 @@ func newPlainGoal(t testing.TB, release string) plainGoal {
 }
 
 // uses runs a command of the earlier release.
-func (g plainGoal) uses(words ...string) answer {
+func (g plainGoal) uses(words ...string) clitest.Result {
 	g.t.Helper()
-	return command(g.t, nil, g.lineBy(g.loopx05, words...)...).done(g.t)
+	return testHost(g.t).RunJSON(g.releaseArgv(g.loopx05, words...)...).OK(g.t)
 }
 
 func (g plainGoal) adds(text string) (id string) {
 	g.t.Helper()
-	return g.uses("todo", "add", "--role", "agent", "--text", text).is("todo_id")
+	return g.uses("todo", "add", "--role", "agent", "--text", text).Str("todo_id")
 }
 
 // loopxImports takes the Goal out of its files with LoopX's own import.
 func (g goal) loopxImports(provider, mode string) {
 	g.t.Helper()
-	prepared := g.loopx("coordination-shadow", "prepare-import", "--operation-id", "theirs", "--provider", provider, "--target-handoff-mode", mode).done(g.t)
-	g.loopx("coordination-shadow", "apply-import", "--operation-id", "theirs", "--plan-sha256", prepared.is("cold_import", "plan_sha256"),
-		"--writers-stopped", "--execute").done(g.t)
+	prepared := g.loopx("coordination-shadow", "prepare-import", "--operation-id", "theirs", "--provider", provider, "--target-handoff-mode", mode).OK(g.t)
+	g.loopx("coordination-shadow", "apply-import", "--operation-id", "theirs", "--plan-sha256", prepared.Str("cold_import", "plan_sha256"),
+		"--writers-stopped", "--execute").OK(g.t)
 }
 
 // proposed is the line that a refusal of this program prints when nobody said a mode.
 func (g plainGoal) proposed(provider string) []string {
 	g.t.Helper()
 	said := g.migrate("cutover", "--to", provider+":", "--max-stall", "5m", "--writers-stopped")
-	line := said.signed(g.t)
-	if said.exit != 3 || !slices.Contains(line, "soft_claim") {
-		g.t.Fatalf("%q ended with %d: %s", said.argv, said.exit, said.text)
+	line := said.NextAccepted(g.t)
+	if said.Exit != 3 || !slices.Contains(line, "soft_claim") {
+		g.t.Fatalf("%q ended with %d: %s", said.Argv, said.Exit, said.Text)
 	}
 	return line
 }
 
-// pastes runs a line with a name and a reason filled in, and the line that its preview prints.
-func (g goal) pastes(line []string) {
+// runAsPrinted runs a line with a name and a reason filled in, and the line that its preview prints.
+func (g goal) runAsPrinted(line []string) {
 	g.t.Helper()
 	for i, word := range line {
 		line[i] = strings.NewReplacer("YOUR NAME", "ops", "THE REASON", "known").Replace(word)
 	}
-	command(g.t, nil, command(g.t, nil, line...).done(g.t).next(g.t)...).done(g.t)
+	testHost(g.t).RunJSON(testHost(g.t).RunJSON(line...).OK(g.t).Next(g.t)...).OK(g.t)
 }
 
 // delivered has LoopX write to every kind of Todo, and fails unless each write shows in the state file.
 func (g plainGoal) delivered() {
 	g.t.Helper()
-	for _, write := range []answer{
+	for _, write := range []clitest.Result{
 		g.loopx("todo", "add", "--role", "agent", "--text", "More work"),
 		g.loopx("todo", "update", "--todo-id", g.claimed, "--agent-id", "agent-north", "--note", "half done"),
 		g.loopx("todo", "complete", "--todo-id", g.claimed, "--agent-id", "agent-north", "--evidence", "it was done", "--no-follow-up"),
 	} {
-		if write.done(g.t); !regexp.MustCompile(`"projection_delivery": ?"delivered"`).MatchString(write.text) {
-			g.t.Errorf("%q does not show: %s", write.argv, write.text)
+		if write.OK(g.t); !regexp.MustCompile(`"projection_delivery": ?"delivered"`).MatchString(write.Text) {
+			g.t.Errorf("%q does not show: %s", write.Argv, write.Text)
 		}
 	}
 }
@@ -118,17 +118,17 @@ func (g plainGoal) delivered() {
 func (g plainGoal) thereAgain(provider string) {
 	g.t.Helper()
 	first, there := g.addsOnce("on-the-first-leg"), g.list()
-	g.pastes(g.migrate("rollback").next(g.t))
+	g.runAsPrinted(g.migrate("rollback").Next(g.t))
 	between := g.adds("Work between two stores")
 	files := g.list()
 	if listed := todosOf(g.t, files); listed[between] == nil || len(listed) != len(todosOf(g.t, there))+1 {
 		g.t.Errorf("the files list %d Todos, the store had %d", len(listed), len(todosOf(g.t, there)))
 	}
-	g.pastes(g.proposed(provider))
+	g.runAsPrinted(g.proposed(provider))
 	sameTodos(g.t, files, g.list())
 	g.replays(first)
 	g.addsOnce("on-the-last-leg")
-	g.sound(provider + ":")
+	g.verifyAll(provider + ":")
 }
 
 // TestInteropPlainGoals: what this program stores first of a Goal is what LoopX's own import stores of it, in
@@ -144,7 +144,7 @@ func TestInteropPlainGoals(t *testing.T) {
 			g.loopxImports(provider, "soft_claim")
 			theirs := g.export().transactions[0]
 			g.restore(before)
-			g.pastes(g.proposed(provider))
+			g.runAsPrinted(g.proposed(provider))
 			ours := g.export().transactions[0]
 			if theirs.Delta == nil || !reflect.DeepEqual(ours.Delta, theirs.Delta) {
 				t.Errorf("first stored is\n%v\nLoopX stores\n%v", ours.Delta, theirs.Delta)
@@ -152,10 +152,10 @@ func TestInteropPlainGoals(t *testing.T) {
 			g.delivered()
 			g.thereAgain(provider)
 			g.restore(before)
-			if moved := g.uses("todo", "archive-completed", "--role", "agent", "--max-active-done", "0"); moved.at("moved_count") != 1.0 {
-				t.Fatalf("nothing was archived: %s", moved.text)
+			if moved := g.uses("todo", "archive-completed", "--role", "agent", "--max-active-done", "0"); moved.At("moved_count") != 1.0 {
+				t.Fatalf("nothing was archived: %s", moved.Text)
 			}
-			g.pastes(g.proposed(provider))
+			g.runAsPrinted(g.proposed(provider))
 			g.delivered()
 			g.thereAgain(provider)
 		})
@@ -163,16 +163,16 @@ func TestInteropPlainGoals(t *testing.T) {
 	t.Run("2.1.1 to file", func(t *testing.T) { // its Goals are born in SQLite, and no files are to go back to
 		t.Parallel()
 		g := plainGoal{goal: bootstrapped(t, installed.loopx), loopx05: installed.loopx}
-		var answered []answer
+		var answered []clitest.Result
 		for i, way := range [][]string{{"cutover", "--to", "file:", "--max-stall", "5m"}, {"rollback"}, {"cutover", "--to", "file:", "--max-stall", "5m"}} {
 			answered = append(answered, g.addsOnce(fmt.Sprintf("on-leg-%d", i)))
 			before := g.list()
-			g.do(way...)
+			g.previewAndExecute(way...)
 			sameTodos(t, before, g.list())
 			for _, first := range answered {
 				g.replays(first)
 			}
 		}
-		g.sound("file:")
+		g.verifyAll("file:")
 	})
 }

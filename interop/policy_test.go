@@ -9,22 +9,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // followsThePage rehearses and migrates as docs/postgresql.md says, and returns the rehearsal's answer.
-func (h *host) followsThePage(flags ...string) answer {
+func (h *host) followsThePage(flags ...string) clitest.Result {
 	h.t.Helper()
 	result := filepath.Join(h.t.TempDir(), "rehearsal.json")
-	rehearsed := h.operate("rehearse", "--arms", "postgresql", "--operations=1", "--out", result).done(h.t)
-	moved := h.operate(append([]string{"cutover", "--to", "postgres", "--rehearsal", result, "--accept", "needs_service_runtime:acme",
-		"--owner", "ops", "--reason", "agents use exec", "--max-stall=5m", "--yes"}, flags...)...).done(h.t)
-	moved.saysOfLoopX(h.t, "checked", "checked with LoopX")
-	if summary := moved.is("facts", "health", "summary"); !strings.Contains(summary, "through loopx-migrate exec") {
+	rehearsed := h.migrateAsOperator("rehearse", "--arms", "postgresql", "--operations=1", "--out", result).OK(h.t)
+	moved := h.migrateAsOperator(append([]string{"cutover", "--to", "postgres", "--rehearsal", result, "--accept", "needs_service_runtime:acme",
+		"--owner", "ops", "--reason", "agents use exec", "--max-stall=5m", "--yes"}, flags...)...).OK(h.t)
+	wantLoopXReport(h.t, moved, "checked", "checked with LoopX")
+	if summary := moved.Str("facts", "health", "summary"); !strings.Contains(summary, "through loopx-migrate exec") {
 		h.t.Errorf("the result does not say that agents need exec: %s", summary)
 	}
-	h.asAgent("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] On the server").done(h.t)
-	if !strings.Contains(rehearsed.text, "loopx_works") || !strings.Contains(rehearsed.text, "loopx_quota_without_state_file") {
-		h.t.Errorf("the rehearsal passed without LoopX: %s", rehearsed.text)
+	h.asAgent("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] On the server").OK(h.t)
+	if !strings.Contains(rehearsed.Text, "loopx_works") || !strings.Contains(rehearsed.Text, "loopx_quota_without_state_file") {
+		h.t.Errorf("the rehearsal passed without LoopX: %s", rehearsed.Text)
 	}
 	return rehearsed
 }
@@ -37,17 +39,17 @@ func TestLongPostgreSQLInEachHandoffMode(t *testing.T) {
 				continue // LoopX sets that mode in no store
 			}
 			t.Run(mode+"/"+release, func(t *testing.T) {
-				d := desk{}
+				d := installedGoal{}
 				d.install(release)
 				d.goal = bootstrapped(t, d.path)
-				d.ask("handoff-mode", "set", "--mode", mode).done(t)
-				d.ask("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P1] Before the move").done(t)
+				d.ask("handoff-mode", "set", "--mode", mode).OK(t)
+				d.ask("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P1] Before the move").OK(t)
 				var flags []string
 				if release != newest {
 					flags = []string{"--writers-stopped", "--handoff-mode", strings.Replace(mode, "legacy", "soft_claim", 1)}
 				}
-				if a := newHost(d.goal, newSharedServer(t, "v0")).followsThePage(flags...); strings.Contains(a.text, "ordinary work by LoopX") {
-					t.Errorf("LoopX did not claim and complete a Todo: %s", a.text)
+				if a := newHost(d.goal, newSharedServer(t, "v0")).followsThePage(flags...); strings.Contains(a.Text, "ordinary work by LoopX") {
+					t.Errorf("LoopX did not claim and complete a Todo: %s", a.Text)
 				}
 			})
 		}
@@ -55,29 +57,29 @@ func TestLongPostgreSQLInEachHandoffMode(t *testing.T) {
 }
 
 // requireAcceptance binds a Todo to a check and refuses all other ordinary work. The check would create the returned file.
-func (d *desk) requireAcceptance() (trace string) {
+func (d *installedGoal) requireAcceptance() (trace string) {
 	dir := d.t.TempDir()
 	trace = filepath.Join(dir, "validation-ran")
 	document, err := json.Marshal(map[string]any{"objective": "Ship it", "non_goals": []string{}, "scope": map[string]string{"kind": "all_advancement"},
 		"criteria": []any{map[string]any{"id": "tested", "description": "It is tested", "validation_argv": []string{"touch", trace}}},
-		"bindings": []any{map[string]any{"todo_id": d.addTodo().done(d.t).is("todo_id"), "criterion_ids": []string{"tested"}}}})
-	must(d.t, err)
-	must(d.t, os.WriteFile(filepath.Join(dir, "acceptance.json"), document, 0o600))
+		"bindings": []any{map[string]any{"todo_id": d.addTodo().OK(d.t).Str("todo_id"), "criterion_ids": []string{"tested"}}}})
+	clitest.Must(d.t, err)
+	clitest.Must(d.t, os.WriteFile(filepath.Join(dir, "acceptance.json"), document, 0o600))
 	d.ask("goal-acceptance", "configure", "--document", filepath.Join(dir, "acceptance.json"), "--execute",
-		"--expected-provider-revision", d.ask("todo", "list").done(d.t).is("authority_read", "provider_revision")).done(d.t)
+		"--expected-provider-revision", d.ask("todo", "list").OK(d.t).Str("authority_read", "provider_revision")).OK(d.t)
 	return trace
 }
 
 func TestLongGoalWithAcceptanceChecks(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, newest)
+	d := newInstalledGoal(t, newest)
 	trace := d.requireAcceptance()
 	d.wrap(posesAs("2.4.1") + `exec "$real" "$@"`)
-	preview := d.tool(cutoverTo("file:")...).done(t)
-	preview.saysOfLoopX(t, "compatible", "worked on a disposable copy")
-	for _, a := range []answer{preview, newHost(d.goal, newSharedServer(t, "v0")).followsThePage()} {
-		if !strings.Contains(a.text, "goal_acceptance_unbound: Owner confirmation is required") || !strings.Contains(a.text, "class blocker was claimed and completed") {
-			t.Errorf("it does not say what was tried: %s", a.text)
+	preview := d.migrate(cutoverTo("file:")...).OK(t)
+	wantLoopXReport(t, preview, "compatible", "worked on a disposable copy")
+	for _, a := range []clitest.Result{preview, newHost(d.goal, newSharedServer(t, "v0")).followsThePage()} {
+		if !strings.Contains(a.Text, "goal_acceptance_unbound: Owner confirmation is required") || !strings.Contains(a.Text, "class blocker was claimed and completed") {
+			t.Errorf("it does not say what was tried: %s", a.Text)
 		}
 	}
 	if _, err := os.Stat(trace); err == nil {
@@ -99,15 +101,15 @@ func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
 	} {
 		t.Run(check, func(t *testing.T) {
 			t.Parallel()
-			d := newDesk(t, newest)
+			d := newInstalledGoal(t, newest)
 			for todo := range d.todos {
-				d.takeLease(todo).done(t)
+				d.takeLease(todo).OK(t)
 			}
 			d.move(cutoverTo("file:")...)
 			d.wrap(`case "$*" in *readers-` + c.command + `*) "$real" "$@" | sed '` + c.edit + `'; exit; esac; exec "$real" "$@"`)
 			a, report := rehearse(t, d.root, goalID, d.path, "--arms", "sqlite")
-			if a.exit != 4 || report == nil || report.OddArm != "" || !strings.HasSuffix(report.First.Field, c.field) {
-				t.Fatalf("%d %s", a.exit, a.text)
+			if a.Exit != 4 || report == nil || report.OddArm != "" || !strings.HasSuffix(report.First.Field, c.field) {
+				t.Fatalf("%d %s", a.Exit, a.Text)
 			}
 			var failing []string
 			for _, v := range report.Verdicts {

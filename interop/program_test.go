@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // built is this program as it is used, and broken is it with the seam that can stop
@@ -32,15 +32,15 @@ func build(name string, flags ...string) (string, error) {
 func program(t testing.TB, get func() (string, error)) string {
 	t.Helper()
 	path, err := get()
-	must(t, err)
+	clitest.Must(t, err)
 	return path
 }
 
 // lockWait outlasts the 30 s that LoopX may wait under a lock of its own.
 const lockWait = "--lock-timeout=40s"
 
-// lineOf is a command line of this program for the Goal, with LoopX as its prober.
-func (g goal) lineOf(program string, words ...string) []string {
+// migrateArgv is a command line of this program for the Goal, with LoopX as its prober.
+func (g goal) migrateArgv(program string, words ...string) []string {
 	global := []string{program, "--runtime-root", g.runtime(), "--registry", g.registry(), "--goal-id", goalID,
 		"--loopx", installed.loopx, "--output", "json", lockWait}
 	if !fixture.Long() { // each check starts a Node.js, and these tests have LoopX list the Goal themselves
@@ -50,68 +50,44 @@ func (g goal) lineOf(program string, words ...string) []string {
 }
 
 // migrate runs a command that needs no --execute.
-func (g goal) migrate(words ...string) answer {
+func (g goal) migrate(words ...string) clitest.Result {
 	g.t.Helper()
-	return command(g.t, nil, g.lineOf(program(g.t, built), words...)...)
+	return testHost(g.t).RunJSON(g.migrateArgv(program(g.t, built), words...)...)
 }
 
 // preview runs a command without --execute and returns the line it prints to be run.
 func (g goal) preview(get func() (string, error), words ...string) []string {
 	g.t.Helper()
-	return command(g.t, nil, g.lineOf(program(g.t, get), words...)...).done(g.t).next(g.t)
+	return testHost(g.t).RunJSON(g.migrateArgv(program(g.t, get), words...)...).OK(g.t).Next(g.t)
 }
 
-// next is the line that an answer says to run next.
-func (a answer) next(t testing.TB) []string {
-	t.Helper()
-	list, _ := a.at("next", "argv").([]any)
-	if len(list) == 0 {
-		t.Fatalf("%q printed no line to run next: %s", a.argv, a.text)
-	}
-	argv := make([]string, len(list))
-	for i, word := range list {
-		argv[i], _ = word.(string)
-	}
-	return argv
-}
-
-// signed is that line with owner and reason filled in, which one that accepts holds leaves open.
-func (a answer) signed(t testing.TB) []string {
-	t.Helper()
-	line := a.next(t)
-	for i, word := range line {
-		line[i] = strings.NewReplacer("YOUR NAME", "ops", "THE REASON", "all were stopped").Replace(word)
-	}
-	return line
-}
-
-// do previews a command and runs the line it prints.
-func (g goal) do(words ...string) answer {
+// previewAndExecute previews a command and runs the line it prints.
+func (g goal) previewAndExecute(words ...string) clitest.Result {
 	g.t.Helper()
-	return command(g.t, nil, g.preview(built, words...)...).done(g.t)
+	return testHost(g.t).RunJSON(g.preview(built, words...)...).OK(g.t)
 }
 
 // forward goes all the way, step by step.
 func (g goal) forward() {
 	g.t.Helper()
-	g.do("freeze", "--to", "sqlite:")
+	g.previewAndExecute("freeze", "--to", "sqlite:")
 	for _, step := range []string{"import", "compare", "promote"} {
-		g.do(step)
+		g.previewAndExecute(step)
 	}
 }
 
 // authority is the row of the table of authorities that applies.
-func (g goal) authority() (row string, a answer) {
+func (g goal) authority() (row string, a clitest.Result) {
 	g.t.Helper()
 	a = g.migrate("inspect")
-	return a.is("facts", "authority", "row"), a
+	return a.Str("facts", "authority", "row"), a
 }
 
-// sound demands that this program finds nothing wrong with what LoopX wrote: the
+// verifyAll demands that this program finds nothing wrong with what LoopX wrote: the
 // store in full, and the record of the migration against both sides.
-func (g goal) sound(store string) {
+func (g goal) verifyAll(store string) {
 	g.t.Helper()
-	g.migrate("verify", store).done(g.t)
-	g.migrate("manifest", "verify").done(g.t)
-	g.migrate("status").done(g.t)
+	g.migrate("verify", store).OK(g.t)
+	g.migrate("manifest", "verify").OK(g.t)
+	g.migrate("status").OK(g.t)
 }

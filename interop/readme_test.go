@@ -6,34 +6,33 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // terminal is a shell in tmux, 80 columns wide.
 type terminal struct {
-	t      *testing.T
+	t      testing.TB
 	socket string
 }
 
-func openTerminal(t *testing.T, folder string, env []string) terminal {
-	term := terminal{t, filepath.Join(t.TempDir(), "tmux")}
-	cmd := exec.Command("tmux", "-u", "-f", os.DevNull, "-S", term.socket, "new", "-d", "-x", "80", "-y", "100", "-c", folder, "env", "PS1=$ ", "sh")
-	cmd.Env = append(os.Environ(), env...)
-	must(t, cmd.Run())
-	t.Cleanup(func() { term.tmux("kill-server") })
+func openTerminal(h clitest.Host) terminal {
+	term := terminal{h.T, filepath.Join(publicDir(h.T), "tmux")}
+	h.Bare = false // a login has a locale and other variables
+	h.Run("tmux", "-u", "-f", os.DevNull, "-S", term.socket, "new", "-d", "-x", "80", "-y", "100", "-c", h.Dir, "env", "PS1=$ ", "sh").OK(h.T)
+	h.T.Cleanup(func() { term.tmux("kill-server") })
 	return term
 }
 
 func (term terminal) tmux(words ...string) string {
 	term.t.Helper()
-	out, err := exec.Command("tmux", append([]string{"-u", "-S", term.socket}, words...)...).Output()
-	must(term.t, err)
-	return string(out)
+	return clitest.Local(term.t).Run(append([]string{"tmux", "-u", "-S", term.socket}, words...)...).OK(term.t).Stdout
 }
 
 // await returns the screen once its last line ends with a text.
@@ -62,9 +61,7 @@ func (term terminal) awaitMatch(matches func(screen, text string) bool, text str
 
 // oldProjects is a home whose Goals old releases of LoopX have worked on for an afternoon.
 type oldProjects struct {
-	t    *testing.T
-	home string
-	env  []string
+	clitest.Host
 	// leased is the Todo of shop whose lease is still running.
 	leased string
 }
@@ -74,47 +71,37 @@ var (
 	longText = "[P1] " + strings.Repeat("Describe every step. ", 30) + "The end."
 )
 
-func (o oldProjects) try(path, project string, words ...string) (string, error) {
-	cmd := exec.Command(path, words...)
-	cmd.Dir, cmd.Env = filepath.Join(o.home, project), append(os.Environ(), o.env...)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+func (o oldProjects) loopx(path, project string, words ...string) string {
+	o.T.Helper()
+	return o.project(project).Run(slices.Concat([]string{path}, words, []string{"--goal-id", project})...).OK(o.T).Text
 }
 
-func (o oldProjects) loopx(path, project string, words ...string) string {
-	o.t.Helper()
-	out, err := o.try(path, project, append(words, "--goal-id", project)...)
-	if err != nil {
-		o.t.Fatalf("%v: %v\n%s", words, err, out)
-	}
-	return out
-}
+func (o oldProjects) project(name string) clitest.Host { return o.In(filepath.Join(o.Home, name)) }
 
 func todoAddWords(text string) []string {
 	return []string{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", text}
 }
 
 func (o oldProjects) stateFile(project string) string {
-	return filepath.Join(o.home, project, ".codex", "goals", project, "ACTIVE_GOAL_STATE.md")
+	return filepath.Join(o.Home, project, ".codex", "goals", project, "ACTIVE_GOAL_STATE.md")
 }
 
 func (o oldProjects) edit(path, pattern, replacement string) {
-	o.t.Helper()
+	o.T.Helper()
 	text, err := os.ReadFile(path)
-	must(o.t, err)
-	must(o.t, os.WriteFile(path, regexp.MustCompile(pattern).ReplaceAll(text, []byte(replacement)), 0o600))
+	clitest.Must(o.T, err)
+	clitest.Must(o.T, os.WriteFile(path, regexp.MustCompile(pattern).ReplaceAll(text, []byte(replacement)), 0o600))
 }
 
 func workForAnAfternoon(t *testing.T) oldProjects {
-	o := oldProjects{t: t, home: t.TempDir()}
-	o.env = []string{"HOME=" + o.home, "TMPDIR=" + filepath.Join(installed.home, "tmp"), "PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}
+	o := oldProjects{Host: hostWithHome(t).With("PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH"))}
 	releases := map[string]string{"blog": earlier("0.5.2"), "shop": earlier("1.2.0"), "thesis": earlier("1.2.0")}
 	run := func(project string, words ...string) string { return o.loopx(releases[project], project, words...) }
 	add := func(project, text string) string {
 		return regexp.MustCompile(`todo_[0-9a-f]{12}`).FindString(run(project, todoAddWords(text)...))
 	}
 	begin := func(project string) {
-		must(t, os.Mkdir(filepath.Join(o.home, project), 0o700))
+		clitest.Must(t, os.Mkdir(filepath.Join(o.Home, project), 0o700))
 		run(project, "bootstrap", "--project", ".", "--objective", "Ship it")
 	}
 
@@ -136,14 +123,14 @@ func workForAnAfternoon(t *testing.T) oldProjects {
 
 // snapshot returns a function that puts the home back as it is now.
 func (o oldProjects) snapshot() (restore func()) {
-	saved := o.t.TempDir()
-	must(o.t, os.CopyFS(saved, os.DirFS(o.home)))
-	return func() { must(o.t, errors.Join(os.RemoveAll(o.home), os.CopyFS(o.home, os.DirFS(saved)))) }
+	saved := o.T.TempDir()
+	clitest.Must(o.T, os.CopyFS(saved, os.DirFS(o.Home)))
+	return func() { clitest.Must(o.T, errors.Join(os.RemoveAll(o.Home), os.CopyFS(o.Home, os.DirFS(saved)))) }
 }
 
 // expireLease lets the running lease end at a time, unreleased.
 func (o oldProjects) expireLease(at time.Time) {
-	o.edit(filepath.Join(o.home, ".codex", "loopx", "goals", "shop", "task-leases", o.leased+".json"),
+	o.edit(filepath.Join(o.Home, ".codex", "loopx", "goals", "shop", "task-leases", o.leased+".json"),
 		`"expires_at": "[^"]*"`, `"expires_at": "`+at.UTC().Format(time.RFC3339)+`"`)
 }
 
@@ -151,7 +138,7 @@ func (o oldProjects) expireLease(at time.Time) {
 func (o oldProjects) answerTwice(command string, afterwards func(terminal)) string {
 	// On a busy machine the default limit of the downtime would undo a move now and then.
 	const limit = " --max-stall 5m"
-	term := openTerminal(o.t, o.home, o.env)
+	term := openTerminal(o.In(o.Home))
 	term.await("$")
 	term.tmux("send", command+limit, "Enter")
 	term.await("Enter: as listed]")
@@ -163,9 +150,9 @@ func (o oldProjects) answerTwice(command string, afterwards func(terminal)) stri
 }
 
 // firstBlock is the first code block of a language in a page that contains a text.
-func firstBlock(t *testing.T, page, language, containing string) string {
+func firstBlock(t testing.TB, page, language, containing string) string {
 	text, err := os.ReadFile(filepath.Join("..", page))
-	must(t, err)
+	clitest.Must(t, err)
 	for block := range strings.SplitSeq(string(text), "```") {
 		if body, is := strings.CutPrefix(block, language+"\n"); is && strings.Contains(body, containing) {
 			return strings.TrimSpace(body)
@@ -181,9 +168,7 @@ func TestREADMEOpening(t *testing.T) {
 	t.Parallel()
 	o := workForAnAfternoon(t)
 	loopxError, shown := firstBlock(t, "README.md", "text", "Canonical"), firstBlock(t, "README.md", "console", "")
-	if out, err := o.try(installed.loopx, "shop", append(todoAddWords("Too early"), "--goal-id", "shop")...); err == nil || !strings.Contains(out, loopxError) {
-		t.Fatalf("README shows the error %q, and LoopX says (%v)\n%s", loopxError, err, out)
-	}
+	o.project("shop").Shell("loopx todo add --goal-id shop --role agent --task-class advancement_task --text 'Too early'").Want(t, 1).WantMatch(t, regexp.QuoteMeta(loopxError))
 	typed, _, _ := strings.Cut(strings.TrimPrefix(shown, "$ "), "\n")
 	restore := o.snapshot()
 
@@ -198,9 +183,7 @@ func TestREADMEOpening(t *testing.T) {
 	restore()
 	for _, project := range projects {
 		o.expireLease(time.Now().Add(2 * time.Second))
-		if out, err := o.try("/bin/sh", project, "-c", firstBlock(t, "docs/migrate-legacy.md", "sh", "--yes")+" --max-stall 5m"); err != nil {
-			t.Errorf("the manual's script in %s: %v\n%s", project, err, out)
-		}
+		o.project(project).Sh(firstBlock(t, "docs/migrate-legacy.md", "sh", "--yes") + " --max-stall 5m")
 	}
 
 	restore()
@@ -236,14 +219,14 @@ func requireREADMEScreen(t *testing.T, term terminal, command string) {
 
 func TestREADMERehearsal(t *testing.T) { // not parallel: the terminal waits only three minutes
 	o := workForAnAfternoon(t)
-	requireREADMEScreen(t, openTerminal(t, filepath.Join(o.home, "thesis"), o.env), "rehearse")
+	requireREADMEScreen(t, openTerminal(o.project("thesis")), "rehearse")
 }
 
 func TestREADMERollback(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
-	g.do(cutoverTo("sqlite")...)
-	g.add("later-work").done(t)
+	g.previewAndExecute(cutoverTo("sqlite")...)
+	g.add("later-work").OK(t)
 	env := []string{"HOME=" + g.root, "TMPDIR=" + filepath.Join(installed.home, "tmp"), "PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}
-	requireREADMEScreen(t, openTerminal(t, filepath.Join(g.root, "project"), env), "rollback")
+	requireREADMEScreen(t, openTerminal(testHost(t).In(filepath.Join(g.root, "project")).With(env...)), "rollback")
 }

@@ -9,21 +9,22 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
 // registers does as LoopX's instructions tell a new agent, and checks what they tell it to check.
-func (p *pair) registers(agent string) answer {
-	p.t.Helper()
-	a := p.asAgent("register-agent", "--agent-id", agent, "--require-new", "--execute").done(p.t)
-	if a.at("written") != true || a.at("registration_readback", "verified") != true {
-		p.t.Fatalf("register-agent: %.2000s", a.text)
+func (p *pair) registers(agent string) clitest.Result {
+	p.T.Helper()
+	a := p.asAgent("register-agent", "--agent-id", agent, "--require-new", "--execute").OK(p.T)
+	if a.At("written") != true || a.At("registration_readback", "verified") != true {
+		p.T.Fatalf("register-agent: %.2000s", a.Text)
 	}
 	return a
 }
 
-func (p *pair) asksForTurn(agent string) answer {
-	p.t.Helper()
+func (p *pair) asksForTurn(agent string) clitest.Result {
+	p.T.Helper()
 	return p.asAgent("quota", "should-run", "--agent-id", agent)
 }
 
@@ -37,30 +38,30 @@ func TestInteropAnAgentRegistersOnAJoinedHost(t *testing.T) {
 			t.Parallel()
 			p := newPair(t)
 			prepare(p)
-			told := p.registers("codex-1").text
+			told := p.registers("codex-1").Text
 			turn := p.asksForTurn("codex-1")
-			if turn.is("decision") != "run" || strings.Contains(told+turn.text, "Goal "+goalID+": ") {
-				t.Fatalf("the new agent: %.1500s\n%s", turn.text, turn.text[max(0, len(turn.text)-500):])
+			if turn.Str("decision") != "run" || strings.Contains(told+turn.Text, "Goal "+goalID+": ") {
+				t.Fatalf("the new agent: %.1500s\n%s", turn.Text, turn.Text[max(0, len(turn.Text)-500):])
 			}
-			if a := p.desk.tool("grants").done(t); !strings.Contains(fmt.Sprint(a.at("facts", "hosts")), "registered_agents:[codex-1]") {
-				t.Errorf("grants does not say which host asked: %s", a.text)
+			if a := p.desk.migrate("grants").OK(t); !strings.Contains(fmt.Sprint(a.At("facts", "hosts")), "registered_agents:[codex-1]") {
+				t.Errorf("grants does not say which host asked: %s", a.Text)
 			}
 			if fixture.Long() {
-				todo := p.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Oil the chain", "--task-class", "advancement_task").done(t).is("todo_id")
-				p.asAgent(acquireLease(todo, "codex-1")...).done(t)
-				if a := p.desk.run("sh", "-c", `cd && exec "$0" --format=json quota should-run --agent-id codex-1 --goal-id `+goalID, installed.loopx); a.is("decision") != "run" {
-					t.Errorf("outside the serving host's project: %.1500s", a.text)
+				todo := p.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Oil the chain", "--task-class", "advancement_task").OK(t).Str("todo_id")
+				p.asAgent(acquireLease(todo, "codex-1")...).OK(t)
+				if a := p.desk.RunJSON("sh", "-c", `cd && exec "$0" --format=json quota should-run --agent-id codex-1 --goal-id `+goalID, installed.loopx); a.Str("decision") != "run" {
+					t.Errorf("outside the serving host's project: %.1500s", a.Text)
 				}
 			}
 
-			p.desk.loopx("configure-goal", "--goal-id", goalID, "--registered-agent", "ana", "--registered-agent", "ben", "--execute").done(t)
-			told = p.registers("codex-1").text
+			p.desk.loopx("configure-goal", "--goal-id", goalID, "--registered-agent", "ana", "--registered-agent", "ben", "--execute").OK(t)
+			told = p.registers("codex-1").Text
 			turn = p.asksForTurn("codex-1")
 			if name == "exec" { // only the hook runs at the end of a command
-				told = turn.text
+				told = turn.Text
 			}
-			if turn.at("should_run") != false || !strings.Contains(told, "the owner has removed it") || !strings.Contains(told, "on the serving host") {
-				t.Errorf("an agent that the owner removed: %.1500s\n%s", turn.text, told[max(0, len(told)-500):])
+			if turn.At("should_run") != false || !strings.Contains(told, "the owner has removed it") || !strings.Contains(told, "on the serving host") {
+				t.Errorf("an agent that the owner removed: %.1500s\n%s", turn.Text, told[max(0, len(told)-500):])
 			}
 		})
 	}
@@ -71,8 +72,8 @@ func TestLongAnAgentRegistersInAShellUnderExec(t *testing.T) {
 	t.Parallel()
 	desk, laptop, _, _ := joinedTeam(t)
 	register := "loopx register-agent --agent-id codex-1 --require-new --execute" + onShop
-	laptop.run("loopx-migrate exec -- sh -c '" + register + " && loopx " + acquires(desk.firstTodo(), "codex-1", "3600") + "'")
-	laptop.expect("loopx-migrate exec -- sh -c 'sed -i \"s/^## Non-Goals/&\\n- Mine./\" "+stateFile+" && while grep -q Mine. "+stateFile+"; do sleep 0.1; done'",
+	laptop.Sh("loopx-migrate exec -- sh -c '" + register + " && loopx " + acquires(desk.firstTodo(), "codex-1", "3600") + "'")
+	laptop.Expect("loopx-migrate exec -- sh -c 'sed -i \"s/^## Non-Goals/&\\n- Mine./\" "+stateFile+" && while grep -q Mine. "+stateFile+"; do sleep 0.1; done'",
 		0, "replaced this host's prose", filepath.Join("service", "replaced"))
 }
 
@@ -85,15 +86,15 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 			desk, laptop := newTeam(t)
 			address, _ := desk.serve(old, "127.0.0.1:0")
 			desk.invite(old, "laptop", address, laptop)
-			laptop.run("mkdir " + shop + " && cd " + shop + " && " + joins)
+			laptop.Sh("mkdir " + shop + " && cd " + shop + " && " + joins)
 			register, turn := "register-agent --goal-id shop --agent-id codex-1 --execute", underExec+"quota should-run --agent-id codex-1"+onShop
-			laptop.run(underExec + register)
-			laptop.expect(turn+" 2>&1 >/dev/null; true", 0, "Ask the owner to run `loopx "+register+"` on the serving host")
-			desk.run("loopx " + register)
-			if said := laptop.run(turn + " 2>&1 >/dev/null"); said != "" {
+			laptop.Sh(underExec + register)
+			laptop.Expect(turn+" 2>&1 >/dev/null; true", 0, "Ask the owner to run `loopx "+register+"` on the serving host")
+			desk.Sh("loopx " + register)
+			if said := laptop.Sh(turn + " 2>&1 >/dev/null"); said != "" {
 				t.Errorf("after the owner has registered it: %s", said)
 			}
-			laptop.run(underExec + acquires(desk.firstTodo(), "codex-1", "3600"))
+			laptop.Sh(underExec + acquires(desk.firstTodo(), "codex-1", "3600"))
 		})
 	}
 }
@@ -101,23 +102,23 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 func TestLongTheOwnerSeesWhatLeavesAndWhatDoesNotArrive(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, _ := joinedTeam(t)
-	desk.expect("loopx-migrate invite bench --address "+address+" > /dev/null", 0,
+	desk.Expect("loopx-migrate invite bench --address "+address+" > /dev/null", 0,
 		"bench will be able to read the Goal's whole history", "all prose of the state file and all validation commands", "keeps them")
 
 	const guard = "/api/v1 is frozen: change no route under it"
-	replaceIn(t, filepath.Join(desk.project, ".loopx", "registry.json"), `"guards": [`, `"notes_dir": "/srv/notes", "guards": ["`+guard+`",`)
-	desk.run("loopx semantic-preference agent remember --agent-id ana --key loads --statement 'Lift slowly' --source-ref chat:1 --source-quote slowly " +
+	replaceIn(t, filepath.Join(desk.Dir, ".loopx", "registry.json"), `"guards": [`, `"notes_dir": "/srv/notes", "guards": ["`+guard+`",`)
+	desk.Sh("loopx semantic-preference agent remember --agent-id ana --key loads --statement 'Lift slowly' --source-ref chat:1 --source-quote slowly " +
 		"--expected-revision none --operation-id loads --execute" + onShop)
-	desk.run("loopx todo add --role agent --text Long --validation-command 'true " + strings.Repeat("x", 17<<10) + "'" + onShop)
-	last := strings.TrimSpace(desk.run("echo '- Tests first.' >> " + stateFile + " && wc -l < " + stateFile))
-	desk.expect("loopx-migrate status", 0, "Joined hosts do not get notes_dir, because", "do not get remembered instructions",
+	desk.Sh("loopx todo add --role agent --text Long --validation-command 'true " + strings.Repeat("x", 17<<10) + "'" + onShop)
+	last := strings.TrimSpace(desk.Sh("echo '- Tests first.' >> " + stateFile + " && wc -l < " + stateFile))
+	desk.Expect("loopx-migrate status", 0, "Joined hosts do not get notes_dir, because", "do not get remembered instructions",
 		"the service carries commands of up to 16 KiB", last+" of the state file, because each host writes its own")
-	laptop.expect(underExec+"--format json quota should-run --agent-id ben"+onShop, 0, guard)
+	laptop.Expect(underExec+"--format json quota should-run --agent-id ben"+onShop, 0, guard)
 
-	desk.run("echo '<<<<<<< HEAD' >> " + stateFile)
-	desk.expect("loopx-migrate status", 0, "No change to the prose reaches joined hosts, because the state file has a merge conflict in line")
+	desk.Sh("echo '<<<<<<< HEAD' >> " + stateFile)
+	desk.Expect("loopx-migrate status", 0, "No change to the prose reaches joined hosts, because the state file has a merge conflict in line")
 
-	laptop.run("sed -i 's/^## Non-Goals/&\\n- Mine./' " + stateFile)
-	desk.run("sed -i '$d' " + stateFile)
-	laptop.expect("loopx-migrate status 2>&1 > /dev/null", 0, "Goal shop: the serving host's version replaced this host's prose. A copy is in "+laptop.home)
+	laptop.Sh("sed -i 's/^## Non-Goals/&\\n- Mine./' " + stateFile)
+	desk.Sh("sed -i '$d' " + stateFile)
+	laptop.Expect("loopx-migrate status 2>&1 > /dev/null", 0, "Goal shop: the serving host's version replaced this host's prose. A copy is in "+laptop.Home)
 }

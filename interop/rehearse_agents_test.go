@@ -4,9 +4,10 @@ package interop
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 func TestLongRehearsalWhileAgentsWork(t *testing.T) {
@@ -20,34 +21,34 @@ func TestLongRehearsalWhileAgentsWork(t *testing.T) {
 			if seed%3 == 0 {
 				store = "file"
 			}
-			j.inProject(j.followPreview(cutoverTo(store)...)...).done(t)
-			needsLease := j.ask("handoff-mode", "show").done(t).is("handoff_mode") == "hard_lease"
+			j.RunJSON(j.followPreview(cutoverTo(store)...)...).OK(t)
+			needsLease := j.ask("handoff-mode", "show").OK(t).Str("handoff_mode") == "hard_lease"
 			a := j.rehearseWhile(func() {
 				for _, agent := range j.agents {
 					j.ask("quota", "should-run", "--agent-id", agent)
 				}
 				if !onlyPolls {
-					j.workOn(j.addAgentTodo("--task-class", "advancement_task").done(t).is("todo_id"), j.agents[0], needsLease)
+					j.workOn(j.addAgentTodo("--task-class", "advancement_task").OK(t).Str("todo_id"), j.agents[0], needsLease)
 					j.ask("refresh-state", "--agent-id", j.agents[0])
 				}
-			}).done(t)
-			source := func(name string) any { return a.at("facts", "rehearsal", "source", name) }
+			}).OK(t)
+			source := func(name string) any { return a.At("facts", "rehearsal", "source", name) }
 			t.Logf("commits meanwhile: %v", source("commits_meanwhile"))
 			if source("tree_before") == source("tree_after") || (source("commits_meanwhile") == nil) != onlyPolls {
-				t.Errorf("the result does not show the agents' work: %v", a.at("facts", "rehearsal", "source"))
+				t.Errorf("the result does not show the agents' work: %v", a.At("facts", "rehearsal", "source"))
 			}
 		})
 	}
 }
 
 // rehearseWhile repeats the agents' loop until a rehearsal has answered.
-func (j *journey) rehearseWhile(loop func()) answer {
+func (j *journey) rehearseWhile(loop func()) clitest.Result {
 	loop() // LoopX is then running when the Goal is copied
-	p := start(j.t, j.env, "env", "-C", j.project, "loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m", "rehearse", "--operations=6")
+	p := j.Start("loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m", "rehearse", "--operations=6")
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); loop() {
-		if output, err := os.Stat(p.stdout); err != nil || output.Size() > 0 {
+		if p.HasEnded() {
 			break
 		}
 	}
-	return p.wait(j.t)
+	return p.WaitJSON()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -21,14 +22,14 @@ import (
 func smallGoal(b *testing.B) goal {
 	g := goal{b, b.TempDir(), fixture.SHA256([]byte(goalID))}
 	project := filepath.Join(g.root, "project")
-	must(b, os.Mkdir(project, 0o700))
+	clitest.Must(b, os.Mkdir(project, 0o700))
 	for _, words := range [][]string{
 		{"bootstrap", "--project", project, "--objective", "Ship it"},
 		{"register-agent", "--agent-id", "ana", "--execute"},
 		{"register-agent", "--agent-id", "ben", "--execute"},
 		{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Paint the crane"},
 	} {
-		command(b, nil, g.lineBy(installed.loopx, words...)...).done(b)
+		testHost(b).RunJSON(g.releaseArgv(installed.loopx, words...)...).OK(b)
 	}
 	return g
 }
@@ -41,7 +42,7 @@ func (g goal) rehearsal(program, arms string) *exec.Cmd {
 
 func (g goal) timeRehearsal(program, arms string) perf.Cost {
 	cost, err := perf.Run(g.rehearsal(program, arms))
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	return cost
 }
 
@@ -52,8 +53,8 @@ func BenchmarkInteropRehearsal(b *testing.B) {
 			g, now, then := smallGoal(b), program(b, built), released.Program(b, "d93e460b", "loopx-migrate")
 			var ours, earlier spent // not perf.Run, whose watch of the memory takes a share of a busy processor
 			for b.Loop() {
-				ours.on(b, func() { must(b, g.rehearsal(now, arms).Run()) })
-				earlier.on(b, func() { must(b, g.rehearsal(then, arms).Run()) })
+				ours.on(b, func() { clitest.Must(b, g.rehearsal(now, arms).Run()) })
+				earlier.on(b, func() { clitest.Must(b, g.rehearsal(then, arms).Run()) })
 			}
 			b.ReportMetric(ours.clock.Seconds()/float64(b.N), "s")
 			b.ReportMetric(earlier.clock.Seconds()/float64(b.N), "s-0.6.0")
@@ -82,16 +83,16 @@ func BenchmarkInteropRehearsalGrowth(b *testing.B) {
 func (g goal) repeatLastCommit(length authority.Cursor) {
 	ctx := g.t.Context()
 	s, err := store.Opener{}.Open(ctx, side.Ref{Kind: authority.KindSQLite, Goal: goalID, Path: g.database(), Access: side.AccessWrite})
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	head, err := s.Load(ctx)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	page, err := s.Scan(ctx, head.Cursor-1, 1)
-	must(g.t, err)
+	clitest.Must(g.t, err)
 	last := page.Transactions[0]
 	for at := (authority.Applied{Cursor: head.Cursor, Revision: head.Revision}); at.Cursor < length; {
 		at, err = s.Commit(ctx, authority.CommitRequest{Expected: at.Revision, OperationID: fmt.Sprint("again-", at.Cursor),
 			Events: last.Events, Projection: last.Projection, Receipts: last.Receipts})
-		must(g.t, err)
+		clitest.Must(g.t, err)
 	}
-	must(g.t, s.Close())
+	clitest.Must(g.t, s.Close())
 }

@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -73,23 +72,23 @@ func TestLongRehearsalMissesAFaultBetweenTwoStatements(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t)
 	c.plant(t, readsWithoutSnapshot)
-	a, _ := newDesk(t, newest).rehearsesWith(t, c.program, "postgresql")
-	a.done(t)
+	a, _ := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "postgresql")
+	a.OK(t)
 }
 
 // Both local stores of a later release answer a retry as LoopX 1.2.0 did. The adapter sets a column that its schema lacks.
 func TestLongRehearsalShowsAWeaknessThatReturnsAndTheServersError(t *testing.T) {
 	t.Parallel()
-	d, c := newDesk(t, newest), newCheckout(t)
+	d, c := newInstalledGoal(t, newest), newCheckout(t)
 	c.plant(t, fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"))
 	c.plant(t, fault("sqlite", "no replay", "", `if (replayResult) {`, `if (false) {`))
 	c.plant(t, fault("file", "no replay", "", `if (canonicalAuthorityBytes(intendedBody)`, `if (false && canonicalAuthorityBytes(intendedBody)`))
 	c.plant(t, fault("postgresql", "no such column", "", "updated_at = transaction_timestamp()", "updated_by = current_user"))
-	screen, _ := exec.Command(program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--loopx", c.program,
-		"rehearse", "--operations=1", "--arms=file,postgresql").CombinedOutput()
+	screen := testHost(t).Run(program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--loopx", c.program,
+		"rehearse", "--operations=1", "--arms=file,postgresql")
 	t.Logf("%s", screen)
 	for _, want := range []string{"rehearsal_failed", "LoopX 2.4.1", "a retry of the newest commit", "loopx_store_writes of arm file", `column "updated_by"`} {
-		if !strings.Contains(strings.Join(strings.Fields(string(screen)), " "), want) {
+		if !strings.Contains(screen.Unwrapped(), want) {
 			t.Errorf("the screen lacks %q", want)
 		}
 	}

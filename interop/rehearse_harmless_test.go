@@ -50,29 +50,29 @@ func TestRehearsalPassesHarmlessChanges(t *testing.T) {
 	for _, change := range harmlessChanges {
 		c.plant(t, change)
 	}
-	a, report := newDesk(t, newest).rehearsesWith(t, c.program, "file,postgresql")
-	if got := storeChecks(report); a.exit != 0 || got != allStoreChecks || len(uncheckedStoreCode(report)) > 0 {
-		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.exit, got, report.First, report.NotChecked)
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "file,postgresql")
+	if got := storeChecks(report); a.Exit != 0 || got != allStoreChecks || len(uncheckedStoreCode(report)) > 0 {
+		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.Exit, got, report.First, report.NotChecked)
 	}
-	if n := strings.Count(a.text, "known weakness: "); n != 2 {
+	if n := strings.Count(a.Text, "known weakness: "); n != 2 {
 		t.Errorf("%d known weaknesses are noted, want the two of the PostgreSQL adapter", n)
 	}
 }
 
 func TestLongRehearsalPassesWithALaterRelease(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, newest)
+	d := newInstalledGoal(t, newest)
 	d.release, d.path = "2.4.1", withScopes(t)
-	d.addTodo().done(t)
+	d.addTodo().OK(t)
 	a, report := d.rehearsesWith(t, d.path, "file,postgresql")
-	if got := storeChecks(report); a.exit != 0 || got != allStoreChecks {
-		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.exit, got, report.First, report.NotChecked)
+	if got := storeChecks(report); a.Exit != 0 || got != allStoreChecks {
+		t.Errorf("exit status %d, passed %s; first %+v, not checked %v", a.Exit, got, report.First, report.NotChecked)
 	}
 }
 
 func TestLongRehearsalInstallsNothingInAGivenServer(t *testing.T) {
 	t.Parallel()
-	d, c, s := newDesk(t, newest), newCheckout(t), newSharedServer(t, "v0")
+	d, c, s := newInstalledGoal(t, newest), newCheckout(t), newSharedServer(t, "v0")
 	const objects = `SELECT concat_ws(' ', (SELECT count(*) FROM pg_database), (SELECT count(*) FROM pg_roles),
 		(SELECT count(*) FROM information_schema.columns WHERE table_schema = 'loopx_control_plane'), (SELECT store_identity FROM loopx_control_plane.authority_store_metadata))`
 	before := s.Text(t, objects)
@@ -82,8 +82,8 @@ func TestLongRehearsalInstallsNothingInAGivenServer(t *testing.T) {
 		}
 		a, report := d.rehearsesWith(t, c.program, "postgresql", "--server", s.Cluster.Cluster.URL(s.Name, pgtest.Admin))
 		left := uncheckedStoreCode(report)
-		if a.exit != 0 || !strings.Contains(storeChecks(report), by+" writes postgresql") || len(left) == 0 || left[0].What != "LoopX's PostgreSQL schema" {
-			t.Errorf("%s: exit status %d; first %+v, not checked %v", by, a.exit, report.First, report.NotChecked)
+		if a.Exit != 0 || !strings.Contains(storeChecks(report), by+" writes postgresql") || len(left) == 0 || left[0].What != "LoopX's PostgreSQL schema" {
+			t.Errorf("%s: exit status %d; first %+v, not checked %v", by, a.Exit, report.First, report.NotChecked)
 		}
 	}
 	if after := s.Text(t, objects); after != before {
@@ -94,23 +94,23 @@ func TestLongRehearsalInstallsNothingInAGivenServer(t *testing.T) {
 // LoopX 1.2.0 cannot open a new journal, so the default arms must leave it out even if that LoopX checks nothing.
 func TestPreviewNotesARehearsalWithoutLoopX(t *testing.T) {
 	t.Parallel()
-	d, out := markdownDesk(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
-	d.tool("rehearse", "--no-loopx-check", "--operations=1", "--out", out).done(t)
-	if a := d.tool(cutoverTo("sqlite:", "--writers-stopped", "--rehearsal", out)...); !strings.Contains(a.text, "ran without LoopX") {
-		t.Error(a.text)
+	d, out := installedMarkdownGoal(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
+	d.migrate("rehearse", "--no-loopx-check", "--operations=1", "--out", out).OK(t)
+	if a := d.migrate(cutoverTo("sqlite:", "--writers-stopped", "--rehearsal", out)...); !strings.Contains(a.Text, "ran without LoopX") {
+		t.Error(a.Text)
 	}
 }
 
 func TestLongPreviewNotesARehearsalWithAnotherRelease(t *testing.T) {
 	t.Parallel()
-	d, out := markdownDesk(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
-	d.tool("rehearse", "--operations=1", "--out", out).done(t)
+	d, out := installedMarkdownGoal(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
+	d.migrate("rehearse", "--operations=1", "--out", out).OK(t)
 	preview := cutoverTo("sqlite:", "--writers-stopped", "--rehearsal", out)
-	if a := d.tool(preview...); strings.Contains(a.text, "ran with") {
-		t.Errorf("with the same release: %s", a.text)
+	if a := d.migrate(preview...); strings.Contains(a.Text, "ran with") {
+		t.Errorf("with the same release: %s", a.Text)
 	}
 	d.install(newest)
-	if a := d.tool(preview...); !strings.Contains(a.text, "ran with LoopX 1.2.0, but 2.1.1 is installed") {
-		t.Errorf("after an upgrade: %s", a.text)
+	if a := d.migrate(preview...); !strings.Contains(a.Text, "ran with LoopX 1.2.0, but 2.1.1 is installed") {
+		t.Errorf("after an upgrade: %s", a.Text)
 	}
 }

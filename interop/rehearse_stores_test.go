@@ -6,13 +6,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -22,13 +22,13 @@ type checkout struct{ program, coordination string }
 func newCheckout(t *testing.T) checkout {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
-	must(t, err)
+	clitest.Must(t, err)
 	dir := t.TempDir()
-	must(t, exec.Command("cp", "-a", found[0], dir).Run()) // with their times, so that the bytecode stays valid
+	copyTree(t, found[0], dir) // with their times, so that the bytecode stays valid
 	c := checkout{filepath.Join(dir, "bin", "loopx"), filepath.Join(dir, "loopx", "control_plane", "coordination")}
 	python := filepath.Join(environmentOf(newest), "bin", "python")
 	layFile(t, c.program, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+dir+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
-	must(t, os.Chmod(c.program, 0o700))
+	clitest.Must(t, os.Chmod(c.program, 0o700))
 	return c
 }
 
@@ -37,7 +37,7 @@ func (c checkout) plant(t *testing.T, f storeFault) {
 	t.Helper()
 	path := filepath.Join(c.coordination, f.module)
 	sound, err := os.ReadFile(path)
-	must(t, err)
+	clitest.Must(t, err)
 	text := string(sound)
 	for edit := range slices.Chunk(f.edits, 2) {
 		if n := strings.Count(text, edit[0]); n != 1 {
@@ -45,46 +45,46 @@ func (c checkout) plant(t *testing.T, f storeFault) {
 		}
 		text = strings.Replace(text, edit[0], edit[1], 1)
 	}
-	must(t, os.WriteFile(path, []byte(text), 0o600))
-	t.Cleanup(func() { must(t, os.WriteFile(path, sound, 0o600)) })
+	clitest.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	t.Cleanup(func() { clitest.Must(t, os.WriteFile(path, sound, 0o600)) })
 }
 
 // rehearsesWith rehearses with the shortest workload, and returns the result as it is in the file.
-func (d *desk) rehearsesWith(t *testing.T, loopx, arms string, flags ...string) (answer, *evidence.Rehearsal) {
+func (d *installedGoal) rehearsesWith(t *testing.T, loopx, arms string, flags ...string) (clitest.Result, *evidence.Rehearsal) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "rehearsal.json")
 	argv := []string{program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output", "json", "--loopx", loopx, "rehearse", "--operations", "1", "--out", out}
 	if arms != "" {
 		argv = append(argv, "--arms", arms)
 	}
-	a := command(t, nil, append(argv, flags...)...)
+	a := testHost(t).RunJSON(append(argv, flags...)...)
 	text, err := os.ReadFile(out)
 	if err != nil {
-		t.Fatalf("no result: %d %s", a.exit, a.text)
+		t.Fatalf("no result: %d %s", a.Exit, a.Text)
 	}
 	if bytes.Contains(text, []byte("[P")) {
 		t.Errorf("the result holds the text of a Todo: %s", text)
 	}
-	must(t, evidence.Private{}.Scan("rehearsal.json", text))
+	clitest.Must(t, evidence.Private{}.Scan("rehearsal.json", text))
 	report, err := evidence.DecodeRehearsal(text)
-	must(t, err)
+	clitest.Must(t, err)
 	return a, report
 }
 
 func findsFaults(t *testing.T, faults []storeFault) {
-	d, c := newDesk(t, newest), newCheckout(t)
+	d, c := newInstalledGoal(t, newest), newCheckout(t)
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
 			c.plant(t, f)
 			a, report := d.rehearsesWith(t, c.program, strings.Replace(f.arm, "sqlite", "file", 1)) // the source is in SQLite
 			first, err := json.Marshal(report.First)
-			must(t, err)
+			clitest.Must(t, err)
 			t.Logf("%s: %s", f.name, first)
 			if report.First != nil {
 				delete(report.First.Values, "server")
 			}
-			if a.exit != 4 || report.OddArm != f.arm || !bytes.Contains(first, []byte(f.shows)) || len(report.First.Values) != 2 {
-				t.Errorf("exit status %d: %s", a.exit, a.is("sentence"))
+			if a.Exit != 4 || report.OddArm != f.arm || !bytes.Contains(first, []byte(f.shows)) || len(report.First.Values) != 2 {
+				t.Errorf("exit status %d: %s", a.Exit, a.Str("sentence"))
 			}
 		})
 	}
@@ -128,29 +128,29 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 				continue
 			}
 			t.Run(release+"/"+source, func(t *testing.T) {
-				var d *desk
+				var d *installedGoal
 				arms, want := "", local
 				switch {
 				case source == "markdown" && release <= "1.2.0": // they cannot open a new journal
-					d, want = markdownDesk(t, release), "loopx reads sqlite, loopx writes sqlite"
+					d, want = installedMarkdownGoal(t, release), "loopx reads sqlite, loopx writes sqlite"
 				case source == "markdown":
-					d = markdownDesk(t, release)
+					d = installedMarkdownGoal(t, release)
 				case release == "1.2.0":
-					d = fixtureDesk(t, promotedV0, release)
+					d = installedFixture(t, promotedV0, release)
 				case release < "1.4":
-					d = markdownDesk(t, release)
+					d = installedMarkdownGoal(t, release)
 					d.move(cutoverTo("file:", "--writers-stopped")...)
-					d.addTodo().done(t)
+					d.addTodo().OK(t)
 				default:
-					d = newDesk(t, release)
+					d = newInstalledGoal(t, release)
 				}
 				if release >= "2" {
 					arms, want = "file,sqlite,postgresql", allStoreChecks
 				}
 				a, report := d.rehearsesWith(t, d.path, arms)
 				t.Logf("not checked: %v", report.NotChecked)
-				if got := storeChecks(report); a.exit != 0 || got != want {
-					t.Errorf("exit status %d, passed %s; first %+v: %s", a.exit, got, report.First, a.is("sentence"))
+				if got := storeChecks(report); a.Exit != 0 || got != want {
+					t.Errorf("exit status %d, passed %s; first %+v: %s", a.Exit, got, report.First, a.Str("sentence"))
 				}
 			})
 		}
@@ -162,11 +162,11 @@ func TestLongRehearsalWithMovedStoreModules(t *testing.T) {
 	t.Parallel()
 	later := imitate(t, "2.4.1", "file_authority_store.ts", "journal_store.ts", "SqliteAuthorityStore", "SqliteStore", "postgresql_authority_store.ts", "private_store.ts")
 	modules := filepath.Join(filepath.Dir(filepath.Dir(later)), "lib", "python3", "site-packages", "loopx", "control_plane", "coordination")
-	must(t, os.Rename(filepath.Join(modules, "file_authority_store.ts"), filepath.Join(modules, "journal_store.ts")))
-	must(t, os.Rename(filepath.Join(modules, "postgresql_authority_store.ts"), filepath.Join(modules, "private_store.ts")))
-	a, report := newDesk(t, newest).rehearsesWith(t, later, "file,postgresql")
-	if got := storeChecks(report); a.exit != 0 || got != "gateway reads postgresql, gateway writes postgresql" {
-		t.Errorf("exit status %d, passed %s; first %+v: %s", a.exit, got, report.First, a.is("sentence"))
+	clitest.Must(t, os.Rename(filepath.Join(modules, "file_authority_store.ts"), filepath.Join(modules, "journal_store.ts")))
+	clitest.Must(t, os.Rename(filepath.Join(modules, "postgresql_authority_store.ts"), filepath.Join(modules, "private_store.ts")))
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, later, "file,postgresql")
+	if got := storeChecks(report); a.Exit != 0 || got != "gateway reads postgresql, gateway writes postgresql" {
+		t.Errorf("exit status %d, passed %s; first %+v: %s", a.Exit, got, report.First, a.Str("sentence"))
 	}
 	for arm, why := range map[string]string{"file": "has no control_plane/coordination/file_authority_store.ts", "sqlite": "does not export SqliteAuthorityStore", "postgresql": "the gateway was checked"} {
 		if !slices.ContainsFunc(report.NotChecked, func(n evidence.NotChecked) bool {

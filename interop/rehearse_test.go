@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -23,13 +24,13 @@ func earlier(version string) string {
 
 // rehearse rehearses a Goal with a LoopX that works on the copies, and sees that the source is
 // left alone to the byte. The report is nil without one.
-func rehearse(t *testing.T, dir, goal, loopx string, words ...string) (answer, *evidence.Rehearsal) {
+func rehearse(t *testing.T, dir, goal, loopx string, words ...string) (clitest.Result, *evidence.Rehearsal) {
 	t.Helper()
 	out, tmp := filepath.Join(t.TempDir(), "rehearsal.json"), t.TempDir() // other tests rehearse meanwhile
 	line := append([]string{program(t, built), "--goal-id", goal, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
 		"--loopx", loopx, "--output", "json", lockWait, "rehearse", "--operations", "1", "--out", out}, words...)
 	before := fixture.TreeHash(t, dir)
-	a := command(t, []string{"TMPDIR=" + tmp}, line...)
+	a := testHost(t).With("TMPDIR=" + tmp).RunJSON(line...)
 	fixture.Unchanged(t, dir, before)
 	if left, err := filepath.Glob(filepath.Join(tmp, "loopx-migrate-rehearsal-*")); err != nil || len(left) > 0 {
 		t.Errorf("copies are left: %v, %v", left, err)
@@ -38,9 +39,9 @@ func rehearse(t *testing.T, dir, goal, loopx string, words ...string) (answer, *
 	if os.IsNotExist(err) {
 		return a, nil
 	}
-	must(t, err)
+	clitest.Must(t, err)
 	report, err := evidence.DecodeRehearsal(text)
-	must(t, err)
+	clitest.Must(t, err)
 	return a, report
 }
 
@@ -65,8 +66,8 @@ func TestRehearsalWithLoopX(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, report := rehearse(t, fixture.Copy(t, name), c.goal, installed.loopx, "--arms", c.arms)
-			if a.exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != "2.1.1" {
-				t.Fatalf("%d %s", a.exit, a.text)
+			if a.Exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != "2.1.1" {
+				t.Fatalf("%d %s", a.Exit, a.Text)
 			}
 			if reads, works := strings.Join(checked(report, "loopx_reads"), " "), strings.Join(checked(report, "loopx_works"), " "); reads != c.reads || works != c.works {
 				t.Errorf("LoopX read %q and worked on %q", reads, works)
@@ -87,14 +88,14 @@ func TestRehearsalNamesALoopXThatDiffers(t *testing.T) {
 	t.Parallel()
 	spoilt := filepath.Join(t.TempDir(), "loopx")
 	script := "#!/bin/sh\n'" + installed.loopx + "' \"$@\" | sed 's/\"claimed_by\":\"agent-south\"/\"claimed_by\":\"agent-north\"/g'\n"
-	must(t, os.WriteFile(spoilt, []byte(script), 0o700))
+	clitest.Must(t, os.WriteFile(spoilt, []byte(script), 0o700))
 	for name, loopx := range map[string]string{"another claim": spoilt, "LoopX 0.5.2": earlier("0.5.2")} {
 		a, report := rehearse(t, fixture.Copy(t, "goal-file-v1"), goalID, loopx, "--arms", "sqlite")
-		if name == "another claim" && (a.exit != 4 || report == nil || report.First == nil || report.First.Field != "claimed_by") {
-			t.Errorf("%s: %d %s", name, a.exit, a.text)
+		if name == "another claim" && (a.Exit != 4 || report == nil || report.First == nil || report.First.Field != "claimed_by") {
+			t.Errorf("%s: %d %s", name, a.Exit, a.Text)
 		}
-		if name != "another claim" && a.exit == 0 {
-			t.Errorf("%s: %d %s", name, a.exit, a.text)
+		if name != "another claim" && a.Exit == 0 {
+			t.Errorf("%s: %d %s", name, a.Exit, a.Text)
 		}
 	}
 }
@@ -105,18 +106,18 @@ func TestLongRehearsalInterruptedWhileLoopXReads(t *testing.T) {
 	dir, tmp, scripts := fixture.Copy(t, "goal-file-v1"), t.TempDir(), t.TempDir()
 	hanging, pids, out := filepath.Join(scripts, "loopx"), filepath.Join(scripts, "pids"), filepath.Join(scripts, "rehearsal.json")
 	script := "#!/bin/sh\ncase \"$*\" in *--role=user*) echo $$ >>'" + pids + "'; exec sleep 900;; esac\nexec '" + installed.loopx + "' \"$@\"\n"
-	must(t, os.WriteFile(hanging, []byte(script), 0o700))
+	clitest.Must(t, os.WriteFile(hanging, []byte(script), 0o700))
 	before := fixture.TreeHash(t, dir)
-	p := start(t, []string{"TMPDIR=" + tmp}, program(t, built), "--goal-id", goalID, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
+	p := testHost(t).With("TMPDIR="+tmp).Start(program(t, built), "--goal-id", goalID, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
 		"--loopx", hanging, "--output", "json", lockWait, "rehearse", "--operations", "1", "--arms", "sqlite", "--out", out)
 	readers := func() []string {
 		text, _ := os.ReadFile(pids)
 		return strings.Fields(string(text))
 	}
-	awaitThat(t, "a read command hangs", func() bool { return len(readers()) > 0 })
-	must(t, p.cmd.Process.Signal(os.Interrupt))
-	if a := p.wait(t); a.exit != 130 || a.reason() != "interrupted" {
-		t.Errorf("%d %s", a.exit, a.text)
+	clitest.Await(t, "a read command hangs", func() bool { return len(readers()) > 0 })
+	p.Signal(os.Interrupt)
+	if a := p.WaitJSON(); a.Exit != 130 || a.Reason() != "interrupted" {
+		t.Errorf("%d %s", a.Exit, a.Text)
 	}
 	for _, reader := range readers() {
 		if pid, _ := strconv.Atoi(reader); syscall.Kill(pid, 0) == nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 const newest = "2.1.1"
@@ -23,14 +24,14 @@ func available(releases ...string) bool {
 	return fixture.Long() || !slices.ContainsFunc(releases, func(r string) bool { return r != "" && !slices.Contains(shortReleases, r) })
 }
 
-// desk is a Goal and the one LoopX on its user's PATH.
-type desk struct {
+// installedGoal is a Goal and the one LoopX on its user's PATH.
+type installedGoal struct {
 	goal
 	release, path string
 	todos         map[string]string // status by id, as LoopX acknowledged it
 }
 
-func (d *desk) install(release string) {
+func (d *installedGoal) install(release string) {
 	d.release, d.path = release, earlier(release)
 	if release == newest {
 		d.path = installed.loopx
@@ -38,94 +39,93 @@ func (d *desk) install(release string) {
 }
 
 // wrap puts a shell script in LoopX's place. $real is the release that it replaces.
-func (d *desk) wrap(script string) {
+func (d *installedGoal) wrap(script string) {
 	path := filepath.Join(d.t.TempDir(), "loopx")
-	must(d.t, os.WriteFile(path, []byte("#!/bin/sh\nreal='"+d.path+"'\n"+script+"\n"), 0o700))
+	clitest.Must(d.t, os.WriteFile(path, []byte("#!/bin/sh\nreal='"+d.path+"'\n"+script+"\n"), 0o700))
 	d.path = path
 }
 
-// newDesk bootstraps a Goal: in the Markdown files before 1.4, in SQLite since.
-func newDesk(t *testing.T, release string) *desk {
+// newInstalledGoal bootstraps a Goal: in the Markdown files before 1.4, in SQLite since.
+func newInstalledGoal(t *testing.T, release string) *installedGoal {
 	t.Helper()
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
-	d := &desk{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}
+	root := clitest.TempDir(t)
+	d := &installedGoal{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}
 	d.install(release)
-	must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
-	d.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").done(t)
-	d.ask("register-agent", "--agent-id", "agent-north", "--execute").done(t)
-	d.ask("handoff-mode", "set", "--mode", "hard_lease").done(t)
-	d.addTodo().done(t)
+	clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+	d.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
+	d.ask("register-agent", "--agent-id", "agent-north", "--execute").OK(t)
+	d.ask("handoff-mode", "set", "--mode", "hard_lease").OK(t)
+	d.addTodo().OK(t)
 	return d
 }
 
-func fixtureDesk(t *testing.T, name, release string) *desk {
-	d := &desk{goal: newGoal(t, name), todos: map[string]string{}}
+func installedFixture(t *testing.T, name, release string) *installedGoal {
+	d := &installedGoal{goal: newGoal(t, name), todos: map[string]string{}}
 	d.install(release)
 	return d
 }
 
-func (d *desk) ask(words ...string) answer {
+func (d *installedGoal) ask(words ...string) clitest.Result {
 	d.t.Helper()
-	return command(d.t, nil, d.lineBy(d.path, words...)...)
+	return testHost(d.t).RunJSON(d.releaseArgv(d.path, words...)...)
 }
 
-func (d *desk) addTodo() answer {
+func (d *installedGoal) addTodo() clitest.Result {
 	d.t.Helper()
 	a := d.ask("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Task "+strconv.Itoa(len(d.todos)))
-	if a.exit == 0 {
-		d.todos[a.is("todo_id")] = "open"
+	if a.Exit == 0 {
+		d.todos[a.Str("todo_id")] = "open"
 	}
 	return a
 }
 
-func (d *desk) takeLease(todo string) answer {
+func (d *installedGoal) takeLease(todo string) clitest.Result {
 	d.t.Helper()
 	return d.ask("task-lease", "acquire", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-"+todo, "--ttl-seconds", "600")
 }
 
 // works adds, leases, completes and lists in a store, "" for the Markdown files.
-func (d *desk) works(store string) {
+func (d *installedGoal) works(store string) {
 	d.t.Helper()
-	todo := d.addTodo().done(d.t).is("todo_id")
-	d.takeLease(todo).done(d.t)
+	todo := d.addTodo().OK(d.t).Str("todo_id")
+	d.takeLease(todo).OK(d.t)
 	d.ask("todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up",
-		"--task-lease-idempotency-key", "key-"+todo, "--task-lease-expected-version", "1").done(d.t)
+		"--task-lease-idempotency-key", "key-"+todo, "--task-lease-expected-version", "1").OK(d.t)
 	d.todos[todo] = "done"
-	list := d.ask("todo", "list").done(d.t)
-	if got := list.is("authority_read", "source_authority"); got != store {
+	list := d.ask("todo", "list").OK(d.t)
+	if got := list.Str("authority_read", "source_authority"); got != store {
 		d.t.Fatalf("LoopX %s reads %q, want %q", d.release, got, store)
 	}
 	listed := todosOf(d.t, list)
 	for id, status := range d.todos {
-		if got := (answer{fields: listed}).is(id, "status"); got != status {
+		if got := (clitest.Result{Fields: listed}).Str(id, "status"); got != status {
 			d.t.Errorf("LoopX %s lists %s as %q, want %q", d.release, id, got, status)
 		}
 	}
 }
 
 // run runs a command with this LoopX first on PATH.
-func (d *desk) run(argv ...string) answer {
+func (d *installedGoal) run(argv ...string) clitest.Result {
 	d.t.Helper()
-	return command(d.t, []string{"PATH=" + filepath.Dir(d.path) + ":" + os.Getenv("PATH")}, argv...)
+	return testHost(d.t).With("PATH=" + filepath.Dir(d.path) + ":" + os.Getenv("PATH")).RunJSON(argv...)
 }
 
-// tool runs loopx-migrate, which has to find LoopX by itself.
-func (d *desk) tool(words ...string) answer {
+// migrate runs loopx-migrate, which has to find LoopX by itself.
+func (d *installedGoal) migrate(words ...string) clitest.Result {
 	d.t.Helper()
 	return d.run(append([]string{program(d.t, built), "--registry", d.registry(), "--goal-id", goalID, "--output", "json", lockWait}, words...)...)
 }
 
 // execute runs the command that a preview prints.
-func (d *desk) execute(words ...string) answer {
+func (d *installedGoal) execute(words ...string) clitest.Result {
 	d.t.Helper()
-	return d.run(d.tool(words...).done(d.t).next(d.t)...)
+	return d.run(d.migrate(words...).OK(d.t).Next(d.t)...)
 }
 
 // move executes a command, which has to end with LoopX's check.
-func (d *desk) move(words ...string) {
+func (d *installedGoal) move(words ...string) {
 	d.t.Helper()
-	d.execute(words...).done(d.t).saysOfLoopX(d.t, "checked", "checked with LoopX "+d.release)
+	wantLoopXReport(d.t, d.execute(words...).OK(d.t), "checked", "checked with LoopX "+d.release)
 }
 
 func cutoverTo(target string, flags ...string) []string {
@@ -143,58 +143,51 @@ func withAccepted(words []string, holds ...string) []string {
 	return words
 }
 
-func (a answer) saysOfLoopX(t testing.TB, status, summary string) {
-	t.Helper()
-	if a.is("facts", "loopx", "status") != status || !strings.Contains(a.is("facts", "loopx", "summary"), summary) {
-		t.Fatalf("want LoopX %s with %q: %s", status, summary, a.text)
-	}
-}
-
 // refuses fails unless a preview is refused for that hold, and changes nothing.
-func (d *desk) refuses(words []string, code, detail string) {
+func (d *installedGoal) refuses(words []string, code, detail string) {
 	d.t.Helper()
 	before := fixture.TreeHash(d.t, d.root)
-	if a := d.tool(words...); a.exit != 3 || a.reason() != code || !strings.Contains(a.text, detail) {
-		d.t.Fatalf("want %s with %q: %s", code, detail, a.text)
+	if a := d.migrate(words...); a.Exit != 3 || a.Reason() != code || !strings.Contains(a.Text, detail) {
+		d.t.Fatalf("want %s with %q: %s", code, detail, a.Text)
 	}
 	fixture.Unchanged(d.t, d.root, before)
 }
 
-func (d *desk) startShadow() {
-	d.ask("configure-goal", "--coordination-runtime-shadow-file", "--execute").done(d.t)
-	d.ask("coordination-shadow", "bootstrap", "--execute").done(d.t)
-	d.addTodo().done(d.t)
-	d.ask("authority-shadow", "drain").done(d.t) // on a slow machine the add leaves its entry in the outbox
+func (d *installedGoal) startShadow() {
+	d.ask("configure-goal", "--coordination-runtime-shadow-file", "--execute").OK(d.t)
+	d.ask("coordination-shadow", "bootstrap", "--execute").OK(d.t)
+	d.addTodo().OK(d.t)
+	d.ask("authority-shadow", "drain").OK(d.t) // on a slow machine the add leaves its entry in the outbox
 }
 
-func (d *desk) promoteShadow() {
-	d.ask("coordination-shadow", "promote", "--minimum-operations", "1", "--execute").done(d.t)
+func (d *installedGoal) promoteShadow() {
+	d.ask("coordination-shadow", "promote", "--minimum-operations", "1", "--execute").OK(d.t)
 }
 
-func (d *desk) ownMigration() {
+func (d *installedGoal) ownMigration() {
 	plan := filepath.Join(d.t.TempDir(), "plan.json")
-	digest := d.ask("authority-archive", "plan-migration", "--plan", plan, "--provider", "sqlite").done(d.t).is("plan_sha256")
-	d.ask("authority-archive", "migrate", "--plan", plan, "--plan-sha256", digest, "--execute").done(d.t)
+	digest := d.ask("authority-archive", "plan-migration", "--plan", plan, "--provider", "sqlite").OK(d.t).Str("plan_sha256")
+	d.ask("authority-archive", "migrate", "--plan", plan, "--plan-sha256", digest, "--execute").OK(d.t)
 }
 
-func (d *desk) ownImport() {
+func (d *installedGoal) ownImport() {
 	prepare := []string{"coordination-shadow", "prepare-import", "--operation-id", "import", "--provider", "file", "--target-handoff-mode", "hard_lease"}
 	if d.release != newest {
-		backup := d.loopxLine("backup-state", "--project", filepath.Join(d.root, "project"), "--execute")
+		backup := d.loopxArgv("backup-state", "--project", filepath.Join(d.root, "project"), "--execute")
 		backup[0] = d.path
-		prepare = append(prepare, "--backup-manifest", command(d.t, nil, backup...).done(d.t).is("manifest_path"))
+		prepare = append(prepare, "--backup-manifest", testHost(d.t).RunJSON(backup...).OK(d.t).Str("manifest_path"))
 	}
-	digest := d.ask(prepare...).done(d.t).is("cold_import", "plan_sha256")
-	d.ask("coordination-shadow", "apply-import", "--operation-id", "import", "--plan-sha256", digest, "--execute", "--writers-stopped").done(d.t)
+	digest := d.ask(prepare...).OK(d.t).Str("cold_import", "plan_sha256")
+	d.ask("coordination-shadow", "apply-import", "--operation-id", "import", "--plan-sha256", digest, "--execute", "--writers-stopped").OK(d.t)
 }
 
 // journalRows reads the commits of a journal in either format, without this program.
-func (d *desk) journalRows() archived {
+func (d *installedGoal) journalRows() archived {
 	d.t.Helper()
 	text, err := os.ReadFile(d.journal())
-	must(d.t, err)
+	clitest.Must(d.t, err)
 	var journal struct{ Committed []transaction }
-	must(d.t, json.Unmarshal(text, &journal))
+	clitest.Must(d.t, json.Unmarshal(text, &journal))
 	if len(journal.Committed) == 0 {
 		d.t.Fatal("the journal has no commit")
 	}
@@ -202,4 +195,11 @@ func (d *desk) journalRows() archived {
 		journal.Committed[i].Delta = nil
 	}
 	return archived{transactions: journal.Committed}
+}
+
+func wantLoopXReport(t testing.TB, r clitest.Result, status, summary string) {
+	t.Helper()
+	if r.Str("facts", "loopx", "status") != status || !strings.Contains(r.Str("facts", "loopx", "summary"), summary) {
+		t.Fatalf("want LoopX %s with %q\n%s", status, summary, r)
+	}
 }

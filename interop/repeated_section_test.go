@@ -6,31 +6,33 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // LoopX commits to a Goal whose state file repeats a section, but gives no turn. The move must not say that agents can work.
 func TestLongAMoveWithARepeatedSectionAsksForATurn(t *testing.T) {
 	t.Parallel()
 	const second = "## Agent Todo\n\n- [ ] [P3] From a bad merge\n\n"
-	d := &scene{desk: markdownDesk(t, newest), search: os.Getenv("PATH")}
+	d := &movedGoal{installedGoal: installedMarkdownGoal(t, newest), search: os.Getenv("PATH")}
 	undo := replaceIn(t, d.stateFile(), "## Next Action\n", second+"## Next Action\n")
-	shouldRun := func() answer { return d.ask("quota", "should-run", "--agent-id", "agent-north") }
+	shouldRun := func() clitest.Result { return d.ask("quota", "should-run", "--agent-id", "agent-north") }
 
 	moved := d.execute(withAccepted(cutoverTo("sqlite", "--writers-stopped"), "section_repeated")...)
-	if judged := shouldRun(); judged.exit == 0 {
-		t.Fatal("LoopX gives a turn:", judged.text)
+	if judged := shouldRun(); judged.Exit == 0 {
+		t.Fatal("LoopX gives a turn:", judged.Text)
 	}
-	if moved.exit != 6 || moved.is("facts", "health", "agents_can_work") != "no" || !strings.Contains(moved.is("sentence"), "multiple agent Todo sections") {
-		t.Error(moved.text)
+	if moved.Exit != 6 || moved.Str("facts", "health", "agents_can_work") != "no" || !strings.Contains(moved.Str("sentence"), "multiple agent Todo sections") {
+		t.Error(moved.Text)
 	}
 
 	undo()
-	d.tool("project", "--yes").done(t)
-	if a := d.tool("status").done(t); a.is("facts", "health", "agents_can_work") != "yes" {
-		t.Error(a.text)
+	d.migrate("project", "--yes").OK(t)
+	if a := d.migrate("status").OK(t); a.Str("facts", "health", "agents_can_work") != "yes" {
+		t.Error(a.Text)
 	}
-	shouldRun().done(t)
-	if listed := d.ask("todo", "list").done(t); !strings.Contains(listed.text, "From a bad merge") {
-		t.Error(listed.text)
+	shouldRun().OK(t)
+	if listed := d.ask("todo", "list").OK(t); !strings.Contains(listed.Text, "From a bad merge") {
+		t.Error(listed.Text)
 	}
 }

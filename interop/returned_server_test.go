@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The short form runs the row in which both copies have work and the owner chooses the server.
@@ -33,32 +34,32 @@ type returnedServerRow struct {
 // work makes three commits: a Todo, a lease and its release.
 func (w *lostServer) work(name string) {
 	w.t.Helper()
-	w.asAgent(addTodo(name)...).done(w.t)
+	w.asAgent(addTodo(name)...).OK(w.t)
 	epoch, release := w.lease(w.asAgent, name)
 	if epoch <= w.epoch {
 		w.t.Errorf("the lease %s has the epoch %v, after %v", name, epoch, w.epoch)
 	}
 	w.epoch = epoch
-	w.asAgent(release...).done(w.t)
+	w.asAgent(release...).OK(w.t)
 }
 
 // choose runs the printed command that ends in a kind of store, and reports whether it needed a hold.
-func (w *lostServer) choose(status answer, kind string) (held bool) {
+func (w *lostServer) choose(status clitest.Result, kind string) (held bool) {
 	w.t.Helper()
-	ways, _ := status.at("ways").([]any)
+	ways, _ := status.At("ways").([]any)
 	ways = slices.DeleteFunc(slices.Clone(ways), func(way any) bool { return way.(map[string]any)["ends_on"] != kind })
-	a := w.follow(answer{argv: status.argv, text: status.text, fields: map[string]any{"ways": ways}})
-	held = a.reason() == "other_commits"
+	a := w.follow(clitest.Result{Argv: status.Argv, Text: status.Text, Fields: map[string]any{"ways": ways}})
+	held = a.Reason() == "other_commits"
 	if held {
 		a = w.follow(a)
 	}
-	a.done(w.t)
+	a.OK(w.t)
 	return held
 }
 
 func (w *lostServer) expectTodos(want map[string]bool) {
 	w.t.Helper()
-	listed := w.asAgent("todo", "list").done(w.t).text
+	listed := w.asAgent("todo", "list").OK(w.t).Text
 	for todo, present := range want {
 		if strings.Contains(listed, todo) != present {
 			w.t.Errorf("want %s listed: %t\n%s", todo, present, listed)
@@ -69,7 +70,7 @@ func (w *lostServer) expectTodos(want map[string]bool) {
 func (row returnedServerRow) run(t *testing.T) {
 	t.Helper()
 	w := &lostServer{host: newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))}
-	w.leased = w.plain(addTodo("from-before")...).done(t).is("todo_id")
+	w.leased = w.plainLoopX(addTodo("from-before")...).OK(t).Str("todo_id")
 	w.moveToServer()
 	if row.workInServer {
 		w.work("only-there")
@@ -77,23 +78,23 @@ func (row returnedServerRow) run(t *testing.T) {
 	const count = "SELECT count(*)::text FROM loopx_control_plane."
 	commits := w.server.Text(t, count+"authority_commits")
 	w.server.Kill()
-	w.follow(w.follow(w.operate("status"))).done(t)
+	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
 	w.settle()
 	if row.workHere {
 		w.work("only-here")
 	}
-	must(t, w.server.Start())
+	clitest.Must(t, w.server.Start())
 
-	status, made := w.operate("status"), map[bool]int{true: 3}
+	status, made := w.migrateAsOperator("status"), map[bool]int{true: 3}
 	counts := fmt.Sprintf("%d commits only in the server, %d commits only on this host", made[row.workInServer], made[row.workHere])
-	if !strings.Contains(status.text, counts) || slices.Contains(status.next(t), "--to") != (row.workInServer && !row.workHere) {
-		t.Errorf("status lacks %q, or offers the wrong copy first: %s", counts, status.text)
+	if !strings.Contains(status.Text, counts) || slices.Contains(status.Next(t), "--to") != (row.workInServer && !row.workHere) {
+		t.Errorf("status lacks %q, or offers the wrong copy first: %s", counts, status.Text)
 	}
 	toServer := row.chosen == "postgresql"
 	if held := w.choose(status, row.chosen); held != (toServer && row.workHere) {
 		t.Errorf("a hold was needed: %t", held)
 	}
-	w.operate("status").done(t)
+	w.migrateAsOperator("status").OK(t)
 	w.work("afterwards")
 	w.expectTodos(map[string]bool{"from-before": true, "afterwards": true, "only-there": row.workInServer && toServer, "only-here": row.workHere && !toServer})
 
@@ -116,12 +117,12 @@ func (row returnedServerRow) run(t *testing.T) {
 func TestLongAServerReturnsToMarkdownFiles(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, earlier("1.2.0")), "--writers-stopped", "--handoff-mode=hard_lease")
-	w.follow(w.follow(w.operate("status"))).done(t)
-	must(t, w.server.Start())
-	if !w.choose(w.operate("status"), "postgresql") {
+	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
+	clitest.Must(t, w.server.Start())
+	if !w.choose(w.migrateAsOperator("status"), "postgresql") {
 		t.Error("writable Markdown files were left without a hold")
 	}
-	w.operate("status").done(t)
+	w.migrateAsOperator("status").OK(t)
 	w.work("afterwards")
 	w.expectTodos(map[string]bool{"after-the-backup": true, "afterwards": true})
 }
@@ -132,39 +133,39 @@ func TestLongADirectHostFollowsToTheService(t *testing.T) {
 	server := newSharedServer(t, "v0")
 	owner := &lostServer{host: newHost(bootstrapped(t, installed.loopx), server)}
 	second := &lostServer{host: newHost(bootstrapped(t, installed.loopx), server)}
-	second.leased = owner.plain(addTodo("from-before")...).done(t).is("todo_id")
+	second.leased = owner.plainLoopX(addTodo("from-before")...).OK(t).Str("todo_id")
 	owner.moveToServer()
 	second.execute("adopt", "--to", server.operator)
-	second.asAgent(addTodo("seen-and-lost")...).done(t)
-	second.operate("status").done(t)
+	second.asAgent(addTodo("seen-and-lost")...).OK(t)
+	second.migrateAsOperator("status").OK(t)
 	second.work("only-there")
 	desk := newService(owner.goal, nil)
 	invite := func() string {
-		return desk.own("invite", "second", "--address", desk.address).done(t).is("facts", "invitation")
+		return desk.migrateLocally("invite", "second", "--address", desk.address).OK(t).Str("facts", "invitation")
 	}
 	desk.env = owner.env
 	server.Kill()
-	owner.follow(owner.follow(owner.operate("status"))).done(t)
+	owner.follow(owner.follow(owner.migrateAsOperator("status"))).OK(t)
 	invitation := invite()
 
-	must(t, server.Start())
+	clitest.Must(t, server.Start())
 	second.env = append(second.env, "PGPASSWORD="+server.Password())
-	if a := second.join(invitation); a.reason() != "goal_is_here" {
-		t.Fatalf("a join while the old server has the Goal open: %s", a.text)
+	if a := second.join(invitation); a.Reason() != "goal_is_here" {
+		t.Fatalf("a join while the old server has the Goal open: %s", a.Text)
 	}
 	server.Kill()
-	joined := second.join(invitation).done(t)
-	if saved, err := os.ReadFile(filepath.Join(joined.is("facts", "quarantine"), "ACTIVE_GOAL_STATE.md")); !bytes.Contains(saved, []byte("only-there")) {
+	joined := second.join(invitation).OK(t)
+	if saved, err := os.ReadFile(filepath.Join(joined.Str("facts", "quarantine"), "ACTIVE_GOAL_STATE.md")); !bytes.Contains(saved, []byte("only-there")) {
 		t.Errorf("the state file was not saved: %v", err)
 	}
-	status := second.own("status")
-	if status.reason() != "commits_missing" {
-		t.Fatalf("status does not report the loss: %s", status.text)
+	status := second.migrateLocally("status")
+	if status.Reason() != "commits_missing" {
+		t.Fatalf("status does not report the loss: %s", status.Text)
 	}
-	second.follow(second.follow(status)).done(t)
+	second.follow(second.follow(status)).OK(t)
 	second.work("afterwards")
-	second.own("status").done(t)
-	second.own("export", "--all", "--to", "backup:"+t.TempDir(), "--yes").done(t)
+	second.migrateLocally("status").OK(t)
+	second.migrateLocally("export", "--all", "--to", "backup:"+t.TempDir(), "--yes").OK(t)
 	owner.expectTodos(map[string]bool{"afterwards": true})
 }
 
@@ -172,29 +173,29 @@ func TestLongADirectHostFollowsToTheService(t *testing.T) {
 func TestLongAServedGoalReturnsToLastNight(t *testing.T) {
 	t.Parallel()
 	desk, nightly := newService(withAgents(t, "ana"), nil), t.TempDir()
-	todo := desk.plain(addTodo("one")...).done(t).is("todo_id")
+	todo := desk.plainLoopX(addTodo("one")...).OK(t).Str("todo_id")
 	laptop := desk.add("laptop", "ben")
-	desk.own("export", "--to", "backup:"+nightly, "--yes").done(t)
-	laptop.asAgent(addTodo("wreck")...).done(t)
-	lost, _ := laptop.asAgent(acquireLease(todo, "ben")...).done(t).at("lease", "lease_epoch").(float64)
-	accept := func(h *host, held answer) {
+	desk.migrateLocally("export", "--to", "backup:"+nightly, "--yes").OK(t)
+	laptop.asAgent(addTodo("wreck")...).OK(t)
+	lost, _ := laptop.asAgent(acquireLease(todo, "ben")...).OK(t).At("lease", "lease_epoch").(float64)
+	accept := func(h *host, held clitest.Result) {
 		t.Helper()
-		if held.reason() != "commits_missing" {
-			t.Fatalf("want commits_missing: %s", held.text)
+		if held.Reason() != "commits_missing" {
+			t.Fatalf("want commits_missing: %s", held.Text)
 		}
-		h.start(h.start(held.signed(t)).wait(t).done(t).next(t)).wait(t).done(t)
+		h.start(h.start(held.NextAccepted(t)).WaitJSON().OK(t).Next(t)).WaitJSON().OK(t)
 	}
-	held := desk.own("restore", nightly, "--take", "backup:history")
-	if !strings.Contains(held.text, "also on laptop") {
-		t.Errorf("the hold does not name the joined host: %s", held.text)
+	held := desk.migrateLocally("restore", nightly, "--take", "backup:history")
+	if !strings.Contains(held.Text, "also on laptop") {
+		t.Errorf("the hold does not name the joined host: %s", held.Text)
 	}
 	accept(desk.host, held)
-	accept(laptop.host, laptop.own("adopt"))
-	laptop.asAgent(addTodo("afterwards")...).done(t)
-	if listed := desk.plain("todo", "list").done(t).text; strings.Contains(listed, "wreck") || !strings.Contains(listed, "afterwards") {
+	accept(laptop.host, laptop.migrateLocally("adopt"))
+	laptop.asAgent(addTodo("afterwards")...).OK(t)
+	if listed := desk.plainLoopX("todo", "list").OK(t).Text; strings.Contains(listed, "wreck") || !strings.Contains(listed, "afterwards") {
 		t.Errorf("LoopX lists %s", listed)
 	}
-	if epoch, _ := desk.plain(acquireLease(todo, "ana")...).done(t).at("lease", "lease_epoch").(float64); epoch <= lost {
+	if epoch, _ := desk.plainLoopX(acquireLease(todo, "ana")...).OK(t).At("lease", "lease_epoch").(float64); epoch <= lost {
 		t.Errorf("epoch %v was issued after %v", epoch, lost)
 	}
 }

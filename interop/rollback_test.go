@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // commits is how many transactions LoopX writes on the target in a round.
@@ -26,7 +27,7 @@ func TestInteropBack(t *testing.T) {
 	for _, name := range []string{goalV0, goalV1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := &wayBack{goal: newGoal(t, name), name: name}
+			w := &roundTrip{goal: newGoal(t, name), name: name}
 			for round := 1; round <= fixture.Scale(2, 5); round++ {
 				w.round(round, commits(round))
 			}
@@ -34,51 +35,51 @@ func TestInteropBack(t *testing.T) {
 			w.forward()
 			w.goesOn("in-the-end")
 			w.holds(w.export())
-			w.sound("sqlite:")
+			w.verifyAll("sqlite:")
 		})
 	}
 }
 
-// wayBack is a Goal that goes there and back, and what LoopX has answered so far.
-type wayBack struct {
+// roundTrip is a Goal that goes there and back, and what LoopX has answered so far.
+type roundTrip struct {
 	goal
 	name string
 	// kept are first answers, to be asked for again.
-	kept []answer
+	kept []clitest.Result
 	turn int
 	// expected are the operations of the Goal in the order they were acknowledged.
 	expected []string
 	// list and history are what LoopX said before the way back.
-	list    answer
+	list    clitest.Result
 	history archived
 }
 
 // round goes there and back once, and LoopX commits n times on the target.
-func (w *wayBack) round(round, n int) {
+func (w *roundTrip) round(round, n int) {
 	w.t.Helper()
 	if round%2 == 1 {
 		w.forward()
 	} else {
-		w.do("cutover", "--to", "sqlite:", "--max-stall", "2m")
+		w.previewAndExecute("cutover", "--to", "sqlite:", "--max-stall", "2m")
 	}
 	w.replaysAll()
 	w.commits(fmt.Sprintf("target-%d", round), n)
 	w.list, w.history = w.goal.list(), w.export()
 	readBy(w.t, w.list, "sqlite_v0")
 	w.holds(w.history)
-	w.sound("sqlite:")
+	w.verifyAll("sqlite:")
 
-	back := w.do("rollback")
-	if got := back.is("facts", "result", "exported_transactions"); got != strconv.Itoa(n) {
+	back := w.previewAndExecute("rollback")
+	if got := back.Str("facts", "result", "exported_transactions"); got != strconv.Itoa(n) {
 		w.t.Errorf("round %d: the rollback exported %s transactions, want %d", round, got, n)
 	}
-	w.sound("file:")
+	w.verifyAll("file:")
 	w.goesOn(fmt.Sprintf("source-%d", round))
 }
 
 // goesOn fails unless LoopX finds everything in the store that is the authority now,
 // and writes to it.
-func (w *wayBack) goesOn(operation string) {
+func (w *roundTrip) goesOn(operation string) {
 	w.t.Helper()
 	sameList(w.t, w.list, w.goal.list())
 	w.history.begins(w.t, w.export())
@@ -88,16 +89,16 @@ func (w *wayBack) goesOn(operation string) {
 }
 
 // commits has LoopX add Todos. The first answer is kept.
-func (w *wayBack) commits(name string, n int) {
+func (w *roundTrip) commits(name string, n int) {
 	w.t.Helper()
 	if w.expected == nil {
 		w.expected = w.export().operations()
 	}
 	for i := range n {
 		operation := fmt.Sprintf("%s-%d", name, i+1)
-		added := w.add(operation).done(w.t)
-		if added.is("status") != "applied" {
-			w.t.Fatalf("todo add: %s", added.text)
+		added := w.add(operation).OK(w.t)
+		if added.Str("status") != "applied" {
+			w.t.Fatalf("todo add: %s", added.Text)
 		}
 		w.expected = append(w.expected, operation)
 		if i == 0 {
@@ -108,7 +109,7 @@ func (w *wayBack) commits(name string, n int) {
 
 // replaysAll asks again for a receipt of the fixture, and offers the oldest and the
 // newest of the kept operations in turn.
-func (w *wayBack) replaysAll() {
+func (w *roundTrip) replaysAll() {
 	w.t.Helper()
 	w.fixtureReceipts(w.name, 2)
 	if len(w.kept) == 0 {
@@ -119,7 +120,7 @@ func (w *wayBack) replaysAll() {
 }
 
 // holds fails unless the history is what was acknowledged, each once, in its order.
-func (w *wayBack) holds(history archived) {
+func (w *roundTrip) holds(history archived) {
 	w.t.Helper()
 	got := history.operations()
 	if len(got) != len(w.expected) {

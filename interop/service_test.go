@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -27,7 +27,7 @@ import (
 type service struct {
 	*host
 	address string
-	running *exec.Cmd
+	running *clitest.Process
 }
 
 // newService may be given no server: SQLite needs none.
@@ -35,39 +35,25 @@ func newService(g goal, server *sharedServer) *service {
 	s := &service{host: newHost(g, server), address: "127.0.0.1:0"}
 	s.agent = nil
 	s.listen()
-	g.t.Cleanup(s.kill)
 	return s
 }
 
-// listen does not use start, whose time limit is shorter than some tests.
 func (s *service) listen() {
 	s.t.Helper()
 	argv := []string{program(s.t, built)}
 	if s.server != nil {
 		argv = s.connected(s.server.agents)
 	}
-	log, err := os.Create(filepath.Join(s.home, "service.log"))
-	must(s.t, err)
-	defer log.Close()
-	s.running = exec.Command(argv[0], append(argv[1:], "--registry", s.registry(), "gateway", "--listen", s.address)...)
-	s.running.Env, s.running.Stdout, s.running.Stderr = append(os.Environ(), s.env...), log, log
-	must(s.t, s.running.Start())
-	awaitThat(s.t, "the service listens", func() bool {
-		text, err := os.ReadFile(log.Name())
-		_, address, found := strings.Cut(string(text), " address=")
-		s.address, _, _ = strings.Cut(address, "\n")
-		return err == nil && found
-	})
+	s.running = testHost(s.t).With(s.env...).Start(append(argv, "--registry", s.registry(), "gateway", "--listen", s.address)...)
+	s.running.AwaitText(" address=")
+	s.address = serviceAddress.FindStringSubmatch(s.running.Stderr())[1]
 }
 
-func (s *service) kill() {
-	_ = s.running.Process.Kill() // it may have been killed already
-	_ = s.running.Wait()
-}
+func (s *service) kill() { s.running.Kill() }
 
-func (h *host) own(words ...string) answer {
+func (h *host) migrateLocally(words ...string) clitest.Result {
 	h.t.Helper()
-	return h.start([]string{program(h.t, built), "--registry", h.registry(), "--output=json"}, words).wait(h.t)
+	return h.start([]string{program(h.t, built), "--registry", h.registry(), "--output=json"}, words).WaitJSON()
 }
 
 // link is the only way out of a joined host's network namespace.
@@ -86,8 +72,8 @@ func (h *host) linkTo(service string) *link {
 	if listener == nil {
 		var err error
 		listener, err = net.Listen("tcp", "127.0.0.1:0")
-		must(h.t, err)
-		h.t.Cleanup(func() { must(h.t, listener.Close()) })
+		clitest.Must(h.t, err)
+		h.t.Cleanup(func() { clitest.Must(h.t, listener.Close()) })
 	}
 	l := &link{address: listener.Addr().String()}
 	go func() {
@@ -145,9 +131,8 @@ type joinedHost struct {
 }
 
 func emptyGoal(t testing.TB) goal {
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
-	must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+	root := clitest.TempDir(t)
+	clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
 	return goal{t, root, fixture.SHA256([]byte(goalID))}
 }
 
@@ -159,98 +144,98 @@ func (s *service) invited(g goal, name string, agents ...string) (joinedHost, st
 	for _, agent := range agents {
 		invite = append(invite, "--agent", agent)
 	}
-	return h, s.own(invite...).done(s.t).is("facts", "invitation")
+	return h, s.migrateLocally(invite...).OK(s.t).Str("facts", "invitation")
 }
 
-func (h *host) join(invitation string) answer {
+func (h *host) join(invitation string) clitest.Result {
 	h.t.Helper()
 	return h.start([]string{"sh", "-c", `cd "$1" && echo "$2" | "$0" --output=json --runtime-root "$3" join`,
-		program(h.t, built), filepath.Join(h.root, "project"), invitation, h.runtime()}).wait(h.t)
+		program(h.t, built), filepath.Join(h.root, "project"), invitation, h.runtime()}).WaitJSON()
 }
 
 func (s *service) add(name string, agents ...string) joinedHost {
 	s.t.Helper()
 	h, invitation := s.invited(emptyGoal(s.t), name, agents...)
-	h.join(invitation).done(s.t)
+	h.join(invitation).OK(s.t)
 	return h
 }
 
 func (h *host) awaitShown(todo string) {
 	h.t.Helper()
-	awaitThat(h.t, "the state file shows "+todo, func() bool { return strings.Contains(h.stateFile(), todo) })
+	clitest.Await(h.t, "the state file shows "+todo, func() bool { return strings.Contains(h.stateFile(), todo) })
 }
 
 // TestInteropInviteAndJoin: the four commands of the manual, and then what each host may and may not do.
 func TestInteropInviteAndJoin(t *testing.T) {
 	t.Parallel()
 	desk := newService(withAgents(t, "ana"), nil)
-	one := desk.plain(addTodo("one")...).done(t).is("todo_id")
+	one := desk.plainLoopX(addTodo("one")...).OK(t).Str("todo_id")
 	laptop, invitation := desk.invited(emptyGoal(t), "laptop", "ben")
 
 	busy := newHost(withAgents(t, "eve"), nil)
 	busy.enter = laptop.enter
-	busy.plain(addTodo("own-work")...).done(t)
-	if a := busy.join(invitation); a.reason() != "goal_is_here" || len(standing(busy.plain("todo", "list").done(t))) != 1 {
-		t.Errorf("a host with work of its own: %s", a.text)
+	busy.plainLoopX(addTodo("own-work")...).OK(t)
+	if a := busy.join(invitation); a.Reason() != "goal_is_here" || len(standing(busy.plainLoopX("todo", "list").OK(t))) != 1 {
+		t.Errorf("a host with work of its own: %s", a.Text)
 	}
-	laptop.join(invitation).done(t)
-	if a := laptop.join(invitation); a.reason() != "invitation_invalid" {
-		t.Errorf("a used invitation: %s", a.text)
+	laptop.join(invitation).OK(t)
+	if a := laptop.join(invitation); a.Reason() != "invitation_invalid" {
+		t.Errorf("a used invitation: %s", a.Text)
 	}
 	if !strings.Contains(laptop.stateFile(), one) || !strings.Contains(laptop.stateFile(), "Ship it") {
 		t.Errorf("the joined host's state file:\n%s", laptop.stateFile())
 	}
-	two := laptop.asAgent(addTodo("two")...).done(t).is("todo_id")
+	two := laptop.asAgent(addTodo("two")...).OK(t).Str("todo_id")
 	desk.awaitShown(two)
-	laptop.asAgent(acquireLease(two, "ben")...).done(t)
-	desk.plain(acquireLease(two, "ana")...).refused(t, "todo_lease_conflict")
-	laptop.start(laptop.agent, laptop.lineBy(laptop.release, "connect", "--project", filepath.Join(laptop.root, "project"))).wait(t).done(t)
-	if a := laptop.own("status", "--check-loopx").done(t); a.is("facts", "health", "agents_can_work") != "yes" || !strings.Contains(a.text, "has the Goal in SQLite") {
-		t.Errorf("status on a joined host: %s", a.text)
+	laptop.asAgent(acquireLease(two, "ben")...).OK(t)
+	desk.plainLoopX(acquireLease(two, "ana")...).WantRefusal(t, 1, "todo_lease_conflict")
+	laptop.start(laptop.agent, laptop.releaseArgv(laptop.release, "connect", "--project", filepath.Join(laptop.root, "project"))).WaitJSON().OK(t)
+	if a := laptop.migrateLocally("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "yes" || !strings.Contains(a.Text, "has the Goal in SQLite") {
+		t.Errorf("status on a joined host: %s", a.Text)
 	}
-	if a := laptop.own("cutover", "--to", "sqlite", "--yes"); a.reason() != "led_elsewhere" {
-		t.Errorf("a joined host migrates: %s", a.text)
+	if a := laptop.migrateLocally("cutover", "--to", "sqlite", "--yes"); a.Reason() != "led_elsewhere" {
+		t.Errorf("a joined host migrates: %s", a.Text)
 	}
 
 	// The serving host's list of agents is the list: a joined host adds to it, and removes nobody.
-	laptop.plain("configure-goal", "--registered-agent=ben", "--registered-agent=eve", "--execute").done(t)
-	if a := laptop.asAgent(acquireLease(one, "dee")...); a.exit == 0 || !strings.Contains(a.text, "registered") {
-		t.Errorf("an agent of no host: %s", a.text)
+	laptop.plainLoopX("configure-goal", "--registered-agent=ben", "--registered-agent=eve", "--execute").OK(t)
+	if a := laptop.asAgent(acquireLease(one, "dee")...); a.Exit == 0 || !strings.Contains(a.Text, "registered") {
+		t.Errorf("an agent of no host: %s", a.Text)
 	}
 	if listed, err := fence.ReadRegistry(desk.registry(), goalID); err != nil || !slices.Equal(listed.Agents, []string{"ana", "ben", "eve"}) {
 		t.Errorf("the serving host lists %v, %v", listed.Agents, err)
 	}
-	desk.own("invite", "spare", "--address", desk.address, "--agent", "cy").done(t)
+	desk.migrateLocally("invite", "spare", "--address", desk.address, "--agent", "cy").OK(t)
 	idle := laptop.start(laptop.agent, []string{"sleep", "600"})
-	laptop.awaitShown(desk.plain(addTodo("three")...).done(t).is("todo_id"))
-	idle.cancel()
-	laptop.asAgent(acquireLease(one, "cy")...).done(t)
+	laptop.awaitShown(desk.plainLoopX(addTodo("three")...).OK(t).Str("todo_id"))
+	idle.Kill()
+	laptop.asAgent(acquireLease(one, "cy")...).OK(t)
 
 	desk.kill()
 	before := laptop.stateFile()
 	for _, words := range [][]string{{"todo", "list"}, addTodo("offline")} {
-		if a := laptop.asAgent(words...); a.exit == 0 || !strings.Contains(a.text, "does not answer") || laptop.stateFile() != before {
-			t.Errorf("without the service: %s", a.text)
+		if a := laptop.asAgent(words...); a.Exit == 0 || !strings.Contains(a.Text, "does not answer") || laptop.stateFile() != before {
+			t.Errorf("without the service: %s", a.Text)
 		}
 	}
-	if a := laptop.own("status"); a.exit == 0 || a.reason() != "gateway_unreachable" {
-		t.Errorf("status without the service: %s", a.text)
+	if a := laptop.migrateLocally("status"); a.Exit == 0 || a.Reason() != "gateway_unreachable" {
+		t.Errorf("status without the service: %s", a.Text)
 	}
 	desk.listen()
-	desk.own("revoke", "laptop", "--yes").done(t)
-	if a := laptop.asAgent(addTodo("revoked")...); a.exit == 0 || !strings.Contains(a.text, "was revoked") {
-		t.Errorf("a revoked host: %s", a.text)
+	desk.migrateLocally("revoke", "laptop", "--yes").OK(t)
+	if a := laptop.asAgent(addTodo("revoked")...); a.Exit == 0 || !strings.Contains(a.Text, "was revoked") {
+		t.Errorf("a revoked host: %s", a.Text)
 	}
-	if a := laptop.own("status"); a.exit == 0 || a.reason() != "token_refused" {
-		t.Errorf("status on a revoked host: %s", a.text)
+	if a := laptop.migrateLocally("status"); a.Exit == 0 || a.Reason() != "token_refused" {
+		t.Errorf("status on a revoked host: %s", a.Text)
 	}
-	hosts := desk.own("grants").done(t).at("facts", "hosts").([]any)
-	if got := (answer{fields: hosts[0].(map[string]any)}); len(hosts) != 2 || got.is("state") != "revoked" || got.at("commits") != 3.0 {
+	hosts := desk.migrateLocally("grants").OK(t).At("facts", "hosts").([]any)
+	if got := (clitest.Result{Fields: hosts[0].(map[string]any)}); len(hosts) != 2 || got.Str("state") != "revoked" || got.At("commits") != 3.0 {
 		t.Errorf("grants lists %v", hosts)
 	}
-	laptop.join(desk.own("invite", "laptop", "--address", laptop.link.address).done(t).is("facts", "invitation")).done(t)
-	if list := laptop.asAgent("todo", "list").done(t); len(standing(list)) != 3 {
-		t.Errorf("after joining again: %s", list.text)
+	laptop.join(desk.migrateLocally("invite", "laptop", "--address", laptop.link.address).OK(t).Str("facts", "invitation")).OK(t)
+	if list := laptop.asAgent("todo", "list").OK(t); len(standing(list)) != 3 {
+		t.Errorf("after joining again: %s", list.Text)
 	}
 }
 
@@ -265,16 +250,16 @@ func TestInteropDayOnAJoinedHost(t *testing.T) {
 	elsewhere := emptyGoal(t)
 	elsewhere.restore(morning)
 	registry, err := os.ReadFile(elsewhere.registry())
-	must(t, err)
-	must(t, os.WriteFile(elsewhere.registry(), []byte(strings.ReplaceAll(string(registry), w.root, elsewhere.root)), 0o600))
+	clitest.Must(t, err)
+	clitest.Must(t, os.WriteFile(elsewhere.registry(), []byte(strings.ReplaceAll(string(registry), w.root, elsewhere.root)), 0o600))
 	for _, gone := range []string{"project/.loopx", "runtime/authority", "runtime/authority-transition"} {
-		must(t, os.RemoveAll(filepath.Join(w.root, gone)))
+		clitest.Must(t, os.RemoveAll(filepath.Join(w.root, gone)))
 	}
 	h, invitation := newService(elsewhere, nil).invited(w.goal, "laptop")
 	h.env = append(h.env, "HOME="+installed.home)
-	h.join(invitation).done(t)
+	h.join(invitation).OK(t)
 	for _, a := range want {
-		dropKey(a.fields, "storage_target") // some answers repeat the registry, from which join removes it
+		dropKey(a.Fields, "storage_target") // some answers repeat the registry, from which join removes it
 	}
 	sameDay(t, want, h.lives(w))
 }
@@ -289,13 +274,13 @@ func dropKey(value any, key string) {
 }
 
 // lives runs the day's scripts as this host's agent.
-func (h *host) lives(w *worker) (got []answer) {
+func (h *host) lives(w *worker) (got []clitest.Result) {
 	for _, line := range slices.Concat(w.scripts["day"], w.scripts["evening"], w.scripts["night"]) {
 		equals := slices.Index(line, "=")
 		a := h.asAgent(w.filledIn(line[equals+1:])...)
-		a.argv = a.argv[len(h.enter)+len(h.agent):]
+		a.Argv = a.Argv[len(h.enter)+len(h.agent):]
 		if equals > 0 {
-			w.todos[line[0]] = a.is("todo_id")
+			w.todos[line[0]] = a.Str("todo_id")
 		}
 		got = append(got, a)
 	}
@@ -303,29 +288,28 @@ func (h *host) lives(w *worker) (got []answer) {
 }
 
 // resident runs an agent's LoopX commands in one Python process. They then start at once, and collide more often.
-func (h *host) resident(t *testing.T) func(words ...string) answer {
+func (h *host) resident(t *testing.T) func(words ...string) clitest.Result {
 	script, err := filepath.Abs("testdata/loopx_worker.py")
-	must(t, err)
+	clitest.Must(t, err)
 	argv := slices.Concat(h.enter, h.agent, []string{filepath.Join(filepath.Dir(h.release), "python"), script})
-	worker := exec.Command(argv[0], argv[1:]...)
-	worker.Env, worker.Dir = append(os.Environ(), h.env...), h.home
+	worker := testHost(t).With(h.env...).In(h.home).Command(argv...)
 	in, err := worker.StdinPipe()
-	must(t, err)
+	clitest.Must(t, err)
 	out, err := worker.StdoutPipe()
-	must(t, err)
-	must(t, worker.Start())
-	t.Cleanup(func() { must(t, errors.Join(in.Close(), worker.Wait())) })
+	clitest.Must(t, err)
+	clitest.Must(t, worker.Start())
+	t.Cleanup(func() { clitest.Must(t, errors.Join(in.Close(), worker.Wait())) })
 	answers := json.NewDecoder(out)
-	return func(words ...string) answer {
+	return func(words ...string) clitest.Result {
 		var ended struct {
 			Exit int
 			Text string
 		}
-		a := answer{argv: h.lineBy(h.release, words...)}
-		err := errors.Join(json.NewEncoder(in).Encode(a.argv), answers.Decode(&ended))
-		a.exit, a.text = ended.Exit, ended.Text
-		if err := errors.Join(err, json.Unmarshal([]byte(a.text), &a.fields)); err != nil {
-			a.exit, a.text = -1, fmt.Sprint(err, ": ", a.text)
+		a := clitest.Result{Argv: h.releaseArgv(h.release, words...)}
+		err := errors.Join(json.NewEncoder(in).Encode(a.Argv), answers.Decode(&ended))
+		a.Exit, a.Text = ended.Exit, ended.Text
+		if err := errors.Join(err, json.Unmarshal([]byte(a.Text), &a.Fields)); err != nil {
+			a.Exit, a.Text = -1, fmt.Sprint(err, ": ", a.Text)
 		}
 		return a
 	}
@@ -338,19 +322,19 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	laptop, invitation := desk.invited(withAgents(t, "ana"), "laptop")
 	laptop.env = append(laptop.env, "LOOPX_MIGRATE_LOCK_TIMEOUT=200ms")
 	lock, err := lockfile.AcquireMarker(t.Context(), strings.TrimSuffix(laptop.maintenance(), ".ts-effect.lock"), 0)
-	must(t, err)
-	if a := laptop.join(invitation); a.reason() != "lock_timeout" || !strings.Contains(desk.own("grants").text, `"joined"`) {
-		t.Fatalf("behind LoopX's lock: %s", a.text)
+	clitest.Must(t, err)
+	if a := laptop.join(invitation); a.Reason() != "lock_timeout" || !strings.Contains(desk.migrateLocally("grants").Text, `"joined"`) {
+		t.Fatalf("behind LoopX's lock: %s", a.Text)
 	}
-	must(t, lock.Release())
-	laptop.join(invitation).done(t)
-	desk.awaitShown(laptop.asAgent(addTodo("one")...).done(t).is("todo_id"))
+	clitest.Must(t, lock.Release())
+	laptop.join(invitation).OK(t)
+	desk.awaitShown(laptop.asAgent(addTodo("one")...).OK(t).Str("todo_id"))
 
 	// An unreachable service does not free the project for another Goal of that name.
 	desk.kill()
 	other, invitation := newService(withAgents(t, "ana"), nil).invited(laptop.goal, "laptop")
-	if a := other.join(invitation); a.reason() != "goal_is_here" {
-		t.Errorf("another team's invitation: %s", a.text)
+	if a := other.join(invitation); a.Reason() != "goal_is_here" {
+		t.Errorf("another team's invitation: %s", a.Text)
 	}
 }
 
@@ -373,12 +357,12 @@ func TestInteropEightWriters(t *testing.T) {
 			for n := 2; n < 8; n += 2 {
 				hosts = append(hosts, desk.add(fmt.Sprint("host-", n), fmt.Sprint("agent-", n), fmt.Sprint("agent-", n+1)).host)
 			}
-			var loopx [8]func(words ...string) answer
+			var loopx [8]func(words ...string) clitest.Result
 			for n := range loopx {
 				loopx[n] = hosts[n/2].resident(t)
 			}
-			together := func(words func(writer int, agent string) []string) []answer {
-				answers := make([]answer, 8)
+			together := func(words func(writer int, agent string) []string) []clitest.Result {
+				answers := make([]clitest.Result, 8)
 				var writers sync.WaitGroup
 				for n := range answers {
 					line := words(n, fmt.Sprint("agent-", n))
@@ -393,19 +377,19 @@ func TestInteropEightWriters(t *testing.T) {
 			commits, raced := 1, 0
 			for round := range fixture.Scale(1, 13) {
 				added := together(func(n int, _ string) []string { return addTodo(fmt.Sprint("own-", round, "-", n)) })
-				for _, a := range together(func(n int, agent string) []string { return claim(added[n].done(t).is("todo_id"), agent) }) {
-					a.done(t)
+				for _, a := range together(func(n int, agent string) []string { return claim(added[n].OK(t).Str("todo_id"), agent) }) {
+					a.OK(t)
 				}
 				commits += 16
 				// Leases without a claim. Each race has a writer of every host.
 				open := together(func(n int, _ string) []string { return addTodo(fmt.Sprint("race-", round, "-", n)) })
 				for pair := 0; pair < fixture.Scale(2, 8); pair += 2 {
 					var winners [2]int
-					for n, a := range together(func(n int, agent string) []string { return acquireLease(open[pair+n%2].done(t).is("todo_id"), agent) }) {
-						if a.exit == 0 {
+					for n, a := range together(func(n int, agent string) []string { return acquireLease(open[pair+n%2].OK(t).Str("todo_id"), agent) }) {
+						if a.Exit == 0 {
 							winners[n%2]++
 						} else {
-							a.refused(t, "todo_lease_conflict")
+							a.WantRefusal(t, 1, "todo_lease_conflict")
 						}
 					}
 					if raced += 2; winners != [2]int{1, 1} {
@@ -414,7 +398,7 @@ func TestInteropEightWriters(t *testing.T) {
 				}
 				commits += 8
 			}
-			if cursor := desk.asAgent("todo", "list").done(t).is("authority_read", "cursor"); cursor != fmt.Sprint(commits+raced) {
+			if cursor := desk.asAgent("todo", "list").OK(t).Str("authority_read", "cursor"); cursor != fmt.Sprint(commits+raced) {
 				t.Errorf("the Goal has %s commits, and %d were acknowledged", cursor, commits+raced)
 			}
 			t.Logf("%d independent writes and %d races", commits-1, raced)

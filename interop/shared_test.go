@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -20,7 +21,7 @@ type twoHosts struct {
 	*testing.T
 	server       *sharedServer
 	north, south *host
-	service      *process
+	service      *clitest.Process
 	claims       map[string]string // each acknowledged Todo, and who was told that it has the claim
 }
 
@@ -36,7 +37,7 @@ func TestInteropTwoHosts(t *testing.T) {
 				north: newHost(bootstrapped(t, installed.loopx), s).isolate(), south: newHost(bootstrapped(t, installed.loopx), s).isolate()}
 			w.north.agent = []string{"env", "LOOPX_MIGRATE_POSTGRES=" + strings.Replace(s.agents, "@", ":"+s.Password()+"@", 1), program(t, built), "exec", "--"}
 			// This also starts a background process without the hook.
-			w.north.plain("handoff-mode", "set", "--mode", "soft_claim").done(t)
+			w.north.plainLoopX("handoff-mode", "set", "--mode", "soft_claim").OK(t)
 			w.join()
 			for forced, round := 0, 0; forced < fixture.Scale(1, 50); round++ {
 				if w.race(fmt.Sprint("race-", round)) {
@@ -52,53 +53,50 @@ func TestInteropTwoHosts(t *testing.T) {
 	}
 }
 
-func (w *twoHosts) acknowledged(a answer) string {
+func (w *twoHosts) acknowledged(a clitest.Result) string {
 	w.Helper()
-	todo := a.done(w).is("todo_id")
+	todo := a.OK(w).Str("todo_id")
 	w.claims[todo] = ""
 	return todo
 }
 
-func (w *twoHosts) namesMissing(a answer, want any) {
+func (w *twoHosts) namesMissing(a clitest.Result, want any) {
 	w.Helper()
-	if got := a.done(w).at("facts", "validation_missing"); !reflect.DeepEqual(got, want) {
-		w.Errorf("validation_missing is %v, want %v: %s", got, want, a.text)
+	if got := a.OK(w).At("facts", "validation_missing"); !reflect.DeepEqual(got, want) {
+		w.Errorf("validation_missing is %v, want %v: %s", got, want, a.Text)
 	}
 }
 
 func (w *twoHosts) join() {
-	if moved := w.north.moveToServer(); moved.is("facts", "loopx", "status") != "checked" {
-		w.Errorf("LoopX did not check the move: %s", moved.text)
+	if moved := w.north.moveToServer(); moved.Str("facts", "loopx", "status") != "checked" {
+		w.Errorf("LoopX did not check the move: %s", moved.Text)
 	}
 	todo := w.acknowledged(w.north.asAgent(addTodo("validated-north", "--validation-command-json", `["true"]`)...))
-	w.namesMissing(w.south.operate("adopt", "--to", w.server.operator, "--yes"), []any{todo})
-	w.namesMissing(w.south.operate("status"), []any{todo})
+	w.namesMissing(w.south.migrateAsOperator("adopt", "--to", w.server.operator, "--yes"), []any{todo})
+	w.namesMissing(w.south.migrateAsOperator("status"), []any{todo})
 	declarations := filepath.Join("goals", goalID, "todo-validation-declarations")
-	must(w, os.CopyFS(filepath.Join(w.south.runtime(), declarations), os.DirFS(filepath.Join(w.north.runtime(), declarations))))
-	w.namesMissing(w.south.operate("status"), nil)
+	clitest.Must(w, os.CopyFS(filepath.Join(w.south.runtime(), declarations), os.DirFS(filepath.Join(w.north.runtime(), declarations))))
+	w.namesMissing(w.south.migrateAsOperator("status"), nil)
 	w.service = w.south.startService()
 }
 
 func (w *twoHosts) restartService() {
-	w.service.cancel()
-	w.service.wait(w)
+	w.service.Kill()
+	w.service.WaitJSON()
 	w.service = w.south.startService()
 }
 
 // behindLock holds a lock while agents start, and calls then once all of them wait for it.
 // It reports false if one ended before that.
-func (w *twoHosts) behindLock(lock string, begin func() []*process, then func()) (all bool) {
+func (w *twoHosts) behindLock(lock string, begin func() []*clitest.Process, then func()) (all bool) {
 	holder := w.server.Connect(w, pgtest.Admin)
 	defer func() { _ = holder.Close(w.Context()) }() // the server may have been killed
 	_, err := holder.Exec(w.Context(), "BEGIN; "+lock)
-	must(w, err)
+	clitest.Must(w, err)
 	agents := begin()
-	awaitThat(w, "the commits wait", func() bool {
-		must(w, holder.QueryRow(w.Context(), "SELECT count(*) = $1 FROM pg_locks WHERE NOT granted", len(agents)).Scan(&all))
-		return all || slices.ContainsFunc(agents, func(p *process) bool {
-			info, err := os.Stat(p.stdout)
-			return err != nil || info.Size() > 0
-		})
+	clitest.Await(w, "the commits wait", func() bool {
+		clitest.Must(w, holder.QueryRow(w.Context(), "SELECT count(*) = $1 FROM pg_locks WHERE NOT granted", len(agents)).Scan(&all))
+		return all || slices.ContainsFunc(agents, (*clitest.Process).HasEnded)
 	})
 	if all {
 		then()
@@ -110,20 +108,20 @@ func (w *twoHosts) behindLock(lock string, begin func() []*process, then func())
 func (w *twoHosts) race(name string) bool {
 	todo := w.acknowledged(w.south.asAgent(addTodo(name)...))
 	agents := []string{"agent-north", "agent-south"}
-	var claims []*process
-	forced := w.behindLock("SELECT FROM loopx_control_plane.authority_heads FOR UPDATE", func() []*process {
+	var claims []*clitest.Process
+	forced := w.behindLock("SELECT FROM loopx_control_plane.authority_heads FOR UPDATE", func() []*clitest.Process {
 		for i, h := range []*host{w.north, w.south} {
 			claims = append(claims, h.startAgent("todo", "claim", "--todo-id", todo, "--claimed-by", agents[i], "--agent-id", agents[i]))
 		}
 		return claims
 	}, func() {})
-	answers := []answer{claims[0].wait(w), claims[1].wait(w)}
-	winner := slices.IndexFunc(answers, func(a answer) bool { return a.exit == 0 })
-	if winner < 0 || answers[1-winner].exit == 0 {
-		w.Fatalf("%s does not have one winner:\n%s\n%s", name, answers[0].text, answers[1].text)
+	answers := []clitest.Result{claims[0].WaitJSON(), claims[1].WaitJSON()}
+	winner := slices.IndexFunc(answers, func(a clitest.Result) bool { return a.Exit == 0 })
+	if winner < 0 || answers[1-winner].Exit == 0 {
+		w.Fatalf("%s does not have one winner:\n%s\n%s", name, answers[0].Text, answers[1].Text)
 	}
 	w.claims[todo] = agents[winner]
-	return forced && answers[1-winner].reason() == "claim_owner_mismatch"
+	return forced && answers[1-winner].Reason() == "claim_owner_mismatch"
 }
 
 // crashes kills the gateway, and then the server, while the server executes a COMMIT.
@@ -132,52 +130,52 @@ func (w *twoHosts) crashes() {
 		"CREATE CONSTRAINT TRIGGER pause AFTER INSERT ON loopx_control_plane.authority_commits INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.pause()")
 	for operation, crash := range map[string]func(){
 		"gateway-killed": w.restartService,
-		"server-killed":  func() { w.server.Kill(); must(w, w.server.Start()) },
+		"server-killed":  func() { w.server.Kill(); clitest.Must(w, w.server.Start()) },
 	} {
-		var add *process
-		if !w.behindLock("SELECT pg_advisory_xact_lock(1)", func() []*process {
+		var add *clitest.Process
+		if !w.behindLock("SELECT pg_advisory_xact_lock(1)", func() []*clitest.Process {
 			add = w.south.startAgent(addTodo(operation)...)
-			return []*process{add}
+			return []*clitest.Process{add}
 		}, crash) {
-			w.Fatalf("%s did not reach its COMMIT: %s", operation, add.wait(w).text)
+			w.Fatalf("%s did not reach its COMMIT: %s", operation, add.WaitJSON().Text)
 		}
-		first := add.wait(w)
-		if first.exit == 0 {
+		first := add.WaitJSON()
+		if first.Exit == 0 {
 			w.acknowledged(first)
 			continue
 		}
 		again := w.south.asAgent(addTodo(operation)...)
 		w.acknowledged(again)
-		w.Logf("%s: %s, then %s", operation, first.reason(), again.is("status"))
+		w.Logf("%s: %s, then %s", operation, first.Reason(), again.Str("status"))
 	}
 	w.server.Exec(w, "DROP FUNCTION public.pause CASCADE")
 }
 
 func (w *twoHosts) rollBack() {
 	todo := w.acknowledged(w.south.asAgent(addTodo("validated-south", "--validation-command-json", `["true","south"]`)...))
-	for _, a := range []answer{w.north.operate("rollback"), w.north.execute("rollback")} {
-		if !strings.Contains(a.text, "lacks the validation command of "+todo) {
-			w.Errorf("the rollback does not name %s: %s", todo, a.text)
+	for _, a := range []clitest.Result{w.north.migrateAsOperator("rollback"), w.north.execute("rollback")} {
+		if !strings.Contains(a.Text, "lacks the validation command of "+todo) {
+			w.Errorf("the rollback does not name %s: %s", todo, a.Text)
 		}
 	}
-	if late := w.south.asAgent(addTodo("too-late")...); late.exit == 0 || !strings.Contains(late.text, "moved out of PostgreSQL") {
-		w.Errorf("after the rollback: %s", late.text)
+	if late := w.south.asAgent(addTodo("too-late")...); late.Exit == 0 || !strings.Contains(late.Text, "moved out of PostgreSQL") {
+		w.Errorf("after the rollback: %s", late.Text)
 	}
-	if status := w.south.operate("status"); status.is("facts", "agents_can") != "nothing" {
-		w.Errorf("after the rollback: %s", status.text)
+	if status := w.south.migrateAsOperator("status"); status.Str("facts", "agents_can") != "nothing" {
+		w.Errorf("after the rollback: %s", status.Text)
 	}
-	list := w.north.plain("todo", "list").done(w)
+	list := w.north.plainLoopX("todo", "list").OK(w)
 	got, commits := map[string]string{}, 2 // bootstrap and handoff mode
-	for _, todo := range list.at("todos").([]any) {
-		a := answer{fields: todo.(map[string]any)}
-		got[a.is("todo_id")] = a.is("claimed_by")
+	for _, todo := range list.At("todos").([]any) {
+		a := clitest.Result{Fields: todo.(map[string]any)}
+		got[a.Str("todo_id")] = a.Str("claimed_by")
 	}
 	for _, claim := range w.claims {
 		if commits++; claim != "" {
 			commits++
 		}
 	}
-	if cursor := list.is("authority_read", "cursor"); !reflect.DeepEqual(got, w.claims) || cursor != fmt.Sprint(commits) {
+	if cursor := list.Str("authority_read", "cursor"); !reflect.DeepEqual(got, w.claims) || cursor != fmt.Sprint(commits) {
 		w.Errorf("plain LoopX has %s commits and %v; acknowledged were %d and %v", cursor, got, commits, w.claims)
 	}
 }
@@ -195,7 +193,7 @@ func TestInteropDayOnPostgreSQL(t *testing.T) {
 		h.moveToServer()
 		sameDay(t, want, h.lives(w))
 		h.execute("rollback")
-		if back := h.plain("todo", "list").done(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
+		if back := h.plainLoopX("todo", "list").OK(t); !reflect.DeepEqual(standing(back), standing(want[len(want)-1])) {
 			t.Errorf("after the rollback from %s: %v", format, standing(back))
 		}
 	}

@@ -8,20 +8,21 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
-func markdownScene(t *testing.T) *scene {
-	return &scene{desk: markdownDesk(t, newest), search: os.Getenv("PATH")}
+func markdownScene(t *testing.T) *movedGoal {
+	return &movedGoal{installedGoal: installedMarkdownGoal(t, newest), search: os.Getenv("PATH")}
 }
 
 // requireCurrentStateFile requires that neither status nor project finds anything to do.
-func (s *scene) requireCurrentStateFile() {
+func (s *movedGoal) requireCurrentStateFile() {
 	s.t.Helper()
-	if a := s.tool("status").done(s.t); a.is("facts", "health", "agents_can_work") != "yes" || a.at("facts", "health", "warnings") != nil {
-		s.t.Fatalf("%s\n%s", a.text, s.stateText())
+	if a := s.migrate("status").OK(s.t); a.Str("facts", "health", "agents_can_work") != "yes" || a.At("facts", "health", "warnings") != nil {
+		s.t.Fatalf("%s\n%s", a.Text, s.stateText())
 	}
-	requireTexts(s.t, s.tool("project").done(s.t).text, "already up to date")
+	requireTexts(s.t, s.migrate("project").OK(s.t).Text, "already up to date")
 }
 
 func TestLongEachTodoIsShownOnceAfterLoopXsFirstWrite(t *testing.T) {
@@ -34,10 +35,10 @@ func TestLongEachTodoIsShownOnceAfterLoopXsFirstWrite(t *testing.T) {
 			s.move(cutover...)
 			s.works("sqlite_v0")
 		} else {
-			s.run(append([]string{released.Program(t, migratedBy, "loopx-migrate"), "--registry", s.registry(), "--output=json"}, append(cutover, "--no-loopx-check", "--yes")...)...).done(t)
+			s.run(append([]string{released.Program(t, migratedBy, "loopx-migrate"), "--registry", s.registry(), "--output=json"}, append(cutover, "--no-loopx-check", "--yes")...)...).OK(t)
 			s.works("sqlite_v0")
-			requireTexts(t, s.tool("status").done(t).text, "todo_id_twice")
-			s.execute("project").done(t)
+			requireTexts(t, s.migrate("status").OK(t).Text, "todo_id_twice")
+			s.execute("project").OK(t)
 		}
 		s.requireCurrentStateFile()
 		for _, text := range []string{"### Phase 1", "Write the client", "] [P2] Task 0"} {
@@ -51,14 +52,14 @@ func TestLongEachTodoIsShownOnceAfterLoopXsFirstWrite(t *testing.T) {
 // Our parser says no without starting LoopX, and LoopX agrees.
 func TestLongAStateFileThatATestedReleaseCannotParseMeansNo(t *testing.T) {
 	t.Parallel()
-	s := &scene{desk: newDesk(t, newest), search: os.Getenv("PATH")}
+	s := &movedGoal{installedGoal: newInstalledGoal(t, newest), search: os.Getenv("PATH")}
 	const end = "<!-- loopx:todo-region-v0 role=agent end -->\n"
 	for _, edit := range [][]string{{end, end + "Caf\xe9\n"}, {end, ""}, {end, end + end}, {end, "A remark.\n" + end}, {"## Agent Todo\n", "## Agent Todo\n\n"},
 		{"\n---\n", "\n"}, {end, "<!-- loopx:todo-archive-pointer archived_count=1 -->\n" + end}} {
 		undo := replaceIn(t, s.stateFile(), edit...)
-		turn, status := s.ask("quota", "should-run", "--agent-id", "agent-north"), s.tool("status", "--no-loopx-check")
-		if turn.at("should_run") == true || status.is("facts", "health", "agents_can_work") != "no" {
-			t.Errorf("%q: LoopX says %v, and status %s", edit, turn.at("should_run"), status.text)
+		turn, status := s.ask("quota", "should-run", "--agent-id", "agent-north"), s.migrate("status", "--no-loopx-check")
+		if turn.At("should_run") == true || status.Str("facts", "health", "agents_can_work") != "no" {
+			t.Errorf("%q: LoopX says %v, and status %s", edit, turn.At("should_run"), status.Text)
 		}
 		undo()
 	}
@@ -70,25 +71,25 @@ func TestLongAShortenedStateFile(t *testing.T) {
 	s.addDoneRows(7)
 	s.release, s.path = laterRelease, later
 	s.move(cutoverTo("sqlite:", "--writers-stopped")...)
-	todo := s.addTodo().done(t).is("todo_id")
+	todo := s.addTodo().OK(t).Str("todo_id")
 	requireTexts(t, s.stateText(), "active_done_omitted=2")
 	s.requireCurrentStateFile()
-	s.takeLease(todo).done(t) // a commit that LoopX does not render
-	s.ask("task-lease", "release", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-"+todo, "--expected-version", "1").done(t)
+	s.takeLease(todo).OK(t) // a commit that LoopX does not render
+	s.ask("task-lease", "release", "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-"+todo, "--expected-version", "1").OK(t)
 	s.requireCurrentStateFile()
 
 	// An older release needs the full form, and project writes it.
 	s.install(newest)
-	requireTexts(t, s.tool("status").text, "a later release has shortened it")
-	s.execute("project").done(t)
+	requireTexts(t, s.migrate("status").Text, "a later release has shortened it")
+	s.execute("project").OK(t)
 	s.requireCurrentStateFile()
 
 	// The release after the next writes a line that nobody knows yet.
 	s.release, s.path = laterRelease, later
 	regions, err := filepath.Glob(filepath.Join(later, "../../lib/*/site-packages/loopx/control_plane/todos/machine_region.py"))
-	must(t, err)
+	clitest.Must(t, err)
 	replaceIn(t, regions[0], "or legacy_continuation", `or content == "And more." or legacy_continuation`)
-	s.addTodo().done(t)
+	s.addTodo().OK(t)
 	undo := replaceIn(t, s.stateFile(), "- [x] [P2] Chore 6", "And more.\n- [x] [P2] Chore 6")
 	s.requireCurrentStateFile()
 	undo()
@@ -112,20 +113,20 @@ func TestLongAnotherStoreWroteTheStateFile(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"sqlite", "file"} {
 		c := newClones(t)
-		for _, m := range []teammate{c.desk, c.laptop} {
-			m.run("rm -rf .git && " + strings.Replace(migrates, "sqlite", store, 1) + " --no-loopx-check")
+		for _, m := range []user{c.desk, c.laptop} {
+			m.Sh("rm -rf .git && " + strings.Replace(migrates, "sqlite", store, 1) + " --no-loopx-check")
 		}
-		c.laptop.run("loopx " + addsTodo + "'Order rye flour'")
+		c.laptop.Sh("loopx " + addsTodo + "'Order rye flour'")
 		const syncs = "cp ../../laptop/" + shop + "/" + oldStateFile + " " + oldStateFile + " && loopx-migrate status --output json"
-		c.desk.expect(syncs, 6, "store wrote the", "join")
-		c.desk.run("loopx " + addsTodo + "Sweep")
-		c.desk.expect(syncs, 6, "another store wrote the state file", " join")
+		c.desk.Expect(syncs, 6, "store wrote the", "join")
+		c.desk.Sh("loopx " + addsTodo + "Sweep")
+		c.desk.Expect(syncs, 6, "another store wrote the state file", " join")
 	}
 }
 
 func TestLongTheTrialReadsTheStoreBack(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, newest)
+	d := newInstalledGoal(t, newest)
 	d.release, d.path = laterRelease, laterLoopX(t)
 	d.wrap(`"$real" "$@" || exit
 case "$*" in *" todo complete "*)

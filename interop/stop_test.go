@@ -16,12 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // pair is a serving host, and a joined one whose network can be cut.
 type pair struct {
 	plainUser
-	desk computer
+	desk user
 	// cutFor is how many of the next connections fail, and offline makes all fail.
 	cutFor  atomic.Int32
 	offline atomic.Bool
@@ -33,21 +34,21 @@ func newPair(t *testing.T) *pair {
 	p := &pair{}
 	p.plainUser, p.desk, _ = newPlainUser(t)
 	p.rerouteLink()
-	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").done(t)
+	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Grease the winch", "--task-class", "advancement_task").OK(t)
 	return p
 }
 
 func (p *pair) record(name string) string {
-	return filepath.Join(p.home, ".loopx", "authority-transition", "loopx-migrate", fixture.SHA256([]byte(goalID))[:16], "service", name)
+	return filepath.Join(p.Home, ".loopx", "authority-transition", "loopx-migrate", fixture.SHA256([]byte(goalID))[:16], "service", name)
 }
 
-func (p *pair) registry() string { return filepath.Join(p.project, ".loopx", "registry.json") }
+func (p *pair) registry() string { return filepath.Join(p.Dir, ".loopx", "registry.json") }
 
 func (p *pair) rerouteLink() {
-	service := p.run("cat", p.record("link.json")).is("address")
+	service := p.RunJSON("cat", p.record("link.json")).Str("address")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(p.t, err)
-	p.t.Cleanup(func() { _ = listener.Close() })
+	clitest.Must(p.T, err)
+	p.T.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for inside, err := listener.Accept(); err == nil; inside, err = listener.Accept() {
 			if p.offline.Load() || p.cutFor.Add(-1) >= 0 {
@@ -57,34 +58,34 @@ func (p *pair) rerouteLink() {
 			}
 		}
 	}()
-	replaceIn(p.t, p.record("link.json"), service, listener.Addr().String())
+	replaceIn(p.T, p.record("link.json"), service, listener.Addr().String())
 }
 
-func (p *pair) useHook() { p.route = nil; p.migrate("hook", "--yes").done(p.t) }
+func (p *pair) useHook() { p.route = nil; p.migrate("hook", "--yes").OK(p.T) }
 
 func (p *pair) useExec() {
-	p.migrate("hook", "--remove", "--yes").done(p.t)
+	p.migrate("hook", "--remove", "--yes").OK(p.T)
 	p.route = []string{p.program, "exec", "--"}
 }
 
-// line is a command of the joined host's user, whose background processes stay within the test.
-func (p *pair) line(route []string, words ...string) []string {
-	return slices.Concat([]string{"env", "TMPDIR=" + p.home, "PATH=" + filepath.Dir(p.loopxProgram) + ":" + os.Getenv("PATH")}, route, words)
+// argv is a command of the joined host's user, whose background processes stay within the test.
+func (p *pair) argv(route []string, words ...string) []string {
+	return slices.Concat([]string{"env", "TMPDIR=" + p.Home, "PATH=" + filepath.Dir(p.loopxProgram) + ":" + os.Getenv("PATH")}, route, words)
 }
 
-func (p *pair) asAgent(words ...string) answer {
-	p.t.Helper()
-	return p.run(p.line(p.route, slices.Concat([]string{p.loopxProgram, "--format", "json"}, words, []string{"--goal-id", goalID})...)...)
+func (p *pair) asAgent(words ...string) clitest.Result {
+	p.T.Helper()
+	return p.RunJSON(p.argv(p.route, slices.Concat([]string{p.loopxProgram, "--format", "json"}, words, []string{"--goal-id", goalID})...)...)
 }
 
-func (p *pair) shouldRun() answer {
-	p.t.Helper()
+func (p *pair) shouldRun() clitest.Result {
+	p.T.Helper()
 	return p.asAgent("quota", "should-run", "--agent-id", "ben")
 }
 
 func (p *pair) owner(operation string) {
-	p.t.Helper()
-	p.desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", operation, "--actor-kind", "owner", "--execute").done(p.t)
+	p.T.Helper()
+	p.desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", operation, "--actor-kind", "owner", "--execute").OK(p.T)
 }
 
 // whileReadOnly mounts a directory read-only, which also stops root.
@@ -94,23 +95,23 @@ func whileReadOnly(t testing.TB, dir string) (undo func()) {
 	}
 	undo = func() { _ = unix.Unmount(dir, unix.MNT_DETACH) } // it may be called twice
 	t.Cleanup(undo)
-	must(t, unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	clitest.Must(t, unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	return undo
 }
 
 // whileLocked holds a lock file as a suspended LoopX does.
 func whileLocked(t testing.TB, path string) (undo func()) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	must(t, err)
-	must(t, unix.Flock(int(file.Fd()), unix.LOCK_EX))
+	clitest.Must(t, err)
+	clitest.Must(t, unix.Flock(int(file.Fd()), unix.LOCK_EX))
 	undo = func() { _ = file.Close() } // it may be called twice
 	t.Cleanup(undo)
 	return undo
 }
 
 func whileAway(t testing.TB, path string) (undo func()) {
-	must(t, os.Rename(path, path+".away"))
-	return func() { must(t, os.Rename(path+".away", path)) }
+	clitest.Must(t, os.Rename(path, path+".away"))
+	return func() { clitest.Must(t, os.Rename(path+".away", path)) }
 }
 
 // obstacles keep a stop from following. The gateway's own tests have one for each error path; these show that LoopX obeys.
@@ -123,21 +124,21 @@ var obstacles = []struct {
 	{name: "the network returns after the first connection", short: true, read: true, cause: func(p *pair) func() { p.cutFor.Store(1); return func() {} }},
 	{name: "the registry cannot be locked", short: true, read: true, says: "the policy", cause: func(p *pair) func() {
 		lock := p.registry() + ".lock"
-		must(p.t, errors.Join(os.RemoveAll(lock), os.Mkdir(lock, 0o700)))
-		return func() { must(p.t, os.Remove(lock)) }
+		clitest.Must(p.T, errors.Join(os.RemoveAll(lock), os.Mkdir(lock, 0o700)))
+		return func() { clitest.Must(p.T, os.Remove(lock)) }
 	}},
-	{name: "the project is read-only", read: true, says: "the policy", cause: func(p *pair) func() { return whileReadOnly(p.t, filepath.Dir(p.registry())) }},
-	{name: "the registry is locked", read: true, says: "the policy", cause: func(p *pair) func() { return whileLocked(p.t, p.registry()+".lock") }},
-	{name: "another installation hangs", read: true, says: "lock", cause: func(p *pair) func() { return whileLocked(p.t, p.record("followed.json.lock")) }},
-	{name: "the record is of a later release", read: true, cause: func(p *pair) func() { return replaceIn(p.t, p.record("followed.json"), "followed_v1", "followed_v9") }},
+	{name: "the project is read-only", read: true, says: "the policy", cause: func(p *pair) func() { return whileReadOnly(p.T, filepath.Dir(p.registry())) }},
+	{name: "the registry is locked", read: true, says: "the policy", cause: func(p *pair) func() { return whileLocked(p.T, p.registry()+".lock") }},
+	{name: "another installation hangs", read: true, says: "lock", cause: func(p *pair) func() { return whileLocked(p.T, p.record("followed.json.lock")) }},
+	{name: "the record is of a later release", read: true, cause: func(p *pair) func() { return replaceIn(p.T, p.record("followed.json"), "followed_v1", "followed_v9") }},
 	{name: "the owner's registry is away", read: true, says: "on the serving host", cause: func(p *pair) func() {
-		return whileAway(p.t, filepath.Join(p.desk.project, ".loopx", "registry.json"))
+		return whileAway(p.T, filepath.Join(p.desk.Dir, ".loopx", "registry.json"))
 	}},
 	{name: "the network is down", cause: func(p *pair) func() { p.offline.Store(true); return func() { p.offline.Store(false) } }},
-	{name: "the token is lost", cause: func(p *pair) func() { return whileAway(p.t, p.record("link.json")) }},
+	{name: "the token is lost", cause: func(p *pair) func() { return whileAway(p.T, p.record("link.json")) }},
 	{name: "the Goal is frozen", cause: func(p *pair) func() {
-		p.desk.tool("freeze", "--to=file:", "--no-loopx-check", "--yes").done(p.t)
-		return func() { p.desk.tool("abort", "--no-loopx-check", "--yes").done(p.t) }
+		p.desk.migrate("freeze", "--to=file:", "--no-loopx-check", "--yes").OK(p.T)
+		return func() { p.desk.migrate("abort", "--no-loopx-check", "--yes").OK(p.T) }
 	}},
 }
 
@@ -156,22 +157,22 @@ func TestInteropAStopIsNeverMissed(t *testing.T) {
 				if !c.short && !fixture.Long() {
 					continue
 				}
-				if a := p.shouldRun(); a.is("decision") != "run" {
-					t.Fatalf("before %q: %s", c.name, a.text)
+				if a := p.shouldRun(); a.Str("decision") != "run" {
+					t.Fatalf("before %q: %s", c.name, a.Text)
 				}
 				if p.route == nil {
 					p.endBackgroundProcesses()
 				}
-				awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+				clitest.Await(t, "the gateway ends", func() bool { return !p.hasGateway() })
 				p.owner("stop")
 				undo := c.cause(p)
-				if a := p.shouldRun(); a.at("should_run") != false || !strings.Contains(a.is("reason"), c.says) {
-					t.Errorf("%s: %.1500s", c.name, a.text)
+				if a := p.shouldRun(); a.At("should_run") != false || !strings.Contains(a.Str("reason"), c.says) {
+					t.Errorf("%s: %.1500s", c.name, a.Text)
 				}
 				if c.read && fixture.Long() {
-					p.asAgent("todo", "list").done(t)
-					if a := p.local.run(p.line(p.route, p.loopxProgram, "--format=json", "quota", "should-run", "--goal-id", localGoal)...); a.at("ok") != true {
-						t.Errorf("%s: the local Goal: %.1500s", c.name, a.text)
+					p.asAgent("todo", "list").OK(t)
+					if a := p.local.RunJSON(p.argv(p.route, p.loopxProgram, "--format=json", "quota", "should-run", "--goal-id", localGoal)...); a.At("ok") != true {
+						t.Errorf("%s: the local Goal: %.1500s", c.name, a.Text)
 					}
 				}
 				undo()
@@ -188,12 +189,12 @@ func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
 	replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", "work_items", "context_readback.py"),
 		`{"packet": payload}`, `{"packet": {key: value for key, value in payload.items() if key not in ("goal_id", "runtime_root")}}`)
 	p.useExec()
-	awaitThat(t, "the Goal runs", func() bool { return p.shouldRun().is("decision") == "run" })
-	awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+	clitest.Await(t, "the Goal runs", func() bool { return p.shouldRun().Str("decision") == "run" })
+	clitest.Await(t, "the gateway ends", func() bool { return !p.hasGateway() })
 	p.owner("stop")
 	whileLocked(t, p.registry()+".lock")
-	if a := p.shouldRun(); a.at("should_run") != false || !strings.Contains(a.is("reason"), "the policy") {
-		t.Errorf("%.1500s", a.text)
+	if a := p.shouldRun(); a.At("should_run") != false || !strings.Contains(a.Str("reason"), "the policy") {
+		t.Errorf("%.1500s", a.Text)
 	}
 }
 
@@ -205,32 +206,32 @@ func TestLongALaterLoopXLosesNoTurnAndMissesNoStop(t *testing.T) {
 		if p.route == nil {
 			p.endBackgroundProcesses()
 		}
-		awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+		clitest.Await(t, "the gateway ends", func() bool { return !p.hasGateway() })
 	}
 	routes := []func(){p.useHook, p.useExec}
 	for i, prepare := range routes {
 		prepare()
 		becomeIdle()
 		for _, host := range []string{"idle", "busy"} {
-			p.desk.loopx("register-agent", "--goal-id", goalID, "--agent-id", host+strconv.Itoa(i), "--execute").done(t)
-			if a := p.shouldRun(); a.is("decision") != "run" {
-				t.Errorf("the %s host, through %q: %.1500s", host, p.route, a.text)
+			p.desk.loopx("register-agent", "--goal-id", goalID, "--agent-id", host+strconv.Itoa(i), "--execute").OK(t)
+			if a := p.shouldRun(); a.Str("decision") != "run" {
+				t.Errorf("the %s host, through %q: %.1500s", host, p.route, a.Text)
 			}
 		}
 		becomeIdle()
 	}
 
-	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "user", "--task-class", "user_gate", "--global-gate", "--text", "[P0] Approve the budget").done(t)
+	p.desk.loopx("todo", "add", "--goal-id", goalID, "--role", "user", "--task-class", "user_gate", "--global-gate", "--text", "[P0] Approve the budget").OK(t)
 	for _, prepare := range routes {
 		prepare()
-		if a := p.shouldRun(); a.at("should_run") != false || a.at("safe_bypass_allowed") != true {
-			t.Fatalf("the gate allows no bounded turn: %.1500s", a.text)
+		if a := p.shouldRun(); a.At("should_run") != false || a.At("safe_bypass_allowed") != true {
+			t.Fatalf("the gate allows no bounded turn: %.1500s", a.Text)
 		}
 		becomeIdle()
 		p.owner("stop")
 		unlock := whileLocked(t, p.registry()+".lock")
-		if a := p.shouldRun(); a.at("safe_bypass_allowed") == true || !strings.Contains(a.is("reason"), "the policy") {
-			t.Errorf("through %q: %.1500s", p.route, a.text)
+		if a := p.shouldRun(); a.At("safe_bypass_allowed") == true || !strings.Contains(a.Str("reason"), "the policy") {
+			t.Errorf("through %q: %.1500s", p.route, a.Text)
 		}
 		unlock()
 		p.owner("resume")
@@ -244,18 +245,18 @@ func TestLongALaterLoopXMissesNoStopDuringACommand(t *testing.T) {
 	upgradeToLater(t, p.site)
 	p.useHook()
 	const plans = "    plan = effect_runtime_result("
-	paused := filepath.Join(p.home, "paused")
+	paused := filepath.Join(p.Home, "paused")
 	undo := replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", "work_items", "context_readback.py"), plans,
 		"    import time\n    paused = Path('"+paused+"')\n    paused.touch()\n    while paused.exists(): time.sleep(0.05)\n"+plans)
-	slow := make(chan answer, 1)
+	slow := make(chan clitest.Result, 1)
 	go func() { slow <- p.shouldRun() }()
-	awaitThat(t, "the command pauses", func() bool { _, err := os.Stat(paused); return err == nil })
+	clitest.Await(t, "the command pauses", func() bool { _, err := os.Stat(paused); return err == nil })
 	undo()
 	p.owner("stop")
 	p.shouldRun()
-	must(t, os.Remove(paused))
-	if a := <-slow; a.at("should_run") != false || !strings.Contains(a.is("reason"), "while the command was running") {
-		t.Errorf("%.1500s", a.text)
+	clitest.Must(t, os.Remove(paused))
+	if a := <-slow; a.At("should_run") != false || !strings.Contains(a.Str("reason"), "while the command was running") {
+		t.Errorf("%.1500s", a.Text)
 	}
 }
 
@@ -266,11 +267,11 @@ func TestLongALoopXWhoseTurnsCannotBeCheckedIsRefused(t *testing.T) {
 		replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", file), "work_item.context.plan", "turn.plan")
 	}
 	p.useHook()
-	if a := p.shouldRun(); a.at("should_run") == true {
-		t.Errorf("%.1500s", a.text)
+	if a := p.shouldRun(); a.At("should_run") == true {
+		t.Errorf("%.1500s", a.Text)
 	}
-	requireTexts(t, p.asAgent("todo", "list").text, "lacks work_item.context.plan")
-	p.types(p.local, localGoal, "quota should-run").done(t)
+	requireTexts(t, p.asAgent("todo", "list").Text, "lacks work_item.context.plan")
+	p.plainLoopX(p.local, localGoal, "quota should-run").OK(t)
 }
 
 // A terminal multiplexer keeps the variables of an exec that has ended.
@@ -278,15 +279,15 @@ func TestLongTheHookOutlivesAnExec(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	p.useHook()
-	saved := p.run(p.line(nil, p.program, "exec", "--", python(), "-c", "import json, os; print(json.dumps(dict(os.environ)))")...).done(t)
-	awaitThat(t, "the gateway ends", func() bool { return !p.hasGateway() })
+	saved := p.RunJSON(p.argv(nil, p.program, "exec", "--", python(), "-c", "import json, os; print(json.dumps(dict(os.environ)))")...).OK(t)
+	clitest.Await(t, "the gateway ends", func() bool { return !p.hasGateway() })
 	p.route = []string{"env"}
 	for _, name := range []string{"NODE_OPTIONS", "TMPDIR", "LOOPX_MIGRATE_GATEWAY"} {
-		p.route = append(p.route, name+"="+saved.is(name))
+		p.route = append(p.route, name+"="+saved.Str(name))
 	}
-	p.asAgent("todo", "list").done(t)
-	if a := p.run(p.line(p.route, p.program, "status", "--output=json")...).done(t); a.at("facts", "hook_missing") != nil || strings.Contains(a.is("facts", "health", "summary"), "exec") {
-		t.Error(a.text)
+	p.asAgent("todo", "list").OK(t)
+	if a := p.RunJSON(p.argv(p.route, p.program, "status", "--output=json")...).OK(t); a.At("facts", "hook_missing") != nil || strings.Contains(a.Str("facts", "health", "summary"), "exec") {
+		t.Error(a.Text)
 	}
 }
 
@@ -297,10 +298,10 @@ func TestLongASleepingServiceSparesOtherProjects(t *testing.T) {
 	for _, route := range [][]string{nil, {p.program, "exec", "--"}} {
 		p.endBackgroundProcesses()
 		p.offline.Store(true)
-		if a := p.local.run(p.line(route, p.loopxProgram, "--format=json", "quota", "plan")...).done(t); strings.Contains(a.text, "may not be in force") {
-			t.Errorf("through %q: %s", route, a.text[len(a.text)-300:])
+		if a := p.local.RunJSON(p.argv(route, p.loopxProgram, "--format=json", "quota", "plan")...).OK(t); strings.Contains(a.Text, "may not be in force") {
+			t.Errorf("through %q: %s", route, a.Text[len(a.Text)-300:])
 		}
-		if a := p.run(p.line(route, p.loopxProgram, "--format=json", "quota", "plan")...); !strings.Contains(a.text, "may not be in force") {
+		if a := p.RunJSON(p.argv(route, p.loopxProgram, "--format=json", "quota", "plan")...); !strings.Contains(a.Text, "may not be in force") {
 			t.Errorf("through %q, the joined Goal is not followed", route)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
 
@@ -39,22 +40,22 @@ func BenchmarkServiceTraffic(b *testing.B) {
 			for round := 0; b.Loop(); round++ {
 				for i, h := range []*host{desk.host, laptop.host} {
 					began := time.Now()
-					h.asAgent(addTodo(fmt.Sprint("timed-", i, "-", round))...).done(b)
+					h.asAgent(addTodo(fmt.Sprint("timed-", i, "-", round))...).OK(b)
 					times[i] = append(times[i], time.Since(began).Seconds())
 				}
 			}
 			median := func(i int) float64 { return slices.Sorted(slices.Values(times[i]))[len(times[i])/2] }
 			b.ReportMetric(median(1)/median(0), "add-joined/local")
-			count("add-kB", func() { laptop.asAgent(addTodo("counted")...).done(b) })
-			desk.plain(addTodo("foreign")...).done(b)
+			count("add-kB", func() { laptop.asAgent(addTodo("counted")...).OK(b) })
+			desk.plainLoopX(addTodo("foreign")...).OK(b)
 			// With 10,000 Todos LoopX reads the store and then refuses its own listing as oversized, on any host.
-			local := desk.plain("todo", "list")
+			local := desk.plainLoopX("todo", "list")
 			count("list-kB", func() {
-				if joined := laptop.asAgent("todo", "list"); joined.exit != local.exit || joined.is("error") != local.is("error") {
-					b.Fatalf("the joined host answers %s", joined.text)
+				if joined := laptop.asAgent("todo", "list"); joined.Exit != local.Exit || joined.Str("error") != local.Str("error") {
+					b.Fatalf("the joined host answers %s", joined.Text)
 				}
 			})
-			count("idle-20s-kB", func() { laptop.start(laptop.agent, []string{"sh", "-c", "sleep 20; echo {}"}).wait(b) })
+			count("idle-20s-kB", func() { laptop.start(laptop.agent, []string{"sh", "-c", "sleep 20; echo {}"}).WaitJSON() })
 		})
 	}
 }
@@ -68,9 +69,9 @@ func goalWithTodos(b *testing.B, n int) goal {
 	}
 	state := filepath.Join(g.root, "project", ".codex", "goals", goalID, "ACTIVE_GOAL_STATE.md")
 	text, err := os.ReadFile(state)
-	must(b, err)
-	must(b, os.WriteFile(state, bytes.Replace(text, []byte("\n## Next Action"), []byte(todos.String()+"\n## Next Action"), 1), 0o600))
-	g.pastes(ignoringLoopX(g.proposed("sqlite")))
+	clitest.Must(b, err)
+	clitest.Must(b, os.WriteFile(state, bytes.Replace(text, []byte("\n## Next Action"), []byte(todos.String()+"\n## Next Action"), 1), 0o600))
+	g.runAsPrinted(ignoringLoopX(g.proposed("sqlite")))
 	return g.goal
 }
 
@@ -82,23 +83,23 @@ func BenchmarkServiceMemory(b *testing.B) {
 	call := func(token string, request map[string]any) (answer map[string]any) {
 		request["protocol"], request["goal_id"], request["tenant_id"], request["store_identity"] = 1, goalID, gateway.ServiceTenant, alias
 		body, err := json.Marshal(request)
-		must(b, err)
+		clitest.Must(b, err)
 		r, err := http.NewRequestWithContext(b.Context(), http.MethodPost, "https://"+desk.address+"/v1/goals/"+goalID+"/call", bytes.NewReader(body))
-		must(b, err)
+		clitest.Must(b, err)
 		r.Header.Set("Authorization", "Bearer "+token)
 		r.Header.Set("Loopx-Time", strconv.FormatInt(time.Now().UnixMilli(), 10))
 		if response, err := client.Do(r); err == nil { // a busy service may close the connection
-			must(b, json.NewDecoder(response.Body).Decode(&answer))
-			must(b, response.Body.Close())
+			clitest.Must(b, json.NewDecoder(response.Body).Decode(&answer))
+			clitest.Must(b, response.Body.Close())
 		}
 		return answer
 	}
 	for n := range 8 {
-		invitation, err := gateway.ParseInvitation(desk.own("invite", fmt.Sprint("host-", n), "--address", desk.address).done(b).is("facts", "invitation"))
-		must(b, err)
+		invitation, err := gateway.ParseInvitation(desk.migrateLocally("invite", fmt.Sprint("host-", n), "--address", desk.address).OK(b).Str("facts", "invitation"))
+		clitest.Must(b, err)
 		described, err := invitation.Preview(b.Context())
-		must(b, err)
-		must(b, invitation.Redeem(b.Context(), fmt.Sprint("token-", n)))
+		clitest.Must(b, err)
+		clitest.Must(b, invitation.Redeem(b.Context(), fmt.Sprint("token-", n)))
 		alias = string(described.Glance.Identity)
 	}
 	for round := 0; b.Loop(); round++ {
@@ -120,5 +121,5 @@ func BenchmarkServiceMemory(b *testing.B) {
 		}
 		hosts.Wait()
 	}
-	b.ReportMetric(peakMiB(b, desk.running.Process.Pid), "peak-MiB")
+	b.ReportMetric(peakMiB(b, desk.running.PID()), "peak-MiB")
 }

@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // turn is a `loopx turn run-once` whose agent waits at a gate; see testdata/turn_agent.py.
 type turn struct {
-	*process
+	*clitest.Process
 	host *host
 	gate string
 }
@@ -26,15 +27,15 @@ type turn struct {
 func (h *host) startTurn(agent, todo, version string) turn {
 	h.t.Helper()
 	script, err := filepath.Abs("testdata/turn_agent.py")
-	must(h.t, err)
+	clitest.Must(h.t, err)
 	gate := filepath.Join(h.t.TempDir(), "gate")
-	argv, err := json.Marshal(slices.Concat([]string{filepath.Join(filepath.Dir(h.release), "python"), script, gate, agent, todo, version}, h.lineBy(h.release, "todo", "complete")))
-	must(h.t, err)
+	argv, err := json.Marshal(slices.Concat([]string{filepath.Join(filepath.Dir(h.release), "python"), script, gate, agent, todo, version}, h.releaseArgv(h.release, "todo", "complete")))
+	clitest.Must(h.t, err)
 	running := h.startAgent("turn", "run-once", "--agent-id", agent, "--todo-id", todo, "--project", filepath.Join(h.root, "project"), "--no-global-sync",
 		"--host=generic-cli", "--execution-mode=isolated-headless", "--host-command-json", string(argv), "--validation-command-json", `["true"]`, "--execute")
-	awaitThat(h.t, "the agent is at work", func() bool {
-		if ended, _ := os.ReadFile(running.stdout); len(ended) > 0 {
-			h.t.Fatalf("the turn ended early: %s", running.wait(h.t).text)
+	clitest.Await(h.t, "the agent is at work", func() bool {
+		if ended := running.Stdout(); ended != "" {
+			h.t.Fatalf("the turn ended early: %s", running.WaitJSON().Text)
 		}
 		_, err := os.Stat(gate + ".reached")
 		return err == nil
@@ -42,7 +43,7 @@ func (h *host) startTurn(agent, todo, version string) turn {
 	return turn{running, h, gate}
 }
 
-func (t turn) proceed() { must(t.host.t, os.WriteFile(t.gate, nil, 0o600)) }
+func (t turn) proceed() { clitest.Must(t.host.t, os.WriteFile(t.gate, nil, 0o600)) }
 
 func (t turn) tries() string {
 	text, _ := os.ReadFile(t.gate + ".log") // none yet
@@ -50,7 +51,7 @@ func (t turn) tries() string {
 }
 
 func (t turn) awaitTry() {
-	awaitThat(t.host.t, "the agent has tried to complete its Todo", func() bool { return t.tries() != "" })
+	clitest.Await(t.host.t, "the agent has tried to complete its Todo", func() bool { return t.tries() != "" })
 }
 
 // canary has an agent on the serving host and one on a joined host.
@@ -65,18 +66,18 @@ type canary struct {
 
 func (c *canary) newTodo() string {
 	c.commits++
-	return c.desk.asAgent(addTodo(fmt.Sprint("work-", c.commits))...).done(c).is("todo_id")
+	return c.desk.asAgent(addTodo(fmt.Sprint("work-", c.commits))...).OK(c).Str("todo_id")
 }
 
 func (c *canary) begin(h *host, agent, todo string, lease ...string) turn {
 	c.commits++
-	return h.startTurn(agent, todo, fmt.Sprint(h.asAgent(acquireLease(todo, agent, lease...)...).done(c).at("lease", "version")))
+	return h.startTurn(agent, todo, fmt.Sprint(h.asAgent(acquireLease(todo, agent, lease...)...).OK(c).At("lease", "version")))
 }
 
 func (c *canary) settles(t turn, agent, todo string) {
 	c.Helper()
-	if a := t.wait(c); a.exit != 0 || a.at("quota_slot_spend_count") != 1.0 {
-		c.Fatalf("the turn did not settle: %s\nits agent was told: %s", a.text, t.tries())
+	if a := t.WaitJSON(); a.Exit != 0 || a.At("quota_slot_spend_count") != 1.0 {
+		c.Fatalf("the turn did not settle: %s\nits agent was told: %s", a.Text, t.tries())
 	}
 	c.commits++
 	c.settled[t.host]++
@@ -114,8 +115,8 @@ func TestInteropTurnsOnTwoHosts(t *testing.T) {
 	ana := c.begin(desk.host, "ana", todo)
 	link.down.Store(false)
 	late.proceed()
-	if a := late.wait(t); a.exit == 0 || a.at("effects", "state_written") != false || a.at("effects", "quota_spent") != false || !strings.Contains(late.tries(), "lease_cas_mismatch") {
-		t.Errorf("a turn that lost its lease: %s\nits agent was told: %s", a.text, late.tries())
+	if a := late.WaitJSON(); a.Exit == 0 || a.At("effects", "state_written") != false || a.At("effects", "quota_spent") != false || !strings.Contains(late.tries(), "lease_cas_mismatch") {
+		t.Errorf("a turn that lost its lease: %s\nits agent was told: %s", a.Text, late.tries())
 	}
 	ana.proceed()
 	c.settles(ana, "ana", todo)
@@ -124,7 +125,7 @@ func TestInteropTurnsOnTwoHosts(t *testing.T) {
 	todo = c.newTodo()
 	ben := c.begin(c.laptop.host, "ben", todo)
 	trails, err := filepath.Glob(filepath.Join(desk.runtime(), "authority-transition/loopx-migrate/*/service/trail.jsonl"))
-	must(t, err)
+	clitest.Must(t, err)
 	committed := func() bool {
 		trail, _ := os.ReadFile(trails[0])
 		return strings.Contains(string(trail), fmt.Sprintf(`"cursor":%d}`, c.commits+1))
@@ -171,23 +172,23 @@ func TestInteropTurnsOnTwoHosts(t *testing.T) {
 }
 
 func (c *canary) verify() {
-	list := c.desk.plain("todo", "list").done(c)
-	for _, todo := range list.at("todos").([]any) {
-		a := answer{fields: todo.(map[string]any)}
-		if agent := c.done[a.is("todo_id")]; (a.is("status") == "done") != (agent != "") || agent != "" && a.is("evidence") != "done by "+agent {
+	list := c.desk.plainLoopX("todo", "list").OK(c)
+	for _, todo := range list.At("todos").([]any) {
+		a := clitest.Result{Fields: todo.(map[string]any)}
+		if agent := c.done[a.Str("todo_id")]; (a.Str("status") == "done") != (agent != "") || agent != "" && a.Str("evidence") != "done by "+agent {
 			c.Errorf("acknowledged as done by %q: %v", agent, todo)
 		}
 	}
-	if cursor := list.is("authority_read", "cursor"); cursor != fmt.Sprint(c.commits) {
+	if cursor := list.Str("authority_read", "cursor"); cursor != fmt.Sprint(c.commits) {
 		c.Errorf("the Goal has %s commits, and %d were acknowledged", cursor, c.commits)
 	}
 	for h, turns := range c.settled {
 		runs, err := os.ReadFile(filepath.Join(h.runtime(), "goals", goalID, "runs", "index.jsonl"))
-		must(c, err)
+		clitest.Must(c, err)
 		counts := map[string]int{}
 		for line := range strings.Lines(string(runs)) {
 			var run struct{ Classification string }
-			must(c, json.Unmarshal([]byte(line), &run))
+			clitest.Must(c, json.Unmarshal([]byte(line), &run))
 			counts[run.Classification]++
 		}
 		if counts["quota_slot_spent"] != turns || counts["todo_done"] != turns {

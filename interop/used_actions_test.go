@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -50,10 +51,10 @@ func (u *usedGoal) todoText() string {
 		"检查烤箱温度", "price the `crème brûlée` at 5 € & 10% off", `say "it's <b>fresh</b>" | print`, strings.Repeat("knead and fold, ", 35)+"then rest")
 }
 
-func (u *usedGoal) addAgentTodo(flags ...string) answer {
+func (u *usedGoal) addAgentTodo(flags ...string) clitest.Result {
 	a := u.ask(append([]string{"todo", "add", "--role", "agent", "--text", u.todoText()}, flags...)...)
-	if a.exit == 0 {
-		u.agentTodos = append(u.agentTodos, a.is("todo_id"))
+	if a.Exit == 0 {
+		u.agentTodos = append(u.agentTodos, a.Str("todo_id"))
 	}
 	return a
 }
@@ -87,8 +88,8 @@ func (u *usedGoal) addUserTodo() {
 		[]string{"--task-class", "user_gate", "--agent-id", u.pick(u.agents...)},
 		[]string{"--task-class", "user_gate", "--global-gate", "--goal-bound", "--decision-scope", "direction:action:menu"},
 	)...)...)
-	if a.exit == 0 {
-		u.userTodos = append(u.userTodos, a.is("todo_id"))
+	if a.Exit == 0 {
+		u.userTodos = append(u.userTodos, a.Str("todo_id"))
 	}
 }
 
@@ -98,7 +99,7 @@ func (u *usedGoal) answerUserTodo() {
 	}
 	todo := u.pick(u.userTodos...)
 	words := []string{"todo", "complete", "--todo-id", todo, "--agent-id", u.pick(u.agents...), "--evidence", "The owner has answered.", "--no-follow-up"}
-	if u.ask(append(words, "--decision-outcome", u.pick("approve", "reject", "cancel"))...).exit == 0 || u.ask(words...).exit == 0 {
+	if u.ask(append(words, "--decision-outcome", u.pick("approve", "reject", "cancel"))...).Exit == 0 || u.ask(words...).Exit == 0 {
 		u.userTodos = slices.DeleteFunc(u.userTodos, func(id string) bool { return id == todo })
 	}
 }
@@ -144,11 +145,11 @@ func (u *usedGoal) supersede() {
 // finish ends a Todo. Like an agent, it takes the lease only when LoopX asks for one.
 func (u *usedGoal) finish(verb, todo string, flags ...string) {
 	a := u.ask(u.asHolder(verb, todo, flags...)...)
-	if a.reason() == "handoff_mode_requires_lease" {
+	if a.Reason() == "handoff_mode_requires_lease" {
 		u.acquire(todo, u.pick(u.agents...), "3600")
 		a = u.ask(u.asHolder(verb, todo, flags...)...)
 	}
-	if a.exit == 0 {
+	if a.Exit == 0 {
 		u.agentTodos = slices.DeleteFunc(u.agentTodos, func(id string) bool { return id == todo })
 	}
 }
@@ -157,17 +158,17 @@ func (u *usedGoal) archive() {
 	u.ask("todo", "archive-completed", "--role", u.pick("agent", "agent", "user"), "--max-active-done", u.pick("0", "0", "1"), "--execute")
 }
 
-func (u *usedGoal) acquire(todo, owner, seconds string) answer {
+func (u *usedGoal) acquire(todo, owner, seconds string) clitest.Result {
 	return u.askAboutLease(todo, "acquire", "--owner", owner, "--idempotency-key", u.unique("key-"), "--ttl-seconds", seconds)
 }
 
 // askAboutLease runs a task-lease command, and remembers the lease that LoopX returns.
-func (u *usedGoal) askAboutLease(todo string, words ...string) answer {
+func (u *usedGoal) askAboutLease(todo string, words ...string) clitest.Result {
 	a := u.ask(slices.Concat([]string{"task-lease"}, words, []string{"--todo-id", todo})...)
 	switch {
-	case a.exit != 0:
-	case a.is("lease", "status") == "active":
-		u.leases[todo] = heldLease{a.is("lease", "owner"), a.is("lease", "idempotency_key"), fmt.Sprint(a.at("lease", "version"))}
+	case a.Exit != 0:
+	case a.Str("lease", "status") == "active":
+		u.leases[todo] = heldLease{a.Str("lease", "owner"), a.Str("lease", "idempotency_key"), fmt.Sprint(a.At("lease", "version"))}
 	default:
 		delete(u.leases, todo)
 	}
@@ -188,7 +189,7 @@ func (u *usedGoal) takeLease() { u.acquire(u.pick(u.agentTodos...), u.pick(u.age
 
 func (u *usedGoal) letLeaseExpire() {
 	todo := u.pick(u.agentTodos...)
-	if u.acquire(todo, u.pick(u.agents...), "1").exit != 0 {
+	if u.acquire(todo, u.pick(u.agents...), "1").Exit != 0 {
 		return
 	}
 	time.Sleep(1100 * time.Millisecond)
@@ -214,7 +215,7 @@ func (u *usedGoal) forgetKey() {
 	u.finish("complete", todo, "--evidence", "Done", "--no-follow-up")
 }
 
-func (u *usedGoal) askForTurn(agent string) answer {
+func (u *usedGoal) askForTurn(agent string) clitest.Result {
 	return u.ask("quota", "should-run", "--agent-id", agent, "--runtime-profile", "generic_cli")
 }
 
@@ -253,8 +254,8 @@ func (u *usedGoal) dieInCommand() {
 	words := u.pickFlags(todoAddWords(u.todoText()), u.asHolder("complete", u.pick(u.agentTodos...), "--evidence", "Done", "--no-follow-up"))
 	step := fmt.Sprint(1 + u.random.IntN(6))
 	python := filepath.Join(filepath.Dir(u.loopx), "python")
-	a := command(u.t, u.session().Env, slices.Concat([]string{"env", "-C", u.project, python, "-c", killScript, step, u.loopx}, u.location().Args(words...))...)
-	u.record("loopx %s  # killed at step %s: %t", screen.Shell(words), step, a.killed)
+	a := testHost(u.T).With(u.session().Env...).RunJSON(slices.Concat([]string{"env", "-C", u.Dir, python, "-c", killScript, step, u.loopx}, u.location().Args(words...))...)
+	u.record("loopx %s  # killed at step %s: %t", screen.Shell(words), step, a.Killed())
 }
 
 // editStateFile ticks a box, or types a row, a subheading or a sentence above a row.
@@ -278,5 +279,5 @@ func (u *usedGoal) editStateFile() {
 		before += "\n" + line + "\n\n"
 	}
 	u.record("# a person's edit at line %d: %s", 1+strings.Count(text[:at], "\n"), edit)
-	must(u.t, os.WriteFile(u.stateFile(), []byte(before+after), 0o600))
+	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(before+after), 0o600))
 }

@@ -15,13 +15,14 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 // usedGoal is a Goal that real LoopX releases have worked on, by random commands that follow from a seed.
 type usedGoal struct {
-	teammate
+	user
 	id      string
 	seed    int
 	random  *rand.Rand
@@ -49,13 +50,13 @@ func (u *usedGoal) goesToPostgreSQL() bool { return u.seed%5 == 0 }
 const actionsPerGoal = 40
 
 // newUsedGoal creates the project id in the owner's home, and uses its Goal through several upgrades of LoopX.
-func newUsedGoal(owner teammate, id string, seed int) *usedGoal {
-	owner.project = filepath.Join(owner.home, id)
-	u := &usedGoal{teammate: owner, id: id, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 0)), leases: map[string]heldLease{}}
-	must(u.t, os.Mkdir(u.project, 0o700))
-	u.t.Cleanup(func() {
-		if u.t.Failed() {
-			u.t.Logf("seed %d (make used-goals SEEDS=%[1]d):\n%s", seed, strings.Join(u.history, "\n"))
+func newUsedGoal(owner user, id string, seed int) *usedGoal {
+	owner.Dir = filepath.Join(owner.Home, id)
+	u := &usedGoal{user: owner, id: id, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 0)), leases: map[string]heldLease{}}
+	clitest.Must(u.T, os.Mkdir(u.Dir, 0o700))
+	u.T.Cleanup(func() {
+		if u.T.Failed() {
+			u.T.Logf("seed %d (make used-goals SEEDS=%[1]d):\n%s", seed, strings.Join(u.history, "\n"))
 		}
 	})
 	releases, inJournal := u.chooseReleases(), false
@@ -76,7 +77,7 @@ func newUsedGoal(owner teammate, id string, seed int) *usedGoal {
 			u.act()
 		}
 	}
-	u.addAgentTodo("--task-class", "advancement_task").done(u.t) // so that some work is left
+	u.addAgentTodo("--task-class", "advancement_task").OK(u.T) // so that some work is left
 	return u
 }
 
@@ -111,33 +112,33 @@ func (u *usedGoal) record(format string, args ...any) {
 	u.history = append(u.history, fmt.Sprintf(format, args...))
 }
 
-func (u *usedGoal) registry() string { return filepath.Join(u.project, ".loopx", "registry.json") }
+func (u *usedGoal) registry() string { return filepath.Join(u.Dir, ".loopx", "registry.json") }
 
 // runtime returns the runtime root: that of the old releases, unless a restore has created the newer one.
 func (u *usedGoal) runtime() string {
-	if _, err := os.Stat(filepath.Join(u.home, ".loopx", "registry.global.json")); err == nil {
-		return filepath.Join(u.home, ".loopx")
+	if _, err := os.Stat(filepath.Join(u.Home, ".loopx", "registry.global.json")); err == nil {
+		return filepath.Join(u.Home, ".loopx")
 	}
-	return filepath.Join(u.home, ".codex", "loopx")
+	return filepath.Join(u.Home, ".codex", "loopx")
 }
 
 func (u *usedGoal) location() loopx.Goal {
 	place, err := authority.NewPlace(u.runtime(), u.id)
-	must(u.t, err)
+	clitest.Must(u.T, err)
 	return loopx.Goal{Registry: u.registry(), Place: place}
 }
 
 func (u *usedGoal) stateFile() string {
-	found, err := filepath.Glob(filepath.Join(u.project, ".*", "goals", u.id, "ACTIVE_GOAL_STATE.md"))
+	found, err := filepath.Glob(filepath.Join(u.Dir, ".*", "goals", u.id, "ACTIVE_GOAL_STATE.md"))
 	if err != nil || len(found) != 1 {
-		u.t.Fatalf("want one state file, found %v (%v)", found, err)
+		u.T.Fatalf("want one state file, found %v (%v)", found, err)
 	}
 	return found[0]
 }
 
 func (u *usedGoal) readStateFile() string {
 	text, err := os.ReadFile(u.stateFile())
-	must(u.t, err)
+	clitest.Must(u.T, err)
 	return string(text)
 }
 
@@ -147,7 +148,7 @@ func (u *usedGoal) install(release, path string) {
 		return
 	}
 	u.release, u.loopx = release, path
-	u.env = append(slices.Clone(u.env), "PATH="+filepath.Dir(path)+":"+filepath.Dir(program(u.t, built))+":"+os.Getenv("PATH"))
+	u.Env = append(slices.Clone(u.Env), "PATH="+filepath.Dir(path)+":"+filepath.Dir(program(u.T, built))+":"+os.Getenv("PATH"))
 	u.record("# LoopX %s", release)
 }
 
@@ -157,71 +158,65 @@ func (u *usedGoal) session() *loopx.Session {
 	if sessions.byPath[u.loopx] == nil {
 		sessions.byPath[u.loopx] = u.newSession("LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")
 	}
-	return cmp.Or(u.underExec, sessions.byPath[u.loopx]).For((&loopx.Installation{}).In(u.project))
+	return cmp.Or(u.underExec, sessions.byPath[u.loopx]).For((&loopx.Installation{}).In(u.Dir))
 }
 
 // newSession runs commands as forks of one Python, which takes a third of the time.
 func (u *usedGoal) newSession(env ...string) *loopx.Session {
 	installation := (&loopx.Installation{Program: u.loopx, Timeout: patience}).In(installed.home)
-	found, err := installation.Find(u.t.Context())
-	must(u.t, err)
+	found, err := installation.Find(u.T.Context())
+	clitest.Must(u.T, err)
 	s, err := installation.Session(found, nil)
-	must(u.t, err)
+	clitest.Must(u.T, err)
 	s.Env = slices.Concat(s.Env, []string{runMark + "=" + installed.mark}, env)
 	s.ShareImports()
 	return s
 }
 
 // ask runs a command of LoopX on the Goal. LoopX may refuse it, or not know it yet.
-func (u *usedGoal) ask(words ...string) answer {
-	u.t.Helper()
+func (u *usedGoal) ask(words ...string) clitest.Result {
+	u.T.Helper()
 	a := u.runLoopX(words)
-	outcome := a.is("todo_id")
-	if a.exit != 0 {
-		outcome = fmt.Sprintf("refused: %s %.140s", a.reason(), a.is("error"))
+	outcome := a.Str("todo_id")
+	if a.Exit != 0 {
+		outcome = fmt.Sprintf("refused: %s %.140s", a.Reason(), a.Str("error"))
 	}
 	u.record("loopx %s  # %s", screen.Shell(words), outcome)
 	return a
 }
 
-func (u *usedGoal) runLoopX(words []string) answer {
-	reply, err := u.session().Run(u.t.Context(), u.location(), words...)
-	a := answer{argv: words, text: string(reply.Text)}
-	if json.Unmarshal(reply.Text, &a.fields) != nil {
-		a.text = loopx.Explain(err)
-		a.fields = map[string]any{"error": a.text}
+func (u *usedGoal) runLoopX(words []string) clitest.Result {
+	reply, err := u.session().Run(u.T.Context(), u.location(), words...)
+	a := clitest.Result{Argv: words, Text: string(reply.Text)}
+	if json.Unmarshal(reply.Text, &a.Fields) != nil {
+		a.Text = loopx.Explain(err)
+		a.Fields = map[string]any{"error": a.Text}
 	}
-	if a.at("ok") != true {
-		a.exit = 1
+	if a.At("ok") != true {
+		a.Exit = 1
 	}
 	return a
 }
 
-// inProject runs a program that prints JSON.
-func (u *usedGoal) inProject(argv ...string) answer {
-	u.t.Helper()
-	return command(u.t, u.env, append([]string{"env", "-C", u.project}, argv...)...)
-}
-
 func (u *usedGoal) bootstrap() {
-	u.ask("bootstrap", "--project", u.project, "--objective", "Open the bakery").done(u.t)
-	u.setAgents([]string{"ana", "ben"}[:1+u.random.IntN(2)]).done(u.t)
+	u.ask("bootstrap", "--project", u.Dir, "--objective", "Open the bakery").OK(u.T)
+	u.setAgents([]string{"ana", "ben"}[:1+u.random.IntN(2)]).OK(u.T)
 	if u.chance(25) {
 		u.ask("handoff-mode", "set", "--mode", u.pick("hard_lease", "hard_lease", "soft_claim"))
 	}
-	u.run("git init -q && echo registry.json >.gitignore")
+	u.Sh("git init -q && echo registry.json >.gitignore")
 	for range 3 {
 		u.addTask()
 	}
 }
 
-func (u *usedGoal) setAgents(agents []string) answer {
+func (u *usedGoal) setAgents(agents []string) clitest.Result {
 	words := []string{"configure-goal", "--execute"}
 	for _, agent := range agents {
 		words = append(words, "--registered-agent", agent)
 	}
 	a := u.ask(words...)
-	if a.exit == 0 {
+	if a.Exit == 0 {
 		u.agents = agents
 	}
 	return a
@@ -229,32 +224,31 @@ func (u *usedGoal) setAgents(agents []string) answer {
 
 // promoteToJournal has LoopX move the Goal to a journal, which it does only if all owners of claims are registered.
 func (u *usedGoal) promoteToJournal() {
-	u.setAgents(usedAgents).done(u.t)
+	u.setAgents(usedAgents).OK(u.T)
 	for _, todo := range u.leasedTodos() {
 		u.changeLease("release", todo)
 	}
-	u.ask("configure-goal", "--coordination-runtime-shadow-file", "--execute").done(u.t)
-	u.ask("coordination-shadow", "bootstrap", "--execute").done(u.t)
-	u.addAgentTodo("--task-class", "advancement_task").done(u.t)
-	u.ask("authority-shadow", "drain").done(u.t)
-	u.ask("coordination-shadow", "promote", "--minimum-operations", "1", "--handoff-mode-migration", u.pick("preserve", "hard_lease"), "--execute").done(u.t)
+	u.ask("configure-goal", "--coordination-runtime-shadow-file", "--execute").OK(u.T)
+	u.ask("coordination-shadow", "bootstrap", "--execute").OK(u.T)
+	u.addAgentTodo("--task-class", "advancement_task").OK(u.T)
+	u.ask("authority-shadow", "drain").OK(u.T)
+	u.ask("coordination-shadow", "promote", "--minimum-operations", "1", "--handoff-mode-migration", u.pick("preserve", "hard_lease"), "--execute").OK(u.T)
 }
 
 func (u *usedGoal) upgradeJournal() {
 	journal, err := os.ReadFile(u.location().Place.Journal())
-	must(u.t, err)
+	clitest.Must(u.T, err)
 	if !bytes.Contains(journal, []byte("loopx_file_authority_store_v0")) {
 		return
 	}
 	u.record("loopx authority-archive upgrade --execute")
-	command(u.t, u.session().Env, u.loopx, "--registry", u.registry(), "--format=json", "authority-archive", "upgrade", "--execute").done(u.t)
+	testHost(u.T).With(u.session().Env...).RunJSON(u.loopx, "--registry", u.registry(), "--format=json", "authority-archive", "upgrade", "--execute").OK(u.T)
 }
 
 // newOwner returns a user with an empty home.
-func newOwner(t *testing.T, name string) teammate {
-	parent, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
+func newOwner(t testing.TB, name string) user {
+	parent := clitest.TempDir(t)
 	owner := newTeammate(t, parent, name)
-	owner.env = append(owner.env, "TMPDIR="+filepath.Join(installed.home, "tmp"))
+	owner.Env = append(owner.Env, "TMPDIR="+filepath.Join(installed.home, "tmp"))
 	return owner
 }

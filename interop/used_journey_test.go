@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
@@ -38,9 +38,9 @@ func runJourneys(t *testing.T, seeds, release, path string) {
 	for span := range strings.SplitSeq(seeds, ",") {
 		from, to, _ := strings.Cut(span, "-")
 		first, err := strconv.Atoi(from)
-		must(t, err)
+		clitest.Must(t, err)
 		last, err := strconv.Atoi(cmp.Or(to, from))
-		must(t, err)
+		clitest.Must(t, err)
 		for seed := first; seed <= last; seed++ {
 			t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 				t.Parallel()
@@ -62,77 +62,77 @@ type journey struct {
 
 func (j *journey) travel() {
 	j.keepHome("used")
-	j.t.Cleanup(func() {
-		if j.t.Failed() {
+	j.T.Cleanup(func() {
+		if j.T.Failed() {
 			j.keepHome("failed")
 		}
 	})
 	j.operations = j.sampleOperations()
 	if j.goesToPostgreSQL() {
-		j.server = newSharedServer(j.t, "v0")
-		j.env = append(j.env, "PGPASSWORD="+j.server.Password())
+		j.server = newSharedServer(j.T, "v0")
+		j.Env = append(j.Env, "PGPASSWORD="+j.server.Password())
 	}
 	j.install(j.judgeRelease, j.judge)
 	j.rehearse()
-	j.migrate()
+	j.cutOver()
 	j.work()
 	j.checkStateFile()
 	worked := j.observe()
 	j.checkStatus(worked)
 	j.backUpAndRestore(worked)
 	j.rollBack(worked)
-	j.migrate()
-	j.addAgentTodo().done(j.t)
+	j.cutOver()
+	j.addAgentTodo().OK(j.T)
 	j.checkStateFile()
 }
 
 // keepHome copies the home to where go test -artifacts keeps it.
 func (j *journey) keepHome(name string) {
-	j.run(screen.Shell([]string{"cp", "-a", j.home, filepath.Join(j.t.ArtifactDir(), name)}))
+	j.Sh(screen.Shell([]string{"cp", "-a", j.Home, filepath.Join(j.T.ArtifactDir(), name)}))
 }
 
 // undoAfter runs a function on a copy of the home, and then puts the original back.
 func (j *journey) undoAfter(try func()) {
-	original := j.home + ".original"
-	must(j.t, os.Rename(j.home, original))
-	must(j.t, exec.Command("cp", "-a", original, j.home).Run())
+	original := j.Home + ".original"
+	clitest.Must(j.T, os.Rename(j.Home, original))
+	copyTree(j.T, original, j.Home)
 	try()
-	must(j.t, os.RemoveAll(j.home))
-	must(j.t, os.Rename(original, j.home))
+	clitest.Must(j.T, os.RemoveAll(j.Home))
+	clitest.Must(j.T, os.Rename(original, j.Home))
 }
 
-func (j *journey) tool(words ...string) answer {
-	j.t.Helper()
+func (j *journey) migrate(words ...string) clitest.Result {
+	j.T.Helper()
 	j.record("loopx-migrate %s", screen.Shell(words))
-	return j.inProject(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
+	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait, "--loopx-timeout=3m"}, words...)...)
 }
 
 var releaseCommand = regexp.MustCompile(`loopx task-lease release [^"]*`)
 
 // followPreview does only what a preview prints, until it prints the command to execute.
 func (j *journey) followPreview(words ...string) (execute []string) {
-	j.t.Helper()
-	a := j.tool(words...)
+	j.T.Helper()
+	a := j.migrate(words...)
 	for range 6 {
-		j.announced += a.text
-		if a.exit == 0 {
-			return a.signed(j.t)
+		j.announced += a.Text
+		if a.Exit == 0 {
+			return a.NextAccepted(j.T)
 		}
-		repairs := releaseCommand.FindAllString(a.text, -1)
+		repairs := releaseCommand.FindAllString(a.Text, -1)
 		for _, repair := range slices.Compact(slices.Sorted(slices.Values(repairs))) {
-			j.ask(strings.Fields(repair)[1:]...).done(j.t)
+			j.ask(strings.Fields(repair)[1:]...).OK(j.T)
 		}
-		next := a.argv
+		next := a.Argv
 		if len(repairs) == 0 {
-			next = a.signed(j.t)
+			next = a.NextAccepted(j.T)
 		}
 		if !slices.Contains(next, words[0]) {
 			break
 		}
 		j.record("%s", screen.Shell(next))
-		a = j.inProject(next...)
+		a = j.RunJSON(next...)
 	}
-	j.t.Fatalf("the printed commands do not lead to a plan for %s: %s", words[0], a.text)
+	j.T.Fatalf("the printed commands do not lead to a plan for %s: %s", words[0], a.Text)
 	return nil
 }
 
@@ -141,12 +141,12 @@ func (j *journey) rehearse() {
 	if j.server != nil {
 		arms = "postgresql"
 	}
-	if a := j.tool("rehearse", "--arms", arms, "--operations", "1", "--out", filepath.Join(j.t.ArtifactDir(), "rehearsal.json")); a.exit != 0 {
-		j.t.Errorf("the rehearsal ended with %d: %s", a.exit, a.text)
+	if a := j.migrate("rehearse", "--arms", arms, "--operations", "1", "--out", filepath.Join(j.T.ArtifactDir(), "rehearsal.json")); a.Exit != 0 {
+		j.T.Errorf("the rehearsal ended with %d: %s", a.Exit, a.Text)
 	}
 }
 
-func (j *journey) migrate() {
+func (j *journey) cutOver() {
 	words := cutoverTo("sqlite")
 	if j.server != nil {
 		words = cutoverTo(j.server.operator, "--tenant=acme")
@@ -165,51 +165,50 @@ func (j *journey) migrate() {
 		}
 		before = j.observe()
 		if isFirst && !j.isPromoted() {
-			j.t.Log("LoopX's own import:", j.tryOwnImport())
+			j.T.Log("LoopX's own import:", j.tryOwnImport())
 		}
 	})
 	j.install(j.judgeRelease, j.judge)
-	result := j.inProject(execute...).done(j.t)
+	result := j.RunJSON(execute...).OK(j.T)
 	if j.server != nil {
 		j.underExec = j.startExec()
 	}
 	after := j.observe()
 	if strings.Contains(strings.Join(execute, " "), "loopx_no_turn") {
 		if reflect.DeepEqual(before.turns, after.turns) {
-			j.t.Errorf("the preview held the move, and LoopX decides %v as before", after.turns)
+			j.T.Errorf("the preview held the move, and LoopX decides %v as before", after.turns)
 		}
 		before.turns = after.turns
 	}
 	j.compare("the migration", before, after)
-	if says := result.is("facts", "health", "agents_can_work"); (says == "yes") != after.isHealthy {
-		j.t.Errorf("the move answers %q, and LoopX decides %v: %v", says, after.turns, result.at("facts", "health"))
+	if says := result.Str("facts", "health", "agents_can_work"); (says == "yes") != after.isHealthy {
+		j.T.Errorf("the move answers %q, and LoopX decides %v: %v", says, after.turns, result.At("facts", "health"))
 	}
 }
 
 // startExec returns a session in the environment of an agent that runs under exec.
 func (j *journey) startExec() *loopx.Session {
-	file := filepath.Join(j.t.TempDir(), "environment")
-	agent := exec.Command(program(j.t, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
-	agent.Dir, agent.Env = j.project, slices.Concat(os.Environ(), j.env, []string{"TMPDIR=" + publicDir(j.t)})
+	file := filepath.Join(j.T.TempDir(), "environment")
+	agent := j.With("TMPDIR="+publicDir(j.T)).Command(program(j.T, built), "--postgres", j.server.agents, "exec", "--", "sh", "-c", `env -0 >"$0.new" && mv "$0.new" "$0" && cat`, file)
 	input, err := agent.StdinPipe()
-	must(j.t, errors.Join(err, agent.Start()))
+	clitest.Must(j.T, errors.Join(err, agent.Start()))
 	var environment []byte
-	awaitThat(j.t, "exec has started the agent", func() bool {
+	clitest.Await(j.T, "exec has started the agent", func() bool {
 		environment, err = os.ReadFile(file)
 		return err == nil
 	})
 	s := j.newSession(strings.Split(strings.TrimSuffix(string(environment), "\x00"), "\x00")...)
-	j.t.Cleanup(func() { must(j.t, errors.Join(s.Close(), input.Close(), agent.Wait())) })
+	j.T.Cleanup(func() { clitest.Must(j.T, errors.Join(s.Close(), input.Close(), agent.Wait())) })
 	return s
 }
 
 func (j *journey) tryOwnImport() string {
 	a := j.ask("coordination-shadow", "prepare-import", "--operation-id", "import", "--provider", "file", "--target-handoff-mode", "hard_lease")
-	if a.exit == 0 {
-		a = j.ask("coordination-shadow", "apply-import", "--operation-id", "import", "--plan-sha256", a.is("cold_import", "plan_sha256"), "--execute", "--writers-stopped")
+	if a.Exit == 0 {
+		a = j.ask("coordination-shadow", "apply-import", "--operation-id", "import", "--plan-sha256", a.Str("cold_import", "plan_sha256"), "--execute", "--writers-stopped")
 	}
-	if a.exit != 0 {
-		return "refuses: " + cmp.Or(a.is("cold_import", "reason_code"), a.is("error"), a.reason())
+	if a.Exit != 0 {
+		return "refuses: " + cmp.Or(a.Str("cold_import", "reason_code"), a.Str("error"), a.Reason())
 	}
 	return "moves the Goal"
 }
@@ -220,13 +219,13 @@ func (j *journey) sampleOperations() []string {
 		return nil
 	}
 	text, err := os.ReadFile(j.location().Place.Journal())
-	must(j.t, err)
+	clitest.Must(j.T, err)
 	var journal struct {
 		Committed []struct {
 			Operation string `json:"operation_id"`
 		}
 	}
-	must(j.t, json.Unmarshal(text, &journal))
+	clitest.Must(j.T, json.Unmarshal(text, &journal))
 	all := journal.Committed
 	return []string{all[0].Operation, all[len(all)/2].Operation, all[len(all)-1].Operation}
 }
@@ -238,31 +237,31 @@ type observation struct {
 }
 
 func (j *journey) observe() observation {
-	o := observation{todos: todosOf(j.t, j.ask("todo", "list")), leases: map[string]any{}, receipts: map[string]any{}, turns: map[string]any{}}
+	o := observation{todos: todosOf(j.T, j.ask("todo", "list")), leases: map[string]any{}, receipts: map[string]any{}, turns: map[string]any{}}
 	history := strings.Join(j.history, "\n")
 	for todo := range o.todos {
 		if regexp.MustCompile(`task-lease acquire .*` + todo).MatchString(history) {
-			lease, _ := j.ask("task-lease", "inspect", "--todo-id", todo).done(j.t).at("lease").(map[string]any)
+			lease, _ := j.ask("task-lease", "inspect", "--todo-id", todo).OK(j.T).At("lease").(map[string]any)
 			o.leases[todo] = lease
 		}
 	}
 	for _, operation := range j.operations {
-		a := j.ask("todo", "receipt", "--operation-id", operation).done(j.t)
-		if a.is("status") != "found" {
-			j.t.Errorf("want the receipt of %s: %s", operation, a.text)
+		a := j.ask("todo", "receipt", "--operation-id", operation).OK(j.T)
+		if a.Str("status") != "found" {
+			j.T.Errorf("want the receipt of %s: %s", operation, a.Text)
 		}
-		o.receipts[operation] = map[string]any{"cursor": a.at("cursor"), "receipts": a.at("receipts")}
+		o.receipts[operation] = map[string]any{"cursor": a.At("cursor"), "receipts": a.At("receipts")}
 	}
 	for _, agent := range j.agents {
 		a := j.askForTurn(agent)
-		o.turns[agent] = map[string]any{"ok": a.at("ok"), "should_run": a.at("should_run"), "decision": a.at("decision"), "health": a.at("status_health_ok")}
-		o.isHealthy = o.isHealthy || a.exit == 0
+		o.turns[agent] = map[string]any{"ok": a.At("ok"), "should_run": a.At("should_run"), "decision": a.At("decision"), "health": a.At("status_health_ok")}
+		o.isHealthy = o.isHealthy || a.Exit == 0
 	}
 	return o
 }
 
 func (j *journey) compare(step string, want, got observation) {
-	j.t.Helper()
+	j.T.Helper()
 	j.compareValues(step, "todos", want.todos, got.todos)
 	j.compareValues(step, "leases", want.leases, got.leases)
 	j.compareValues(step, "receipts", want.receipts, got.receipts)
@@ -270,12 +269,12 @@ func (j *journey) compare(step string, want, got observation) {
 }
 
 func (j *journey) compareValues(step, path string, want, got any) {
-	j.t.Helper()
+	j.T.Helper()
 	wantObject, _ := want.(map[string]any)
 	gotObject, _ := got.(map[string]any)
 	if wantObject == nil || gotObject == nil {
 		if !reflect.DeepEqual(want, got) {
-			j.t.Errorf("after %s, %s is %v, want %v", step, path, got, want)
+			j.T.Errorf("after %s, %s is %v, want %v", step, path, got, want)
 		}
 		return
 	}
@@ -288,16 +287,16 @@ func (j *journey) compareValues(step, path string, want, got any) {
 
 // work runs an agent's loop on a Todo from before, if possible one with a validation command, and on a new one.
 func (j *journey) work() {
-	listed := answer{fields: todosOf(j.t, j.ask("todo", "list"))}
+	listed := clitest.Result{Fields: todosOf(j.T, j.ask("todo", "list"))}
 	old := slices.DeleteFunc(slices.Clone(j.agentTodos), func(id string) bool {
-		return listed.is(id, "status") != "open" || listed.is(id, "task_class") != "advancement_task" || listed.at(id, "excluded_agents") != nil ||
-			!slices.Contains(j.agents, cmp.Or(listed.is(id, "claimed_by"), j.agents[0]))
+		return listed.Str(id, "status") != "open" || listed.Str(id, "task_class") != "advancement_task" || listed.At(id, "excluded_agents") != nil ||
+			!slices.Contains(j.agents, cmp.Or(listed.Str(id, "claimed_by"), j.agents[0]))
 	})
-	validated := slices.IndexFunc(old, func(id string) bool { return listed.at(id, "completion_validation_required") == true })
+	validated := slices.IndexFunc(old, func(id string) bool { return listed.At(id, "completion_validation_required") == true })
 	j.leaveRetiredMode()
-	needsLease := j.ask("handoff-mode", "show").done(j.t).is("handoff_mode") == "hard_lease"
-	for _, todo := range []string{old[max(validated, 0)], j.addAgentTodo("--task-class", "advancement_task").done(j.t).is("todo_id")} {
-		j.workOn(todo, cmp.Or(listed.is(todo, "claimed_by"), j.agents[0]), needsLease)
+	needsLease := j.ask("handoff-mode", "show").OK(j.T).Str("handoff_mode") == "hard_lease"
+	for _, todo := range []string{old[max(validated, 0)], j.addAgentTodo("--task-class", "advancement_task").OK(j.T).Str("todo_id")} {
+		j.workOn(todo, cmp.Or(listed.Str(todo, "claimed_by"), j.agents[0]), needsLease)
 	}
 }
 
@@ -306,22 +305,22 @@ func (j *journey) work() {
 func (j *journey) leaveRetiredMode() {
 	digest := ""
 	for _, printed := range regexp.MustCompile("`loopx (handoff-mode (?:plan-migration|migrate) [^`]*)`").FindAllStringSubmatch(j.announced, 2) {
-		digest = j.ask(strings.Fields(strings.Replace(printed[1], "DIGEST", digest, 1))...).done(j.t).is("plan_sha256")
+		digest = j.ask(strings.Fields(strings.Replace(printed[1], "DIGEST", digest, 1))...).OK(j.T).Str("plan_sha256")
 	}
 }
 
 func (j *journey) workOn(todo, agent string, needsLease bool) {
-	j.askAboutLease(todo, "inspect").done(j.t)
+	j.askAboutLease(todo, "inspect").OK(j.T)
 	if _, held := j.leases[todo]; held {
 		j.changeLease("release", todo)
 	}
 	completion := []string{"todo", "complete", "--todo-id", todo, "--agent-id", agent}
 	if needsLease {
-		j.acquire(todo, agent, "3600").done(j.t)
+		j.acquire(todo, agent, "3600").OK(j.T)
 		completion = j.asHolder("complete", todo)
 	}
-	j.ask("todo", "claim", "--todo-id", todo, "--claimed-by", agent, "--agent-id", agent).done(j.t)
-	j.ask(append(completion, "--evidence", "Baked", "--no-follow-up")...).done(j.t)
+	j.ask("todo", "claim", "--todo-id", todo, "--claimed-by", agent, "--agent-id", agent).OK(j.T)
+	j.ask(append(completion, "--evidence", "Baked", "--no-follow-up")...).OK(j.T)
 }
 
 func (j *journey) checkStateFile() {
@@ -331,51 +330,51 @@ func (j *journey) checkStateFile() {
 	}
 	maps.DeleteFunc(rows, func(_ string, count int) bool { return count == 1 })
 	if len(rows) > 0 {
-		j.t.Errorf("the state file repeats Todos: %v", rows)
+		j.T.Errorf("the state file repeats Todos: %v", rows)
 	}
 	for _, wanted := range append([]string{"Open the bakery", j.agentTodos[len(j.agentTodos)-1]}, j.prose...) {
 		if !strings.Contains(text, wanted) {
-			j.t.Errorf("the state file lacks %q", wanted)
+			j.T.Errorf("the state file lacks %q", wanted)
 		}
 	}
 }
 
 func (j *journey) checkStatus(judged observation) {
-	a := j.tool("status")
-	health := a.at("facts", "health")
-	if (a.exit == 0) != judged.isHealthy {
-		j.t.Errorf("status exits with %d, and LoopX decides %v: %v", a.exit, judged.turns, health)
+	a := j.migrate("status")
+	health := a.At("facts", "health")
+	if (a.Exit == 0) != judged.isHealthy {
+		j.T.Errorf("status exits with %d, and LoopX decides %v: %v", a.Exit, judged.turns, health)
 	}
 	// A journal that has no turn is as easy to mend after the move, so its preview does not ask.
 	if !judged.isHealthy && !j.isPromoted() && !strings.Contains(j.announced, "no turn") {
-		j.t.Errorf("no preview announced that agents get no turn: %v", health)
+		j.T.Errorf("no preview announced that agents get no turn: %v", health)
 	}
-	warnings, _ := a.at("facts", "health", "warnings").([]any)
+	warnings, _ := a.At("facts", "health", "warnings").([]any)
 	for _, warning := range warnings {
 		fields, _ := warning.(map[string]any)
-		if code := (answer{fields: fields}).reason(); code == "" || !strings.Contains(j.announced, code) {
-			j.t.Errorf("no preview announced the warning %v", warning)
+		if code := (clitest.Result{Fields: fields}).Reason(); code == "" || !strings.Contains(j.announced, code) {
+			j.T.Errorf("no preview announced the warning %v", warning)
 		}
 	}
 }
 
 func (j *journey) backUpAndRestore(want observation) {
-	file := filepath.Join(j.t.TempDir(), "backup.tar.gz")
-	j.tool("export", "--to", "backup:"+file, "--yes").done(j.t)
-	desk, underExec := j.teammate, j.underExec
-	j.teammate, j.underExec = newOwner(j.t, "laptop"), nil
-	j.run("mkdir " + shop)
-	j.inProject(j.followPreview("restore", file, "--loopx", j.judge)...).done(j.t)
+	file := filepath.Join(j.T.TempDir(), "backup.tar.gz")
+	j.migrate("export", "--to", "backup:"+file, "--yes").OK(j.T)
+	desk, underExec := j.user, j.underExec
+	j.user, j.underExec = newOwner(j.T, "laptop"), nil
+	j.Sh("mkdir " + shop)
+	j.RunJSON(j.followPreview("restore", file, "--loopx", j.judge)...).OK(j.T)
 	j.compare("the restore", want, j.observe())
-	j.teammate, j.underExec = desk, underExec
+	j.user, j.underExec = desk, underExec
 }
 
 func (j *journey) rollBack(want observation) {
-	j.inProject(j.followPreview("rollback")...).done(j.t)
+	j.RunJSON(j.followPreview("rollback")...).OK(j.T)
 	j.underExec = nil
 	if !j.isPromoted() {
 		j.install("1.4.2", earlier("1.4.2")) // the last release that writes Markdown
 	}
-	j.compareValues("the rollback", "todos", want.todos, todosOf(j.t, j.ask("todo", "list")))
-	j.addAgentTodo().done(j.t)
+	j.compareValues("the rollback", "todos", want.todos, todosOf(j.T, j.ask("todo", "list")))
+	j.addAgentTodo().OK(j.T)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/released"
 )
 
@@ -26,30 +27,30 @@ runpy.run_path(sys.argv[0], run_name="__main__")`
 
 func TestARefusedCommandBlocksNothingAndAWriterStillDoes(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, "1.2.0")
-	todo := d.addTodo().done(t).is("todo_id")
-	d.takeLease(todo).done(t)
+	d := newInstalledGoal(t, "1.2.0")
+	todo := d.addTodo().OK(t).Str("todo_id")
+	d.takeLease(todo).OK(t)
 	complete := []string{"todo", "complete", "--todo-id", todo, "--agent-id", "agent-north", "--evidence", "done", "--no-follow-up"}
-	d.ask(complete...).refused(t, "lease_fence_required")
+	d.ask(complete...).WantRefusal(t, 1, "lease_fence_required")
 
 	gate := filepath.Join(t.TempDir(), "gate")
 	complete = append(complete, "--task-lease-idempotency-key", "key-"+todo, "--task-lease-expected-version", "1")
-	writer := start(t, nil, append([]string{filepath.Join(filepath.Dir(d.path), "python"), "-c", pauseScript, gate}, d.lineBy(d.path, complete...)...)...)
-	awaitThat(t, "the writer is inside its change", func() bool { _, err := os.Stat(gate); return err == nil })
+	writer := testHost(t).Start(append([]string{filepath.Join(filepath.Dir(d.path), "python"), "-c", pauseScript, gate}, d.releaseArgv(d.path, complete...)...)...)
+	clitest.Await(t, "the writer is inside its change", func() bool { _, err := os.Stat(gate); return err == nil })
 	// With an expired lease and an accepted hold, only the writer's locks are left to stop the move.
 	undo := replaceIn(t, filepath.Join(d.runtime(), "goals", goalID, "task-leases", todo+".json"), `"expires_at": "20`, `"expires_at": "19`)
 	move := cutoverTo("sqlite", "--writers-stopped", "--yes")
 	impatient := []string{program(t, built), "--registry", d.registry(), "--output=json", "--lock-timeout=1s", "--no-loopx-check"}
-	if a := d.run(append(impatient, withAccepted(move, "state_writer_died")...)...); a.exit == 0 || !strings.HasPrefix(a.reason(), "lock_") {
-		t.Fatalf("want the move to fail on the writer's lock: %s", a.text)
+	if a := d.run(append(impatient, withAccepted(move, "state_writer_died")...)...); a.Exit == 0 || !strings.HasPrefix(a.Reason(), "lock_") {
+		t.Fatalf("want the move to fail on the writer's lock: %s", a.Text)
 	}
 	undo()
-	must(t, os.Remove(gate))
-	writer.wait(t).done(t)
+	clitest.Must(t, os.Remove(gate))
+	writer.WaitJSON().OK(t)
 
 	d.todos[todo] = "done"
 	d.install(newest)
-	d.tool(move...).done(t)
+	d.migrate(move...).OK(t)
 	d.works("sqlite_v0")
 }
 
@@ -59,9 +60,9 @@ const startsShadow = "$old configure-goal --coordination-runtime-shadow-file --e
 func TestPrintedCommandEndsAShadowCapture(t *testing.T) {
 	t.Parallel()
 	m, move := turnCondition{inMarkdown: true, script: startsShadow}.prepare(t)
-	preview := m.expect(move, 3, "shadow_capture_active", "install 1.2.0 for the command below")
-	m.run(`PATH=$(dirname $old):$PATH; ` + regexp.MustCompile(`(?m)^ +loopx coordination-shadow rollback .*`).FindString(preview))
-	m.expect(move, 0, "Agents can work")
+	preview := m.Expect(move, 3, "shadow_capture_active", "install 1.2.0 for the command below")
+	m.Sh(`PATH=$(dirname $old):$PATH; ` + regexp.MustCompile(`(?m)^ +loopx coordination-shadow rollback .*`).FindString(preview))
+	m.Expect(move, 0, "Agents can work")
 }
 
 func TestValidationCommandOutlivesTheStateFile(t *testing.T) {
@@ -69,13 +70,13 @@ func TestValidationCommandOutlivesTheStateFile(t *testing.T) {
 	for name, migrator := range map[string]string{"this release": program(t, built), "0.6.0": released.Program(t, "d93e460b", "loopx-migrate")} {
 		t.Run(name, func(t *testing.T) {
 			m, _ := turnCondition{inMarkdown: true}.prepare(t)
-			todo := strings.TrimSpace(m.run("$old " + addsTodo + "Bake --validation-command 'touch validated'" + printsTodoID))
-			m.run(strings.Replace(migrates, "loopx-migrate", migrator, 1) + " --no-loopx-check && rm $state")
+			todo := strings.TrimSpace(m.Sh("$old " + addsTodo + "Bake --validation-command 'touch validated'" + printsTodoID))
+			m.Sh(strings.Replace(migrates, "loopx-migrate", migrator, 1) + " --no-loopx-check && rm $state")
 			if name == "0.6.0" {
-				m.expect("loopx-migrate project --yes", 0, "recover 1 validation command")
-				m.run("rm $state")
+				m.Expect("loopx-migrate project --yes", 0, "recover 1 validation command")
+				m.Sh("rm $state")
 			}
-			m.run("loopx todo complete --agent-id ana --evidence Done --no-follow-up --todo-id " + todo + onShop + " && test -e validated")
+			m.Sh("loopx todo complete --agent-id ana --evidence Done --no-follow-up --todo-id " + todo + onShop + " && test -e validated")
 		})
 	}
 }
@@ -93,12 +94,12 @@ func TestLongAllUsedGoalsOfAHome(t *testing.T) {
 		u.install(newest, installed.loopx)
 		all = append(all, u)
 	}
-	owner.run("mkdir ~/gone && cd ~/gone && " + earlier("1.2.0") + " bootstrap --project . --objective Bake --goal-id gone && rm -r ~/gone")
-	if first := owner.expect("cd && loopx-migrate", 6, "loopx-migrate cutover --all --to sqlite"); strings.Contains(first, "state_file_edited") {
+	owner.Sh("mkdir ~/gone && cd ~/gone && " + earlier("1.2.0") + " bootstrap --project . --objective Bake --goal-id gone && rm -r ~/gone")
+	if first := owner.Expect("cd && loopx-migrate", 6, "loopx-migrate cutover --all --to sqlite"); strings.Contains(first, "state_file_edited") {
 		t.Errorf("nobody has edited the display of a journal:\n%s", first)
 	}
 
-	term := openTerminal(t, owner.home, owner.env)
+	term := openTerminal(owner.In(owner.Home))
 	term.tmux("resize-window", "-y", "300")
 	const limit = " --max-stall 5m" // on a busy machine the default would undo a move now and then
 	screen := term.await("$")
@@ -111,18 +112,18 @@ func TestLongAllUsedGoalsOfAHome(t *testing.T) {
 	}
 	t.Log(screen)
 	for _, u := range all {
-		u.addAgentTodo().done(t)
-		if store := u.ask("todo", "list").is("authority_read", "source_authority"); store != "sqlite_v0" {
+		u.addAgentTodo().OK(t)
+		if store := u.ask("todo", "list").Str("authority_read", "source_authority"); store != "sqlite_v0" {
 			t.Errorf("LoopX reads %s from %q, want SQLite", u.id, store)
 		}
 	}
-	owner.run("cd && " + regexp.MustCompile(`loopx retire-global-goal .*`).FindString(screen))
-	owner.expect("cd && loopx-migrate cutover --all --to sqlite --yes", 0, "10 Goals: 10 skipped")
+	owner.Sh("cd && " + regexp.MustCompile(`loopx retire-global-goal .*`).FindString(screen))
+	owner.Expect("cd && loopx-migrate cutover --all --to sqlite --yes", 0, "10 Goals: 10 skipped")
 }
 
 func TestPreviewNamesARetiredHandoffMode(t *testing.T) {
 	t.Parallel()
 	m, _ := turnCondition{inMarkdown: true, script: startsShadow +
 		"; $old coordination-shadow promote --minimum-operations 1 --handoff-mode-migration preserve --execute" + onShop}.prepare(t)
-	m.expect("loopx-migrate cutover --to sqlite", 0, "LoopX 2 refuses claims", "handoff-mode plan-migration")
+	m.Expect("loopx-migrate cutover --to sqlite", 0, "LoopX 2 refuses claims", "handoff-mode plan-migration")
 }

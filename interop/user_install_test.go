@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -20,14 +21,14 @@ func TestUserInstallRunsInAnotherHome(t *testing.T) {
 	interpreter, err := filepath.EvalSymlinks(python())
 	script, unread := os.ReadFile(installed.loopx)
 	_, body, _ := strings.Cut(string(script), "import ")
-	must(t, errors.Join(err, unread, os.MkdirAll(base, 0o700), os.Symlink(filepath.Join(installed.loopx, "..", "..", "lib"), filepath.Join(base, "lib")),
+	clitest.Must(t, errors.Join(err, unread, os.MkdirAll(base, 0o700), os.Symlink(filepath.Join(installed.loopx, "..", "..", "lib"), filepath.Join(base, "lib")),
 		os.WriteFile(filepath.Join(bin, "python"), []byte("#!/bin/sh\nexport PYTHONUSERBASE=\"${PYTHONUSERBASE:-$HOME/Library/Python/user}\"\nexec '"+interpreter+"' \"$@\"\n"), 0o700),
 		os.WriteFile(filepath.Join(bin, "loopx"), []byte("#!"+bin+"/python\nimport "+body), 0o700),
 		os.MkdirAll(filepath.Join(bin, "..", "lib", "python", "site-packages", "loopx-"+newest+".dist-info"), 0o700)))
 	s, err := (&loopx.Installation{Program: filepath.Join(bin, "loopx")}).Isolated(t.Context())
-	must(t, err)
+	clitest.Must(t, err)
 	if release, err := s.Version(t.Context()); err != nil || release != newest {
 		t.Errorf("%q: %v (%v)", release, err, errors.Unwrap(err))
 	}
-	must(t, s.Close())
+	clitest.Must(t, s.Close())
 }

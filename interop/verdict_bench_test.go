@@ -8,17 +8,17 @@ import "testing"
 // process running. "x" is how many times as long status takes.
 func BenchmarkInteropStatus(b *testing.B) {
 	g := smallGoal(b)
-	dryRun := g.loopxLine("todo", "add", "--goal-id", goalID, "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] A dry run")
-	plan := g.loopxLine("quota", "plan", "--goal-id", goalID)
+	dryRun := g.loopxArgv("todo", "add", "--goal-id", goalID, "--dry-run", "--role", "agent", "--task-class", "advancement_task", "--text", "[P4] A dry run")
+	plan := g.loopxArgv("quota", "plan", "--goal-id", goalID)
 	status := []string{program(b, built), "--registry", g.registry(), "--goal-id", goalID, "--output=json", "status"}
-	command(b, nil, dryRun...).done(b)
+	testHost(b).RunJSON(dryRun...).OK(b)
 	var ours, alone spent
 	for b.Loop() {
-		ours.on(b, func() { command(b, nil, status...).done(b).saysOfLoopX(b, "compatible", "would give a turn") })
+		ours.on(b, func() { wantLoopXReport(b, testHost(b).RunJSON(status...).OK(b), "compatible", "would give a turn") })
 		alone.on(b, func() {
-			beside := start(b, nil, plan...)
-			command(b, nil, dryRun...).done(b)
-			beside.wait(b).done(b)
+			beside := testHost(b).Start(plan...)
+			testHost(b).RunJSON(dryRun...).OK(b)
+			beside.WaitJSON().OK(b)
 		})
 	}
 	ours.report(b, "status")

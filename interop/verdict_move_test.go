@@ -84,29 +84,25 @@ func TestVerdictAfterAMove(t *testing.T) {
 			t.Parallel()
 			m, move := c.prepare(t)
 			if c.previewSays != "" {
-				if out, _ := m.try(strings.Replace(move, "--yes", "--output=json", 1)); !strings.Contains(out, c.previewSays) {
+				if out := m.Shell(strings.Replace(move, "--yes", "--output=json", 1)).Text; !strings.Contains(out, c.previewSays) {
 					t.Errorf("want %s in the preview:\n%s", c.previewSays, out)
 				}
 			}
-			reports := map[string]string{}
-			var exit int
-			reports["the move"], exit = m.try(move)
-			if (exit != 0) != c.isRefused {
-				t.Errorf("the move exits with %d:\n%s", exit, reports["the move"])
-			}
-			if !strings.Contains(strings.Join(strings.Fields(reports["the move"]), " "), c.moveSays) {
-				t.Errorf("want %q after the move:\n%s", c.moveSays, reports["the move"])
+			moved := m.Shell(move)
+			reports := map[string]string{"the move": moved.Text}
+			if (moved.Exit != 0) != c.isRefused || !strings.Contains(moved.Unwrapped(), c.moveSays) {
+				t.Errorf("want refused=%t and %q\n%s", c.isRefused, c.moveSays, moved)
 			}
 			if !c.isRefused {
-				reports["the list after the move"], _ = m.try("loopx-migrate")
+				reports["the list after the move"] = m.Shell("loopx-migrate").Text
 			}
-			m.run("find ~ -name loopx-no-turn.json -delete")
-			reports["status"], _ = m.try("loopx-migrate status" + onShop)
-			reports["the list after status"], _ = m.try("loopx-migrate")
+			m.Sh("find ~ -name loopx-no-turn.json -delete")
+			reports["status"] = m.Shell("loopx-migrate status" + onShop).Text
+			reports["the list after status"] = m.Shell("loopx-migrate").Text
 
-			judged, exit := m.try("loopx quota should-run --agent-id ana --runtime-profile generic_cli" + onShop + " && loopx " + addsTodo + "Judge")
-			if (exit != 0) != c.stopsTurns {
-				t.Fatalf("LoopX exits with %d:\n%.1500s", exit, judged)
+			judged := m.Shell("loopx quota should-run --agent-id ana --runtime-profile generic_cli" + onShop + " && loopx " + addsTodo + "Judge")
+			if (judged.Exit != 0) != c.stopsTurns {
+				t.Fatalf("want LoopX to refuse: %t\n%s", c.stopsTurns, judged)
 			}
 			for reporter, text := range reports {
 				if saysYes := regexp.MustCompile(`gents can work on shop|(?m:^shop .* yes\b)`).MatchString(text); saysYes == c.stopsTurns {
@@ -120,25 +116,25 @@ func TestVerdictAfterAMove(t *testing.T) {
 func TestAMoveNamesAGate(t *testing.T) {
 	t.Parallel()
 	m, move := turnCondition{inMarkdown: true, script: "$old" + addsUserTodo + "user_gate --global-gate"}.prepare(t)
-	m.expect(move+" --all", 0, "gives no ordinary turn now")
-	m.expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "gives no ordinary turn now")
-	m.expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run": false`)
+	m.Expect(move+" --all", 0, "gives no ordinary turn now")
+	m.Expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "gives no ordinary turn now")
+	m.Expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run": false`)
 }
 
 // prepare returns the owner of a Goal in this condition, and the command that moves it.
-func (c turnCondition) prepare(t *testing.T) (m teammate, move string) {
+func (c turnCondition) prepare(t *testing.T) (m user, move string) {
 	m = newOwner(t, "desk")
-	m.env = append(m.env, "old="+earlier("1.2.0"), "state="+oldStateFile, "root="+filepath.Join(m.home, ".codex", "loopx"))
-	m.run("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
+	m.Env = append(m.Env, "old="+earlier("1.2.0"), "state="+oldStateFile, "root="+filepath.Join(m.Home, ".codex", "loopx"))
+	m.Sh("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
 	move = migrates + " --accept loopx_no_turn --owner ops --reason test"
 	if !c.inMarkdown {
-		m.run(migrates + " --no-loopx-check && loopx " + addsTodo + "'Buy flour'")
+		m.Sh(migrates + " --no-loopx-check && loopx " + addsTodo + "'Buy flour'")
 		move = "loopx-migrate cutover --to file --max-stall 5m --yes" + onShop
 	}
-	m.run("set -e; " + c.script)
-	m.project = filepath.Join(m.home, cmp.Or(c.project, shop))
+	m.Sh("set -e; " + c.script)
+	m.Dir = filepath.Join(m.Home, cmp.Or(c.project, shop))
 	if c.env != "" {
-		m.env = append(m.env, c.env)
+		m.Env = append(m.Env, c.env)
 	}
 	return m, move
 }

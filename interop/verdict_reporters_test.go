@@ -13,6 +13,7 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // reading is what a reporter said.
@@ -39,19 +40,19 @@ func ownExit(condition) int { return anyExit }
 var reporters = []struct {
 	name string
 	exit func(condition) int
-	ask  func(*scene) reading
+	ask  func(*movedGoal) reading
 }{
-	{"status", asStatus, func(s *scene) reading { a := s.tool("status"); return healthIn(a, a.at("facts")) }},
-	{"status --all", asStatus, func(s *scene) reading {
-		a := command(s.t, s.environment(), s.line("status", "--all")...)
+	{"status", asStatus, func(s *movedGoal) reading { a := s.migrate("status"); return healthIn(a, a.At("facts")) }},
+	{"status --all", asStatus, func(s *movedGoal) reading {
+		a := testHost(s.t).With(s.environment()...).RunJSON(s.argv("status", "--all")...)
 		return healthIn(a, firstGoal(a)["facts"])
 	}},
-	{"goals", func(c condition) int { return min(c.exit, 6) }, func(s *scene) reading {
-		a := command(s.t, s.environment(), s.line("goals")...)
+	{"goals", func(c condition) int { return min(c.exit, 6) }, func(s *movedGoal) reading {
+		a := testHost(s.t).With(s.environment()...).RunJSON(s.argv("goals")...)
 		return healthIn(a, firstGoal(a))
 	}},
-	{"a refusal", ownExit, func(s *scene) reading { return s.screen("--goal-id", goalID, "rebind") }},
-	{"a blocked preview", ownExit, func(s *scene) reading {
+	{"a refusal", ownExit, func(s *movedGoal) reading { return s.screen("--goal-id", goalID, "rebind") }},
+	{"a blocked preview", ownExit, func(s *movedGoal) reading {
 		to := "--to=sqlite:"
 		if s.store == "sqlite" {
 			to = "--to=file:"
@@ -62,13 +63,13 @@ var reporters = []struct {
 	{"the evidence report", ownExit, evidenceReport},
 }
 
-func afterCheck(s *scene) reading {
-	a := s.tool("status", "--check-loopx")
-	return healthIn(a, a.at("facts"))
+func afterCheck(s *movedGoal) reading {
+	a := s.migrate("status", "--check-loopx")
+	return healthIn(a, a.At("facts"))
 }
 
-func firstGoal(a answer) map[string]any {
-	rows, _ := a.at("facts", "goals").([]any)
+func firstGoal(a clitest.Result) map[string]any {
+	rows, _ := a.At("facts", "goals").([]any)
 	if len(rows) != 1 {
 		return nil
 	}
@@ -76,14 +77,14 @@ func firstGoal(a answer) map[string]any {
 	return row
 }
 
-func healthIn(a answer, object any) reading {
+func healthIn(a clitest.Result, object any) reading {
 	fields, _ := object.(map[string]any)
-	health := answer{fields: fields}
-	text, _ := json.Marshal(health.at("health"))
-	if health.at("health") == nil {
-		text = []byte(a.text)
+	health := clitest.Result{Fields: fields}
+	text, _ := json.Marshal(health.At("health"))
+	if health.At("health") == nil {
+		text = []byte(a.Text)
 	}
-	return reading{health.is("health", "agents_can_work"), a.exit, string(text), true}
+	return reading{health.Str("health", "agents_can_work"), a.Exit, string(text), true}
 }
 
 var phrases = map[string]*regexp.Regexp{
@@ -102,21 +103,21 @@ func answerIn(text string) (found string) {
 	return found
 }
 
-func (s *scene) screen(words ...string) reading {
-	text, exit := s.output(append([]string{program(s.t, built), "--registry", s.registry()}, words...))
-	return reading{answer: answerIn(text), exit: exit, text: text}
+func (s *movedGoal) screen(words ...string) reading {
+	r := s.agentHost().Run(append([]string{program(s.t, built), "--registry", s.registry()}, words...)...)
+	return reading{answer: answerIn(r.Text), exit: r.Exit, text: r.Text}
 }
 
-func apiStatus(s *scene) reading {
+func apiStatus(s *movedGoal) reading {
 	o := migrate.Options{Registry: s.registry(), GoalID: goalID}
 	if s.server != nil {
 		o.Postgres = strings.Replace(s.server.operator, "@", ":"+s.server.Password()+"@", 1)
 	}
 	goal, err := migrate.Open(o)
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	goal.Flow.LoopX.Search = s.searchPath()
 	status, err := goal.Status(s.t.Context())
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	text, _ := json.Marshal(status.Health)
 	r := reading{answer: status.Health.Answer, text: string(text), coded: true}
 	if err := status.Health.Err(); err != nil {
@@ -128,20 +129,20 @@ func apiStatus(s *scene) reading {
 	return r
 }
 
-func evidenceReport(s *scene) reading {
+func evidenceReport(s *movedGoal) reading {
 	dir := filepath.Join(s.t.TempDir(), "evidence")
-	a := s.tool("report", "--to", dir)
-	if slices.Contains([]string{"privacy_scan_incomplete", "surroundings_unreadable", "manifest_missing"}, a.reason()) { // there is no report, and so no answer to be wrong
-		return healthIn(a, s.tool("status").at("facts"))
+	a := s.migrate("report", "--to", dir)
+	if slices.Contains([]string{"privacy_scan_incomplete", "surroundings_unreadable", "manifest_missing"}, a.Reason()) { // there is no report, and so no answer to be wrong
+		return healthIn(a, s.migrate("status").At("facts"))
 	}
-	a.done(s.t)
+	a.OK(s.t)
 	text, err := os.ReadFile(filepath.Join(dir, "health.json"))
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	page, err := os.ReadFile(filepath.Join(dir, "report.html"))
-	must(s.t, err)
-	var health answer
-	must(s.t, json.Unmarshal(text, &health.fields))
-	r := reading{answer: health.is("agents_can_work"), text: string(text), coded: true}
+	clitest.Must(s.t, err)
+	var health clitest.Result
+	clitest.Must(s.t, json.Unmarshal(text, &health.Fields))
+	r := reading{answer: health.Str("agents_can_work"), text: string(text), coded: true}
 	if want := map[string]string{"yes": "made, agents could work", "no": "made, agents could not work", "unknown": "made, it was unknown"}[r.answer]; !strings.Contains(string(page), want) {
 		s.t.Errorf("the page lacks %q", want)
 	}

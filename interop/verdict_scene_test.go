@@ -3,13 +3,10 @@
 package interop
 
 import (
-	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,12 +19,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// scene is a Goal that LoopX made and this program moved, with the surroundings of its agents.
-type scene struct {
-	*desk
+// movedGoal is a Goal that LoopX made and this program moved, with the surroundings of its agents.
+type movedGoal struct {
+	*installedGoal
 	store  string
 	search string // PATH, behind LoopX's directory
 	env    []string
@@ -35,19 +33,18 @@ type scene struct {
 	host   *host
 }
 
-func newScene(t *testing.T, c condition) *scene {
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	must(t, err)
-	s := &scene{desk: &desk{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}, store: c.store, search: os.Getenv("PATH")}
+func newMovedGoal(t *testing.T, c condition) *movedGoal {
+	root := clitest.TempDir(t)
+	s := &movedGoal{installedGoal: &installedGoal{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}, store: c.store, search: os.Getenv("PATH")}
 	if c.code == "no_space" {
 		s.mounted(root, unix.Mount("tmpfs", root, "tmpfs", 0, "size=32m,nr_inodes=500"))
 	}
 	if s.install(newest); c.store == "legacy" {
 		s.install("1.2.0")
 	}
-	must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
-	s.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").done(t)
-	s.addTodo().done(t)
+	clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+	s.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
+	s.addTodo().OK(t)
 	switch c.store {
 	case "legacy": // an aborted migration gives the report something to tell
 		s.change("freeze", "--to=sqlite:", "--writers-stopped", "--handoff-mode=soft_claim")
@@ -66,55 +63,48 @@ func newScene(t *testing.T, c condition) *scene {
 	return s
 }
 
-func (s *scene) searchPath() string { return filepath.Dir(s.path) + ":" + s.search }
+func (s *movedGoal) searchPath() string { return filepath.Dir(s.path) + ":" + s.search }
 
-func (s *scene) environment() []string { return append(slices.Clone(s.env), "PATH="+s.searchPath()) }
+func (s *movedGoal) environment() []string {
+	return append(slices.Clone(s.env), "PATH="+s.searchPath())
+}
 
-func (s *scene) line(words ...string) []string {
+func (s *movedGoal) argv(words ...string) []string {
 	return append([]string{program(s.t, built), "--registry", s.registry(), "--output=json", lockWait}, words...)
 }
 
-func (s *scene) tool(words ...string) answer {
+func (s *movedGoal) migrate(words ...string) clitest.Result {
 	s.t.Helper()
-	return command(s.t, s.environment(), s.line(append([]string{"--goal-id", goalID}, words...)...)...)
+	return testHost(s.t).With(s.environment()...).RunJSON(s.argv(append([]string{"--goal-id", goalID}, words...)...)...)
 }
 
-func (s *scene) change(words ...string) {
+func (s *movedGoal) change(words ...string) {
 	s.t.Helper()
-	s.tool(append(words, "--no-loopx-check", "--yes")...).done(s.t)
+	s.migrate(append(words, "--no-loopx-check", "--yes")...).OK(s.t)
 }
 
-// output runs a program that need not print JSON. One that waits for a lock for a minute has failed.
-func (s *scene) output(argv []string) (text string, exit int) {
-	out, err := os.Create(filepath.Join(s.t.TempDir(), "out"))
-	must(s.t, err)
-	defer out.Close()
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = out, out, filepath.Join(s.root, "project")
-	cmd.Env = slices.Concat(os.Environ(), []string{"TMPDIR=" + filepath.Join(installed.home, "tmp")}, s.environment())
-	failed := cmd.Run()
-	said, err := os.ReadFile(out.Name())
-	must(s.t, err)
-	return fmt.Sprint(string(said), failed), cmd.ProcessState.ExitCode()
+// agentHost runs commands as the Goal's agents do. One that waits for a lock for a minute has failed.
+func (s *movedGoal) agentHost() clitest.Host {
+	h := testHost(s.t).In(filepath.Join(s.root, "project")).With(s.environment()...)
+	h.Timeout = time.Minute
+	return h
 }
 
-func (s *scene) agentWorks() (bool, string) {
+func (s *movedGoal) agentWorks() (bool, string) {
 	for _, words := range [][]string{{"quota", "should-run"}, {"todo", "add", "--role", "agent", "--text", "[P2] The judge's"}} {
-		argv := s.lineBy(s.path, words...)
+		argv := s.releaseArgv(s.path, words...)
 		if s.host != nil {
 			argv = slices.Concat(s.host.agent, argv)
 		}
-		if text, exit := s.output(argv); exit != 0 {
-			return false, text
+		if r := s.agentHost().Run(append([]string{"env"}, argv...)...); r.Exit != 0 { // env reports a LoopX that cannot start
+			return false, r.Text
 		}
 	}
 	return true, "ok"
 }
 
 // logs has a digest of each file in which LoopX keeps the Goal's events, runs and quota.
-func (s *scene) logs() (list string) {
+func (s *movedGoal) logs() (list string) {
 	_ = filepath.WalkDir(filepath.Join(s.runtime(), "goals"), func(path string, _ os.DirEntry, _ error) error { // the root may be missing
 		if text, err := os.ReadFile(path); err == nil && !strings.HasSuffix(path, ".lock") {
 			list += path + " " + fixture.SHA256(text) + "\n"
@@ -124,56 +114,54 @@ func (s *scene) logs() (list string) {
 	return list
 }
 
-func (s *scene) shellIn(dir, script string) {
-	if text, exit := s.output([]string{"sh", "-ec", `cd "$0"; ` + script, dir}); exit != 0 {
-		s.t.Fatal(text)
-	}
+func (s *movedGoal) shellIn(dir, script string) {
+	s.agentHost().Run("sh", "-ec", `cd "$0"; `+script, dir).OK(s.t)
 }
 
-func inProject(script string) func(*scene) { return func(s *scene) { s.shellIn(".", script) } }
+func inProject(script string) func(*movedGoal) { return func(s *movedGoal) { s.shellIn(".", script) } }
 
-func inRuntime(script string) func(*scene) { return func(s *scene) { s.shellIn(s.runtime(), script) } }
+func inRuntime(script string) func(*movedGoal) {
+	return func(s *movedGoal) { s.shellIn(s.runtime(), script) }
+}
 
-func byLoopX(words ...string) func(*scene) { return func(s *scene) { s.ask(words...).done(s.t) } }
+func byLoopX(words ...string) func(*movedGoal) { return func(s *movedGoal) { s.ask(words...).OK(s.t) } }
 
-func (s *scene) trackRegistry() { s.shellIn(".", "git init -q; git add -f .loopx/registry.json") }
+func (s *movedGoal) trackRegistry() { s.shellIn(".", "git init -q; git add -f .loopx/registry.json") }
 
 // otherProject adds another Goal to the runtime root, and runs a script in its project.
-func otherProject(script string) func(*scene) {
-	return func(s *scene) {
+func otherProject(script string) func(*movedGoal) {
+	return func(s *movedGoal) {
 		dir := filepath.Join(s.root, "other")
-		must(s.t, os.Mkdir(dir, 0o700))
-		command(s.t, nil, s.path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "--runtime-root", s.runtime(), "--format=json",
-			"bootstrap", "--project", dir, "--goal-id", "other", "--objective", "Grow it").done(s.t)
+		clitest.Must(s.t, os.Mkdir(dir, 0o700))
+		testHost(s.t).RunJSON(s.path, "--registry", filepath.Join(dir, ".loopx", "registry.json"), "--runtime-root", s.runtime(), "--format=json",
+			"bootstrap", "--project", dir, "--goal-id", "other", "--objective", "Grow it").OK(s.t)
 		s.shellIn(dir, script)
 	}
 }
 
 // syncOlderDatabase puts another version in the place of the database, as a sync tool does after a conflict.
-func (s *scene) syncOlderDatabase() {
+func (s *movedGoal) syncOlderDatabase() {
 	older := filepath.Join(s.t.TempDir(), "older.sqlite")
 	inSQLite("VACUUM INTO '" + older + "'")(s)
-	s.addTodo().done(s.t)
-	if text, exit := s.output([]string{python(), "-c", "import sqlite3, sys; sqlite3.connect(sys.argv[1]).backup(sqlite3.connect(sys.argv[2], timeout=60))", older, s.database()}); exit != 0 {
-		s.t.Fatal(text)
+	s.addTodo().OK(s.t)
+	s.agentHost().Run(python(), "-c", "import sqlite3, sys; sqlite3.connect(sys.argv[1]).backup(sqlite3.connect(sys.argv[2], timeout=60))", older, s.database()).OK(s.t)
+	if a := s.migrate("adopt"); !strings.Contains(a.Text, "the store has lost commits") {
+		s.t.Errorf("adopt: %s", a.Text)
 	}
-	if a := s.tool("adopt"); !strings.Contains(a.text, "the store has lost commits") {
-		s.t.Errorf("adopt: %s", a.text)
-	}
-	if a := s.tool("status"); !slices.Contains(a.next(s.t), "project") || !strings.Contains(a.is("next", "need"), "newer copy") {
-		s.t.Errorf("status: %s", a.text)
+	if a := s.migrate("status"); !slices.Contains(a.Next(s.t), "project") || !strings.Contains(a.Str("next", "need"), "newer copy") {
+		s.t.Errorf("status: %s", a.Text)
 	}
 }
 
 // besideStores lists the names in the directories of the stores.
-func (s *scene) besideStores() string {
+func (s *movedGoal) besideStores() string {
 	names, err := filepath.Glob(filepath.Join(s.runtime(), "authority", "*", "*"))
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	// LoopX's background process closes the database when it likes.
 	return strings.Join(slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, ".sqlite-") }), "\n")
 }
 
-func (s *scene) stateFile() string {
+func (s *movedGoal) stateFile() string {
 	found, err := filepath.Glob(filepath.Join(s.root, "project", ".*", "goals", goalID, "ACTIVE_GOAL_STATE.md"))
 	if err != nil || len(found) != 1 {
 		s.t.Fatal("state files:", found, err)
@@ -181,56 +169,58 @@ func (s *scene) stateFile() string {
 	return found[0]
 }
 
-func (s *scene) write(path, text string) { must(s.t, os.WriteFile(path, []byte(text), 0o600)) }
+func (s *movedGoal) write(path, text string) {
+	clitest.Must(s.t, os.WriteFile(path, []byte(text), 0o600))
+}
 
-func (s *scene) removeAll(pattern string) {
+func (s *movedGoal) removeAll(pattern string) {
 	paths, err := filepath.Glob(pattern)
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	for _, path := range paths {
-		must(s.t, os.Remove(path))
+		clitest.Must(s.t, os.Remove(path))
 	}
 }
 
 // conflict leaves the state file as git does after two branches have each added a Todo.
-func (s *scene) conflict() {
+func (s *movedGoal) conflict() {
 	dir, state := s.t.TempDir(), s.stateFile()
 	keep := func(name string) string {
 		text, err := os.ReadFile(state)
-		must(s.t, err)
+		clitest.Must(s.t, err)
 		s.write(filepath.Join(dir, name), string(text))
 		return filepath.Join(dir, name)
 	}
 	base := keep("base")
-	s.addTodo().done(s.t)
+	s.addTodo().OK(s.t)
 	side := keep("side")
-	s.addTodo().done(s.t)
-	if text, exit := s.output([]string{"git", "merge-file", state, base, side}); exit < 1 {
-		s.t.Fatal("no conflict:", text)
+	s.addTodo().OK(s.t)
+	if r := s.agentHost().Run("git", "merge-file", state, base, side); r.Exit < 1 {
+		s.t.Fatalf("want a conflict\n%s", r)
 	}
 }
 
-func (s *scene) mounted(path string, err error) {
+func (s *movedGoal) mounted(path string, err error) {
 	if errors.Is(err, unix.EPERM) {
 		s.t.Skip("only root can mount")
 	}
-	must(s.t, err)
-	s.t.Cleanup(func() { must(s.t, unix.Unmount(path, unix.MNT_DETACH)) })
+	clitest.Must(s.t, err)
+	s.t.Cleanup(func() { clitest.Must(s.t, unix.Unmount(path, unix.MNT_DETACH)) })
 }
 
-func (s *scene) mount(path string, flags uintptr) {
+func (s *movedGoal) mount(path string, flags uintptr) {
 	s.mounted(path, unix.Mount(path, path, "", unix.MS_BIND, ""))
-	must(s.t, unix.Mount("", path, "", unix.MS_BIND|unix.MS_REMOUNT|flags, ""))
+	clitest.Must(s.t, unix.Mount("", path, "", unix.MS_BIND|unix.MS_REMOUNT|flags, ""))
 }
 
-func (s *scene) readOnly(path string) { s.mount(path, unix.MS_RDONLY) }
+func (s *movedGoal) readOnly(path string) { s.mount(path, unix.MS_RDONLY) }
 
-func (s *scene) leaveFree(bytes int64) {
+func (s *movedGoal) leaveFree(bytes int64) {
 	var disk unix.Statfs_t
-	must(s.t, unix.Statfs(s.root, &disk))
-	must(s.t, os.WriteFile(filepath.Join(s.root, "filler"), make([]byte, int64(disk.Bfree)*disk.Bsize-bytes), 0o600))
+	clitest.Must(s.t, unix.Statfs(s.root, &disk))
+	clitest.Must(s.t, os.WriteFile(filepath.Join(s.root, "filler"), make([]byte, int64(disk.Bfree)*disk.Bsize-bytes), 0o600))
 }
 
-func (s *scene) useUpInodes() {
+func (s *movedGoal) useUpInodes() {
 	for i := 0; os.WriteFile(filepath.Join(s.root, fmt.Sprint("filler", i)), nil, 0o600) == nil; i++ {
 		if i > 500 {
 			s.t.Fatal("the file system has too many inodes")
@@ -239,88 +229,80 @@ func (s *scene) useUpInodes() {
 }
 
 // beginInSQLite is a person who has typed BEGIN IMMEDIATE into a shell and gone to lunch.
-func (s *scene) beginInSQLite() { keptOpen("BEGIN IMMEDIATE")(s) }
+func (s *movedGoal) beginInSQLite() { keptOpen("BEGIN IMMEDIATE")(s) }
 
 const runsSQL = "import sqlite3, sys, time; db = sqlite3.connect(sys.argv[1], timeout=60); db.executescript(sys.argv[2])"
 
 func python() string { return filepath.Join(filepath.Dir(installed.loopx), "python") }
 
 // keptOpen runs statements on a connection that stays open.
-func keptOpen(statements string) func(*scene) {
-	return func(s *scene) {
-		cmd := exec.CommandContext(s.t.Context(), python(), "-uc", runsSQL+"; print(); time.sleep(600)", s.database(), statements)
-		out, err := cmd.StdoutPipe()
-		must(s.t, err)
-		must(s.t, cmd.Start())
-		s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context kills it
-		_, err = bufio.NewReader(out).ReadString('\n')
-		must(s.t, err)
+func keptOpen(statements string) func(*movedGoal) {
+	return func(s *movedGoal) {
+		testHost(s.t).Start(python(), "-uc", runsSQL+"; print('statements ran'); time.sleep(600)", s.database(), statements).AwaitText("statements ran")
 	}
 }
 
-func inSQLite(statements string) func(*scene) {
-	return func(s *scene) {
-		if text, exit := s.output([]string{python(), "-c", runsSQL, s.database(), statements}); exit != 0 {
-			s.t.Fatal(text)
-		}
+func inSQLite(statements string) func(*movedGoal) {
+	return func(s *movedGoal) {
+		s.agentHost().Run(python(), "-c", runsSQL, s.database(), statements).OK(s.t)
 	}
 }
 
 // ownRuntime parts the scene from the background process that the tests share. It returns the directory of its own.
-func (s *scene) ownRuntime() string {
+func (s *movedGoal) ownRuntime() string {
 	tmp := publicDir(s.t)
 	s.env = append(s.env, "TMPDIR="+tmp)
 	dir := filepath.Join(tmp, "loopx-effect-runtime-"+fixture.SHA256([]byte(strconv.Itoa(os.Geteuid())))[:12])
-	must(s.t, os.Mkdir(dir, 0o700))
+	clitest.Must(s.t, os.Mkdir(dir, 0o700))
 	return dir
 }
 
 // node puts a script in the place of Node.js.
-func node(script string) func(*scene) {
-	return func(s *scene) {
+func node(script string) func(*movedGoal) {
+	return func(s *movedGoal) {
 		dir := s.t.TempDir()
-		must(s.t, os.WriteFile(filepath.Join(dir, "node"), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+		clitest.Must(s.t, os.WriteFile(filepath.Join(dir, "node"), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
 		s.search = dir + ":" + s.search
 		s.ownRuntime()
 	}
 }
 
 // signalRuntime has an agent start a background process, and sends that a signal.
-func signalRuntime(signal syscall.Signal) func(*scene) {
-	return func(s *scene) {
+func signalRuntime(signal syscall.Signal) func(*movedGoal) {
+	return func(s *movedGoal) {
 		dir := s.ownRuntime()
-		s.output(s.lineBy(s.path, "todo", "list"))
+		s.agentHost().Run(s.releaseArgv(s.path, "todo", "list")...)
 		pid := func() int {
 			var locator struct{ PID int }
 			paths, _ := filepath.Glob(filepath.Join(dir, "runtime-*.json"))
 			text, err := os.ReadFile(strings.Join(paths, ""))
-			must(s.t, errors.Join(err, json.Unmarshal(text, &locator)))
+			clitest.Must(s.t, errors.Join(err, json.Unmarshal(text, &locator)))
 			return locator.PID
 		}
 		signaled := pid()
-		must(s.t, syscall.Kill(signaled, signal))
+		clitest.Must(s.t, syscall.Kill(signaled, signal))
 		if signal == syscall.SIGKILL { // LoopX takes a zombie for a running process, and fails
-			awaitThat(s.t, "init has reaped the process", func() bool { return syscall.Kill(signaled, 0) != nil })
+			clitest.Await(s.t, "init has reaped the process", func() bool { return syscall.Kill(signaled, 0) != nil })
 		}
 		s.t.Cleanup(func() { _ = syscall.Kill(pid(), syscall.SIGKILL) })
 	}
 }
 
 // removePython leaves a virtual environment as an upgrade of the system's Python does: with a link to nothing.
-func (s *scene) removePython() {
+func (s *movedGoal) removePython() {
 	env := s.t.TempDir()
 	script, err := os.ReadFile(s.path)
-	must(s.t, errors.Join(err, os.Mkdir(filepath.Join(env, "bin"), 0o700), os.Symlink(filepath.Join(s.path, "..", "..", "lib"), filepath.Join(env, "lib")),
+	clitest.Must(s.t, errors.Join(err, os.Mkdir(filepath.Join(env, "bin"), 0o700), os.Symlink(filepath.Join(s.path, "..", "..", "lib"), filepath.Join(env, "lib")),
 		os.Symlink("/usr/bin/python3.0", filepath.Join(env, "bin", "python"))))
 	_, body, _ := strings.Cut(string(script), "import ")
 	s.path = filepath.Join(env, "bin", "loopx")
-	must(s.t, os.WriteFile(s.path, []byte("#!"+env+"/bin/python\nimport "+body), 0o700))
+	clitest.Must(s.t, os.WriteFile(s.path, []byte("#!"+env+"/bin/python\nimport "+body), 0o700))
 }
 
 // pasteRow repeats a Todo with its id, which LoopX tolerates and no store does.
-func (s *scene) pasteRow() {
+func (s *movedGoal) pasteRow() {
 	text, err := os.ReadFile(s.stateFile())
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	row := regexp.MustCompile(`(?m)^- \[ \] .*\n +<!-- loopx:todo .*\n`).FindString(string(text))
 	if row == "" {
 		s.t.Fatal("no row in", string(text))
@@ -329,17 +311,17 @@ func (s *scene) pasteRow() {
 }
 
 // sql runs a statement as the administrator. AGENTS and OPERATOR stand for those roles.
-func sql(statement string) func(*scene) {
-	return func(s *scene) {
+func sql(statement string) func(*movedGoal) {
+	return func(s *movedGoal) {
 		role := func(url string) string { return url[len("postgres://"):strings.Index(url, "@")] }
 		s.server.Exec(s.t, strings.NewReplacer("AGENTS", role(s.server.agents), "OPERATOR", role(s.server.operator)).Replace(statement))
 	}
 }
 
 // holding runs a statement in a transaction that stays open.
-func holding(statement string) func(*scene) {
-	return func(s *scene) {
+func holding(statement string) func(*movedGoal) {
+	return func(s *movedGoal) {
 		_, err := s.server.Connect(s.t, pgtest.Admin).Exec(s.t.Context(), "BEGIN; "+statement)
-		must(s.t, err)
+		clitest.Must(s.t, err)
 	}
 }

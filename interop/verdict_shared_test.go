@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // sharedCondition is a condition of a joined host, or with serving of the serving one.
@@ -23,28 +24,28 @@ type sharedCondition struct {
 	cause                  func(*pair) (undo func())
 }
 
-func (c computer) shell(script string) {
-	c.t.Helper()
-	c.run("sh", "-ec", script+"; echo {}").done(c.t)
+func (u user) shell(script string) {
+	u.T.Helper()
+	u.Sh("set -e; " + script)
 }
 
-func (c computer) tracksRegistry() (undo func()) {
-	c.shell("git init -q; git add -f .loopx/registry.json")
-	return func() { c.shell("rm -rf .git") }
+func (u user) tracksRegistry() (undo func()) {
+	u.shell("git init -q; git add -f .loopx/registry.json")
+	return func() { u.shell("rm -rf .git") }
 }
 
-func (c computer) sharedStateFile() string {
-	return filepath.Join(c.project, ".loopx", "goals", goalID, "ACTIVE_GOAL_STATE.md")
+func (u user) sharedStateFile() string {
+	return filepath.Join(u.Dir, ".loopx", "goals", goalID, "ACTIVE_GOAL_STATE.md")
 }
 
 func (p *pair) hookFile(name string) string {
-	return filepath.Join(p.home, ".local", "state", "loopx-migrate", "plain", name)
+	return filepath.Join(p.Home, ".local", "state", "loopx-migrate", "plain", name)
 }
 
 // ownerDoes runs a command on the serving host, and another to undo it.
 func ownerDoes(do, undo string) func(*pair) func() {
 	return func(p *pair) func() {
-		run := func(command string) { p.desk.loopx(append(strings.Fields(command), "--goal-id", goalID)...).done(p.t) }
+		run := func(command string) { p.desk.loopx(append(strings.Fields(command), "--goal-id", goalID)...).OK(p.T) }
 		run(do)
 		return func() { run(undo) }
 	}
@@ -61,19 +62,19 @@ var sharedConditions = []sharedCondition{
 	{name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: ownerDoes(stops, resumes)},
 	{name: "rejected gate", answer: "yes", cause: ownerDoes("operator-gate --decision reject --reason-summary Windy", "operator-gate --decision approve --reason-summary Calm")},
 	{name: "tracked registry", answer: "no", hidden: true, code: checkFailed, says: "git tracks its registry", cause: func(p *pair) func() { return p.tracksRegistry() }},
-	{name: "removed registry", answer: "no", code: "decisions_pending", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() { return whileAway(p.t, p.registry()) }},
+	{name: "removed registry", answer: "no", code: "decisions_pending", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() { return whileAway(p.T, p.registry()) }},
 	{name: "reverted registry", answer: "no", code: "two_runtime_roots", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() {
-		return replaceIn(p.t, p.registry(), p.home, filepath.Join(p.t.TempDir(), "owner"))
+		return replaceIn(p.T, p.registry(), p.Home, filepath.Join(p.T.TempDir(), "owner"))
 	}},
-	{name: "removed state file", answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.t, p.sharedStateFile()) }},
+	{name: "removed state file", answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.T, p.sharedStateFile()) }},
 	{name: "settings that cannot be installed", answer: "no", code: "decisions_pending", says: "the policy", cause: func(p *pair) func() {
-		writable := whileReadOnly(p.t, filepath.Dir(p.registry()))
+		writable := whileReadOnly(p.T, filepath.Dir(p.registry()))
 		undo := ownerDoes("configure-goal --quota-compute 0.5 --execute", "configure-goal --quota-compute 1 --execute")(p)
 		return func() { writable(); undo() }
 	}},
 	{name: "prose that cannot be installed", answer: "yes", says: "prose cannot be installed", cause: func(p *pair) func() {
-		writable := whileReadOnly(p.t, filepath.Dir(p.sharedStateFile()))
-		undo := replaceIn(p.t, p.desk.sharedStateFile(), "## Non-Goals\n", "## Non-Goals\n\n- No paint.\n")
+		writable := whileReadOnly(p.T, filepath.Dir(p.sharedStateFile()))
+		undo := replaceIn(p.T, p.desk.sharedStateFile(), "## Non-Goals\n", "## Non-Goals\n\n- No paint.\n")
 		return func() { writable(); undo() }
 	}},
 	{name: "no network", answer: "no", code: "gateway_unreachable", cause: func(p *pair) func() {
@@ -82,55 +83,55 @@ var sharedConditions = []sharedCondition{
 		return func() { p.offline.Store(false) }
 	}},
 	{name: "another Goal without its state file", answer: "yes", cause: func(p *pair) func() {
-		return whileAway(p.t, filepath.Join(p.local.project, ".loopx", "goals", localGoal, "ACTIVE_GOAL_STATE.md"))
+		return whileAway(p.T, filepath.Join(p.local.Dir, ".loopx", "goals", localGoal, "ACTIVE_GOAL_STATE.md"))
 	}},
 
 	{name: "reinstalled LoopX", only: "hook", short: true, answer: "no", code: hookMismatch, says: "repair the hook", cause: func(p *pair) func() {
-		must(p.t, os.Remove(filepath.Join(p.site, "loopx_migrate.pth")))
+		clitest.Must(p.T, os.Remove(filepath.Join(p.site, "loopx_migrate.pth")))
 		return p.followsAdviceOfStatus
 	}},
 	{name: "upgraded Python", only: "hook", answer: "no", code: hookMismatch, says: "upgrade of Python", cause: func(p *pair) func() {
 		old := filepath.Join(p.site, "..", "..", "python3.9", "site-packages")
-		must(p.t, errors.Join(os.MkdirAll(old, 0o700), os.Symlink(filepath.Join(p.site, "loopx"), filepath.Join(old, "loopx")),
+		clitest.Must(p.T, errors.Join(os.MkdirAll(old, 0o700), os.Symlink(filepath.Join(p.site, "loopx"), filepath.Join(old, "loopx")),
 			os.Rename(filepath.Join(p.site, "loopx_migrate.pth"), filepath.Join(old, "loopx_migrate.pth"))))
 		return p.followsAdviceOfStatus
 	}},
 	{name: "deleted hook", only: "hook", answer: "no", code: hookMismatch, says: "hook.cjs is missing", cause: func(p *pair) func() {
-		must(p.t, os.Remove(p.hookFile("hook.cjs")))
+		clitest.Must(p.T, os.Remove(p.hookFile("hook.cjs")))
 		return p.followsAdviceOfStatus
 	}},
 	{name: "Python that ignores the line", only: "hook", hidden: true, answer: "no", code: hookMismatch, says: "loopx-migrate exec", cause: func(p *pair) func() {
-		undo := replaceIn(p.t, p.loopxProgram, "import sys\n", "import sys\nsys.meta_path[:] = [f for f in sys.meta_path if type(f).__name__ != 'Finder']\n")
-		if a := p.migrate("hook"); a.exit != 6 || !strings.Contains(a.text, "use exec") {
-			p.t.Errorf("hook: %s", a.text)
+		undo := replaceIn(p.T, p.loopxProgram, "import sys\n", "import sys\nsys.meta_path[:] = [f for f in sys.meta_path if type(f).__name__ != 'Finder']\n")
+		if a := p.migrate("hook"); a.Exit != 6 || !strings.Contains(a.Text, "use exec") {
+			p.T.Errorf("hook: %s", a.Text)
 		}
 		return undo
 	}},
 	{name: "stdio transport", only: "hook", answer: "no", code: hookMismatch, says: "stdio; use exec", cause: func(p *pair) func() {
 		plane := filepath.Join(p.site, "loopx", "control_plane")
-		must(p.t, os.WriteFile(filepath.Join(plane, "effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o600))
-		undo := replaceIn(p.t, filepath.Join(plane, "effect_runtime.py"), "str(_runtime_server_path())",
+		clitest.Must(p.T, os.WriteFile(filepath.Join(plane, "effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o600))
+		undo := replaceIn(p.T, filepath.Join(plane, "effect_runtime.py"), "str(_runtime_server_path())",
 			`str(_runtime_server_path()).replace("server", os.environ.get("LOOPX_EFFECT_RUNTIME_TRANSPORT", "server"))`)
 		p.route = []string{"env", "LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio"}
 		return func() { undo(); p.route = nil }
 	}},
 	{name: "broken hook under exec", only: "hook", answer: "yes", says: "through loopx-migrate exec", cause: func(p *pair) func() {
-		undo := whileAway(p.t, p.hookFile("hook.cjs"))
+		undo := whileAway(p.T, p.hookFile("hook.cjs"))
 		p.route = []string{p.program, "exec", "--"}
 		return func() { undo(); p.route = nil }
 	}},
 
 	{name: "serving: stopped", only: "neither", serving: true, answer: "yes", says: "stopped by owner", cause: ownerDoes(stops, resumes)},
 	{name: "serving: tracked registry", only: "neither", serving: true, hidden: true, answer: "no", code: checkFailed, cause: func(p *pair) func() { return p.desk.tracksRegistry() }},
-	{name: "serving: removed state file", only: "neither", serving: true, answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.t, p.desk.sharedStateFile()) }},
+	{name: "serving: removed state file", only: "neither", serving: true, answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.T, p.desk.sharedStateFile()) }},
 	{name: "serving: removed registry", only: "neither", serving: true, hidden: true, answer: "no", code: checkFailed, says: "registry is missing", cause: func(p *pair) func() {
-		return whileAway(p.t, filepath.Join(p.desk.project, ".loopx", "registry.json"))
+		return whileAway(p.T, filepath.Join(p.desk.Dir, ".loopx", "registry.json"))
 	}},
 }
 
 func (p *pair) followsAdviceOfStatus() {
-	advice := p.run(p.line(nil, p.program, "status", "--output=json")...).next(p.t)
-	p.run(p.line(nil, append(advice, "--yes")...)...).done(p.t)
+	advice := p.RunJSON(p.argv(nil, p.program, "status", "--output=json")...).Next(p.T)
+	p.RunJSON(p.argv(nil, append(advice, "--yes")...)...).OK(p.T)
 }
 
 // The judge is LoopX, asking for a turn and adding a Todo by the agents' way.
@@ -158,9 +159,9 @@ func TestVerdictOnSharedGoals(t *testing.T) {
 }
 
 func (p *pair) judge(c sharedCondition, way string) {
-	t, host, agents, operator := p.t, p.computer, p.line(p.route), p.line(p.route)
+	t, host, agents, operator := p.T, p.user, p.argv(p.route), p.argv(p.route)
 	if way == "neither" {
-		operator = p.line(nil)
+		operator = p.argv(nil)
 	}
 	if c.serving {
 		host, agents, operator = p.desk, nil, nil
@@ -168,11 +169,11 @@ func (p *pair) judge(c sharedCondition, way string) {
 	tool := func(words ...string) []string {
 		return slices.Concat(operator, []string{p.program, "--goal-id", goalID}, words)
 	}
-	a := host.run(tool("status", "--output=json")...)
-	if a.is("facts", "health", "agents_can_work") != c.answer || a.is("facts", "health", "reason_code") != c.code || (a.exit == 0) != (c.answer == "yes") {
-		t.Errorf("%s: status: %s", c.name, a.text)
+	a := host.RunJSON(tool("status", "--output=json")...)
+	if a.Str("facts", "health", "agents_can_work") != c.answer || a.Str("facts", "health", "reason_code") != c.code || (a.Exit == 0) != (c.answer == "yes") {
+		t.Errorf("%s: status: %s", c.name, a.Text)
 	}
-	shown := host.run(append([]string{"sh", "-c", `"$@" >&2; echo {}`, "sh"}, tool("status")...)...).text
+	shown := host.Run(tool("status")...).Text
 	text := strings.Join(strings.Fields(shown), " ")
 	reaches, idle := c.answer == "yes" && way == "hook" && p.route == nil, strings.Contains(text, "Nothing has to be done")
 	if answerIn(text) != c.answer || !strings.Contains(text, c.says) || strings.Contains(text, "Plain loopx reaches") != reaches ||
@@ -180,23 +181,23 @@ func (p *pair) judge(c sharedCondition, way string) {
 		t.Errorf("%s: the screen, which has to say %q:\n%s", c.name, c.says, shown)
 	}
 	if !c.hidden {
-		list := host.run(slices.Concat(operator, []string{p.program, "goals", "--output=json"})...)
-		rows, _ := list.at("facts", "goals").([]any)
+		list := host.RunJSON(slices.Concat(operator, []string{p.program, "goals", "--output=json"})...)
+		rows, _ := list.At("facts", "goals").([]any)
 		if !slices.ContainsFunc(rows, func(row any) bool {
 			fields, _ := row.(map[string]any)
-			return fields["goal_id"] == goalID && answer{fields: fields}.is("health", "agents_can_work") == c.answer
+			return fields["goal_id"] == goalID && clitest.Result{Fields: fields}.Str("health", "agents_can_work") == c.answer
 		}) {
-			t.Errorf("%s: the list: %s", c.name, list.text)
+			t.Errorf("%s: the list: %s", c.name, list.Text)
 		}
 	}
-	loopx := func(words ...string) answer {
-		return host.run(slices.Concat(agents, []string{p.loopxProgram, "--format=json"}, words, []string{"--goal-id", goalID})...)
+	loopx := func(words ...string) clitest.Result {
+		return host.RunJSON(slices.Concat(agents, []string{p.loopxProgram, "--format=json"}, words, []string{"--goal-id", goalID})...)
 	}
 	judged := loopx("quota", "should-run", "--agent-id", "ben")
-	if judged.exit == 0 {
+	if judged.Exit == 0 {
 		judged = loopx("todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] After "+c.name)
 	}
-	if (judged.exit == 0) != (c.answer == "yes") {
-		t.Errorf("%s: the answer is %s, and LoopX said: %.1500s", c.name, c.answer, judged.text)
+	if (judged.Exit == 0) != (c.answer == "yes") {
+		t.Errorf("%s: the answer is %s, and LoopX said: %.1500s", c.name, c.answer, judged.Text)
 	}
 }

@@ -14,12 +14,13 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // condition is something that has happened to a Goal, and what every reporter has to say then.
 type condition struct {
 	store, name string
-	cause       func(*scene)
+	cause       func(*movedGoal)
 	answer      string // yes, no or unknown
 	exit        int    // of status
 	code        string // of the answer, or else of a warning
@@ -35,91 +36,95 @@ type condition struct {
 	writes bool
 }
 
-func nothing(*scene) {}
+func nothing(*movedGoal) {}
 
 const failsOnTodos = `case " $* " in *" todo "*) echo '{"ok":false,"error":"broken"}'; exit 1;; esac; exec "$real" "$@"`
 
 var conditions = []condition{
 	{store: "sqlite", name: "healthy", cause: nothing, answer: "yes"},
-	{store: "sqlite", name: "frozen", answer: "no", exit: 6, code: "migration_frozen", cause: func(s *scene) { s.change("freeze", "--to=file:") }},
-	{store: "sqlite", name: "read-only database", short: true, answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(s.database()) }},
-	{store: "sqlite", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.database())) }},
-	{store: "sqlite", name: "read-only locks", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.maintenance())) }},
-	{store: "sqlite", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *scene) { s.leaveFree(0) }},
-	{store: "sqlite", name: "no inodes", answer: "no", exit: 6, code: "no_space", cause: (*scene).useUpInodes},
-	{store: "sqlite", name: "nearly full disk", answer: "yes", code: "no_space", cause: func(s *scene) { s.leaveFree(1 << 20) }},
-	{store: "sqlite", name: "deleted database", answer: "no", exit: 6, code: "selected_store_missing", cause: func(s *scene) { s.removeAll(s.database() + "*") }},
-	{store: "sqlite", name: "overwritten database", answer: "no", exit: 6, code: "selected_store_unreadable", cause: func(s *scene) {
+	{store: "sqlite", name: "frozen", answer: "no", exit: 6, code: "migration_frozen", cause: func(s *movedGoal) { s.change("freeze", "--to=file:") }},
+	{store: "sqlite", name: "read-only database", short: true, answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(s.database()) }},
+	{store: "sqlite", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.database())) }},
+	{store: "sqlite", name: "read-only locks", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.maintenance())) }},
+	{store: "sqlite", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *movedGoal) { s.leaveFree(0) }},
+	{store: "sqlite", name: "no inodes", answer: "no", exit: 6, code: "no_space", cause: (*movedGoal).useUpInodes},
+	{store: "sqlite", name: "nearly full disk", answer: "yes", code: "no_space", cause: func(s *movedGoal) { s.leaveFree(1 << 20) }},
+	{store: "sqlite", name: "deleted database", answer: "no", exit: 6, code: "selected_store_missing", cause: func(s *movedGoal) { s.removeAll(s.database() + "*") }},
+	{store: "sqlite", name: "overwritten database", answer: "no", exit: 6, code: "selected_store_unreadable", cause: func(s *movedGoal) {
 		s.removeAll(s.database() + "*")
 		s.write(s.database(), "this is no database, however long one looks at it")
 	}},
-	{store: "sqlite", name: "damaged selector", answer: "no", exit: 6, code: "selector_unreadable", cause: func(s *scene) { s.write(s.selector(), "{") }},
-	{store: "sqlite", name: "open transaction", answer: "no", exit: 6, code: "lock_stuck", cause: (*scene).beginInSQLite},
+	{store: "sqlite", name: "damaged selector", answer: "no", exit: 6, code: "selector_unreadable", cause: func(s *movedGoal) { s.write(s.selector(), "{") }},
+	{store: "sqlite", name: "open transaction", answer: "no", exit: 6, code: "lock_stuck", cause: (*movedGoal).beginInSQLite},
 
-	{store: "sqlite", name: "typed Todo", answer: "yes", exit: 6, code: "work_outside_authority", cause: func(s *scene) {
+	{store: "sqlite", name: "typed Todo", answer: "yes", exit: 6, code: "work_outside_authority", cause: func(s *movedGoal) {
 		s.rewrite(s.stateFile(), "- [ ] ", "- [ ] [P1] Typed\n  <!-- loopx:todo todo_id=todo_aaaaaaaaaaaa role=agent status=open -->\n- [ ] ")
 	}},
-	{store: "sqlite", name: "merge conflict", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "a merge conflict begins", cause: (*scene).conflict},
-	{store: "sqlite", name: "emptied state file", answer: "yes", code: "section_missing", cause: func(s *scene) { s.write(s.stateFile(), "") }},
-	{store: "sqlite", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
-	{store: "sqlite", name: "mounted state file", answer: "yes", code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
-	{store: "sqlite", name: "read-only project", answer: "yes", code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
+	{store: "sqlite", name: "merge conflict", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "a merge conflict begins", cause: (*movedGoal).conflict},
+	{store: "sqlite", name: "emptied state file", answer: "yes", code: "section_missing", cause: func(s *movedGoal) { s.write(s.stateFile(), "") }},
+	{store: "sqlite", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *movedGoal) { s.removeAll(s.stateFile()) }},
+	{store: "sqlite", name: "mounted state file", answer: "yes", code: "state_file_mounted", cause: func(s *movedGoal) { s.mount(s.stateFile(), 0) }},
+	{store: "sqlite", name: "read-only project", answer: "yes", code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.stateFile())) }},
 
-	{store: "sqlite", name: "broken LoopX", hidden: true, answer: "no", exit: 6, code: "loopx_check_failed", cause: func(s *scene) { s.wrap(failsOnTodos) }},
-	{store: "sqlite", name: "replaced broken LoopX", answer: "yes", cause: func(s *scene) {
+	{store: "sqlite", name: "broken LoopX", hidden: true, answer: "no", exit: 6, code: "loopx_check_failed", cause: func(s *movedGoal) { s.wrap(failsOnTodos) }},
+	{store: "sqlite", name: "replaced broken LoopX", answer: "yes", cause: func(s *movedGoal) {
 		s.wrap(failsOnTodos)
-		s.tool("status", "--check-loopx")
+		s.migrate("status", "--check-loopx")
 		s.install(newest)
 	}},
-	{store: "sqlite", name: "LoopX that works again", answer: "yes", cause: func(s *scene) {
+	{store: "sqlite", name: "LoopX that works again", answer: "yes", cause: func(s *movedGoal) {
 		broken := filepath.Join(s.t.TempDir(), "broken")
 		s.write(broken, "")
 		s.wrap("[ -e " + broken + ` ] || exec "$real" "$@"; ` + failsOnTodos)
-		s.tool("status", "--check-loopx")
+		s.migrate("status", "--check-loopx")
 		s.removeAll(broken)
-		s.tool("status").done(s.t)
+		s.migrate("status").OK(s.t)
 	}},
-	{store: "sqlite", name: "old LoopX", answer: "no", code: "loopx_too_old", cause: func(s *scene) { s.install("1.2.0") }},
+	{store: "sqlite", name: "old LoopX", answer: "no", code: "loopx_too_old", cause: func(s *movedGoal) { s.install("1.2.0") }},
 	{store: "sqlite", name: "broken Node.js", answer: "no", code: "node_cannot_open_sqlite", cause: node("exit 1")},
-	{store: "sqlite", name: "no LoopX", answer: "unknown", code: "loopx_unreachable", cause: func(s *scene) { s.path, s.search = "/nowhere/loopx", "/usr/bin:/bin" }},
-	{store: "sqlite", name: "unknown release", hidden: true, answer: "yes", cause: func(s *scene) { s.wrap(posesAs("9.0.0") + `exec "$real" "$@"`) }},
+	{store: "sqlite", name: "no LoopX", answer: "unknown", code: "loopx_unreachable", cause: func(s *movedGoal) { s.path, s.search = "/nowhere/loopx", "/usr/bin:/bin" }},
+	{store: "sqlite", name: "unknown release", hidden: true, answer: "yes", cause: func(s *movedGoal) { s.wrap(posesAs("9.0.0") + `exec "$real" "$@"`) }},
 
-	{store: "sqlite", name: "removed Python", short: true, answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "was installed with is gone", cause: (*scene).removePython},
+	{store: "sqlite", name: "removed Python", short: true, answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "was installed with is gone", cause: (*movedGoal).removePython},
 	{store: "sqlite", name: "stopped background process", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "kill -CONT", cause: signalRuntime(syscall.SIGSTOP)},
 	{store: "sqlite", name: "killed background process", answer: "yes", cause: signalRuntime(syscall.SIGKILL)},
-	{store: "sqlite", name: "read-only runtime directory", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *scene) { s.readOnly(s.ownRuntime()) }},
+	{store: "sqlite", name: "read-only runtime directory", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *movedGoal) { s.readOnly(s.ownRuntime()) }},
 	{store: "sqlite", name: "exclusive connection", hidden: true, answer: "no", exit: 6, code: checkFailed,
 		cause: keptOpen("PRAGMA locking_mode = exclusive; BEGIN EXCLUSIVE; COMMIT")},
 	{store: "sqlite", name: "open reader", answer: "yes", cause: keptOpen("BEGIN; SELECT count(*) FROM commits")},
 	{store: "sqlite", name: "torn record of LoopX", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "shadow_management_state_invalid",
-		cause: func(s *scene) { s.write(filepath.Join(filepath.Dir(s.maintenance()), "state.json"), `{"schema_ver`) }},
-	{store: "sqlite", name: "lock that does not expire", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *scene) {
+		cause: func(s *movedGoal) {
+			s.write(filepath.Join(filepath.Dir(s.maintenance()), "state.json"), `{"schema_ver`)
+		}},
+	{store: "sqlite", name: "lock that does not expire", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: func(s *movedGoal) {
 		s.write(s.maintenance(), fmt.Sprintf(`{"pid":%d,"token":"0f8fad5b-d9cb-469f-a165-70867728950e"}`, os.Getpid()))
-		must(s.t, os.Chtimes(s.maintenance(), time.Time{}, time.Now().Add(24*time.Hour))) // the clock was set back
+		clitest.Must(s.t, os.Chtimes(s.maintenance(), time.Time{}, time.Now().Add(24*time.Hour))) // the clock was set back
 	}},
-	{store: "sqlite", name: "shadowed Python module", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "not the standard library", cause: func(s *scene) {
+	{store: "sqlite", name: "shadowed Python module", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "not the standard library", cause: func(s *movedGoal) {
 		dir := s.t.TempDir()
 		s.write(filepath.Join(dir, "secrets.py"), "raise ImportError('not the standard library')")
 		s.env = append(s.env, "PYTHONPATH="+dir)
 	}},
-	{store: "sqlite", name: "invalid setting of LoopX", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "LOOPX_EFFECT_RUNTIME_IDLE_MS", cause: func(s *scene) {
+	{store: "sqlite", name: "invalid setting of LoopX", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "LOOPX_EFFECT_RUNTIME_IDLE_MS", cause: func(s *movedGoal) {
 		s.ownRuntime()
 		s.env = append(s.env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=5m")
 	}},
-	{store: "sqlite", name: "paused Goal", answer: "yes", cause: func(s *scene) { s.rewrite(s.registry(), `"status": "active"`, `"status": "paused"`) }},
+	{store: "sqlite", name: "paused Goal", answer: "yes", cause: func(s *movedGoal) { s.rewrite(s.registry(), `"status": "active"`, `"status": "paused"`) }},
 	{store: "sqlite", name: "refusing trigger", short: true, answer: "no", exit: 6, code: refusesWrites, says: "closed for the audit",
 		cause: inSQLite("CREATE TRIGGER closed BEFORE INSERT ON commits BEGIN SELECT RAISE(ABORT, 'closed for the audit'); END")},
 	{store: "sqlite", name: "trigger without its table", answer: "no", exit: 6, code: refusesWrites, says: "no such table", cause: inSQLite(auditTrigger + "; DROP TABLE audit")},
 	{store: "sqlite", name: "audit trigger", answer: "yes", cause: inSQLite(auditTrigger)},
 	{store: "sqlite", name: "append-only trigger", answer: "yes", cause: inSQLite("CREATE TRIGGER kept BEFORE DELETE ON commits BEGIN SELECT RAISE(ABORT, 'append only'); END")},
 	{store: "sqlite", name: "row above the marker", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "stands between a Todo heading and LoopX's marker",
-		cause: func(s *scene) { s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n") }},
-	{store: "sqlite", name: "unmounted runtime root", answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *scene) {
-		must(s.t, os.Rename(s.runtime(), s.runtime()+"-unmounted"))
-		must(s.t, os.Mkdir(s.runtime(), 0o700))
+		cause: func(s *movedGoal) {
+			s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n- [ ] call the bank\n")
+		}},
+	{store: "sqlite", name: "unmounted runtime root", answer: "no", exit: 6, code: "state_file_shows_store", says: "its store is missing", cause: func(s *movedGoal) {
+		clitest.Must(s.t, os.Rename(s.runtime(), s.runtime()+"-unmounted"))
+		clitest.Must(s.t, os.Mkdir(s.runtime(), 0o700))
 	}},
 
-	{store: "sqlite", name: "tracked registry", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git rm --cached", cause: (*scene).trackRegistry},
+	{store: "sqlite", name: "tracked registry", short: true, hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git rm --cached", cause: (*movedGoal).trackRegistry},
 	{store: "sqlite", name: "git clone without the registry", answer: "yes", cause: inProject("git init -q; echo registry.json > .gitignore; git add -A")},
 	{store: "sqlite", name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: byLoopX("goal-lifecycle", "--operation", "stop", "--actor-kind", "owner", "--execute")},
 	{store: "sqlite", name: "rejected gate", answer: "yes", says: "no ordinary turn", cause: byLoopX("operator-gate", "--decision", "reject", "--reason-summary", "Windy")},
@@ -132,45 +137,45 @@ var conditions = []condition{
 	{store: "sqlite", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "delete line 1", cause: inRuntime(tearsRuns)},
 	{store: "sqlite", name: "damaged configuration of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn",
 		cause: inRuntime("mkdir -p machine; echo '{' > machine/configuration.json")},
-	{store: "sqlite", name: "changed receipt", unlisted: true, answer: "no", exit: 6, code: "provider_protocol_violation", says: "its store is damaged", cause: func(s *scene) {
-		s.addTodo().done(s.t)
-		s.addTodo().done(s.t)
+	{store: "sqlite", name: "changed receipt", unlisted: true, answer: "no", exit: 6, code: "provider_protocol_violation", says: "its store is damaged", cause: func(s *movedGoal) {
+		s.addTodo().OK(s.t)
+		s.addTodo().OK(s.t)
 		inSQLite(`UPDATE commits SET receipts = '[{"changed":true}]' WHERE cursor = (SELECT max(cursor) - 1 FROM commits)`)(s)
 	}},
-	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "store has lost commits", cause: (*scene).syncOlderDatabase},
-	{store: "sqlite", name: "invalid NODE_OPTIONS", unlisted: true, answer: "no", code: "node_cannot_open_sqlite", says: "correct or unset NODE_OPTIONS", cause: func(s *scene) {
+	{store: "sqlite", name: "conflict copy", answer: "yes", exit: 6, code: "commits_missing", says: "store has lost commits", cause: (*movedGoal).syncOlderDatabase},
+	{store: "sqlite", name: "invalid NODE_OPTIONS", unlisted: true, answer: "no", code: "node_cannot_open_sqlite", says: "correct or unset NODE_OPTIONS", cause: func(s *movedGoal) {
 		s.ownRuntime()
 		s.env = append(s.env, "NODE_OPTIONS=--no-such-option")
 	}},
 
-	{store: "file", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*scene).trackRegistry},
+	{store: "file", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*movedGoal).trackRegistry},
 	{store: "file", name: "Node.js 20", answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "the one on PATH is 20.19.0",
 		cause: node(`[ "$1" = --version ] && echo v20.19.0 || echo v20.19.0 none "$0"`)},
 	{store: "file", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
 	{store: "file", name: "healthy", cause: nothing, answer: "yes"},
-	{store: "file", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.journal())) }},
-	{store: "file", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *scene) { s.leaveFree(0) }},
-	{store: "file", name: "changed row", answer: "no", exit: 6, code: "store_damaged", cause: func(s *scene) { s.rewrite(s.journal(), "Task 0", "Task 9") }},
-	{store: "file", name: "deleted journal", answer: "no", exit: 6, code: "selected_store_missing", cause: func(s *scene) { s.removeAll(s.journal()) }},
+	{store: "file", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.journal())) }},
+	{store: "file", name: "full disk", answer: "no", exit: 6, code: "no_space", cause: func(s *movedGoal) { s.leaveFree(0) }},
+	{store: "file", name: "changed row", answer: "no", exit: 6, code: "store_damaged", cause: func(s *movedGoal) { s.rewrite(s.journal(), "Task 0", "Task 9") }},
+	{store: "file", name: "deleted journal", answer: "no", exit: 6, code: "selected_store_missing", cause: func(s *movedGoal) { s.removeAll(s.journal()) }},
 
 	{store: "legacy", name: "healthy", cause: nothing, answer: "yes"},
-	{store: "legacy", name: "upgraded LoopX", short: true, answer: "no", code: "legacy_read_only_in_loopx_2_1", cause: func(s *scene) { s.install(newest) }},
+	{store: "legacy", name: "upgraded LoopX", short: true, answer: "no", code: "legacy_read_only_in_loopx_2_1", cause: func(s *movedGoal) { s.install(newest) }},
 	{store: "legacy", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
-	{store: "legacy", name: "row typed twice", answer: "yes", cause: func(s *scene) {
+	{store: "legacy", name: "row typed twice", answer: "yes", cause: func(s *movedGoal) {
 		s.rewrite(s.stateFile(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] call the bank\n- [ ] call the bank\n")
 	}},
-	{store: "legacy", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git tracks its registry", cause: (*scene).trackRegistry},
+	{store: "legacy", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "git tracks its registry", cause: (*movedGoal).trackRegistry},
 	{store: "legacy", name: "another project deleted", answer: "yes", cause: otherProject(`rm -r "$PWD"`)},
 	{store: "legacy", name: "torn run history", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: inRuntime(tearsRuns)},
-	{store: "legacy", name: "held lock", answer: "no", exit: 6, code: "lock_stuck", says: "keeps the state file locked", cause: func(s *scene) { whileLocked(s.t, s.stateFile()+".lock") }},
-	{store: "legacy", name: "read-only lock", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(s.stateFile() + ".lock") }},
-	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *scene) { s.readOnly(filepath.Dir(s.stateFile())) }},
-	{store: "legacy", name: "mounted state file", answer: "no", exit: 6, code: "state_file_mounted", cause: func(s *scene) { s.mount(s.stateFile(), 0) }},
-	{store: "legacy", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *scene) { s.removeAll(s.stateFile()) }},
+	{store: "legacy", name: "held lock", answer: "no", exit: 6, code: "lock_stuck", says: "keeps the state file locked", cause: func(s *movedGoal) { whileLocked(s.t, s.stateFile()+".lock") }},
+	{store: "legacy", name: "read-only lock", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(s.stateFile() + ".lock") }},
+	{store: "legacy", name: "read-only project", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.stateFile())) }},
+	{store: "legacy", name: "mounted state file", answer: "no", exit: 6, code: "state_file_mounted", cause: func(s *movedGoal) { s.mount(s.stateFile(), 0) }},
+	{store: "legacy", name: "removed state file", answer: "no", exit: 6, code: "state_file_missing", cause: func(s *movedGoal) { s.removeAll(s.stateFile()) }},
 
 	{store: "postgresql", name: "healthy", cause: nothing, answer: "yes"},
-	{store: "postgresql", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*scene).trackRegistry},
-	{store: "postgresql", name: "stopped server", answer: "no", exit: 7, code: "selected_store_unreadable", cause: func(s *scene) { s.server.Stop() }},
+	{store: "postgresql", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*movedGoal).trackRegistry},
+	{store: "postgresql", name: "stopped server", answer: "no", exit: 7, code: "selected_store_unreadable", cause: func(s *movedGoal) { s.server.Stop() }},
 	{store: "postgresql", name: "read-only database", answer: "no", exit: 6, code: refusesWrites, cause: sql("ALTER DATABASE postgres SET default_transaction_read_only = on")},
 	{store: "postgresql", name: "read-only agents", short: true, answer: "no", exit: 6, code: refusesWrites, cause: sql("ALTER ROLE AGENTS SET default_transaction_read_only = on")},
 	{store: "postgresql", name: "read-only operator", answer: "yes", cause: sql("ALTER ROLE OPERATOR SET default_transaction_read_only = on")},
@@ -211,7 +216,7 @@ func TestVerdict(t *testing.T) {
 		}
 		t.Run(c.store+"/"+c.name, func(t *testing.T) {
 			t.Parallel()
-			s := newScene(t, c)
+			s := newMovedGoal(t, c)
 			c.cause(s)
 			before, logs := s.besideStores(), s.logs()
 			screen := s.screen("--goal-id", goalID, "status")
@@ -257,17 +262,17 @@ func TestVerdict(t *testing.T) {
 // Agents write all the while. Each of their commands succeeds, and the store gains their commits and no other.
 func TestStatusDisturbsNoAgent(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t, newest)
+	d := newInstalledGoal(t, newest)
 	cursor := func() int {
-		n, err := strconv.Atoi(d.ask("todo", "list").done(t).is("authority_read", "cursor"))
-		must(t, err)
+		n, err := strconv.Atoi(d.ask("todo", "list").OK(t).Str("authority_read", "cursor"))
+		clitest.Must(t, err)
 		return n
 	}
 	before, rounds := cursor(), fixture.Scale(2, 20)
 	for range rounds {
-		status := start(t, nil, program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output=json", "status")
-		d.addTodo().done(t)
-		status.wait(t).done(t).saysOfLoopX(t, "compatible", "dry run")
+		status := testHost(t).Start(program(t, built), "--registry", d.registry(), "--goal-id", goalID, "--output=json", "status")
+		d.addTodo().OK(t)
+		wantLoopXReport(t, status.WaitJSON().OK(t), "compatible", "dry run")
 	}
 	if after := cursor(); after != before+rounds {
 		t.Errorf("cursor %d after %d writes, and %d before", after, rounds, before)
@@ -277,40 +282,40 @@ func TestStatusDisturbsNoAgent(t *testing.T) {
 // LoopX writes to files with a repeated id, but neither lists them nor plans with them, and they cannot be migrated.
 func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 	t.Parallel()
-	s := &scene{desk: newDesk(t, "1.2.0"), search: os.Getenv("PATH")}
+	s := &movedGoal{installedGoal: newInstalledGoal(t, "1.2.0"), search: os.Getenv("PATH")}
 	s.pasteRow()
-	if a := s.tool("status"); a.exit != 6 || !strings.Contains(a.is("sentence"), "gives no turn") {
-		t.Error(a.text)
+	if a := s.migrate("status"); a.Exit != 6 || !strings.Contains(a.Str("sentence"), "gives no turn") {
+		t.Error(a.Text)
 	}
-	if a := s.tool("status", "--check-loopx").done(t); a.is("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.is("next", "shell"), " inspect") {
-		t.Error(a.text)
+	if a := s.migrate("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.Str("next", "shell"), " inspect") {
+		t.Error(a.Text)
 	}
-	if a := s.tool("--no-loopx-check", "status").done(t); a.at("facts", "loopx", "checked_at") != nil {
-		t.Error("it was recorded:", a.text)
+	if a := s.migrate("--no-loopx-check", "status").OK(t); a.At("facts", "loopx", "checked_at") != nil {
+		t.Error("it was recorded:", a.Text)
 	}
-	if a := s.tool("inspect"); a.exit != 3 || !strings.Contains(a.text, "todo_id_twice") {
-		t.Error(a.text)
+	if a := s.migrate("inspect"); a.Exit != 3 || !strings.Contains(a.Text, "todo_id_twice") {
+		t.Error(a.Text)
 	}
-	s.addTodo().done(t)
+	s.addTodo().OK(t)
 }
 
 // Outside exec, status gives LoopX a gateway of its own.
 func TestLongStatusAsksLoopXUnderExec(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, condition{store: "postgresql"})
-	s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
-	command(t, s.environment(), slices.Concat(s.host.agent, s.line("--goal-id", goalID, "status"))...).done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
+	s := newMovedGoal(t, condition{store: "postgresql"})
+	wantLoopXReport(t, s.migrate("status").OK(t), "compatible", "has just passed a dry run")
+	wantLoopXReport(t, testHost(t).With(s.environment()...).RunJSON(slices.Concat(s.host.agent, s.argv("--goal-id", goalID, "status"))...).OK(t), "compatible", "has just passed a dry run")
 }
 
 // The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen and for a writer that died.
 func TestStatusKeepsTheEvidenceInMarkdown(t *testing.T) {
 	t.Parallel()
-	s := &scene{desk: newDesk(t, "1.2.0"), search: os.Getenv("PATH")}
-	s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just passed a dry run")
+	s := &movedGoal{installedGoal: newInstalledGoal(t, "1.2.0"), search: os.Getenv("PATH")}
+	wantLoopXReport(t, s.migrate("status").OK(t), "compatible", "has just passed a dry run")
 	for _, key := range []string{`"host"`, `"released_at"`} {
 		undo := replaceIn(t, s.stateFile()+".lock", key, `"other"`)
 		before := fixture.TreeHash(t, s.root)
-		s.tool("status").done(t).saysOfLoopX(t, "compatible", "has just listed")
+		wantLoopXReport(t, s.migrate("status").OK(t), "compatible", "has just listed")
 		fixture.Unchanged(t, s.root, before)
 		undo()
 	}
@@ -319,32 +324,32 @@ func TestStatusKeepsTheEvidenceInMarkdown(t *testing.T) {
 // Ctrl-C and --timeout during the check leave a finished move, and say so.
 func TestInterruptedCheck(t *testing.T) {
 	t.Parallel()
-	s := newScene(t, condition{store: "sqlite"})
+	s := newMovedGoal(t, condition{store: "sqlite"})
 	begun := filepath.Join(t.TempDir(), "begun")
 	s.wrap(`case " $* " in *" todo "*) : > ` + begun + `; sleep 120;; esac; exec "$real" "$@"`)
-	interrupt := func(words ...string) answer {
+	interrupt := func(words ...string) clitest.Result {
 		s.removeAll(begun)
-		p := start(t, s.environment(), s.line(words...)...)
-		awaitThat(t, "the check begins", func() bool { _, err := os.Stat(begun); return err == nil })
-		must(t, p.cmd.Process.Signal(os.Interrupt))
-		return p.wait(t)
+		p := testHost(t).With(s.environment()...).Start(s.argv(words...)...)
+		clitest.Await(t, "the check begins", func() bool { _, err := os.Stat(begun); return err == nil })
+		p.Signal(os.Interrupt)
+		return p.WaitJSON()
 	}
 	a := interrupt("--goal-id", goalID, "cutover", "--to=file:", "--max-stall=2m", "--yes")
-	if a.exit != 130 || a.is("sentence") != "migrated "+goalID+" to the journal; the LoopX check was interrupted" || !strings.HasSuffix(a.is("next", "shell"), "status --check-loopx") {
-		t.Error(a.text)
+	if a.Exit != 130 || a.Str("sentence") != "migrated "+goalID+" to the journal; the LoopX check was interrupted" || !strings.HasSuffix(a.Str("next", "shell"), "status --check-loopx") {
+		t.Error(a.Text)
 	}
 	a = interrupt("rollback", "--all", "--yes")
-	if a.exit != 130 || a.at("facts", "counts", "done") != 1.0 || !strings.HasPrefix(a.is("sentence"), "rolled "+goalID+" back to SQLite") {
-		t.Error(a.text)
+	if a.Exit != 130 || a.At("facts", "counts", "done") != 1.0 || !strings.HasPrefix(a.Str("sentence"), "rolled "+goalID+" back to SQLite") {
+		t.Error(a.Text)
 	}
 	if fixture.Long() {
-		a = s.tool("--timeout=20s", "cutover", "--to=file:", "--max-stall=2m", "--yes")
-		if a.exit != 6 || a.reason() != "timeout" || !strings.HasPrefix(a.is("sentence"), "migrated ") {
-			t.Error(a.text)
+		a = s.migrate("--timeout=20s", "cutover", "--to=file:", "--max-stall=2m", "--yes")
+		if a.Exit != 6 || a.Reason() != "timeout" || !strings.HasPrefix(a.Str("sentence"), "migrated ") {
+			t.Error(a.Text)
 		}
 	}
 	// This LoopX still hangs, so only the record is asked.
-	if a = s.tool("status", "--no-loopx-check").done(t); a.is("facts", "health", "agents_can_work") != "yes" {
-		t.Error("an interrupted check counts as a failed one:", a.text)
+	if a = s.migrate("status", "--no-loopx-check").OK(t); a.Str("facts", "health", "agents_can_work") != "yes" {
+		t.Error("an interrupted check counts as a failed one:", a.Text)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // A LoopX that adds Todos all the time, before, during and after a migration forward
@@ -17,12 +19,12 @@ func TestInteropWriterAllTheTime(t *testing.T) {
 	g := newGoal(t, goalV1)
 	before := g.export()
 	w := startWriter(g)
-	until(t, "a Todo is added to the file store", func() bool { return w.count("file_v0") >= 2 })
+	clitest.Await(t, "a Todo is added to the file store", func() bool { return w.count("file_v0") >= 2 })
 	g.forward()
-	until(t, "a Todo is added to the database", func() bool { return w.count("sqlite_v0") >= 2 })
-	g.do("rollback")
+	clitest.Await(t, "a Todo is added to the database", func() bool { return w.count("sqlite_v0") >= 2 })
+	g.previewAndExecute("rollback")
 	files := w.count("file_v0")
-	until(t, "a Todo is added to the file store again", func() bool { return w.count("file_v0") >= files+2 })
+	clitest.Await(t, "a Todo is added to the file store again", func() bool { return w.count("file_v0") >= files+2 })
 	applied, refused := w.stop()
 
 	history := g.export()
@@ -34,27 +36,27 @@ func TestInteropWriterAllTheTime(t *testing.T) {
 		t.Error("no add was refused: the writer was never behind the fence")
 	}
 	for _, a := range refused {
-		if a.exit != 1 || a.reason() != "local_authority_selector_invalid" && a.reason() != "invalid_local_coordination_todo_create_request" {
-			t.Errorf("an add ended with %d %q: %s", a.exit, a.reason(), a.text)
+		if a.Exit != 1 || a.Reason() != "local_authority_selector_invalid" && a.Reason() != "invalid_local_coordination_todo_create_request" {
+			t.Errorf("an add ended with %d %q: %s", a.Exit, a.Reason(), a.Text)
 		}
-		if a.at("changed") == true || a.is("status") == "applied" {
-			t.Errorf("an add failed and says that it changed something: %s", a.text)
+		if a.At("changed") == true || a.Str("status") == "applied" {
+			t.Errorf("an add failed and says that it changed something: %s", a.Text)
 		}
 	}
-	g.sound("file:")
+	g.verifyAll("file:")
 	t.Logf("%d adds applied, %d refused", len(applied), len(refused))
 }
 
 // writer is LoopX's command line, adding Todos one after the other.
 type writer struct {
-	answers chan answer
+	answers chan clitest.Result
 	quit    func() // ends the loop; a second call does nothing
-	seen    []answer
+	seen    []clitest.Result
 }
 
 func startWriter(g goal) *writer {
 	ctx, quit := context.WithCancel(context.Background())
-	w := &writer{answers: make(chan answer, 10000), quit: quit}
+	w := &writer{answers: make(chan clitest.Result, 10000), quit: quit}
 	go func() {
 		defer close(w.answers)
 		for i := 1; ctx.Err() == nil; i++ {
@@ -72,7 +74,7 @@ func (w *writer) count(authority string) int {
 	}
 	n := 0
 	for _, a := range w.seen {
-		if a.is("status") == "applied" && a.is("source_authority") == authority {
+		if a.Str("status") == "applied" && a.Str("source_authority") == authority {
 			n++
 		}
 	}
@@ -80,14 +82,14 @@ func (w *writer) count(authority string) int {
 }
 
 // stop ends the loop and returns the operations applied in order, and the refusals.
-func (w *writer) stop() (applied []string, refused []answer) {
+func (w *writer) stop() (applied []string, refused []clitest.Result) {
 	w.quit()
 	for a := range w.answers {
 		w.seen = append(w.seen, a)
 	}
 	for _, a := range w.seen {
-		if a.is("status") == "applied" {
-			applied = append(applied, a.is("operation_id"))
+		if a.Str("status") == "applied" {
+			applied = append(applied, a.Str("operation_id"))
 		} else {
 			refused = append(refused, a)
 		}

@@ -2,13 +2,13 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The prompt of docs/agents.md is followed without a terminal, on a Goal that has each kind of hold.
@@ -23,16 +23,10 @@ func TestAgentsPage(t *testing.T) {
 		t.Fatalf("the page shows %q", shown)
 	}
 	list, preview, check := shown[0][1], shown[1][1], shown[2][1]
-	home, registry := t.TempDir(), filepath.Join(fixture.Copy(t, "legacy/small"), "project", ".loopx", "registry.json")
+	agent := clitest.New(t).With("LOOPX_MIGRATE_REGISTRY=" + filepath.Join(fixture.Copy(t, "legacy/small"), "project", ".loopx", "registry.json"))
 	shell := func(command string, exit int) string {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(command, "GOAL", "demo-small"))
-		cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home, "LOOPX_MIGRATE_REGISTRY="+registry)
-		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != exit {
-			t.Fatalf("%s: %v, want exit status %d\n%s", command, err, exit, out)
-		}
-		return string(out)
+		return agent.Expect(strings.ReplaceAll(command, "GOAL", "demo-small"), exit)
 	}
 	if out := shell(list, 0); !regexp.MustCompile(`demo-small +Markdown`).MatchString(out) {
 		t.Fatalf("the list is\n%s", out)

@@ -12,57 +12,46 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// laptop is a home directory with legacy Goals g00, g01, ... in up to six projects.
-type laptop struct {
-	t    *testing.T
-	home string
+// manyGoals is a home directory with legacy Goals g00, g01, ... in up to six projects.
+type manyGoals struct{ clitest.Host }
+
+func newEmptyHome(t *testing.T) manyGoals {
+	return manyGoals{clitest.New(t).With("LOOPX_MIGRATE_LOOPX=none")}
 }
 
-func newLaptop(t *testing.T, count int) laptop {
+func newManyGoals(t *testing.T, count int) manyGoals {
 	t.Helper()
-	l := laptop{t, t.TempDir()}
+	l := newEmptyHome(t)
 	var entries []any
 	for i := range count {
 		id := fmt.Sprintf("g%02d", i)
 		l.write(i, "legacy", "Ship it")
 		entries = append(entries, map[string]any{"id": id, "status": "active", "repo": filepath.Dir(l.stateFile(i)), "state_file": id + ".md"})
 	}
-	root := filepath.Join(l.home, ".loopx")
+	root := filepath.Join(l.Home, ".loopx")
 	writeFile(t, filepath.Join(root, "registry.global.json"), fixture.Canonical(map[string]any{"schema_version": "0.1", "common_runtime_root": root, "goals": entries}))
 	return l
 }
 
-func (l laptop) stateFile(i int) string {
-	return filepath.Join(l.home, fmt.Sprint("project", i%6), fmt.Sprintf("g%02d.md", i))
+func (l manyGoals) stateFile(i int) string {
+	return filepath.Join(l.Home, fmt.Sprint("project", i%6), fmt.Sprintf("g%02d.md", i))
 }
 
-func (l laptop) write(i int, mode string, todos ...string) {
+func (l manyGoals) write(i int, mode string, todos ...string) {
 	text := fmt.Sprintf("---\ngoal_id: g%02d\nhandoff_mode: %s\n---\n\n## User Todo\n\n## Agent Todo\n\n", i, mode)
 	for n, todo := range todos {
 		text += fmt.Sprintf("- [ ] %s\n  <!-- loopx:todo todo_id=todo_%012d status=open task_class=advancement_task -->\n", todo, n+1)
 	}
-	writeFile(l.t, l.stateFile(i), []byte(text))
-}
-
-func (l laptop) environment(more ...string) []string {
-	return append(more, "HOME="+l.home, "LOOPX_MIGRATE_LOOPX=none")
+	writeFile(l.T, l.stateFile(i), []byte(text))
 }
 
 // expectOutput runs a command, and demands its exit status and that its output matches each pattern.
-func (l laptop) expectOutput(exit int, command string, patterns ...string) {
-	l.t.Helper()
-	got := runWith(l.t, l.environment(), strings.Fields(command)...)
-	text := got.stdout + got.stderr
-	if got.exit != exit {
-		l.t.Fatalf("%s: exit %d, want %d\n%s", command, got.exit, exit, text)
-	}
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).MatchString(text) {
-			l.t.Fatalf("%s: no %q in\n%s", command, pattern, text)
-		}
-	}
+func (l manyGoals) expectOutput(exit int, command string, patterns ...string) {
+	l.T.Helper()
+	l.expectOutputIn(l.Home, exit, command, patterns...)
 }
 
 const (
@@ -78,23 +67,23 @@ const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 
 func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 15)
+	l := newManyGoals(t, 15)
 	l.write(3, "legacy", unknownKey)
 	l.write(4, "hard_lease", "Keep the mode")
-	before := fixture.TreeHash(t, l.home)
+	before := fixture.TreeHash(t, l.Home)
 	l.expectOutput(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: LoopX ignores this key.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
 	l.expectOutput(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
-	fixture.Unchanged(t, l.home, before)
+	fixture.Unchanged(t, l.Home, before)
 
 	// Two smaller machines tell how many effects the first move has, and how many each later one.
-	one := "--registry=" + filepath.Join(newLaptop(t, 1).home, ".loopx", "registry.global.json")
-	two := "--registry=" + filepath.Join(newLaptop(t, 2).home, ".loopx", "registry.global.json")
+	one := "--registry=" + filepath.Join(newManyGoals(t, 1).Home, ".loopx", "registry.global.json")
+	two := "--registry=" + filepath.Join(newManyGoals(t, 2).Home, ".loopx", "registry.global.json")
 	for _, command := range []string{migrateAll, revertAll} {
 		args := strings.Fields(command + " --yes")
 		first := effects(t, withArgs(args, one, "--loopx=none")...)
 		later := effectLines(t, withArgs(args, two, "--loopx=none")...)[first:]
 		freeze := slices.IndexFunc(later, regexp.MustCompile(`rename .*provider-`).MatchString)
-		if got := runWithFaults(t, l.environment(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...); got.exit != -1 {
+		if got := startWithFaults(l.With(fmt.Sprint("LM_FAULT=kill:", first+5*len(later)+freeze+3)), args...).Wait(); got.Exit != -1 {
 			t.Fatalf("it was not killed: %+v", got)
 		}
 		l.expectOutput(6, "status --all", `g07: .* \(step_unfinished\)`)
@@ -113,7 +102,7 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 
 func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	l.expectOutput(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)
 	l.expectOutput(0, migrateAll+" --yes --output json", `"done": 3`)
 	l.expectOutput(0, "cutover --all --to file --yes", `3 done`)
@@ -121,8 +110,8 @@ func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
 
 func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
-	before := fixture.TreeHash(t, l.home)
+	l := newManyGoals(t, 1)
+	before := fixture.TreeHash(t, l.Home)
 	for command, code := range map[string]string{
 		"cutover --to sqlite --confirm":                       "terminal_required",
 		"cutover --to sqlite --confirm --yes":                 "flags_exclude",
@@ -140,8 +129,8 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		l.expectOutput(2, command, code)
 	}
 	l.expectOutput(3, "cutover --to sqlite --yes", "handoff_mode_unsaid", "writers_not_stopped")
-	runWith(t, l.environment("LOOPX_MIGRATE_YES=true"), strings.Fields(migrateAll)...)
-	fixture.Unchanged(t, l.home, before)
+	runOn(l.With("LOOPX_MIGRATE_YES=true"), strings.Fields(migrateAll)...)
+	fixture.Unchanged(t, l.Home, before)
 }
 
 func TestEverySpellingOfAStoreIsTaken(t *testing.T) {

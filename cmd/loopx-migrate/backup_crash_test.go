@@ -19,53 +19,53 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// workstation is a project, a runtime root and a folder for backups, all in one folder.
-type workstation struct {
-	*site
+// backupGoal is a project, a runtime root and a folder for backups, all in one folder.
+type backupGoal struct {
+	*crashGoal
 	place authority.Place
 	// operations are the commits that the Goal must have, in order.
 	operations []string
 }
 
-func newWorkstation(t *testing.T) *workstation {
+func newBackupGoal(t *testing.T) *backupGoal {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
-	w := &workstation{site: newSite(t, dir, nil), operations: []string{"goal-create:dc7bb406c40f4b9e81b39c1bbc7651d8", "add-docs", "add-val", "add-soak"}}
+	w := &backupGoal{crashGoal: newCrashGoal(t, dir, nil), operations: []string{"goal-create:dc7bb406c40f4b9e81b39c1bbc7651d8", "add-docs", "add-val", "add-soak"}}
 	w.check(err)
 	w.place, err = authority.NewPlace(w.path("runtime"), "shop")
 	w.check(errors.Join(err, os.Mkdir(w.path("project"), 0o700), os.Mkdir(w.path("drive"), 0o700), os.WriteFile(w.path("loopx.tar.gz"), backuptest.State, 0o600)))
 	return w
 }
 
-func (w *workstation) check(err error) {
+func (w *backupGoal) check(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *workstation) path(elem ...string) string {
+func (w *backupGoal) path(elem ...string) string {
 	return filepath.Join(append([]string{w.world.root}, elem...)...)
 }
 
-func (w *workstation) file() string { return w.path("drive", "shop.tar.gz") }
+func (w *backupGoal) file() string { return w.path("drive", "shop.tar.gz") }
 
-func (w *workstation) note(name string) string {
+func (w *backupGoal) note(name string) string {
 	return w.path("project", ".loopx", "goals", "shop", name)
 }
 
-func (w *workstation) tool(words ...string) reply {
+func (w *backupGoal) tool(words ...string) reply {
 	w.t.Helper()
 	return w.exec(nil, w.typed(words...))
 }
 
-func (w *workstation) typed(words ...string) []string {
+func (w *backupGoal) typed(words ...string) []string {
 	return append([]string{w.program, "--registry=" + w.path("project", ".loopx", "registry.json"), "--runtime-root=" + w.place.Root(),
 		"--goal-id=shop", "--loopx=none", "--output=json", "--lock-timeout=100ms"}, words...)
 }
 
 // planned previews a command, accepts its holds, and returns the command that executes it.
-func (w *workstation) planned(words ...string) []string {
+func (w *backupGoal) planned(words ...string) []string {
 	w.t.Helper()
 	r := w.tool(words...)
 	if r.Exit == 3 && r.Next != nil && slices.Contains(r.Next.Argv, "--accept") {
@@ -77,7 +77,7 @@ func (w *workstation) planned(words ...string) []string {
 	return r.Next.Argv
 }
 
-func (w *workstation) perform(words ...string) {
+func (w *backupGoal) perform(words ...string) {
 	w.t.Helper()
 	if r := w.exec(nil, w.planned(words...)); r.Exit != 0 {
 		w.t.Fatalf("%q: %s: %s", words, r.ReasonCode, r.Sentence)
@@ -85,7 +85,7 @@ func (w *workstation) perform(words ...string) {
 }
 
 // writes commits as an agent would, and reports whether that was acknowledged.
-func (w *workstation) writes(operation string) bool {
+func (w *backupGoal) writes(operation string) bool {
 	w.ageTornLocks()
 	_, err := writer.Writer{Place: w.place, Stores: store.Opener{}}.Write(w.t.Context(), operation)
 	if err == nil {
@@ -95,7 +95,7 @@ func (w *workstation) writes(operation string) bool {
 }
 
 // requireGoalIntact demands a live, registered Goal with every acknowledged commit and its files.
-func (w *workstation) requireGoalIntact() {
+func (w *backupGoal) requireGoalIntact() {
 	w.t.Helper()
 	if r := w.tool("status"); r.Exit != 0 || !w.writes("in-the-end") {
 		w.t.Fatalf("the Goal is %s: %s", r.Facts.State, r.Sentence)
@@ -117,7 +117,7 @@ func (w *workstation) requireGoalIntact() {
 	}
 }
 
-func (w *workstation) onDrive() (names []string) {
+func (w *backupGoal) onDrive() (names []string) {
 	entries, err := os.ReadDir(w.path("drive"))
 	w.check(err)
 	for _, entry := range entries {
@@ -127,7 +127,7 @@ func (w *workstation) onDrive() (names []string) {
 }
 
 // settled demands that a hand-over is either undone without a file, or done with every commit in its file.
-func (w *workstation) settled() {
+func (w *backupGoal) settled() {
 	w.t.Helper()
 	if len(w.onDrive()) == 0 {
 		w.requireGoalIntact()
@@ -136,7 +136,7 @@ func (w *workstation) settled() {
 	if r := w.tool("status"); r.Facts.State != "handed_over" || w.writes("too-late") || !slices.Equal(w.onDrive(), []string{"shop.tar.gz"}) {
 		w.t.Fatalf("the Goal is %s, and the drive has %q", r.Facts.State, w.onDrive())
 	}
-	other := newWorkstation(w.t)
+	other := newBackupGoal(w.t)
 	other.operations = w.operations
 	goal, err := migrate.OpenBackup(w.t.Context(), w.file(), migrate.Options{Registry: other.path("project", ".loopx", "registry.json"), RuntimeRoot: other.place.Root(), LoopX: "none"})
 	w.check(err)
@@ -148,13 +148,13 @@ func (w *workstation) settled() {
 }
 
 // transfers each prepare a workstation, and return the command that is to be broken there.
-func transfers() map[string]func(w *workstation) []string {
-	restore := func(w *workstation) []string { return []string{"restore", w.path("loopx.tar.gz")} }
-	handOver := func(w *workstation) []string { return []string{"export", "--to", "backup:" + w.file(), "--hand-over"} }
-	away := func(w *workstation) { w.perform(restore(w)...); w.perform(handOver(w)...) }
-	return map[string]func(w *workstation) []string{
+func transfers() map[string]func(w *backupGoal) []string {
+	restore := func(w *backupGoal) []string { return []string{"restore", w.path("loopx.tar.gz")} }
+	handOver := func(w *backupGoal) []string { return []string{"export", "--to", "backup:" + w.file(), "--hand-over"} }
+	away := func(w *backupGoal) { w.perform(restore(w)...); w.perform(handOver(w)...) }
+	return map[string]func(w *backupGoal) []string{
 		"restore": restore,
-		"restore a damaged store": func(w *workstation) []string {
+		"restore a damaged store": func(w *backupGoal) []string {
 			w.perform(restore(w)...)
 			w.writes("lost")
 			w.tool("status")
@@ -162,11 +162,11 @@ func transfers() map[string]func(w *workstation) []string {
 			w.check(os.WriteFile(w.place.Database(), []byte("damaged"), 0o600))
 			return restore(w)
 		},
-		"hand over": func(w *workstation) []string { w.perform(restore(w)...); return handOver(w) },
-		"take back": func(w *workstation) []string { away(w); return []string{"abort"} },
-		"hand back": func(w *workstation) []string {
+		"hand over": func(w *backupGoal) []string { w.perform(restore(w)...); return handOver(w) },
+		"take back": func(w *backupGoal) []string { away(w); return []string{"abort"} },
+		"hand back": func(w *backupGoal) []string {
 			away(w)
-			other := newWorkstation(w.t)
+			other := newBackupGoal(w.t)
 			other.perform("restore", w.file())
 			other.writes("on-the-road")
 			w.check(os.WriteFile(w.note("plan"), []byte("only here"), 0o600))
@@ -185,7 +185,7 @@ func TestEveryEffectOfABackupBroken(t *testing.T) {
 	for name, prepare := range transfers() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorkstation(t)
+			w := newBackupGoal(t)
 			words := prepare(w)
 			line, operations, before := w.planned(words...), w.operations, filepath.Join(t.TempDir(), "before")
 			w.check(os.CopyFS(before, os.DirFS(w.world.root)))
@@ -197,7 +197,7 @@ func TestEveryEffectOfABackupBroken(t *testing.T) {
 			w.check(err)
 			for i, fault := range backupFaults(strings.Split(strings.TrimSpace(string(effects)), "\n")) {
 				t.Run(fault, func(t *testing.T) {
-					w := &workstation{site: newSite(t, w.world.root, nil), place: w.place, operations: operations}
+					w := &backupGoal{crashGoal: newCrashGoal(t, w.world.root, nil), place: w.place, operations: operations}
 					w.check(errors.Join(os.RemoveAll(w.world.root), os.CopyFS(w.world.root, os.DirFS(before))))
 					w.breakAndRecover(words, line, fault, i)
 				})
@@ -227,7 +227,7 @@ func backupFaults(effects []string) (faults []string) {
 	return sample
 }
 
-func (w *workstation) breakAndRecover(words, line []string, fault string, n int) {
+func (w *backupGoal) breakAndRecover(words, line []string, fault string, n int) {
 	w.execOnce([]string{"LM_FAULT=" + fault}, line)
 	if w.writes("meanwhile") && slices.Contains(w.onDrive(), "shop.tar.gz") {
 		w.t.Fatal("the Goal takes writes beside the file that hands it over")
@@ -260,7 +260,7 @@ func (w *workstation) breakAndRecover(words, line []string, fault string, n int)
 
 // A store that lacks commits still takes writes. One that comes between a kill and resume must not be quarantined unasked.
 func TestARestoreIsNotResumedOverALaterCommit(t *testing.T) {
-	w := newWorkstation(t)
+	w := newBackupGoal(t)
 	w.perform("restore", w.path("loopx.tar.gz"))
 	older, err := os.ReadFile(w.place.Database())
 	w.check(err)
@@ -281,7 +281,7 @@ func TestARestoreIsNotResumedOverALaterCommit(t *testing.T) {
 }
 
 func TestAStaleHandOverIsNotPublished(t *testing.T) {
-	w := newWorkstation(t)
+	w := newBackupGoal(t)
 	w.perform("restore", w.path("loopx.tar.gz"))
 	w.perform("cutover", "--to", "file", "--max-stall", "5m") // a journal has no fence of its own
 	w.execOnce([]string{"LM_FAULT=kill-after:2", "LM_FAULT_OP=rename", "LM_FAULT_MATCH=transfer.json"}, w.planned("export", "--to", "backup:"+w.file(), "--hand-over"))

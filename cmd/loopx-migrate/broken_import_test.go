@@ -1,14 +1,12 @@
 package main
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -59,12 +57,7 @@ func brokenImport(t *testing.T, program, root, defect string, exit int) (differi
 		} `json:"next"`
 	}) {
 		t.Helper()
-		cmd := exec.Command(program, words...)
-		cmd.Env = append(os.Environ(), "LOOPX_MIGRATE_BROKEN_IMPORT="+defect)
-		out, err := cmd.Output()
-		if cmd.ProcessState.ExitCode() != want || json.Unmarshal(out, &answer) != nil {
-			t.Fatalf("%v: exit %d, %v\n%s", words, cmd.ProcessState.ExitCode(), err, out)
-		}
+		clitest.Local(t).With("LOOPX_MIGRATE_BROKEN_IMPORT="+defect).Run(append([]string{program}, words...)...).Want(t, want).Decode(t, &answer)
 		return answer
 	}
 	globals := []string{"--runtime-root", root, "--goal-id", "harbour-crane", "--output", "json"}

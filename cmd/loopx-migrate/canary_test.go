@@ -19,16 +19,16 @@ func canaryReport(t *testing.T, kind string, args ...string) canary.Report {
 	var said struct {
 		Facts struct{ Arms map[string]canary.Report }
 	}
-	if err := json.Unmarshal([]byte(got.stdout), &said); err != nil || got.exit != 0 {
-		t.Fatalf("exit %d, %v\n%s%s", got.exit, err, got.stdout, got.stderr)
+	if err := json.Unmarshal([]byte(got.Stdout), &said); err != nil || got.Exit != 0 {
+		t.Fatalf("exit %d, %v\n%s%s", got.Exit, err, got.Stdout, got.Stderr)
 	}
 	report := said.Facts.Arms[kind]
 	if report.Verdict != canary.Proved || report.Agents != 2 || report.Todos == 0 || report.Effects != canary.Steps*report.Todos {
 		t.Errorf("%+v", report)
 	}
 	for _, private := range []string{"/tmp", "password", os.TempDir(), "sing"} {
-		if strings.Contains(got.stdout+got.stderr, private) {
-			t.Errorf("%q was printed:\n%s%s", private, got.stdout, got.stderr)
+		if strings.Contains(got.Stdout+got.Stderr, private) {
+			t.Errorf("%q was printed:\n%s%s", private, got.Stdout, got.Stderr)
 		}
 	}
 	return report

@@ -79,13 +79,13 @@ func TestCase60CommitAnswerLost(t *testing.T) {
 			g := c.flags(dir, "t1")
 			line := runJSON(t, 0, withArgs(g, c.moveArgs("import", "t1")...)...).Next.Argv[2:]
 			first := run(t, append([]string{"--output=json"}, line...)...)
-			if first.exit != 0 && first.exit != 6 {
-				t.Fatalf("the first call ends with %d: %s", first.exit, first.stdout)
+			if first.Exit != 0 && first.Exit != 6 {
+				t.Fatalf("the first call ends with %d: %s", first.Exit, first.Stdout)
 			}
 			if proxy.Commits() < lost {
 				t.Fatalf("%d COMMITs passed; the answer to none was lost", proxy.Commits())
 			}
-			if again := runJSON(t, 0, line...); first.exit == 0 && again.Status != "replayed" {
+			if again := runJSON(t, 0, line...); first.Exit == 0 && again.Status != "replayed" {
 				t.Errorf("the second call is %s", again.Status)
 			}
 			if got := c.count(t); got != "2 rows, last 2" {
@@ -120,7 +120,7 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 	c.commitTo(t, "op-3")
 	c.commitTo(t, "op-4")
 	seen := run(t, withArgs(g, "--output=json", "verify", c.urlForRole(c.operator))...)
-	anchor := inside(t, seen.stdout, `"anchor": "`, `"`)
+	anchor := inside(t, seen.Stdout, `"anchor": "`, `"`)
 
 	refused := runJSON(t, 3, withArgs(empty.flags(dir, "t1"), "rollback")...)
 	if h := refused.Facts.Holds[0]; refused.ReasonCode != "target_rewound" || h.Record != "0" || !strings.Contains(h.Detail, "at cursor 2") {
@@ -272,7 +272,7 @@ func TestCase63RowLevelSecurityShowsNothing(t *testing.T) {
 		t.Errorf("the server holds %s", got)
 	}
 	seen := run(t, withArgs(append(goalFlags(dir, c.goal), "--tenant=t1"), "verify", c.urlForRole(pgtest.Admin))...)
-	if seen.exit != 0 || !strings.Contains(seen.stdout, "row_security_bypassed") {
-		t.Errorf("as a superuser: exit %d\n%s%s", seen.exit, seen.stdout, seen.stderr)
+	if seen.Exit != 0 || !strings.Contains(seen.Stdout, "row_security_bypassed") {
+		t.Errorf("as a superuser: exit %d\n%s%s", seen.Exit, seen.Stdout, seen.Stderr)
 	}
 }

@@ -129,8 +129,8 @@ func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	behind := run(t, withArgs(g, "compare", "--left", "sqlite:"+database, "--right", "sqlite:"+other)...)
-	if behind.exit != 4 || !strings.Contains(behind.stdout, "cursor "+applied.Cursor.String()) {
-		t.Errorf("exit %d; the missing cursor %s is not named:\n%s", behind.exit, applied.Cursor, behind.stdout)
+	if behind.Exit != 4 || !strings.Contains(behind.Stdout, "cursor "+applied.Cursor.String()) {
+		t.Errorf("exit %d; the missing cursor %s is not named:\n%s", behind.Exit, applied.Cursor, behind.Stdout)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestCase59LibraryWithTheWALResetBug(t *testing.T) {
 			} `json:"sqlite"`
 		} `json:"facts"`
 	}
-	if err := json.Unmarshal([]byte(got.stdout), &answer); err != nil {
+	if err := json.Unmarshal([]byte(got.Stdout), &answer); err != nil {
 		t.Fatal(err)
 	}
 	if s := answer.Facts.SQLite; s.Version != linked.Version || len(s.SourceID) < 40 || !s.Admitted {
@@ -178,8 +178,8 @@ func TestCase75FlagsAfterTheArgument(t *testing.T) {
 func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 	dir := fixture.Case(t, "77-table-for-people-json-for-machines")
 	g := goalFlags(dir, "tab-goal")
-	if got := run(t, withArgs(g, "inspect")...); got.exit != 3 || !strings.Contains(got.stdout, "Markdown files") {
-		t.Errorf("exit %d\n%s%s", got.exit, got.stdout, got.stderr)
+	if got := run(t, withArgs(g, "inspect")...); got.Exit != 3 || !strings.Contains(got.Stdout, "Markdown files") {
+		t.Errorf("exit %d\n%s%s", got.Exit, got.Stdout, got.Stderr)
 	}
 	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "create the runtime root") {
 		t.Errorf("no runtime root: %s, next %+v", got.ReasonCode, got.Next)

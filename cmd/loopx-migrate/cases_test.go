@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -60,14 +60,9 @@ func runJSON(t *testing.T, exit int, args ...string) jsonResult {
 	t.Helper()
 	got := run(t, append([]string{"--output=json"}, args...)...)
 	var o jsonResult
-	if err := json.Unmarshal([]byte(got.stdout), &o); err != nil {
-		t.Fatalf("%v: stdout is not one object: %v\n%s%s", args, err, got.stdout, got.stderr)
-	}
-	if got.exit != exit || o.Exit != exit {
-		t.Fatalf("%v: exit %d (object says %d), want %d\n%s%s", args, got.exit, o.Exit, exit, got.stdout, got.stderr)
-	}
-	if got.stderr != "" {
-		t.Errorf("%v: stderr is not empty: %s", args, got.stderr)
+	got.Want(t, exit).Decode(t, &o)
+	if o.Exit != exit || got.Stderr != "" {
+		t.Fatalf("want the exit status in the object too, and nothing on standard error\n%s", got)
 	}
 	return o
 }
@@ -116,7 +111,7 @@ func writeFence(t *testing.T, dir, goal string) {
 	writeFile(t, place.WriterFence(), append(text, '\n'))
 }
 
-func writeFile(t *testing.T, path string, text []byte) {
+func writeFile(t testing.TB, path string, text []byte) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -162,13 +157,8 @@ func TestCase32RuntimeRootByAnotherName(t *testing.T) {
 		if root != "" {
 			args = append(args, "--runtime-root="+root)
 		}
-		cmd := exec.Command("loopx-migrate", args...)
-		cmd.Dir = dir
-		out, err := cmd.Output()
-		if cmd.ProcessState.ExitCode() != 6 { // nobody may write
-			t.Fatalf("%s: %v", root, err)
-		}
-		_, about, _ := strings.Cut(string(out), "AUTHORITY") // above stand the lines to paste, with the root as it was typed
+		out := runOn(clitest.Local(t).In(dir), args...).Want(t, 6).Stdout // nobody may write
+		_, about, _ := strings.Cut(out, "AUTHORITY")                      // above stand the lines to paste, with the root as it was typed
 		if first == "" {
 			first = about
 		}

@@ -2,13 +2,13 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // TestSameCommandHundredTimes_Slow runs one executed line 100 times in each of two
@@ -57,7 +57,7 @@ func TestTwoOperators(t *testing.T) {
 	for _, id := range []string{"op-a", "op-b"} {
 		lines = append(lines, runJSON(t, 0, withArgs(g[1:], "freeze", "--to", "sqlite:", "--operation-id", id)...).Next.Argv[1:])
 	}
-	answers := make([]processResult, len(lines))
+	answers := make([]clitest.Result, len(lines))
 	var group sync.WaitGroup
 	for i, line := range lines {
 		group.Go(func() { answers[i] = run(t, line...) })
@@ -65,12 +65,12 @@ func TestTwoOperators(t *testing.T) {
 	group.Wait()
 	won := 0
 	for _, a := range answers {
-		switch a.exit {
+		switch a.Exit {
 		case 0:
 			won++
 		case 3, 5, 6:
 		default:
-			t.Errorf("exit %d\n%s%s", a.exit, a.stdout, a.stderr)
+			t.Errorf("exit %d\n%s%s", a.Exit, a.Stdout, a.Stderr)
 		}
 	}
 	if won != 1 {
@@ -107,29 +107,12 @@ func TestForeignRuntimeRoot(t *testing.T) {
 func TestWatchStatus(t *testing.T) {
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
-	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command("loopx-migrate", withArgs(g, "status", "--watch", "--every", "20ms")...)
-	cmd.Stdout = output
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	says := func(text string) func() bool {
-		return func() bool {
-			printed, err := os.ReadFile(output.Name())
-			return err == nil && strings.Contains(string(printed), text)
-		}
-	}
-	waitFor(t, says("LIVE on the journal"))
+	watch := startOn(clitest.Local(t), withArgs(g, "status", "--watch", "--every", "20ms")...)
+	watch.AwaitText("LIVE on the journal")
 	previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:")...)
-	waitFor(t, says("FROZEN since"))
-	if err := cmd.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	_ = cmd.Wait() // its end is read from the state
-	if exit := cmd.ProcessState.ExitCode(); exit != 6 {
-		t.Errorf("exit %d", exit)
+	watch.AwaitText("FROZEN since")
+	watch.Signal(os.Interrupt)
+	if r := watch.Wait().Want(t, 6); !strings.Contains(r.Stdout, "LIVE on the journal") || !strings.Contains(r.Stdout, "FROZEN since") {
+		t.Errorf("want both states on standard output\n%s", r)
 	}
 }

@@ -16,20 +16,20 @@ import (
 )
 
 // keepCommitting writes to a Goal until the test ends. A frozen Goal refuses some of the commits.
-func (l laptop) keepCommitting(goal string) {
-	l.t.Helper()
-	place, err := authority.NewPlace(filepath.Join(l.home, ".loopx"), goal)
+func (l manyGoals) keepCommitting(goal string) {
+	l.T.Helper()
+	place, err := authority.NewPlace(filepath.Join(l.Home, ".loopx"), goal)
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
 	agent := writer.Writer{Place: place, Stores: store.Opener{}, LockWait: time.Minute}
-	if _, err := agent.Write(l.t.Context(), "first"); err != nil {
-		l.t.Fatal(err)
+	if _, err := agent.Write(l.T.Context(), "first"); err != nil {
+		l.T.Fatal(err)
 	}
 	var running sync.WaitGroup
-	l.t.Cleanup(running.Wait)
+	l.T.Cleanup(running.Wait)
 	running.Go(func() {
-		for n := 0; l.t.Context().Err() == nil; n++ {
+		for n := 0; l.T.Context().Err() == nil; n++ {
 			_, _ = agent.Write(context.Background(), fmt.Sprint("agent-", n))
 			time.Sleep(5 * time.Millisecond)
 		}
@@ -38,7 +38,7 @@ func (l laptop) keepCommitting(goal string) {
 
 func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {
 		l.expectOutput(0, command)
 	}
@@ -55,11 +55,11 @@ func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
 
 func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, moveToSQLite)
 	out := t.TempDir()
-	preview := runWith(t, l.environment(), "export", "--to", out)
-	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.stdout)
+	preview := runOn(l.Host, "export", "--to", out)
+	execute := regexp.MustCompile(`export --to .* --execute`).FindString(preview.Stdout)
 	l.keepCommitting("g00")
 	l.expectOutput(0, execute, `cursor +1\n`)
 	l.expectOutput(0, execute, "was already executed")
@@ -68,7 +68,7 @@ func TestArchiveEndsWhereItsPreviewDid(t *testing.T) {
 // The first move gives the journals their identity, which changes the plans of the others.
 func TestAllMovesToJournalsBesideAWriter_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	l.expectOutput(0, migrateAll+" --yes")
 	l.keepCommitting("g02")
 	l.expectOutput(0, "cutover --all --to file --yes", "3 done")

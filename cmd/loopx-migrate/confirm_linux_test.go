@@ -22,20 +22,20 @@ import (
 
 // conversation is the program on a pseudo-terminal.
 type conversation struct {
-	t      *testing.T
+	t      testing.TB
 	cmd    *exec.Cmd
 	tty    *os.File
 	read   string
 	unread []byte
 }
 
-func (l laptop) atTerminal(command string) *conversation {
-	l.t.Helper()
-	c := &conversation{t: l.t, cmd: exec.CommandContext(l.t.Context(), "loopx-migrate", strings.Fields(command)...)}
+func (l manyGoals) atTerminal(command string) *conversation {
+	l.T.Helper()
+	c := &conversation{t: l.T, cmd: l.With("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none").Command(strings.Fields("loopx-migrate " + command)...)}
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	c.check(err)
 	c.tty = os.NewFile(uintptr(fd), "ptmx")
-	l.t.Cleanup(func() { c.check(c.tty.Close()) })
+	l.T.Cleanup(func() { c.check(c.tty.Close()) })
 	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	c.check(errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0), c.tty.SetDeadline(time.Now().Add(3*time.Minute))))
 	other, err := os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
@@ -45,9 +45,9 @@ func (l laptop) atTerminal(command string) *conversation {
 	settings.Lflag |= unix.NOFLSH // or Ctrl-C may discard the answer to it
 	c.check(unix.IoctlSetTermios(fd, unix.TCSETS, settings))
 	c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = other, other, other
-	c.cmd.Env = append(os.Environ(), l.environment("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none")...)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	c.check(errors.Join(c.cmd.Start(), other.Close()))
+	l.T.Cleanup(func() { _ = c.cmd.Process.Kill() }) // it has ended unless the test failed
 	return c
 }
 
@@ -89,7 +89,7 @@ const (
 
 func TestConfirmThereAndBack(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.write(0, "legacy", "One", "Two", unknownKey)
 	l.atTerminal(confirmOne).typeAfter("Migrate g00: Markdown files -> SQLite", "").typeAfter("3 Todos", "").
 		typeAfter("Handoff mode?", "7\n").typeAfter("type a number", "2\n").typeAfter("legacy -> hard_lease", "").
@@ -100,9 +100,9 @@ func TestConfirmThereAndBack(t *testing.T) {
 }
 
 // inProject is a laptop whose one Goal is a fixture.
-func inProject(t *testing.T, name string) (l laptop, dir, registry string) {
+func inProject(t *testing.T, name string) (l manyGoals, dir, registry string) {
 	dir = fixture.Copy(t, name)
-	return laptop{t, t.TempDir()}, dir, " --registry " + filepath.Join(dir, "project", ".loopx", "registry.json")
+	return newEmptyHome(t), dir, " --registry " + filepath.Join(dir, "project", ".loopx", "registry.json")
 }
 
 func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
@@ -111,7 +111,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
 	l.expectOutput(3, "cutover --to sqlite"+registry, "edits there are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --confirm\n$`)
 
-	l = newLaptop(t, 1)
+	l = newManyGoals(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	writeFile(t, l.stateFile(0)+".lock", []byte(lock))
 	c := l.atTerminal(confirmOne).typeAfter("edits there are erased", "").typeAfter("Enter: soft_claim", "\n").typeAfter("last wrote to g00", "").typeAfter("migrate? [y/N]", "y\n")
@@ -119,7 +119,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	if n := strings.Count(c.read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.read)
 	}
-	kept := filepath.Join(l.home, ".loopx", "authority-transition", "loopx-migrate", "*", "frozen")
+	kept := filepath.Join(l.Home, ".loopx", "authority-transition", "loopx-migrate", "*", "frozen")
 	if originals, _ := filepath.Glob(filepath.Join(kept, "*", "files.json")); len(originals) != 1 {
 		t.Errorf("no original in %s", kept)
 	}
@@ -143,20 +143,20 @@ func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
 
 func TestConfirmChangesNothingWithoutAYes(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
-	before := fixture.TreeHash(t, l.home)
+	l := newManyGoals(t, 1)
+	before := fixture.TreeHash(t, l.Home)
 	for _, keys := range []string{"\n", "n\n", "\x04"} {
 		l.atTerminal(confirmOne+noQuestions).typeAfter("Migrate now?", keys).expectExit(3, "not_confirmed")
 	}
 	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\n").typeAfter("they are stopped", "\n").expectExit(3, "not_confirmed")
 	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\x04").expectExit(3, "not_confirmed")
 	l.atTerminal(confirmOne).typeAfter("Handoff mode?", "\x03").expectExit(130, "Stopped")
-	fixture.Unchanged(t, l.home, before)
+	fixture.Unchanged(t, l.Home, before)
 }
 
 func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	c := l.atTerminal(confirmOne+noQuestions).typeAfter("Migrate now?", "")
 	l.write(0, "hard_lease", "Ship it")
 	c.typeAfter("", "y\n").expectExit(5, "plan_changed")
@@ -165,9 +165,9 @@ func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 
 func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, migrateAll+" --yes")
-	if err := os.RemoveAll(filepath.Join(l.home, ".loopx", "authority", "sqlite-v0")); err != nil {
+	if err := os.RemoveAll(filepath.Join(l.Home, ".loopx", "authority", "sqlite-v0")); err != nil {
 		t.Fatal(err)
 	}
 	l.atTerminal("rollback --confirm").typeAfter("", "y\ny\n").expectExit(3, "--accept target_rewound:0")
@@ -175,7 +175,7 @@ func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
 
 func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	l.write(1, "legacy", unknownKey)
 	l.atTerminal(confirmOne+" --all").typeAfter("migrate, as soft_claim", "").typeAfter("edits there are erased", "").typeAfter("Handoff mode?", "2\n").
 		typeAfter("For g01:", "n\n").typeAfter("migrate, as hard_lease", "").typeAfter("they are stopped, and migrate 2 Goals?", "y\n").expectExit(3, "2 done, 1 unconfirmed")
@@ -183,7 +183,7 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 
 func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 	t.Parallel()
-	l, db := newLaptop(t, 1), pgtest.New(t)
+	l, db := newManyGoals(t, 1), pgtest.New(t)
 	c := l.atTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
 	c.typeAfter("Still needed to move g00", "").typeAfter("Tenant?", "shop\n").typeAfter("--details shows them", "").typeAfter("Run pg install now?", "y\n").
 		typeAfter("Rehearse the move", "y\n").typeAfter("The rehearsal passed.", "").typeAfter("Accept this hold?", "y\n").typeAfter("Migrate now?", "y\n")
@@ -198,7 +198,7 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 
 func TestConfirmAllAsksOnceForTenantAndInstall(t *testing.T) {
 	t.Parallel()
-	l, db := newLaptop(t, 2), pgtest.New(t)
+	l, db := newManyGoals(t, 2), pgtest.New(t)
 	command := "cutover --all --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions
 	l.atTerminal(command).typeAfter("Tenant?", "\n").typeAfter("Run pg install now?", "y\n").typeAfter("Accept this hold?", "n\n").expectExit(3, "2 unconfirmed")
 	l.atTerminal(command).typeAfter("Tenant?", "Shop\n").typeAfter("rehearsal_missing", "y\n").typeAfter("needs_service_runtime", "y\n").

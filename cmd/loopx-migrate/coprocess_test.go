@@ -2,8 +2,6 @@ package main
 
 import (
 	"bytes"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -14,19 +12,16 @@ import (
 // A coprocess remembers nothing of a Goal: it answers as a new process does, whatever has changed meanwhile.
 func TestACoprocessAnswersAsANewProcess(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
-	env := append(os.Environ(), "HOME="+l.home, "USERPROFILE="+l.home)
-	ctx, end := coprocess.Share(t.Context(), "loopx-migrate", env)
+	l := newManyGoals(t, 1)
+	ctx, end := coprocess.Share(t.Context(), "loopx-migrate", l.Environ())
 	defer end()
 	compare := func(command string, want int) {
 		t.Helper()
 		args := slices.Concat([]string{"--output=json", "--loopx=none", "--goal-id=g00"}, strings.Fields(command))
-		alone := exec.Command("loopx-migrate", args...)
-		alone.Env = env
-		out, _ := alone.Output()
+		alone := runOn(l.In("."), args...).Want(t, want)
 		r, answered := coprocess.Run(ctx, append([]string{"loopx-migrate"}, args...))
-		if !answered || r.Status != want || alone.ProcessState.ExitCode() != want || !bytes.Equal(r.Stdout, out) {
-			t.Fatalf("%s: exit %d, want %d:\n%s\nalone:\n%s", command, r.Status, want, r.Stdout, out)
+		if !answered || r.Status != want || string(r.Stdout) != alone.Stdout {
+			t.Fatalf("%s: exit %d, want %d:\n%s\nalone:\n%s", command, r.Status, want, r.Stdout, alone)
 		}
 	}
 	compare("manifest verify", 3)

@@ -46,7 +46,7 @@ func changesStoredState(effect string) bool {
 }
 
 // growBy commits onto the store that accepts writes.
-func (s *site) growBy(kind string, n int) {
+func (s *crashGoal) growBy(kind string, n int) {
 	s.t.Helper()
 	store := s.world.openStore(kind)
 	defer store.Close()

@@ -4,12 +4,10 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,20 +15,21 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
-// site is one Goal in a folder, and the commands that are run on it.
-type site struct {
+// crashGoal is one Goal in a folder, and the commands that are run on it.
+type crashGoal struct {
 	t            *testing.T
 	world        observer
 	acknowledged []string
 	program      string
 }
 
-func newSite(t *testing.T, root string, acknowledged []string) *site {
-	return &site{t: t, world: observer{t: t, root: root}, acknowledged: acknowledged, program: faultInjectingProgram(t)}
+func newCrashGoal(t *testing.T, root string, acknowledged []string) *crashGoal {
+	return &crashGoal{t: t, world: observer{t: t, root: root}, acknowledged: acknowledged, program: faultInjectingProgram(t)}
 }
 
 // reply is what a command printed and how it ended.
@@ -54,7 +53,7 @@ type reply struct {
 	killed bool
 }
 
-func (s *site) run(env []string, args ...string) reply {
+func (s *crashGoal) run(env []string, args ...string) reply {
 	s.t.Helper()
 	global := []string{"--runtime-root", s.world.root, "--goal-id", fixture.HistoryGoal, "--output", "json", "--lock-timeout", "1s"}
 	if d := s.world.database; d != nil {
@@ -69,7 +68,7 @@ func (s *site) run(env []string, args ...string) reply {
 // exec runs a command. A process that was killed in the middle of writing a marker
 // lock leaves one that names no owner; LoopX's rule is that it is stale after ten
 // seconds, so the lock is made as old and the command is run again.
-func (s *site) exec(env, argv []string) reply {
+func (s *crashGoal) exec(env, argv []string) reply {
 	s.t.Helper()
 	r := s.execOnce(env, argv)
 	if r.ReasonCode == "lock_timeout" && s.ageTornLocks() {
@@ -79,7 +78,7 @@ func (s *site) exec(env, argv []string) reply {
 }
 
 // ageTornLocks makes every marker lock without an owner eleven seconds old.
-func (s *site) ageTornLocks() (any bool) {
+func (s *crashGoal) ageTornLocks() (any bool) {
 	s.t.Helper()
 	old := time.Now().Add(-11 * time.Second)
 	err := filepath.WalkDir(s.world.root, func(path string, entry fs.DirEntry, err error) error {
@@ -98,32 +97,19 @@ func (s *site) ageTornLocks() (any bool) {
 	return any
 }
 
-func (s *site) execOnce(env, argv []string) reply {
+func (s *crashGoal) execOnce(env, argv []string) reply {
 	s.t.Helper()
-	argv = allFilledIn(argv)
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), env...)
-	out, err := cmd.Output()
-	var ended *exec.ExitError
-	if err != nil && !errors.As(err, &ended) {
-		s.t.Fatal(err)
-	}
-	var r reply
-	if cmd.ProcessState.ExitCode() < 0 {
-		r.killed = true
-		return r
-	}
-	if err := json.Unmarshal(out, &r); err != nil {
-		s.t.Fatalf("%v printed %q: %v", argv, out, err)
-	}
-	if r.Exit != cmd.ProcessState.ExitCode() {
-		s.t.Fatalf("%v says exit %d and ended with %d", argv, r.Exit, cmd.ProcessState.ExitCode())
+	ended := clitest.Local(s.t).With(env...).Run(allFilledIn(argv)...)
+	r := reply{killed: ended.Killed()}
+	if !r.killed {
+		ended.Decode(s.t, &r)
+		ended.Want(s.t, r.Exit)
 	}
 	return r
 }
 
 // previewCommand previews a command and returns the line that executes it.
-func (s *site) previewCommand(args ...string) []string {
+func (s *crashGoal) previewCommand(args ...string) []string {
 	s.t.Helper()
 	r := s.run(nil, args...)
 	if r.Exit != 0 || r.Next == nil {
@@ -132,7 +118,7 @@ func (s *site) previewCommand(args ...string) []string {
 	return r.Next.Argv
 }
 
-func (s *site) do(args ...string) {
+func (s *crashGoal) do(args ...string) {
 	s.t.Helper()
 	if r := s.exec(nil, s.previewCommand(args...)); r.Exit != 0 {
 		s.t.Fatalf("%v: exit %d %s: %s", args, r.Exit, r.ReasonCode, r.Sentence)
@@ -140,7 +126,7 @@ func (s *site) do(args ...string) {
 }
 
 // truth runs status and fails unless it says what is seen from outside.
-func (s *site) truth() reply {
+func (s *crashGoal) truth() reply {
 	s.t.Helper()
 	accepting := s.world.check(s.acknowledged)
 	r := s.run(nil, "status")
@@ -223,13 +209,13 @@ func toServer(command string, more ...string) []string {
 }
 
 // prepareScenario makes the folder a scenario starts from, once; runs work on copies.
-func prepareScenario(t *testing.T, c crashScenario) *site {
+func prepareScenario(t *testing.T, c crashScenario) *crashGoal {
 	home := filepath.Join(t.TempDir(), "runtime")
 	if c.files {
 		return c.prepare(prepareMarkdownScenario(t, home))
 	}
 	createJournalGoal(t, home, fixture.History(7, 70, 3, 40))
-	s := newSite(t, home, nil)
+	s := newCrashGoal(t, home, nil)
 	s.acknowledged = operations(t, s.world.journal())
 	return c.prepare(s)
 }
@@ -245,7 +231,7 @@ func createJournalGoal(t *testing.T, home string, history iter.Seq[fixture.Step]
 }
 
 // prepare leads a Goal to where the scenario starts from.
-func (c crashScenario) prepare(s *site) *site {
+func (c crashScenario) prepare(s *crashGoal) *crashGoal {
 	s.t.Helper()
 	if c.server {
 		s.world.database = pgtest.New(s.t)
@@ -267,7 +253,7 @@ func (c crashScenario) prepare(s *site) *site {
 }
 
 // targeted puts the server's URL where a command says postgres.
-func (s *site) targeted(command []string) []string {
+func (s *crashGoal) targeted(command []string) []string {
 	filled := slices.Clone(command)
 	for i, word := range filled {
 		if word == "postgres" {
@@ -279,8 +265,8 @@ func (s *site) targeted(command []string) []string {
 
 // copy is the site as it stands, in a folder and a database of its own, and what
 // drops that database.
-func (s *site) copy() (*site, func()) {
-	to := newSite(s.t, filepath.Join(s.t.TempDir(), "runtime"), s.acknowledged)
+func (s *crashGoal) copy() (*crashGoal, func()) {
+	to := newCrashGoal(s.t, filepath.Join(s.t.TempDir(), "runtime"), s.acknowledged)
 	to.world.files, to.world.prose = s.world.files, s.world.prose
 	if err := os.CopyFS(to.world.root, os.DirFS(s.world.root)); err != nil {
 		s.t.Fatal(err)
@@ -296,7 +282,7 @@ func (s *site) copy() (*site, func()) {
 }
 
 // undisturbed counts the durable effects of an undisturbed run, and names them.
-func undisturbed(t *testing.T, c crashScenario, from *site) []string {
+func undisturbed(t *testing.T, c crashScenario, from *crashGoal) []string {
 	s, drop := from.copy()
 	defer drop()
 	trace := filepath.Join(t.TempDir(), "trace")
@@ -402,7 +388,7 @@ func (c crashScenario) faultsOf(n int, name string) []string {
 
 // breakAndRecover breaks one effect and leads the Goal out in one of three ways: the
 // same command again, resume, or giving up. It returns what the break left behind.
-func (s *site) breakAndRecover(c crashScenario, fault string, n int) remains {
+func (s *crashGoal) breakAndRecover(c crashScenario, fault string, n int) remains {
 	s.t.Helper()
 	line := s.previewCommand(s.targeted(c.run)...)
 	broken := s.exec([]string{"LM_FAULT=" + fault}, line)
@@ -439,7 +425,7 @@ func (c crashScenario) finished(broken, status reply) bool {
 // resume finishes the step. A cutover that could not have a lock before anything was
 // fenced has taken its intent back, and one that failed behind the fence the fence too:
 // then there is nothing to resume, and it runs anew.
-func (s *site) resume(c crashScenario) {
+func (s *crashGoal) resume(c crashScenario) {
 	s.t.Helper()
 	r := s.exec(nil, s.previewCommand("resume"))
 	if r.ReasonCode == "plan_changed" { // a first try went on with the copy and could not have a lock
@@ -461,7 +447,7 @@ func (s *site) resume(c crashScenario) {
 // again runs the same line: it finishes, or says that it had finished. A cutover that
 // failed before anything was fenced has left its candidate, so that the plan is
 // another one now; it is previewed and run anew.
-func (s *site) again(c crashScenario, line []string) {
+func (s *crashGoal) again(c crashScenario, line []string) {
 	s.t.Helper()
 	for range 2 { // the second time is a replay
 		r := s.exec(nil, line)
@@ -479,7 +465,7 @@ func (s *site) again(c crashScenario, line []string) {
 // giveUp aborts and returns who has to accept writes then. A command that died before
 // it had begun anything leaves nothing to give up; one whose result was published
 // already says so, and is finished instead.
-func (s *site) giveUp(c crashScenario) string {
+func (s *crashGoal) giveUp(c crashScenario) string {
 	s.t.Helper()
 	r := s.run(nil, "abort")
 	switch r.ReasonCode {

@@ -3,16 +3,15 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -48,11 +47,7 @@ func asEarlier(t *testing.T, root, goal string) {
 func TestAnEarlierProgramInACopy(t *testing.T) {
 	source := t.TempDir()
 	program := filepath.Join(source, "earlier")
-	build := exec.Command("sh", "-ec", "git archive "+leadless+" | tar -x -C "+source+"; cd "+source+"; go build -o "+program+" ./cmd/loopx-migrate")
-	build.Dir = fixture.Root(t)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	clitest.Local(t).In(fixture.Root(t)).Sh("git archive " + leadless + " | tar -x -C " + source + " && go build -C " + source + " -o " + program + " ./cmd/loopx-migrate")
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	copies := map[string]string{}
@@ -75,11 +70,8 @@ func TestAnEarlierProgramInACopy(t *testing.T) {
 		for _, command := range []string{"abort", "rollback", "resume"} {
 			line := append([]string{"--output=json", "--runtime-root=" + root}, withArgs(g[1:], command)...)
 			for range 2 {
-				out, err := exec.Command(program, line...).Output()
 				var said jsonResult
-				if json.Unmarshal(out, &said) != nil {
-					t.Fatalf("%v: %v\n%s", line, err, out)
-				}
+				clitest.Local(t).Run(append([]string{program}, line...)...).Decode(t, &said)
 				t.Logf("%s, %s: exit %d %s %s", phase, strings.Join(line[len(line)-1:], ""), said.Exit, said.ReasonCode, said.Sentence)
 				if said.Exit != 0 || said.Next == nil {
 					break

@@ -3,32 +3,25 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // faultInjectingProgram returns the path of the program built with fault injection.
-func faultInjectingProgram(t *testing.T) string {
+func faultInjectingProgram(t testing.TB) string {
 	t.Helper()
 	return fixture.Program(t, "loopx-migrate", "faultinject")
 }
 
-// runWithFaults runs that program with environment variables that select the faults.
-func runWithFaults(t *testing.T, environment []string, args ...string) processResult {
-	t.Helper()
-	cmd := exec.Command(faultInjectingProgram(t), args...)
-	cmd.Env = append(os.Environ(), environment...)
-	var stdout, stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	_ = cmd.Run() // its end is read from the state
-	return processResult{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+// startWithFaults starts that program. The host's variables select the faults.
+func startWithFaults(h clitest.Host, args ...string) *clitest.Process {
+	h.T.Helper()
+	return h.Start(append([]string{faultInjectingProgram(h.T)}, args...)...)
 }
 
 // effects counts the durable effects of a command that is executed undisturbed.
@@ -41,8 +34,8 @@ func effects(t *testing.T, args ...string) int {
 func effectLines(t *testing.T, args ...string) []string {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
-	if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace}, args...); got.exit != 0 {
-		t.Fatalf("%v: exit %d %s", args, got.exit, got.stderr)
+	if got := startWithFaults(clitest.Local(t).With("LM_FAULT_TRACE="+trace), args...).Wait(); got.Exit != 0 {
+		t.Fatalf("%v: exit %d %s", args, got.Exit, got.Stderr)
 	}
 	text, err := os.ReadFile(trace)
 	if err != nil {
@@ -55,9 +48,9 @@ func TestCase58TargetOnANetworkFilesystem(t *testing.T) {
 	for _, kind := range []string{"0x6969", "0xff534d42", "0x01021997", "0x65735546"} {
 		dir := fixture.Case(t, "58-target-on-a-network-filesystem")
 		before := fixture.TreeHash(t, dir)
-		got := runWithFaults(t, []string{"LM_TEST_FSTYPE=" + kind}, withArgs(goalFlags(dir, "net-goal"), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...)
-		if got.exit != 3 || !strings.Contains(got.stderr, "file_system_unsuitable") {
-			t.Errorf("%s: exit %d %s", kind, got.exit, got.stderr)
+		got := startWithFaults(clitest.Local(t).With("LM_TEST_FSTYPE="+kind), withArgs(goalFlags(dir, "net-goal"), "import", "--from", "file:", "--to", "sqlite:"+filepath.Join(dir, "t.db"))...).Wait()
+		if got.Exit != 3 || !strings.Contains(got.Stderr, "file_system_unsuitable") {
+			t.Errorf("%s: exit %d %s", kind, got.Exit, got.Stderr)
 		}
 		fixture.Unchanged(t, dir, before)
 	}
@@ -127,15 +120,15 @@ func TestCase67PromoteGivesUpCleanly_Slow(t *testing.T) {
 // it back.
 func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 	t.Helper()
-	broken := runWithFaults(t, []string{"LM_FAULT=" + spec}, goal.line...)
+	broken := startWithFaults(clitest.Local(t).With("LM_FAULT="+spec), goal.line...).Wait()
 	status := run(t, withArgs(goal.g, "status", "--details")...)
 	switch {
-	case strings.HasPrefix(spec, "error") && broken.exit == 0 && !strings.Contains(status.stdout, "promoted"):
-		t.Errorf("%s: exit 0 and status is\n%s", spec, status.stdout)
-	case status.exit != 0 && status.exit != 6:
-		t.Errorf("%s: status exits with %d\n%s%s", spec, status.exit, status.stdout, status.stderr)
+	case strings.HasPrefix(spec, "error") && broken.Exit == 0 && !strings.Contains(status.Stdout, "promoted"):
+		t.Errorf("%s: exit 0 and status is\n%s", spec, status.Stdout)
+	case status.Exit != 0 && status.Exit != 6:
+		t.Errorf("%s: status exits with %d\n%s%s", spec, status.Exit, status.Stdout, status.Stderr)
 	}
-	published := strings.Contains(status.stdout, "authority     sqlite")
+	published := strings.Contains(status.Stdout, "authority     sqlite")
 	if finish || published {
 		runJSON(t, 0, goal.line...)
 		if got := runJSON(t, 0, withArgs(goal.g, "status")...); got.Status != "promoted" {
@@ -144,8 +137,8 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 		return
 	}
 	previewAndExecute(t, 0, withArgs(goal.g, "abort")...)
-	if got := run(t, withArgs(goal.g, "inspect")...); got.exit != 0 || !strings.Contains(got.stdout, "JSON journal (the authority)") {
-		t.Errorf("%s: taken back and inspect exits with %d\n%s%s", spec, got.exit, got.stdout, got.stderr)
+	if got := run(t, withArgs(goal.g, "inspect")...); got.Exit != 0 || !strings.Contains(got.Stdout, "JSON journal (the authority)") {
+		t.Errorf("%s: taken back and inspect exits with %d\n%s%s", spec, got.Exit, got.Stdout, got.Stderr)
 	}
 }
 
@@ -157,16 +150,16 @@ func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
 	for n := 1; n <= total; n += stride {
 		errno := []string{"ENOSPC", "EIO"}[n%2]
 		this := goal.copy(t)
-		got := runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=error:%d:%s", n, errno)}, this.line...)
+		got := startWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_FAULT=error:%d:%s", n, errno)), this.line...).Wait()
 		status := run(t, withArgs(this.g, "status", "--details")...)
-		if frozen := strings.Contains(status.stdout, "phase        frozen"); got.exit == 0 && !frozen {
-			t.Errorf("%s at effect %d: exit 0 and the goal is not frozen\n%s", errno, n, status.stdout)
+		if frozen := strings.Contains(status.Stdout, "phase        frozen"); got.Exit == 0 && !frozen {
+			t.Errorf("%s at effect %d: exit 0 and the goal is not frozen\n%s", errno, n, status.Stdout)
 		}
 		again := run(t, this.line...)
-		if strings.Contains(again.stderr, "plan_changed") || strings.Contains(again.stderr, "freeze_undone") { // it undid itself, or has just finished that
+		if strings.Contains(again.Stderr, "plan_changed") || strings.Contains(again.Stderr, "freeze_undone") { // it undid itself, or has just finished that
 			previewAndExecute(t, 0, withArgs(this.g, "freeze", "--to", "sqlite:")...)
-		} else if again.exit != 0 {
-			t.Errorf("%s at effect %d: the same line again exits with %d\n%s", errno, n, again.exit, again.stderr)
+		} else if again.Exit != 0 {
+			t.Errorf("%s at effect %d: the same line again exits with %d\n%s", errno, n, again.Exit, again.Stderr)
 		}
 		noTemporaryFiles(t, this.dir)
 	}
@@ -202,51 +195,14 @@ func TestInterrupted(t *testing.T) {
 func interrupted(t *testing.T, goal ready, before int, want string) {
 	t.Helper()
 	gate := filepath.Join(t.TempDir(), "gate")
-	cmd := exec.Command(faultInjectingProgram(t), goal.line...)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", before, gate))
-	said, err := os.Create(gate + ".stderr")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer said.Close()
-	stderr := func() string {
-		text, err := os.ReadFile(said.Name())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Join(strings.Fields(string(text)), " ")
-	}
-	cmd.Stderr = said
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool {
-		_, err := os.Stat(gate + ".reached")
-		return err == nil
-	})
-	running := fmt.Sprintf("is running (process %d)", cmd.Process.Pid)
-	if status := run(t, withArgs(goal.g, "status")...).stdout; before > 1 && (!strings.Contains(status, running) || strings.Contains(status, "loopx-migrate ")) {
+	p := startWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_PAUSE=%d:%s", before, gate)), goal.line...)
+	p.AwaitPause(gate)
+	running := fmt.Sprintf("is running (process %d)", p.PID())
+	if status := run(t, withArgs(goal.g, "status")...).Stdout; before > 1 && (!strings.Contains(status, running) || strings.Contains(status, "loopx-migrate ")) {
 		t.Errorf("while a command runs status says\n%s", status)
 	}
-	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { return strings.Contains(stderr(), "next safe point") })
+	p.Signal(os.Interrupt)
+	p.AwaitText("next safe point")
 	writeFile(t, gate, nil)
-	_ = cmd.Wait() // its end is read from the state
-	if exit := cmd.ProcessState.ExitCode(); exit != 130 || !strings.Contains(stderr(), want) {
-		t.Errorf("exit %d\n%s", exit, stderr())
-	}
-}
-
-// waitFor waits until another process has come so far.
-func waitFor(t *testing.T, so func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !so() {
-		if time.Now().After(deadline) {
-			t.Fatal("the other process did not come that far")
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	p.Wait().Errors().Want(t, 130, want)
 }

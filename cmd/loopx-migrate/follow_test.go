@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -46,26 +46,18 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 	if stopped.Facts.Result["followed_since"] == "" || stopped.Next == nil {
 		t.Errorf("at its end: %+v", stopped)
 	}
-	alongside := exec.Command("loopx-migrate", line...)
-	var said strings.Builder
-	alongside.Stderr = &said
-	if err := alongside.Start(); err != nil {
-		t.Fatal(err)
-	}
+	alongside := startOn(clitest.Local(t), line...)
 	// The limit is the tool's own: a move that takes longer is undone. A busy machine may need another try.
 	var moved jsonResult
 	for _, limit := range []string{"500ms", "500ms", "500ms", "1m"} {
 		preview := runJSON(t, 0, withArgs(g, "cutover", "--max-stall="+limit)...)
 		exit := run(t, preview.Next.Argv[1:]...)
-		if moved = runJSON(t, exit.exit, preview.Next.Argv[2:]...); exit.exit == 0 {
+		if moved = runJSON(t, exit.Exit, preview.Next.Argv[2:]...); exit.Exit == 0 {
 			break
 		}
 		t.Logf("limit %s: %s", limit, moved.Sentence)
 	}
-	_ = alongside.Wait() // its end is read from the state
-	if exit := alongside.ProcessState.ExitCode(); exit != 3 || !strings.Contains(said.String(), "already_authority") {
-		t.Errorf("what followed during the move ended with %d: %s", exit, said.String())
-	}
+	alongside.Wait().Errors().Want(t, 3, "already_authority")
 	time.Sleep(each)
 	stop()
 	want := agent.acknowledged
@@ -125,17 +117,11 @@ func followed(t *testing.T, place authority.Place, line []string, each time.Dura
 		return now.Manifest.Copied.Bookmark.Cursor
 	}
 	before := copied()
-	cmd := exec.Command("loopx-migrate", line...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { return copied() > before })
+	p := startOn(clitest.Local(t), line...)
+	clitest.Await(t, "a commit is copied", func() bool { return copied() > before })
 	time.Sleep(each)
-	if err := cmd.Process.Signal(asked); err != nil {
-		t.Fatal(err)
-	}
-	_ = cmd.Wait() // its end is read from the state
-	return cmd.ProcessState.ExitCode()
+	p.Signal(asked)
+	return p.Wait().Exit
 }
 
 // steady is an agent that commits all the time, wherever the selector says.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 const (
@@ -20,8 +21,8 @@ func backsUp(t *testing.T, g []string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "goal.jsonl")
 	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+file)...)
-	if got := run(t, "--output=json", "verify", "archive:"+file); got.exit != 0 || !strings.Contains(got.stdout, `"cursor": "4"`) {
-		t.Errorf("the export: %s", got.stdout)
+	if got := run(t, "--output=json", "verify", "archive:"+file); got.Exit != 0 || !strings.Contains(got.Stdout, `"cursor": "4"`) {
+		t.Errorf("the export: %s", got.Stdout)
 	}
 }
 
@@ -41,8 +42,8 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 			backsUp(t, g)
 			if c.reason == "" {
 				previewAndExecute(t, 0, withArgs(g, "rollback")...)
-			} else if got := run(t, withArgs(g, "rollback")...); got.exit == 0 || !strings.Contains(got.stderr, c.reason) || !strings.Contains(got.stdout+got.stderr, c.names) {
-				t.Errorf("the preview of the rollback: %d\n%s%s", got.exit, got.stdout, got.stderr)
+			} else if got := run(t, withArgs(g, "rollback")...); got.Exit == 0 || !strings.Contains(got.Stderr, c.reason) || !strings.Contains(got.Stdout+got.Stderr, c.names) {
+				t.Errorf("the preview of the rollback: %d\n%s%s", got.Exit, got.Stdout, got.Stderr)
 			}
 		})
 	}
@@ -52,8 +53,8 @@ func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, "CREATE POLICY hide ON "+commitsTable+" AS RESTRICTIVE FOR SELECT USING (cursor < 2)")
 	got := run(t, withArgs(g, "export", "--yes", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
-	if got.exit == 0 || !strings.Contains(got.stderr, "policy hide") || strings.Contains(got.stderr, "history_defect") {
-		t.Errorf("export: %d %s", got.exit, got.stderr)
+	if got.Exit == 0 || !strings.Contains(got.Stderr, "policy hide") || strings.Contains(got.Stderr, "history_defect") {
+		t.Errorf("export: %d %s", got.Exit, got.Stderr)
 	}
 	server.Exec(t, "DROP POLICY hide ON "+commitsTable)
 	backsUp(t, g)
@@ -63,8 +64,8 @@ func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, strings.Replace(auditTrigger, "PERFORM pg_notify('audit', TG_OP)", "IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'no'; END IF", 1))
-	if got := run(t, withArgs(g, "rollback", "--yes")...); got.exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.stderr), " "), "a trigger or rule") {
-		t.Errorf("rollback: %d %s", got.exit, got.stderr)
+	if got := run(t, withArgs(g, "rollback", "--yes")...); got.Exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.Stderr), " "), "a trigger or rule") {
+		t.Errorf("rollback: %d %s", got.Exit, got.Stderr)
 	}
 	server.commitTo(t, "op-5")
 	server.Exec(t, "ALTER TABLE "+commitsTable+" DISABLE TRIGGER audit")
@@ -91,11 +92,11 @@ func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
 		t.Fatal(databases, err)
 	}
 	db, err := sql.Open("sqlite", databases[0])
-	must(t, err)
+	clitest.Must(t, err)
 	_, err = db.Exec(`CREATE TABLE log (id); CREATE VIEW report AS SELECT cursor FROM commits; PRAGMA journal_mode = DELETE;
 		CREATE TRIGGER audit AFTER INSERT ON commits BEGIN INSERT INTO log VALUES (new.operation_id); END`)
-	must(t, err)
-	must(t, db.Close())
+	clitest.Must(t, err)
+	clitest.Must(t, db.Close())
 	previewAndExecute(t, 0, withArgs(g, "export", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
 	previewAndExecute(t, 0, withArgs(g, "rollback")...)
 }

@@ -9,23 +9,23 @@ import (
 
 // withLoopX2 runs a command with a LoopX 2.1.1 that fails everything but --version. It returns the
 // screen, the exit status and the commands that LoopX was given.
-func (l laptop) withLoopX2(command string, environment ...string) (screen string, exit int, asked string) {
-	l.t.Helper()
-	program := filepath.Join(l.t.TempDir(), "loopx")
-	writeFile(l.t, program, []byte("#!/bin/sh\n[ \"$1\" = --version ] && exec echo loopx 2.1.1\necho \"$*\" >>\"$0.log\"; exit 1\n"))
+func (l manyGoals) withLoopX2(command string, environment ...string) (screen string, exit int, asked string) {
+	l.T.Helper()
+	program := filepath.Join(l.T.TempDir(), "loopx")
+	writeFile(l.T, program, []byte("#!/bin/sh\n[ \"$1\" = --version ] && exec echo loopx 2.1.1\necho \"$*\" >>\"$0.log\"; exit 1\n"))
 	if err := os.Chmod(program, 0o700); err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
-	got := runWith(l.t, append(append(l.environment(), "LOOPX_MIGRATE_LOOPX="+program), environment...), strings.Fields(command)...)
+	got := runOn(l.With("LOOPX_MIGRATE_LOOPX="+program).With(environment...), strings.Fields(command)...)
 	log, _ := os.ReadFile(program + ".log") // it is missing if LoopX was not run
-	return got.stdout + got.stderr, got.exit, string(log)
+	return got.Stdout + got.Stderr, got.Exit, string(log)
 }
 
 const cutoverToJournal = "cutover --to file --writers-stopped --handoff-mode soft_claim --yes"
 
 func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	l.expectOutput(0, "--goal-id g00 "+cutoverToJournal)
 	l.write(0, "soft_claim", "Ship it", "Typed later")
 	screen, exit, _ := l.withLoopX2("")
@@ -38,11 +38,11 @@ func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 
 func TestListSaysThatAStoreIsMissing(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, cutoverToJournal)
 	l.expectOutput(0, "project --yes")
 	for _, dir := range []string{"authority", "authority-transition"} {
-		if err := os.RemoveAll(filepath.Join(l.home, ".loopx", dir)); err != nil {
+		if err := os.RemoveAll(filepath.Join(l.Home, ".loopx", dir)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,7 +54,7 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 
 func TestOnlyTheStatusOfOneGoalAsksLoopX_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, cutoverToJournal)
 	for command, want := range map[string]bool{"status": true, "status --no-loopx-check": false, "status --all": false, "goals": false, "": false,
 		"status --watch --timeout 1s": false} {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,21 +32,18 @@ func waitForOpen(t *testing.T, path string) (wait func()) {
 // A command that held a grant when it began and waits for the lock, while the command that
 // holds the lock withdraws that grant: it is denied, and not one byte of the Goal changes.
 func TestGrantWithdrawnWhileACommandWaits(t *testing.T) {
-	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
-	faults := faultInjectingProgram(t)
+	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	root := osUser{}
 	h.previewAndExecute(ada, "grant", bob.principal())
 	h.previewAndExecute(ada, "grant", "os:root")
 	bobs := h.runAs(bob, 0, "freeze", "--to", "sqlite:").Next.Argv[4:]
-	withdraw := h.command(root, h.runAs(root, 0, "revoke", bob.principal()).Next.Argv[4:]...)
+	withdraw := h.runAs(root, 0, "revoke", bob.principal()).Next.Argv[1:]
 
 	// The withdrawal stands still before its sixth effect: it has the lock, and the grants are
 	// about to be replaced.
 	gate := filepath.Join(t.TempDir(), "gate")
-	withdraw.Path, withdraw.Env = faults, append(withdraw.Env, "LM_PAUSE=6:"+gate)
-	withdrawn := make(chan jsonResult, 1)
-	go func() { defer close(withdrawn); withdrawn <- h.runExpectingExit(withdraw, 0) }()
-	waitFor(t, func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
+	withdrawal := startWithFaults(h.host(root).With("LM_PAUSE=6:"+gate), withdraw...)
+	withdrawal.AwaitPause(gate)
 	before := h.tree()
 	locks, err := filepath.Glob(filepath.Join(h.dir, "runtime", "authority-transition", "loopx-migrate", "*", "operator.lock*"))
 	if err != nil || len(locks) != 1 {
@@ -58,8 +54,8 @@ func TestGrantWithdrawnWhileACommandWaits(t *testing.T) {
 	go func() { defer close(denied); denied <- h.runAs(bob, 3, bobs...) }()
 	waits() // he was asked for his grant, had it, and now asks for the lock
 	writeFile(t, gate, nil)
-	if got := <-withdrawn; got.Status != answer.Done {
-		t.Errorf("the withdrawal: %s", got.Status)
+	if r := withdrawal.Wait().OK(t); r.Str("status") != answer.Done {
+		t.Errorf("want the grant withdrawn\n%s", r)
 	}
 	if got := <-denied; got.ReasonCode != "permission_denied" || len(got.Facts.Result) != 0 {
 		t.Errorf("the command that waited: %+v", got)

@@ -17,7 +17,7 @@ import (
 
 // headSituation is a Goal in a file journal whose head is a coordination head of schema
 // v0, and the identity of its store.
-func headSituation(t *testing.T) (*site, string) {
+func headSituation(t *testing.T) (*crashGoal, string) {
 	s := prepareScenario(t, crashScenario{run: []string{"inspect"}})
 	if err := os.Remove(s.world.journal()); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestEveryEffectOfAHeadChangeBroken(t *testing.T) {
 	t.Run("rebind", func(t *testing.T) { s.breakHeadChange(t, crashScenario{run: []string{"rebind"}, ends: "sqlite"}) })
 }
 
-func (s *site) breakHeadChange(t *testing.T, c crashScenario) {
+func (s *crashGoal) breakHeadChange(t *testing.T, c crashScenario) {
 	trace := filepath.Join(t.TempDir(), "trace")
 	clean, drop := s.copy()
 	defer drop()
@@ -89,7 +89,7 @@ func (s *site) breakHeadChange(t *testing.T, c crashScenario) {
 
 // onceOrNot fails unless the store that accepts writes holds what was acknowledged and
 // at most one transaction more, and no fewer than least.
-func (s *site) onceOrNot(c crashScenario, least int) error {
+func (s *crashGoal) onceOrNot(c crashScenario, least int) error {
 	path := s.world.journal()
 	if c.ends == "sqlite" {
 		path = s.world.sqlite()

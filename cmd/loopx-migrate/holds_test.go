@@ -11,18 +11,18 @@ const (
 	archived = "\n## Completed Work Archive\n\n- [x] Typed into the archive\n"
 )
 
-func (l laptop) editState(i int, from, to string) {
-	l.t.Helper()
-	text := string(contentOf(l.t, l.stateFile(i)))
+func (l manyGoals) editState(i int, from, to string) {
+	l.T.Helper()
+	text := string(contentOf(l.T, l.stateFile(i)))
 	if !strings.Contains(text, from) {
-		l.t.Fatalf("no %q in\n%s", from, text)
+		l.T.Fatalf("no %q in\n%s", from, text)
 	}
-	writeFile(l.t, l.stateFile(i), []byte(strings.Replace(text, from, to, 1)))
+	writeFile(l.T, l.stateFile(i), []byte(strings.Replace(text, from, to, 1)))
 }
 
 func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.write(0, "legacy", overlong, "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
 	l.editState(0, "## Agent Todo\n\n", "## Agent Todo\n\n- [ ] Typed\n")
 	before := string(contentOf(t, l.stateFile(0)))
@@ -39,16 +39,16 @@ func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
 
 func TestAutoKeepsAChosenHandoffMode(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.write(0, "hard_lease", "Ship it")
-	if got := runWith(t, l.environment(), strings.Fields(script)...); got.exit != 0 || strings.Contains(got.stdout, "soft_claim") {
-		t.Errorf("exit %d\n%s%s", got.exit, got.stdout, got.stderr)
+	if got := runOn(l.Host, strings.Fields(script)...); got.Exit != 0 || strings.Contains(got.Stdout, "soft_claim") {
+		t.Errorf("exit %d\n%s%s", got.Exit, got.Stdout, got.Stderr)
 	}
 }
 
 func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.write(0, "legacy", unknownKey, "Ship it")
 	writeFile(t, l.stateFile(0), append(contentOf(t, l.stateFile(0)), archived...))
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
@@ -77,7 +77,7 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 
 func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	l.write(1, "legacy", unknownKey)
 	l.expectOutput(3, migrateAll+" --yes --output json", `"blocked": 1`, `"status": "blocked"`)
 	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",

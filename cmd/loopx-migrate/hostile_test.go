@@ -19,8 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// said runs a command in this process, with a time limit that nothing here comes near.
-func said(t *testing.T, arguments ...string) (answer jsonResult, text string) {
+// runJSONInProcess runs a command in this process, with a time limit that nothing here comes near.
+func runJSONInProcess(t *testing.T, arguments ...string) (answer jsonResult, text string) {
 	t.Helper()
 	var stdout, stderr strings.Builder
 	e := newEnv("loopx-migrate", &stdout, &stderr)
@@ -42,8 +42,8 @@ func said(t *testing.T, arguments ...string) (answer jsonResult, text string) {
 func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	on := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
-	preview, _ := said(t, append(on, "cutover", "--to=sqlite:")...)
-	if done, _ := said(t, preview.Next.Argv[1:]...); done.Status != "done" {
+	preview, _ := runJSONInProcess(t, append(on, "cutover", "--to=sqlite:")...)
+	if done, _ := runJSONInProcess(t, preview.Next.Argv[1:]...); done.Status != "done" {
 		t.Fatalf("%+v", done)
 	}
 	tried := 0
@@ -59,7 +59,7 @@ func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
 			return err
 		}
 		for _, command := range []string{"status", "inspect"} {
-			said(t, append(on, command)...)
+			runJSONInProcess(t, append(on, command)...)
 		}
 		if info, err := os.Lstat(path); err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
 			t.Errorf("%s was replaced: %v", path, err)
@@ -69,7 +69,7 @@ func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
 	if err != nil || tried < 8 {
 		t.Errorf("%d files, %v", tried, err)
 	}
-	if now, _ := said(t, append(on, "status")...); now.Exit != 0 {
+	if now, _ := runJSONInProcess(t, append(on, "status")...); now.Exit != 0 {
 		t.Errorf("%+v", now)
 	}
 }
@@ -92,7 +92,7 @@ func TestANamedPipeOnTheCommandLine_Slow(t *testing.T) {
 		append(on, "compare", "--left=file:", "--right=sqlite:"+pipe),
 		{"report", "--to=" + filepath.Join(t.TempDir(), "bundle"), "--rehearsal=" + pipe},
 	} {
-		if answer, _ := said(t, arguments...); answer.Exit == 0 {
+		if answer, _ := runJSONInProcess(t, arguments...); answer.Exit == 0 {
 			t.Errorf("%q takes a named pipe for a file", arguments)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/ladder"
 )
 
@@ -135,7 +136,7 @@ func TestClaimsAreNamed(t *testing.T) {
 			t.Errorf("%s selects %d claims, %v", c.ID, len(selected), err)
 		}
 	}
-	if r := run(t, "ladder", "--only", "no such"); r.exit != 2 || !strings.Contains(r.stderr, `"no such"`) {
+	if r := run(t, "ladder", "--only", "no such"); r.Exit != 2 || !strings.Contains(r.Stderr, `"no such"`) {
 		t.Errorf("%+v", r)
 	}
 }
@@ -148,15 +149,15 @@ func TestLadderKnowsNoOtherGoal(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(home, "loopx-migrate", "config"), []byte("registry = /no/such/file\n"))
-	r := runWith(t, []string{"XDG_CONFIG_HOME=" + home, "LOOPX_MIGRATE_GOAL_ID=another"}, "ladder", "--only", "freeze.binds", "--output", "json")
+	r := runOn(clitest.Local(t).With("XDG_CONFIG_HOME="+home, "LOOPX_MIGRATE_GOAL_ID=another"), "ladder", "--only", "freeze.binds", "--output", "json")
 	var said struct {
 		Facts struct {
 			Claims []ladder.Result
 			With   ladder.Circumstances `json:"tried_with"`
 		}
 	}
-	if err := json.Unmarshal([]byte(r.stdout), &said); err != nil || r.exit != 0 {
-		t.Fatalf("exit %d, %v\n%s%s", r.exit, err, r.stdout, r.stderr)
+	if err := json.Unmarshal([]byte(r.Stdout), &said); err != nil || r.Exit != 0 {
+		t.Fatalf("exit %d, %v\n%s%s", r.Exit, err, r.Stdout, r.Stderr)
 	}
 	script, err := os.ReadFile(filepath.Join(fixture.Root(t), "ladder", "scripts", "freeze.binds.txtar"))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 func TestLastingFaultsInTransfers(t *testing.T) {
 	for name, prepare := range transfers() {
 		t.Run(name, func(t *testing.T) {
-			start := newWorkstation(t)
+			start := newBackupGoal(t)
 			words, before := prepare(start), filepath.Join(t.TempDir(), "before")
 			start.check(os.CopyFS(before, os.DirFS(start.world.root)))
 			line := start.planned(words...)
@@ -24,7 +24,7 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 				t.Fatalf("without a fault: %s: %s", answer.ReasonCode, answer.Sentence)
 			}
 			eachLastingFault(t, sound.trace, 7, func(t *testing.T, mode faultMode, n int) {
-				w := &workstation{site: newSite(t, start.world.root, nil), place: start.place, operations: start.operations}
+				w := &backupGoal{crashGoal: newCrashGoal(t, start.world.root, nil), place: start.place, operations: start.operations}
 				w.check(errors.Join(os.RemoveAll(w.world.root), os.CopyFS(w.world.root, os.DirFS(before))))
 				disk := &brokenDisk{t: t, world: w.world, mode: mode, from: n}
 				disk.run(line)
@@ -39,7 +39,7 @@ func TestLastingFaultsInTransfers(t *testing.T) {
 }
 
 // requireSettled fails if the Goal is frozen halfway, unless the fault excuses the wait.
-func (w *workstation) requireSettled(disk *brokenDisk, command string) {
+func (w *backupGoal) requireSettled(disk *brokenDisk, command string) {
 	w.t.Helper()
 	published := slices.Contains(w.onDrive(), "shop.tar.gz")
 	needed, frozen := neededForSelector(w.place.Selector())
@@ -61,7 +61,7 @@ func (w *workstation) requireSettled(disk *brokenDisk, command string) {
 }
 
 // finishTransfer runs the first printed command after the fault has ended, and the broken one again if it was undone.
-func (w *workstation) finishTransfer(words []string) {
+func (w *backupGoal) finishTransfer(words []string) {
 	w.t.Helper()
 	sound := &brokenDisk{t: w.t, world: w.world}
 	if status := sound.run(w.typed("status")); status.Facts.State == "unfinished" {

@@ -208,7 +208,7 @@ func TestEverythingIsTriedBeforeTheFreeze(t *testing.T) {
 }
 
 // traceOf lists the effects of a scenario without a fault.
-func traceOf(t *testing.T, c crashScenario, from *site) []string {
+func traceOf(t *testing.T, c crashScenario, from *crashGoal) []string {
 	t.Helper()
 	m := newFaultedMove(t, c, from)
 	if answer := m.disk.execute(m.line(c.run...)); answer.Exit != 0 || len(m.disk.trace) == 0 {
@@ -217,12 +217,12 @@ func traceOf(t *testing.T, c crashScenario, from *site) []string {
 	return m.disk.trace
 }
 
-func prepareSmallScenario(t *testing.T, c crashScenario) *site {
+func prepareSmallScenario(t *testing.T, c crashScenario) *crashGoal {
 	t.Helper()
 	if c.files {
 		return prepareScenario(t, c)
 	}
-	s := newSite(t, filepath.Join(t.TempDir(), "runtime"), nil)
+	s := newCrashGoal(t, filepath.Join(t.TempDir(), "runtime"), nil)
 	createJournalGoal(t, s.world.root, fixture.History(7, 4, 2, 20))
 	s.acknowledged = operations(t, s.world.journal())
 	return c.prepare(s)
@@ -230,19 +230,19 @@ func prepareSmallScenario(t *testing.T, c crashScenario) *site {
 
 // faultedMove is one scenario on its own copy of a Goal.
 type faultedMove struct {
-	*site
+	*crashGoal
 	crashScenario
 	disk    *brokenDisk
 	written bool
 }
 
-func newFaultedMove(t *testing.T, c crashScenario, from *site) *faultedMove {
+func newFaultedMove(t *testing.T, c crashScenario, from *crashGoal) *faultedMove {
 	t.Helper()
 	original := *from
 	original.t = t
 	s, drop := original.copy()
 	t.Cleanup(drop)
-	return &faultedMove{site: s, crashScenario: c, disk: &brokenDisk{t: t, world: s.world}}
+	return &faultedMove{crashGoal: s, crashScenario: c, disk: &brokenDisk{t: t, world: s.world}}
 }
 
 func (m *faultedMove) line(words ...string) []string {
@@ -263,7 +263,7 @@ func (m *faultedMove) try() {
 		m.t.Errorf("%s succeeded, and %q takes writes", command, m.world.writable())
 	}
 	// A step of a frozen Goal may leave it frozen, and so may a freeze that has frozen it.
-	mayStayFrozen := command != "abort" && !wasLive || command == "freeze" && m.site.run(nil, "status").Facts.Migration.Phase == "frozen"
+	mayStayFrozen := command != "abort" && !wasLive || command == "freeze" && m.crashGoal.run(nil, "status").Facts.Migration.Phase == "frozen"
 	if !mayStayFrozen {
 		m.requireWrites(command, wasLive)
 	}

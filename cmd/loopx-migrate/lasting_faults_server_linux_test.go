@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -71,8 +72,8 @@ type remoteServer struct {
 
 func (m *faultedMove) reachServerByLink() *remoteServer {
 	dir, err := os.MkdirTemp("", "link")
-	must(m.t, err)
-	m.t.Cleanup(func() { must(m.t, os.RemoveAll(dir)) })
+	clitest.Must(m.t, err)
+	m.t.Cleanup(func() { clitest.Must(m.t, os.RemoveAll(dir)) })
 	s := &remoteServer{Database: m.world.database, t: m.t, link: filepath.Join(dir, "s")}
 	s.connect()
 	direct := serverURL(s.Database)
@@ -80,22 +81,22 @@ func (m *faultedMove) reachServerByLink() *remoteServer {
 		m.t.Fatalf("%s names no socket", direct)
 	}
 	place, err := authority.NewPlace(m.world.root, fixture.HistoryGoal)
-	must(m.t, err)
+	clitest.Must(m.t, err)
 	if host, _ := manifest.Open(place).LoadHost(); host.Postgres != "" { // it names the database that this one was copied from
 		host.Postgres = s.url
-		must(m.t, manifest.Open(place).SaveHost(host))
+		clitest.Must(m.t, manifest.Open(place).SaveHost(host))
 	}
 	return s
 }
 
-func (s *remoteServer) connect() { must(s.t, os.Symlink(s.Socket(), s.link)) }
+func (s *remoteServer) connect() { clitest.Must(s.t, os.Symlink(s.Socket(), s.link)) }
 
 func (s *remoteServer) administer(statements ...string) {
 	(&pgtest.Database{Cluster: s.Cluster, Name: "postgres"}).Exec(s.t, statements...)
 }
 
 func (s *remoteServer) cutOff() {
-	must(s.t, os.Remove(s.link))
+	clitest.Must(s.t, os.Remove(s.link))
 	s.administer("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '" + s.Name + "'")
 }
 
@@ -112,7 +113,7 @@ func (s *remoteServer) replace() {
 func installIn(t *testing.T, d *pgtest.Database) {
 	t.Helper()
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: d.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	must(t, err)
+	clitest.Must(t, err)
 }
 
 // line is a command of m that uses the link.
@@ -221,7 +222,7 @@ func (m *faultedMove) keepOnlyWhatSurvived(typed []string) {
 		survived := m.acknowledged[:max(0, len(m.acknowledged)-grown)]
 		if m.world.files {
 			state, err := os.ReadFile(m.world.state())
-			must(m.t, err)
+			clitest.Must(m.t, err)
 			survived = todosOf(string(state))
 		} else if found := operations(m.t, m.world.path(kind)); len(found) > len(survived) {
 			survived = m.acknowledged
@@ -236,7 +237,7 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 	faults := map[string]func(m *faultedMove, path string){
 		"deleted":    func(*faultedMove, string) {},
 		"emptied":    func(m *faultedMove, path string) { writeFile(m.t, path, nil) },
-		"unreadable": func(m *faultedMove, path string) { must(m.t, os.Symlink(filepath.Base(path), path)) },
+		"unreadable": func(m *faultedMove, path string) { clitest.Must(m.t, os.Symlink(filepath.Base(path), path)) },
 		"replaced": func(m *faultedMove, path string) {
 			ref := side.Ref{Kind: authority.KindSQLite, Goal: fixture.HistoryGoal, Path: path, Identity: "sqlite:0123456789abcdef0123456789abcdef"}
 			if path == m.world.journal() {
@@ -244,8 +245,8 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 				return
 			}
 			store, err := newEnv("loopx-migrate", nil, nil).stores.Candidate(m.t.Context(), ref)
-			must(m.t, err)
-			must(m.t, cmp.Or(store.Seal(m.t.Context()), store.Close()))
+			clitest.Must(m.t, err)
+			clitest.Must(m.t, cmp.Or(store.Seal(m.t.Context()), store.Close()))
 		},
 	}
 	for _, name := range []string{"cutover", "cutover-sqlite-file", "files-cutover", "files-cutover-journal"} {
@@ -256,14 +257,14 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 				m := newFaultedMove(t, c, from)
 				m.disk.execute(m.line(c.run...))
 				path := m.world.path(c.ends)
-				must(t, os.Remove(path))
+				clitest.Must(t, os.Remove(path))
 				cause(m, path)
 				answer := m.disk.run(m.line("status"))
 				if fault == "unreadable" { // its advice is the only one that needs a hand
 					if answer = m.disk.run(m.line("rollback")); slices.Contains(damageVerdicts, answer.ReasonCode) || !strings.Contains(fmt.Sprint(answer.Ways), "move it away") {
 						t.Fatalf("rollback: %s, then %+v", answer.ReasonCode, answer.Ways)
 					}
-					must(t, os.Remove(path))
+					clitest.Must(t, os.Remove(path))
 					answer = m.disk.run(m.line("rollback"))
 				}
 				m.followAdvice(answer, m.line("status"), func(string) bool { return false })
@@ -298,7 +299,7 @@ func TestLastingFaultsOfAFullDisk(t *testing.T) {
 			filler := m.moveToSmallDisk()
 			m.at(effect, func() { _ = os.WriteFile(filler, make([]byte, 8<<20), 0o600) }) // it fails when the disk is full
 			answer := m.disk.execute(m.line(m.crashScenario.run...))
-			must(m.t, os.Remove(filler))
+			clitest.Must(m.t, os.Remove(filler))
 			if status := m.disk.run(m.line("status")); slices.Contains(damageVerdicts, answer.ReasonCode) || strings.Contains(status.Facts.Position, "was written to") {
 				m.t.Errorf("the full disk ended in %s, and status says %q", answer.ReasonCode, status.Facts.Position)
 			}
@@ -313,12 +314,12 @@ func TestLastingFaultsOfAFullDisk(t *testing.T) {
 // moveToSmallDisk mounts a small file system over the runtime root, and returns a path on it.
 func (m *faultedMove) moveToSmallDisk() string {
 	root := m.world.root
-	must(m.t, os.Rename(root, root+".before"))
-	must(m.t, os.Mkdir(root, 0o700))
+	clitest.Must(m.t, os.Rename(root, root+".before"))
+	clitest.Must(m.t, os.Mkdir(root, 0o700))
 	if err := syscall.Mount("tmpfs", root, "tmpfs", 0, "size=8m,mode=0700"); err != nil {
 		m.t.Skipf("this user cannot mount a small file system: %v", err)
 	}
-	m.t.Cleanup(func() { must(m.t, syscall.Unmount(root, syscall.MNT_DETACH)) })
-	must(m.t, os.CopyFS(root, os.DirFS(root+".before")))
+	m.t.Cleanup(func() { clitest.Must(m.t, syscall.Unmount(root, syscall.MNT_DETACH)) })
+	clitest.Must(m.t, os.CopyFS(root, os.DirFS(root+".before")))
 	return filepath.Join(root, "filler")
 }

@@ -111,7 +111,7 @@ func TestMakeLeftovers(t *testing.T) {
 	if program == "" {
 		t.Skip("LEFTOVERS_PROGRAM names no program")
 	}
-	m := maker{t: t, program: program, root: filepath.Join(t.TempDir(), "runtime"), stands: map[string]*site{}}
+	m := maker{t: t, program: program, root: filepath.Join(t.TempDir(), "runtime"), stands: map[string]*crashGoal{}}
 	made := map[string]*txtar.Archive{}
 	for _, w := range wantedLeftovers {
 		made[w.command+"-"+w.name] = m.make(w)
@@ -125,7 +125,7 @@ type maker struct {
 	program string
 	root    string
 	// stands are Goals where a command begins, kept aside by what led there.
-	stands map[string]*site
+	stands map[string]*crashGoal
 }
 
 // make runs a command until it is killed and reads what it leaves. A first run, which is left
@@ -177,7 +177,7 @@ func (w wanted) effect(t *testing.T, trace string) (number int, name string) {
 }
 
 // stand lays the Goal out where a command begins.
-func (m maker) stand(c crashScenario) *site {
+func (m maker) stand(c crashScenario) *crashGoal {
 	m.t.Helper()
 	key := fmt.Sprint(c.files, c.setup, c.grow, c.run[0] == "rollback")
 	aside := filepath.Join(filepath.Dir(m.root), "aside", fixture.SHA256([]byte(key)))
@@ -202,14 +202,14 @@ func (m maker) stand(c crashScenario) *site {
 
 // begun leads a fresh Goal to where a command begins. What the way there has in common with
 // that of another command is walked once, so that both hold the same stores.
-func (m maker) begun(c crashScenario) *site {
+func (m maker) begun(c crashScenario) *crashGoal {
 	m.t.Helper()
 	if n := len(c.setup); n > 0 {
 		s := m.stand(crashScenario{files: c.files, setup: c.setup[:n-1], run: []string{""}})
 		s.do(c.setup[n-1]...)
 		return crashScenario{files: c.files, run: c.run, undo: c.undo, grow: c.grow}.prepare(s)
 	}
-	s := &site{t: m.t, world: observer{t: m.t, root: m.root}, program: m.program}
+	s := &crashGoal{t: m.t, world: observer{t: m.t, root: m.root}, program: m.program}
 	if c.files {
 		s.world.files = true
 		createMarkdownFiles(s)
@@ -223,7 +223,7 @@ func (m maker) begun(c crashScenario) *site {
 var processID = regexp.MustCompile(`("pid":|\.tmp-)\d+`)
 
 // read is what a command left.
-func (m maker) read(s *site, heading, why string) *txtar.Archive {
+func (m maker) read(s *crashGoal, heading, why string) *txtar.Archive {
 	m.t.Helper()
 	s.world.check(s.acknowledged)
 	comment := strings.Join([]string{heading, why, ackMark + strings.Join(s.acknowledged, " "), ""}, "\n")

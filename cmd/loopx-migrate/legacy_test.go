@@ -42,7 +42,7 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 	if seen.ReasonCode != "loopx_0_5_1_seen" || len(seen.Facts.Holds) != 1 {
 		t.Errorf("inspect: %s %+v", seen.ReasonCode, seen.Facts.Holds)
 	}
-	printed := run(t, withArgs(g, "inspect", "--output", "json")...).stdout
+	printed := run(t, withArgs(g, "inspect", "--output", "json")...).Stdout
 	if strings.Contains(printed, "Implement the parser") || !strings.Contains(printed, `"todo_fce99541009e"`) {
 		t.Errorf("inspect prints\n%s", printed)
 	}
@@ -103,14 +103,14 @@ func TestHoldsOfManyTodos_Slow(t *testing.T) {
 
 	command := withArgs(g, "cutover", "--to", "sqlite:", "--writers-stopped")
 	shown := run(t, command...)
-	if lines := strings.Count(shown.stdout+shown.stderr, "\n"); shown.exit != 3 || lines > 40 || strings.Count(shown.stderr, "--accept metadata_key_unknown ") != 1 {
-		t.Errorf("exit %d, %d lines\n%s%s", shown.exit, lines, shown.stdout, shown.stderr)
+	if lines := strings.Count(shown.Stdout+shown.Stderr, "\n"); shown.Exit != 3 || lines > 40 || strings.Count(shown.Stderr, "--accept metadata_key_unknown ") != 1 {
+		t.Errorf("exit %d, %d lines\n%s%s", shown.Exit, lines, shown.Stdout, shown.Stderr)
 	}
-	if listed := strings.Count(run(t, append(command, "--details")...).stdout, "\nmetadata_key_unknown "); listed != todos {
+	if listed := strings.Count(run(t, append(command, "--details")...).Stdout, "\nmetadata_key_unknown "); listed != todos {
 		t.Errorf("--details lists %d Todos", listed)
 	}
 	previewAndExecute(t, 0, runJSON(t, 3, command...).Next.Argv[2:]...)
-	record := run(t, withArgs(g, "manifest", "show", "--output", "json")...).stdout
+	record := run(t, withArgs(g, "manifest", "show", "--output", "json")...).Stdout
 	if accepted := strings.Count(record, `"metadata_key_unknown"`); accepted != todos {
 		t.Errorf("%d acceptances are on record", accepted)
 	}

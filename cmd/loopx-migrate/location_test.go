@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -36,15 +36,8 @@ const (
 func newWorkspace(t *testing.T, name string) *workspace {
 	t.Parallel()
 	s := &workspace{t: t, dir: fixture.Case(t, name), cwd: "project"}
-	s.must(os.MkdirAll(s.path("runtime"), 0o700))
+	clitest.Must(s.t, os.MkdirAll(s.path("runtime"), 0o700))
 	return s
-}
-
-func (s *workspace) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s *workspace) path(name string) string { return filepath.Join(s.dir, name) }
@@ -52,7 +45,7 @@ func (s *workspace) path(name string) string { return filepath.Join(s.dir, name)
 func (s *workspace) read(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile(s.path(name))
-	s.must(err)
+	clitest.Must(s.t, err)
 	return string(text)
 }
 
@@ -66,27 +59,23 @@ func (s *workspace) edit(name, old, text string) {
 	s.write(name, strings.ReplaceAll(s.read(name), old, text))
 }
 
-func (s *workspace) run(args ...string) (output string, exit int) {
+func (s *workspace) run(args ...string) clitest.Result {
 	s.t.Helper()
-	cmd := exec.Command("loopx-migrate", allFilledIn(args)...)
-	if s.user != nil { // the folder of the test binary is closed to other users
-		cmd.Path, cmd.SysProcAttr = "/proc/self/exe", &syscall.SysProcAttr{Credential: s.user}
+	h := clitest.Host{T: s.t, Home: s.dir, Dir: s.path(s.cwd)}.With("XDG_CONFIG_HOME=", "LOOPX_MIGRATE_CONFIG=").With(s.env...)
+	if s.user == nil {
+		return runOn(h, args...)
 	}
-	cmd.Dir, cmd.Env = s.path(s.cwd), slices.Concat(os.Environ(), []string{"HOME=" + s.dir, "XDG_CONFIG_HOME=", "LOOPX_MIGRATE_CONFIG="}, s.env)
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState == nil {
-		s.t.Fatal(err)
-	}
-	return string(out), cmd.ProcessState.ExitCode()
+	h.Attr = &syscall.SysProcAttr{Credential: s.user}
+	return h.Run(append([]string{s.path("loopx-migrate")}, args...)...)
 }
 
 // expectOutput demands an exit status and phrases on the terminal, however they are wrapped.
 func (s *workspace) expectOutput(exit int, command string, phrases ...string) {
 	s.t.Helper()
-	out, got := s.run(strings.Fields(command)...)
+	r := s.run(strings.Fields(command)...)
 	joined := func(text string) string { return strings.Join(strings.Fields(text), "") }
-	if got != exit || slices.ContainsFunc(phrases, func(p string) bool { return !strings.Contains(joined(out), joined(p)) }) {
-		s.t.Errorf("%s: exit %d, want %d with %q\n%s", command, got, exit, phrases, out)
+	if r.Exit != exit || slices.ContainsFunc(phrases, func(p string) bool { return !strings.Contains(joined(r.Text), joined(p)) }) {
+		s.t.Errorf("want exit status %d and %q\n%s", exit, phrases, r)
 	}
 }
 
@@ -95,9 +84,9 @@ func (s *workspace) follow(command string, holds ...string) {
 	s.t.Helper()
 	args := strings.Fields("--output=json " + command)
 	for tries := 1; ; tries++ {
-		out, _ := s.run(args...)
+		out := s.run(args...).Text
 		var o jsonResult
-		s.must(json.Unmarshal([]byte(out), &o))
+		clitest.Must(s.t, json.Unmarshal([]byte(out), &o))
 		holds = slices.DeleteFunc(holds, func(code string) bool {
 			return slices.ContainsFunc(o.Facts.Holds, func(h hold.Hold) bool { return h.Code == code })
 		})
@@ -126,14 +115,14 @@ func TestLocationOneIDInTwoProjects(t *testing.T) {
 		s.expectOutput(3, command, "goal_id_shared", s.path("garden/.codex"), s.path("bakery/.codex"), "another id")
 	}
 	s.expectOutput(2, moveFiles+" --accept goal_id_shared --owner ops --reason test", "hold_accepted_by_record")
-	s.must(os.Rename(s.path("bakery"), s.path("gone")))
+	clitest.Must(s.t, os.Rename(s.path("bakery"), s.path("gone")))
 	s.expectOutput(0, moveFiles)
-	s.must(os.Rename(s.path("gone"), s.path("bakery")))
+	clitest.Must(s.t, os.Rename(s.path("gone"), s.path("bakery")))
 	s.cwd = "bakery"
 	s.follow(moveFiles)
 	s.cwd = "garden"
 	s.expectOutput(6, "status", "another project's state file")
-	s.must(os.Rename(s.path("bakery"), s.path("gone"))) // garden is still not its new name
+	clitest.Must(s.t, os.Rename(s.path("bakery"), s.path("gone"))) // garden is still not its new name
 	s.expectOutput(3, "rollback", "two_state_files")
 	s.expectOutput(3, "project", "two_state_files")
 	fixture.Unchanged(t, s.path("garden"), garden)
@@ -150,7 +139,7 @@ func TestLocationRenamedProjectInEachPhase_Slow(t *testing.T) {
 			for _, step := range steps[1:] {
 				old := s.cwd
 				s.cwd = "shop-" + step
-				s.must(os.Rename(s.path(old), s.path(s.cwd)))
+				clitest.Must(s.t, os.Rename(s.path(old), s.path(s.cwd)))
 				s.expectOutput(3, step, "state_folder_missing")
 				s.edit(s.cwd+"/.loopx/registry.json", s.path(old), s.path(s.cwd))
 				s.expectOutput(3, "--runtime-root ../runtime "+step, "state_folder_missing", "--registry")
@@ -169,7 +158,7 @@ func TestLocationCopiedProjectIsRefused(t *testing.T) {
 	s := newWorkspace(t, plainBakery)
 	s.follow(moveFiles)
 	s.cwd = "shop"
-	s.must(os.CopyFS(s.path("shop"), os.DirFS(s.path("project"))))
+	clitest.Must(s.t, os.CopyFS(s.path("shop"), os.DirFS(s.path("project"))))
 	s.edit("shop/.loopx/registry.json", s.path("project"), s.path("shop"))
 	s.expectOutput(3, "rollback", "two_state_files", s.path("project"+bakeryState), s.path("shop"+bakeryState))
 }
@@ -177,12 +166,12 @@ func TestLocationCopiedProjectIsRefused(t *testing.T) {
 func TestLocationRelativeRootThroughALink(t *testing.T) {
 	s := newWorkspace(t, "83-relative-root-through-a-link")
 	s.cwd = "worktree"
-	s.must(errors.Join(os.Mkdir(s.path("project/.local"), 0o700), os.MkdirAll(s.path("worktree/.local"), 0o700),
+	clitest.Must(s.t, errors.Join(os.Mkdir(s.path("project/.local"), 0o700), os.MkdirAll(s.path("worktree/.local"), 0o700),
 		os.Symlink("../project/.loopx", s.path("worktree/.loopx"))))
 	s.follow(moveFiles)
 	s.expectOutput(0, "--output=json status --registry ../project/flat.json", `"state": "promoted"`)
 	s.expectOutput(0, "--output=json status --runtime-root ../project/.local", `"state": "promoted"`)
-	s.must(os.Remove(s.path("worktree/.local"))) // still empty
+	clitest.Must(s.t, os.Remove(s.path("worktree/.local"))) // still empty
 }
 
 func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
@@ -192,21 +181,21 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 		t.Skip("there is no second file system")
 	}
 	other, err := os.MkdirTemp(disks[0], "loopx-migrate-test-")
-	s.must(err)
-	t.Cleanup(func() { s.must(os.RemoveAll(other)) })
-	s.must(os.Symlink(other, s.path("runtime/authority")))
+	clitest.Must(s.t, err)
+	t.Cleanup(func() { clitest.Must(s.t, os.RemoveAll(other)) })
+	clitest.Must(s.t, os.Symlink(other, s.path("runtime/authority")))
 	s.expectOutput(3, moveFiles, "different_file_systems", "authority/sqlite-v0", "authority-transition/loopx-migrate")
 	s.expectOutput(3, "freeze"+leaveFiles, "different_file_systems")
 
 	own := s.path("runtime/authority-transition/loopx-migrate") // the remedy that the hold names
-	s.must(errors.Join(os.Mkdir(other+"/own", 0o700), os.MkdirAll(filepath.Dir(own), 0o700), os.Symlink(other+"/own", own)))
+	clitest.Must(s.t, errors.Join(os.Mkdir(other+"/own", 0o700), os.MkdirAll(filepath.Dir(own), 0o700), os.Symlink(other+"/own", own)))
 	s.follow(moveFiles)
 
 	databases := other + "/sqlite-v0"
-	s.must(errors.Join(os.CopyFS(s.path("db"), os.DirFS(databases)), os.Rename(databases, other+"/aside"), os.Symlink(s.path("db"), databases)))
+	clitest.Must(s.t, errors.Join(os.CopyFS(s.path("db"), os.DirFS(databases)), os.Rename(databases, other+"/aside"), os.Symlink(s.path("db"), databases)))
 	s.expectOutput(0, "status", "Rollback is blocked")
 	s.expectOutput(3, "rollback", "different_file_systems")
-	s.must(errors.Join(os.Remove(databases), os.Rename(other+"/aside", databases)))
+	clitest.Must(s.t, errors.Join(os.Remove(databases), os.Rename(other+"/aside", databases)))
 	s.follow("rollback")
 }
 
@@ -251,11 +240,11 @@ func TestLocationConfigAsTyped(t *testing.T) {
 
 func TestLocationRuntimeRootNotThereYet(t *testing.T) {
 	s := newWorkspace(t, "89-runtime-root-not-there-yet")
-	s.must(os.Remove(s.path("runtime")))
+	clitest.Must(s.t, os.Remove(s.path("runtime")))
 	s.expectOutput(3, moveFiles, "mkdir -p '"+s.path("runtime"))
 	s.expectOutput(3, moveFiles+" --registry .loopx/none.json", "mkdir -p '"+s.path(".loopx"))
 	s.expectOutput(3, moveFiles+" --registry .loopx/windows.json", "Windows paths", "common_runtime_root, repo, state_file")
-	s.must(os.Mkdir(s.path(".loopx"), 0o700))
+	clitest.Must(s.t, os.Mkdir(s.path(".loopx"), 0o700))
 	s.follow(moveFiles + " --registry .loopx/none.json")
 }
 
@@ -266,14 +255,14 @@ func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
 	if owner == 0 {
 		owner = 4321
 	}
-	s.must(errors.Join(os.Chmod(s.path(state), 0o666), os.Chown(s.path(state), owner, -1)))
+	clitest.Must(s.t, errors.Join(os.Chmod(s.path(state), 0o666), os.Chown(s.path(state), owner, -1)))
 	s.follow(moveFiles)
 	s.follow("project")
 	s.edit(state, "\n", "\r\n")
 	s.expectOutput(0, "status")
 	s.follow("rollback")
 	info, err := os.Stat(s.path(state))
-	s.must(err)
+	clitest.Must(s.t, err)
 	if file, _ := system.Of(info); s.read(state) != strings.ReplaceAll(before, "\n", "\r\n") || info.Mode().Perm() != 0o666 || file.UID != owner {
 		t.Errorf("mode %v, owner %d, text %q", info.Mode(), file.UID, s.read(state))
 	}
@@ -284,9 +273,10 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 	s.write("open/.config/loopx-migrate/config", "")
 	if os.Geteuid() == 0 {
 		s.user = &syscall.Credential{Uid: 4321, Gid: 4321}
-		s.must(exec.Command("chown", "-R", "4321", filepath.Dir(s.dir)).Run())
+		copyProgram(t, s.path("loopx-migrate"))
+		clitest.Local(t).Run("chown", "-R", "4321", filepath.Dir(s.dir)).OK(t)
 	}
-	s.must(errors.Join(os.Mkdir(s.path("closed"), 0), os.Chmod(s.path("open/.config/loopx-migrate/config"), 0)))
+	clitest.Must(s.t, errors.Join(os.Mkdir(s.path("closed"), 0), os.Chmod(s.path("open/.config/loopx-migrate/config"), 0)))
 	for _, home := range []string{s.path("closed"), os.DevNull} {
 		s.env = []string{"HOME=" + home}
 		s.expectOutput(0, "version")
@@ -298,9 +288,9 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 
 func TestLocationLitterChangesNothing_Slow(t *testing.T) {
 	s := newWorkspace(t, plainBakery)
-	s.must(os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
+	clitest.Must(s.t, os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
 	for i, step := range []string{moveFiles, "rollback", "freeze" + leaveFiles, "abort"} {
-		s.must(filepath.WalkDir(s.dir, func(path string, entry os.DirEntry, err error) error {
+		clitest.Must(s.t, filepath.WalkDir(s.dir, func(path string, entry os.DirEntry, err error) error {
 			if err != nil || strings.HasPrefix(entry.Name(), "._") || strings.HasSuffix(path, "~") {
 				return err
 			}
@@ -377,7 +367,7 @@ func TestFileLimits(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			s := newWorkspace(t, plainBakery)
 			if s.write(c.file, c.text); c.text == "" {
-				s.must(os.Truncate(s.path(c.file), 8<<30))
+				clitest.Must(s.t, os.Truncate(s.path(c.file), 8<<30))
 			}
 			s.expectOutput(3, "inspect", filepath.Base(c.file), "limit of "+c.limit)
 			s.expectOutput(3, moveFiles, "limit of "+c.limit)

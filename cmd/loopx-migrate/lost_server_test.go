@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -45,7 +46,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if !strings.Contains(held.Sentence, "unreachable") || !strings.Contains(held.Next.Need, "reachable") {
 		t.Errorf("%q, and first %+v", held.Sentence, held.Next)
 	}
-	if text := run(t, withArgs(g, "status")...).stdout; strings.Contains(text, "ends frozen") {
+	if text := run(t, withArgs(g, "status")...).Stdout; strings.Contains(text, "ends frozen") {
 		t.Errorf("status: %s", text)
 	}
 	runJSON(t, 2, withArgs(g, "rollback", "--accept", "server_lost", "--owner", "ana", "--reason", "gone")...)
@@ -55,7 +56,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	}
 
 	silent, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", c.port))
-	must(t, err)
+	clitest.Must(t, err)
 	defer silent.Close()
 	var calls atomic.Int64
 	go func() {
@@ -69,8 +70,8 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if calls.Load() != 0 {
 		t.Errorf("moves called the lost server %d times", calls.Load())
 	}
-	if text := run(t, withArgs(g, "status")...); text.exit != 0 || !strings.Contains(strings.Join(strings.Fields(text.stdout), " "), "did not answer in time") {
-		t.Errorf("status: %d %s", text.exit, text.stdout)
+	if text := run(t, withArgs(g, "status")...); text.Exit != 0 || !strings.Contains(strings.Join(strings.Fields(text.Stdout), " "), "did not answer in time") {
+		t.Errorf("status: %d %s", text.Exit, text.Stdout)
 	}
 
 	c.port = 0
@@ -81,8 +82,8 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 		t.Fatalf("%s, then %v", back.Sentence, back.Next)
 	}
 	all := run(t, append(withoutFlags(g, "goal-id"), "adopt", "--all")...)
-	if !strings.Contains(all.stdout, "quarantine") || !strings.Contains(all.stdout, "3 commits only in the server") {
-		t.Errorf("adopt --all does not show its plan: %s%s", all.stdout, all.stderr)
+	if !strings.Contains(all.Stdout, "quarantine") || !strings.Contains(all.Stdout, "3 commits only in the server") {
+		t.Errorf("adopt --all does not show its plan: %s%s", all.Stdout, all.Stderr)
 	}
 	previewAndExecute(t, 0, back.Ways[1].Argv[2:]...)
 	const in = "SELECT count(*)::text FROM loopx_control_plane."
@@ -90,8 +91,8 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 		c.Text(t, in+"loopx_migrate_fences WHERE state = 'fenced'") != "1" {
 		t.Errorf("%s commits are in use and %s in quarantine, or the Goal is not fenced", live, kept)
 	}
-	if text := run(t, withArgs(g, "status")...); text.exit != 0 || strings.Contains(text.stdout, "gave up") {
-		t.Errorf("status: %d %s", text.exit, text.stdout)
+	if text := run(t, withArgs(g, "status")...); text.Exit != 0 || strings.Contains(text.Stdout, "gave up") {
+		t.Errorf("status: %d %s", text.Exit, text.Stdout)
 	}
 	previewAndExecute(t, 0, withArgs(g, c.wholeMove()...)...)
 }
@@ -101,8 +102,8 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 	refuses := func(what string, exit int, cause string, flags []string) {
 		t.Helper()
 		for _, command := range [][]string{{"rollback"}, giveUp, append([]string{"adopt"}, giveUp[1:]...)} {
-			if got := run(t, withArgs(flags, append(command, "--yes")...)...); got.exit == 0 || command[0] == "rollback" && (got.exit != exit || !strings.Contains(got.stderr, cause)) {
-				t.Fatalf("%s, %v: %d %s", what, command, got.exit, got.stderr)
+			if got := run(t, withArgs(flags, append(command, "--yes")...)...); got.Exit == 0 || command[0] == "rollback" && (got.Exit != exit || !strings.Contains(got.Stderr, cause)) {
+				t.Fatalf("%s, %v: %d %s", what, command, got.Exit, got.Stderr)
 			}
 		}
 	}
@@ -123,7 +124,7 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 
 	lose()
 	copied := filepath.Join(t.TempDir(), "copy")
-	must(t, os.CopyFS(copied, os.DirFS(dir)))
+	clitest.Must(t, os.CopyFS(copied, os.DirFS(dir)))
 	refuses("a copy of the runtime root", 3, "led_elsewhere", append(c.flags(copied, "t1")[1:], "--runtime-root="+filepath.Join(copied, "runtime")))
 }
 
@@ -133,14 +134,14 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 	other := pgtest.Own(t)
 	empty := other.Database(t)
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: empty.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	must(t, err)
+	clitest.Must(t, err)
 	standby := other.Standby(t)
 	defer other.WaitForNobody(t)
 	giveUpAt := func(d *pgtest.Database) []string {
 		return withArgs(append(goalFlags(dir, c.goal), "--tenant=t1", "--postgres="+serverURL(d)), giveUp...)
 	}
-	if got := run(t, append(giveUpAt(empty.On(standby)), "--yes")...); got.exit != 7 || !strings.Contains(got.stderr, "standby") {
-		t.Errorf("with a standby: %d %s%s", got.exit, got.stdout, got.stderr)
+	if got := run(t, append(giveUpAt(empty.On(standby)), "--yes")...); got.Exit != 7 || !strings.Contains(got.Stderr, "standby") {
+		t.Errorf("with a standby: %d %s%s", got.Exit, got.Stdout, got.Stderr)
 	}
 	previewAndExecute(t, 0, giveUpAt(empty)...)
 }
@@ -164,11 +165,11 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 				t.Fatalf("%s, with the holds %v and the advice %+v", refused.Sentence, refused.Facts.Holds, refused.Ways)
 			}
 			accepted := refused.Ways[1].Argv[2:]
-			if preview := run(t, accepted...); !strings.Contains(strings.Join(strings.Fields(preview.stdout), " "), "may be live") {
-				t.Errorf("the preview does not warn: %s%s", preview.stdout, preview.stderr)
+			if preview := run(t, accepted...); !strings.Contains(strings.Join(strings.Fields(preview.Stdout), " "), "may be live") {
+				t.Errorf("the preview does not warn: %s%s", preview.Stdout, preview.Stderr)
 			}
-			if done := run(t, append(accepted, "--yes")...); done.exit != 0 || strings.Contains(done.stdout, "cutover") {
-				t.Errorf("it failed, or urges a migration: %s%s", done.stdout, done.stderr)
+			if done := run(t, append(accepted, "--yes")...); done.Exit != 0 || strings.Contains(done.Stdout, "cutover") {
+				t.Errorf("it failed, or urges a migration: %s%s", done.Stdout, done.Stderr)
 			}
 			runJSON(t, 0, withArgs(g, "status")...)
 		})
@@ -180,9 +181,9 @@ func TestCase139DatabaseOverItsQuota(t *testing.T) {
 	runJSON(t, 0, withArgs(goalFlags(dir, c.goal), "pg", "doctor")...) // it finds the server that the Goal records
 	c.Exec(t, "ALTER DATABASE "+c.Name+" SET default_transaction_read_only = on")
 	refused := run(t, withArgs(g, "rollback", "--yes")...)
-	override := regexp.MustCompile(`options=\S+`).FindString(refused.stderr)
-	if refused.exit == 0 || override == "" {
-		t.Fatalf("no override is printed: %s%s", refused.stdout, refused.stderr)
+	override := regexp.MustCompile(`options=\S+`).FindString(refused.Stderr)
+	if refused.Exit == 0 || override == "" {
+		t.Fatalf("no override is printed: %s%s", refused.Stdout, refused.Stderr)
 	}
 	g = append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole(c.operator)+"&"+override)
 	if done := previewAndExecute(t, 0, withArgs(g, "rollback")...); done.Facts.Result["cursor"] != "4" {

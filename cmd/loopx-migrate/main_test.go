@@ -22,6 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/config"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/nokvtest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -123,7 +124,6 @@ func TestScripts_Slow(t *testing.T) { runScripts(t, "testdata/script/slow") }
 //	tree save|same   remember $GOAL, or demand that not one byte of it changed
 //	readonly         mount $GOAL read-only, or skip when that is not permitted
 func runScripts(t *testing.T, folder string) {
-	trees := map[string]fixture.Tree{}
 	testscript.Run(t, testscript.Params{
 		Dir: folder, UpdateScripts: *update, RequireExplicitExec: true, ContinueOnError: *update,
 		Condition: func(name string) (bool, error) {
@@ -135,6 +135,7 @@ func runScripts(t *testing.T, folder string) {
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("TMPDIR", env.WorkDir)
+			env.Values["trees"] = map[string]fixture.Tree{}
 			env.Setenv("ME", manifest.Principal())
 			env.Setenv("MYUID", strconv.Itoa(os.Geteuid()))
 			return nil
@@ -156,6 +157,7 @@ func runScripts(t *testing.T, folder string) {
 			"readonly": func(ts *testscript.TestScript, _ bool, _ []string) { scriptReadonly(ts) },
 			"tree": func(ts *testscript.TestScript, _ bool, args []string) {
 				goal := ts.Getenv("GOAL")
+				trees := ts.Value("trees").(map[string]fixture.Tree)
 				now := fixture.TreeHash(t, goal)
 				if args[0] == "save" {
 					trees[goal] = now
@@ -379,28 +381,30 @@ func normal() int {
 	return 0
 }
 
-// processResult is the output and exit status of one run of the program.
-type processResult struct {
-	stdout, stderr string
-	exit           int
-}
-
 // run runs the program as a process of its own.
-func run(t *testing.T, args ...string) processResult {
+func run(t *testing.T, args ...string) clitest.Result {
 	t.Helper()
-	return runWith(t, nil, args...)
+	return runOn(clitest.Local(t), args...)
 }
 
-func runWith(t *testing.T, environment []string, args ...string) processResult {
-	t.Helper()
-	cmd := exec.Command("loopx-migrate", allFilledIn(args)...)
-	cmd.Env = append(os.Environ(), environment...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		t.Fatal(err)
+// runOn is run on another host.
+func runOn(h clitest.Host, args ...string) clitest.Result {
+	h.T.Helper()
+	return startOn(h, args...).Wait()
+}
+
+func startOn(h clitest.Host, args ...string) *clitest.Process {
+	h.T.Helper()
+	return h.Start(append([]string{"loopx-migrate"}, allFilledIn(args)...)...)
+}
+
+// runInside runs the program inside the test's process. prepare may replace its clock or stores; it may be nil.
+func runInside(ctx context.Context, prepare func(*env), argv ...string) clitest.Result {
+	var stdout, stderr strings.Builder
+	e := newEnv(argv[0], &stdout, &stderr)
+	if prepare != nil {
+		prepare(e)
 	}
-	return processResult{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	exit := e.run(ctx, argv[1:])
+	return clitest.NewResult(argv, exit, stdout.String(), stderr.String())
 }

@@ -40,11 +40,11 @@ func TestManagedServer_Slow(t *testing.T) {
 		network.Trips.Store(2) // what TLS adds to a connection
 		network.Connections.Store(0)
 		got := run(t, args...)
-		requireNoSecret(name, []byte(strings.Join(args, " ")+got.stdout+got.stderr))
-		t.Logf("%s: %d round trips\n%s", name, network.Trips.Load(), got.stdout)
-		if got.exit != 0 || network.Trips.Load() > most || network.Connections.Load() != 1 {
-			t.Errorf("%s: exit %d, %d round trips on %d connections, want at most %d on one\n%s", name, got.exit,
-				network.Trips.Load(), network.Connections.Load(), most, got.stderr)
+		requireNoSecret(name, []byte(strings.Join(args, " ")+got.Stdout+got.Stderr))
+		t.Logf("%s: %d round trips\n%s", name, network.Trips.Load(), got.Stdout)
+		if got.Exit != 0 || network.Trips.Load() > most || network.Connections.Load() != 1 {
+			t.Errorf("%s: exit %d, %d round trips on %d connections, want at most %d on one\n%s", name, got.Exit,
+				network.Trips.Load(), network.Connections.Load(), most, got.Stderr)
 		}
 	}
 	g := withArgs(goalFlags(dir, "harbour-crane"), "--tenant=t1")
@@ -66,8 +66,8 @@ func TestManagedServer_Slow(t *testing.T) {
 	counted("rollback", 100, runJSON(t, 0, withArgs(g, "rollback")...).Next.Argv[2:])
 
 	t.Setenv("LOOPX_MIGRATE_POSTGRES", db.URL(operator, 0)+"&sslmod=require")
-	if got := run(t, "--output=json", "pg", "doctor"); !strings.Contains(got.stdout, "parameter sslmod") {
-		t.Errorf("a mistyped parameter is not named: %s", got.stdout)
+	if got := run(t, "--output=json", "pg", "doctor"); !strings.Contains(got.Stdout, "parameter sslmod") {
+		t.Errorf("a mistyped parameter is not named: %s", got.Stdout)
 	}
 
 	tree := os.DirFS(dir)

@@ -1,18 +1,16 @@
 package main
 
 import (
-	"context"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -71,28 +69,20 @@ func TestManualTasks_Slow(t *testing.T) {
 		t.Run(filepath.Base(task.sections[0]), func(t *testing.T) {
 			t.Parallel()
 			project := filepath.Join(fixture.Copy(t, task.goal), "project")
-			env := append(os.Environ(), "HOME="+t.TempDir(), "LOOPX_MIGRATE_REGISTRY="+project+"/.loopx/registry.json")
+			user := clitest.New(t).In(project).With("LOOPX_MIGRATE_REGISTRY=" + project + "/.loopx/registry.json")
 			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse --out", " rehearse --operations 20 --out",
 				" cutover", " cutover" + task.answers, "-- loopx ", "-- echo "}
 			if task.endsIn == "PostgreSQL" {
 				db := pgtest.New(t)
 				operator, agents := db.Role(t, "operator"), db.Role(t, "loopx")
-				env = append(env, "LOOPX_MIGRATE_POSTGRES="+db.URL(operator, db.Port()), "LOOPX_MIGRATE_TENANT=harbour")
+				user = user.With("LOOPX_MIGRATE_POSTGRES="+db.URL(operator, db.Port()), "LOOPX_MIGRATE_TENANT=harbour")
 				edits = append(edits, "role operator", "role "+operator, "role loopx", "role "+agents,
 					"loopx-migrate hook ", "echo ", // it needs LoopX, and the interop tests follow the recipe that installs it
 					"'postgres://owner@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, pgtest.Admin)+"'",
 					"'postgres://agents@db.example/loopx?sslmode=verify-full'", "'"+db.Cluster.URL(db.Name, agents)+"'")
 			}
 			shell := func(command string) string {
-				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a page may show a command that never ends
-				defer cancel()
-				cmd := exec.CommandContext(ctx, "sh", "-c", strings.NewReplacer(edits...).Replace(command))
-				cmd.Dir, cmd.Env, cmd.WaitDelay = project, env, 10*time.Second
-				out, err := cmd.CombinedOutput()
-				if err != nil {
-					t.Fatalf("%s: %v\n%s", command, err, out)
-				}
-				return string(out)
+				return user.Sh(strings.NewReplacer(edits...).Replace(command))
 			}
 			for _, section := range task.sections {
 				commands := shownCommands(t, section)

@@ -13,7 +13,7 @@ import (
 
 // window are the effects of a freeze between the frozen selector and the writer fence,
 // by their numbers: right behind the first, in the middle, right before the second.
-func window(t *testing.T, from *site) []int {
+func window(t *testing.T, from *crashGoal) []int {
 	t.Helper()
 	c := crashScenario{run: filesFreeze}
 	names := undisturbed(t, c, from)
@@ -62,7 +62,7 @@ func TestFilesWrittenBeforeTheFence(t *testing.T) {
 }
 
 // writeLikeAnOldLoopX adds a Todo to the state file, as nothing stops it.
-func (s *site) writeLikeAnOldLoopX() {
+func (s *crashGoal) writeLikeAnOldLoopX() {
 	s.t.Helper()
 	s.world.addTodo("todo_zz_between")
 	s.acknowledged = append(slices.Clone(s.acknowledged), "todo_zz_between")

@@ -14,13 +14,13 @@ import (
 
 // prepareMarkdownScenario lays out the legacy files of a Goal: LoopX's small fixture, in a state
 // that can be promoted.
-func prepareMarkdownScenario(t *testing.T, root string) *site {
-	s := newSite(t, root, nil)
+func prepareMarkdownScenario(t *testing.T, root string) *crashGoal {
+	s := newCrashGoal(t, root, nil)
 	createMarkdownFiles(s)
 	return s
 }
 
-func createMarkdownFiles(s *site) {
+func createMarkdownFiles(s *crashGoal) {
 	t := s.t
 	goal := func(text []byte) string {
 		return strings.ReplaceAll(string(text), "demo-small", fixture.HistoryGoal)
@@ -38,7 +38,7 @@ func createMarkdownFiles(s *site) {
 
 // growOnStore lets the promoted store have a new Todo and a new lease, so that there is
 // something to bring back.
-func (s *site) growOnStore(kind string) {
+func (s *crashGoal) growOnStore(kind string) {
 	s.t.Helper()
 	store := s.world.openStore(kind)
 	defer store.Close()

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,34 +15,19 @@ import (
 func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
 	t.Parallel()
 	args, trace := strings.Fields(migrateAll+" --yes"), filepath.Join(t.TempDir(), "trace")
-	runWithFaults(t, newLaptop(t, 1).environment("LM_FAULT_TRACE="+trace), args...)
+	startWithFaults(newManyGoals(t, 1).With("LM_FAULT_TRACE="+trace), args...).Wait()
 	selections := regexp.MustCompile(`(?m)^(\d+) rename .*provider-[^/]*\.json$`).FindAllSubmatch(contentOf(t, trace), -1)
 	if len(selections) == 0 {
 		t.Fatalf("the selector is not written in\n%s", contentOf(t, trace))
 	}
 
-	l, gate := newLaptop(t, 2), filepath.Join(t.TempDir(), "gate")
-	said, err := os.Create(gate + ".stderr")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer said.Close()
-	text := func() string { return strings.Join(strings.Fields(string(contentOf(t, said.Name()))), " ") }
-	cmd := exec.CommandContext(t.Context(), faultInjectingProgram(t), args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), l.environment(fmt.Sprintf("LM_PAUSE=%s:%s", selections[len(selections)-1][1], gate))...), said
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
-	if err := cmd.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { return strings.Contains(text(), "next safe point") })
+	l, gate := newManyGoals(t, 2), filepath.Join(t.TempDir(), "gate")
+	p := startWithFaults(l.With(fmt.Sprintf("LM_PAUSE=%s:%s", selections[len(selections)-1][1], gate)), args...)
+	p.AwaitPause(gate)
+	p.Signal(os.Interrupt)
+	p.AwaitText("next safe point")
 	writeFile(t, gate, nil)
-	_ = cmd.Wait() // its end is read from the state
-	if cmd.ProcessState.ExitCode() != 130 || !strings.Contains(text(), "has moved to SQLite") || !strings.Contains(text(), "1 done, 1 ready") {
-		t.Errorf("exit %d\n%s", cmd.ProcessState.ExitCode(), text())
-	}
+	p.Wait().Errors().Want(t, 130, "has moved to SQLite", "1 done, 1 ready")
 	l.expectOutput(0, migrateAll+" --yes", "finish the interrupted move", "2 done")
 }
 

@@ -47,31 +47,29 @@ type nokvAnswer struct {
 	} `json:"ways"`
 }
 
-func (u nokvUser) runs(words ...string) (a nokvAnswer, exit int) {
+func (u nokvUser) runJSON(words ...string) (a nokvAnswer, exit int) {
 	u.Helper()
 	said := run(u.T, slices.Concat(u.flags, words)...)
-	if said.exit >= 0 {
-		if err := json.Unmarshal([]byte(said.stdout), &a); err != nil {
-			u.Fatalf("%v: %v\n%s%s", words, err, said.stdout, said.stderr)
-		}
+	if said.Exit >= 0 {
+		said.Decode(u.T, &a)
 	}
-	if said.exit > 0 {
-		u.Logf("%v: %s", words, said.stdout)
+	if said.Exit > 0 {
+		u.Logf("%v: %s", words, said.Stdout)
 	}
-	return a, said.exit
+	return a, said.Exit
 }
 
 // exports previews, and runs the line that the preview printed, until no kill ends it.
 func (u nokvUser) exports(from, to string) {
 	u.Helper()
-	preview, exit := u.runs("export", "--from", from, "--to", to)
+	preview, exit := u.runJSON("export", "--from", from, "--to", to)
 	if exit != 0 {
 		u.Fatalf("export from %s to %s: %+v", from, to, preview)
 	}
 	for range 3 {
-		if said := run(u.T, preview.Next.Argv[1:]...); said.exit >= 0 {
-			if said.exit != 0 {
-				u.Fatalf("%v: %s", preview.Next.Argv, said.stdout)
+		if said := run(u.T, preview.Next.Argv[1:]...); said.Exit >= 0 {
+			if said.Exit != 0 {
+				u.Fatalf("%v: %s", preview.Next.Argv, said.Stdout)
 			}
 			return
 		}
@@ -81,7 +79,7 @@ func (u nokvUser) exports(from, to string) {
 
 func (u nokvUser) digest(url string) string {
 	u.Helper()
-	a, exit := u.runs("verify", url)
+	a, exit := u.runJSON("verify", url)
 	if exit != 0 || a.Facts.Store.Logical == "" {
 		u.Fatalf("verify %s: exit %d, %+v", url, exit, a)
 	}
@@ -102,7 +100,7 @@ func TestHistoryThroughNoKV(t *testing.T) {
 			t.Errorf("%s has logical digest %s, want %s", url, got, want)
 		}
 	}
-	if a, exit := u.runs("compare", "--left", first, "--right", "nokv:loopx"); exit != 0 {
+	if a, exit := u.runJSON("compare", "--left", first, "--right", "nokv:loopx"); exit != 0 {
 		t.Errorf("compare: %+v", a)
 	}
 	archive := filepath.Join(dir, "goal.archive.jsonl")
@@ -112,8 +110,8 @@ func TestHistoryThroughNoKV(t *testing.T) {
 	}
 	for tenant, exit := range map[string]int{"harbour": 0, "another": 3, "": 0} {
 		said := run(t, "--output=json", "--tenant="+tenant, "verify", "archive:"+archive)
-		if unchecked := strings.Contains(said.stdout, "revisions_not_checked"); said.exit != exit || unchecked != (tenant == "") {
-			t.Errorf("tenant %q: exit %d, %s", tenant, said.exit, said.stdout)
+		if unchecked := strings.Contains(said.Stdout, "revisions_not_checked"); said.Exit != exit || unchecked != (tenant == "") {
+			t.Errorf("tenant %q: exit %d, %s", tenant, said.Exit, said.Stdout)
 		}
 	}
 }
@@ -131,20 +129,20 @@ func TestExportToNoKVKilled_Slow(t *testing.T) {
 		t.Fatalf("logical digest %s, want %s", got, source)
 	}
 	server.Remove(t, at)
-	preview, _ := u.runs("export", "--from", "file:"+journal, "--to", "nokv:loopx")
+	preview, _ := u.runJSON("export", "--from", "file:"+journal, "--to", "nokv:loopx")
 	again := func(fault string) (killed bool) {
 		server.Remove(t, at)
 		server.Break(t, fault)
-		killed = run(t, preview.Next.Argv[1:]...).exit < 0
+		killed = run(t, preview.Next.Argv[1:]...).Exit < 0
 		server.Break(t) // one that nothing came to
 		if server.Generation(t, at) == 1 {
-			if half := run(t, append(slices.Clone(u.flags), "verify", "nokv:loopx")...); half.exit != 3 || !strings.Contains(half.stdout, "nokv_export_unfinished") {
-				t.Errorf("%s: verify of an unfinished export: exit %d, %s", fault, half.exit, half.stdout)
+			if half := run(t, append(slices.Clone(u.flags), "verify", "nokv:loopx")...); half.Exit != 3 || !strings.Contains(half.Stdout, "nokv_export_unfinished") {
+				t.Errorf("%s: verify of an unfinished export: exit %d, %s", fault, half.Exit, half.Stdout)
 			}
 		}
 		said := run(t, preview.Next.Argv[1:]...)
-		if generation, got := server.Document(t, at); said.exit != 0 || generation != rows || string(got) != string(want) {
-			t.Errorf("%s, then again: exit %d, generation %d\n%s", fault, said.exit, generation, said.stdout)
+		if generation, got := server.Document(t, at); said.Exit != 0 || generation != rows || string(got) != string(want) {
+			t.Errorf("%s, then again: exit %d, generation %d\n%s", fault, said.Exit, generation, said.Stdout)
 		}
 		return killed
 	}
@@ -168,21 +166,21 @@ func TestExportThatLosesNoKV_Slow(t *testing.T) {
 	exits := map[int]bool{}
 	for request := 1; ; request++ {
 		server := nokvtest.New(t)
-		preview, _ := newNokvUser(t, server).runs("export", "--from", "file:"+journal, "--to", "nokv:loopx")
+		preview, _ := newNokvUser(t, server).runJSON("export", "--from", "file:"+journal, "--to", "nokv:loopx")
 		command := slices.DeleteFunc(preview.Next.Argv[1:], func(word string) bool { return strings.HasPrefix(word, "--output") || word == "json" })
 		server.Break(t, fmt.Sprintf("#%d:unavailable", request))
 		said := run(t, command...)
 		if server.Waits(t) {
 			break
 		}
-		exits[said.exit] = true
+		exits[said.Exit] = true
 		written := server.Generation(t, nokvstore.Path("harbour", nokvGoal)) > 0
-		unchanged := strings.Contains(said.stderr, "Nothing was changed")
-		if said.exit != 0 && (written && said.exit != 6 || unchanged == (said.exit == 6) || len(server.Publishes(t)) == 0 && !unchanged) {
-			t.Errorf("request %d fails, written %t: exit %d\n%s", request, written, said.exit, said.stderr)
+		unchanged := strings.Contains(said.Stderr, "Nothing was changed")
+		if said.Exit != 0 && (written && said.Exit != 6 || unchanged == (said.Exit == 6) || len(server.Publishes(t)) == 0 && !unchanged) {
+			t.Errorf("request %d fails, written %t: exit %d\n%s", request, written, said.Exit, said.Stderr)
 		}
-		if said.exit == 6 && (!strings.Contains(said.stderr, "--execute") || run(t, command...).exit != 0) {
-			t.Errorf("request %d fails: the same command must be printed and finish the copy\n%s", request, said.stderr)
+		if said.Exit == 6 && (!strings.Contains(said.Stderr, "--execute") || run(t, command...).Exit != 0) {
+			t.Errorf("request %d fails: the same command must be printed and finish the copy\n%s", request, said.Stderr)
 		}
 	}
 	if !exits[6] || !exits[7] {
@@ -198,13 +196,13 @@ func TestNoKVAdviceFitsTheCase(t *testing.T) {
 	for _, command := range [][]string{{"verify", "nokv:absent"}, {"export", "--from", "file:" + journal, "--to", "nokv:absent"}} {
 		// The answer of LoopX 2.1.1's helper.
 		server.Break(t, `store_identity:say {"status":"failed","reason_code":"provider_protocol_violation","reason":"workbench did not resolve to one incarnation identity"}`)
-		if said := run(t, slices.Concat(u.flags[1:], command)...); said.exit != 3 || !strings.Contains(said.stderr, "workbench_create") || strings.Contains(said.stderr, "backup") {
-			t.Errorf("%v: exit %d\n%s", command, said.exit, said.stderr)
+		if said := run(t, slices.Concat(u.flags[1:], command)...); said.Exit != 3 || !strings.Contains(said.Stderr, "workbench_create") || strings.Contains(said.Stderr, "backup") {
+			t.Errorf("%v: exit %d\n%s", command, said.Exit, said.Stderr)
 		}
 	}
 	u.exports("file:"+journal, "nokv:loopx")
-	if said := run(t, append(u.flags[1:], "compare", "--left", "file:"+longer, "--right", "nokv:loopx")...); said.exit != 4 || strings.Contains(said.stderr, "abort") {
-		t.Errorf("compare outside a migration: exit %d\n%s", said.exit, said.stderr)
+	if said := run(t, append(u.flags[1:], "compare", "--left", "file:"+longer, "--right", "nokv:loopx")...); said.Exit != 4 || strings.Contains(said.Stderr, "abort") {
+		t.Errorf("compare outside a migration: exit %d\n%s", said.Exit, said.Stderr)
 	}
 }
 
@@ -224,13 +222,13 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 		} `json:"facts"`
 	}
 	said := run(t, append(flags, "inspect")...)
-	if err := json.Unmarshal([]byte(said.stdout), &seen); err != nil || len(seen.Facts.Stores) != 1 {
-		t.Fatal(err, said.stdout)
+	if err := json.Unmarshal([]byte(said.Stdout), &seen); err != nil || len(seen.Facts.Stores) != 1 {
+		t.Fatal(err, said.Stdout)
 	}
 	u, fits := nokvUser{t, flags}, seen.Facts.Stores[0].NoKV
-	preview, _ := u.runs("export", "--to", "nokv:loopx")
-	if said := run(t, preview.Next.Argv[1:]...); said.exit != 0 {
-		t.Fatal(said.stdout)
+	preview, _ := u.runJSON("export", "--to", "nokv:loopx")
+	if said := run(t, preview.Next.Argv[1:]...); said.Exit != 0 {
+		t.Fatal(said.Stdout)
 	}
 	_, text := server.Document(t, nokvstore.Path("harbour", "harbour-crane"))
 	identity := int64(len("nokv:loopx:") + 32) // which nobody knows before
@@ -242,7 +240,7 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 // TestRehearsalWithNoKV_Slow: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
 func TestRehearsalWithNoKV_Slow(t *testing.T) {
-	root, program := fixture.ShortCopy(t, "goal-file-v1"), rehearsalProgram(t)
+	root, program := fixture.ShortCopy(t, "goal-file-v1"), builtProgram(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
 		return append([]string{"--output=json", "--goal-id=harbour-crane", "--tenant=harbour", "--runtime-root=" + filepath.Join(root, "runtime"), "--nokv-config=" + server.Config(t)}, words...)
 	}
@@ -267,9 +265,9 @@ func TestRehearsalWithNoKV_Slow(t *testing.T) {
 			Holds []hold.Hold `json:"holds"`
 		} `json:"facts"`
 	}
-	if err := json.Unmarshal([]byte(preview.stdout), &told); err != nil || preview.exit != 3 || told.Reason != "store_capacity_exhausted" ||
+	if err := json.Unmarshal([]byte(preview.Stdout), &told); err != nil || preview.Exit != 3 || told.Reason != "store_capacity_exhausted" ||
 		len(told.Facts.Holds) != 1 || told.Facts.Holds[0].Cursor != full {
-		t.Errorf("exit %d, want one hold at cursor %s: %v\n%s", preview.exit, full, err, preview.stdout)
+		t.Errorf("exit %d, want one hold at cursor %s: %v\n%s", preview.Exit, full, err, preview.Stdout)
 	}
 	if published := server.Publishes(t); len(published) != 0 {
 		t.Errorf("published: %+v", published)
@@ -312,7 +310,7 @@ func TestNoKVIsNoAuthority(t *testing.T) {
 	root := fixture.ShortCopy(t, "goal-file-v1")
 	before := fixture.TreeHash(t, root)
 	for _, command := range []string{"freeze", "cutover", "import"} {
-		a, exit := u.runs("--runtime-root="+filepath.Join(root, "runtime"), command, "--to", "nokv:loopx")
+		a, exit := u.runJSON("--runtime-root="+filepath.Join(root, "runtime"), command, "--to", "nokv:loopx")
 		if exit != 3 || a.Reason != "nokv_not_selectable" || !strings.Contains(strings.Join(a.Next.Argv, " "), "inspect") {
 			t.Errorf("%s: exit %d, %+v", command, exit, a)
 		}
@@ -327,14 +325,14 @@ func TestNoKVToPostgreSQL_Slow(t *testing.T) {
 	u := nokvUser{t, append(c.flags(dir, "t1"), "--output=json", "--nokv-config="+nokvtest.New(t).Config(t))}
 	into := c.urlForRole(c.operator)
 	u.exports("file:", "nokv:loopx")
-	refused, exit := u.runs("export", "--from", "nokv:loopx", "--to", into)
+	refused, exit := u.runJSON("export", "--from", "nokv:loopx", "--to", into)
 	if want := []string{"cutover", "--to", into}; exit != 3 || refused.Reason != "pair_not_supported" || !slices.Equal(refused.Next.Argv[len(refused.Next.Argv)-3:], want) {
 		t.Errorf("while the journal is the authority: exit %d, %+v", exit, refused)
 	}
 	if err := os.RemoveAll(filepath.Join(dir, "runtime", "authority", "file-v0")); err != nil {
 		t.Fatal(err)
 	}
-	refused, _ = u.runs("export", "--from", "nokv:loopx", "--to", into)
+	refused, _ = u.runJSON("export", "--from", "nokv:loopx", "--to", into)
 	if len(refused.Ways) != 2 {
 		t.Fatalf("while no store is there: %+v", refused)
 	}
@@ -344,9 +342,9 @@ func TestNoKVToPostgreSQL_Slow(t *testing.T) {
 			line = append(line, "--accept=needs_service_runtime:t1", "--accept=rehearsal_missing:postgresql", "--owner=ops", "--reason=it is a test")
 		}
 		preview := nokvUser{T: t}
-		said, exit := preview.runs(line...)
+		said, exit := preview.runJSON(line...)
 		if exit == 0 {
-			_, exit = preview.runs(said.Next.Argv[1:]...)
+			_, exit = preview.runJSON(said.Next.Argv[1:]...)
 		}
 		if exit != 0 {
 			t.Fatalf("%v: exit %d", line, exit)

@@ -18,7 +18,7 @@ func TestPreviewNamesWhoHasTheDatabaseOpen_Slow(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("no other system says who has a file open")
 	}
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := goalFlags(dir, "harbour-crane")
 	previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:")...)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -143,20 +142,13 @@ func commandIn(argv []string) string {
 func (o operator) runCommand(line []string) (answer jsonResult) {
 	o.t.Helper()
 	line = allFilledIn(line)
-	var stdout, stderr strings.Builder
-	e := newEnv(line[0], &stdout, &stderr)
-	if o.dress != nil {
-		o.dress(e)
-	}
-	exit := e.run(o.t.Context(), line[1:])
-	if err := json.Unmarshal([]byte(stdout.String()), &answer); err != nil {
-		o.t.Fatalf("%s printed %q and %q: %v", screen.Shell(line), stdout.String(), stderr.String(), err)
-	}
+	r := runInside(o.t.Context(), o.dress, line...)
+	r.Decode(o.t, &answer)
 	if answer.Facts.Position != "" {
 		met.Store(answer.Facts.Position, true)
 	}
 	shown := strings.ReplaceAll(screen.Shell(line), o.world.root, "$ROOT")
-	o.t.Logf("$ %s\n%d %s: %s %v", shown, exit, answer.ReasonCode, answer.Sentence, answer.Facts.Where)
+	o.t.Logf("$ %s\n%d %s: %s %v", shown, r.Exit, answer.ReasonCode, answer.Sentence, answer.Facts.Where)
 	return answer
 }
 
@@ -207,11 +199,4 @@ func (o operator) write(kind string) {
 // path is where a store that is a file has its place.
 func (w observer) path(kind string) string {
 	return map[string]string{"file": w.journal(), "sqlite": w.sqlite()}[kind]
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

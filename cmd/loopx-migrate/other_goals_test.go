@@ -11,56 +11,56 @@ import (
 
 // unlistedProject creates Goal i as loopx project register does, without an entry in the machine's registry. It
 // returns a folder in the project, and the project's registry.
-func (l laptop) unlistedProject(i int) (inside, registry string) {
+func (l manyGoals) unlistedProject(i int) (inside, registry string) {
 	id := fmt.Sprintf("g%02d", i)
 	l.write(i, "legacy", "Ship it")
-	writeFile(l.t, filepath.Join(l.home, ".loopx", "goals", id, "rollout-event-log.jsonl"), nil)
+	writeFile(l.T, filepath.Join(l.Home, ".loopx", "goals", id, "rollout-event-log.jsonl"), nil)
 	return l.subfolder(i, id), filepath.Join(filepath.Dir(l.stateFile(i)), ".loopx", "registry.json")
 }
 
 func TestAllMovesTheEnclosingProjectAndNamesTheRest(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	inside, _ := l.unlistedProject(1)
 	l.unlistedProject(2)
 	l.unlistedProject(0) // it is listed as well
-	for _, named := range []string{"--registry=" + filepath.Join(l.home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.home, ".loopx")} {
-		if out := l.saysIn(inside, 0, named+" status --all", "g00"); strings.Contains(out, "Not included") {
+	for _, named := range []string{"--registry=" + filepath.Join(l.Home, ".loopx", "registry.global.json"), "--runtime-root=" + filepath.Join(l.Home, ".loopx")} {
+		if out := l.expectOutputIn(inside, 0, named+" status --all", "g00"); strings.Contains(out, "Not included") {
 			t.Errorf("%s does not limit the search:\n%s", named, out)
 		}
 	}
 	const other = `Not included\n +g02: the machine's registry does not list it\n +loopx-migrate (.*)\n`
-	out := l.saysIn(inside, 0, migrateAll+" --yes", "Migrated g00", "Migrated g01", "2 Goals: 2 done", other)
+	out := l.expectOutputIn(inside, 0, migrateAll+" --yes", "Migrated g00", "Migrated g01", "2 Goals: 2 done", other)
 	for _, command := range []string{"status --all", "inspect --all", "prune --all", revertAll} {
-		l.saysIn(inside, 0, command, other)
+		l.expectOutputIn(inside, 0, command, other)
 	}
-	l.saysIn(inside, 0, "export --all --yes --to backup:"+t.TempDir(), "Wrote 3 backups")
-	l.saysIn(l.home, 3, regexp.MustCompile(other).FindStringSubmatch(out)[1], "Migrate g02", "needs your answer")
+	l.expectOutputIn(inside, 0, "export --all --yes --to backup:"+t.TempDir(), "Wrote 3 backups")
+	l.expectOutputIn(l.Home, 3, regexp.MustCompile(other).FindStringSubmatch(out)[1], "Migrate g02", "needs your answer")
 }
 
 func TestAllLeavesTheRegistryOfAnotherMachineOrUser(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	_, registry := l.unlistedProject(1)
 	text, err := os.ReadFile(registry)
 	if err != nil {
 		t.Fatal(err)
 	}
-	clone := filepath.Join(l.home, "clone")
+	clone := filepath.Join(l.Home, "clone")
 	writeFile(t, filepath.Join(clone, ".loopx", "registry.json"), text)
-	l.saysIn(clone, 0, migrateAll, "1 Goal: 1 ready", "g01: this project's registry has the paths of another machine")
+	l.expectOutputIn(clone, 0, migrateAll, "1 Goal: 1 ready", "g01: this project's registry has the paths of another machine")
 
 	if os.Geteuid() == 0 { // only root can give a file away
 		if err := os.Chown(registry, 4242, 4242); err != nil {
 			t.Fatal(err)
 		}
-		l.saysIn(filepath.Dir(registry), 0, migrateAll, "1 Goal: 1 ready", "it belongs to another user")
+		l.expectOutputIn(filepath.Dir(registry), 0, migrateAll, "1 Goal: 1 ready", "it belongs to another user")
 	}
 }
 
 func TestADeletedProjectDoesNotHideTheCutover(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 3)
+	l := newManyGoals(t, 3)
 	if err := os.RemoveAll(filepath.Dir(l.stateFile(0))); err != nil {
 		t.Fatal(err)
 	}

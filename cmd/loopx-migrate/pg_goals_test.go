@@ -27,18 +27,18 @@ func TestPgGoalsAndUninstall_Slow(t *testing.T) {
 	var said struct {
 		Facts struct{ Goals []view.ServerGoal }
 	}
-	if err := json.Unmarshal([]byte(seen.stdout), &said); err != nil || len(said.Facts.Goals) != 2 {
-		t.Fatalf("%v\n%s%s", err, seen.stdout, seen.stderr)
+	if err := json.Unmarshal([]byte(seen.Stdout), &said); err != nil || len(said.Facts.Goals) != 2 {
+		t.Fatalf("%v\n%s%s", err, seen.Stdout, seen.Stderr)
 	}
 	other, moved := said.Facts.Goals[0], said.Facts.Goals[1]
 	if other.Tenant != "t1" || other.Goal != "other" || other.State != "open" || other.Cursor != "1" || other.LastCommit == nil || other.Bytes == 0 {
 		t.Errorf("%+v", other)
 	}
-	if moved.Goal != "pg-res" || moved.State != "candidate" || moved.Cursor != "2" || moved.LeadHost == "" || strings.Contains(seen.stdout, dir) {
-		t.Errorf("%+v\n%s", moved, seen.stdout)
+	if moved.Goal != "pg-res" || moved.State != "candidate" || moved.Cursor != "2" || moved.LeadHost == "" || strings.Contains(seen.Stdout, dir) {
+		t.Errorf("%+v\n%s", moved, seen.Stdout)
 	}
-	if table := run(t, withArgs(admin, "pg", "goals")...); table.exit != 0 || !strings.Contains(table.stdout, "candidate") {
-		t.Errorf("exit %d\n%s%s", table.exit, table.stdout, table.stderr)
+	if table := run(t, withArgs(admin, "pg", "goals")...); table.Exit != 0 || !strings.Contains(table.Stdout, "candidate") {
+		t.Errorf("exit %d\n%s%s", table.Exit, table.Stdout, table.Stderr)
 	}
 	for _, command := range []string{"goals", "uninstall"} {
 		if got := runJSON(t, 3, "--postgres="+s.urlForRole(s.operator), "pg", command); got.ReasonCode != "owner_required" {
@@ -75,8 +75,8 @@ func (c *serverCase) knowsWhoDidIt(t *testing.T, dir string) {
 	}
 	seen := run(t, "--output=json", server, "--tenant=t1", "pg", "trail")
 	var said struct{ Facts struct{ Trail []view.Deed } }
-	if err := json.Unmarshal([]byte(seen.stdout), &said); err != nil || len(said.Facts.Trail) != 2 || strings.Contains(seen.stdout, dir) {
-		t.Fatalf("%v\n%s%s", err, seen.stdout, seen.stderr)
+	if err := json.Unmarshal([]byte(seen.Stdout), &said); err != nil || len(said.Facts.Trail) != 2 || strings.Contains(seen.Stdout, dir) {
+		t.Fatalf("%v\n%s%s", err, seen.Stdout, seen.Stderr)
 	}
 	host, err := os.Hostname()
 	for i, command := range []string{"freeze", "import"} {
@@ -86,7 +86,7 @@ func (c *serverCase) knowsWhoDidIt(t *testing.T, dir string) {
 			t.Errorf("%+v", d)
 		}
 	}
-	if table := run(t, server, "--tenant=t1", "--goal-id=other", "pg", "trail"); table.exit != 0 || !strings.Contains(table.stdout, "0 command(s)") {
-		t.Errorf("exit %d\n%s%s", table.exit, table.stdout, table.stderr)
+	if table := run(t, server, "--tenant=t1", "--goal-id=other", "pg", "trail"); table.Exit != 0 || !strings.Contains(table.Stdout, "0 command(s)") {
+		t.Errorf("exit %d\n%s%s", table.Exit, table.Stdout, table.Stderr)
 	}
 }

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 const (
@@ -21,25 +20,25 @@ const (
 )
 
 // left lists files in the migration folders.
-func (l laptop) left(pattern string) []string {
-	l.t.Helper()
-	found, err := filepath.Glob(filepath.Join(l.home, ".loopx", "authority-transition", "loopx-migrate", "*", pattern))
+func (l manyGoals) left(pattern string) []string {
+	l.T.Helper()
+	found, err := filepath.Glob(filepath.Join(l.Home, ".loopx", "authority-transition", "loopx-migrate", "*", pattern))
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
 	return found
 }
 
-func (l laptop) leaves(count int, pattern string) []string {
-	l.t.Helper()
+func (l manyGoals) leaves(count int, pattern string) []string {
+	l.T.Helper()
 	found := l.left(pattern)
 	if len(found) != count {
-		l.t.Fatalf("%s: want %d, got %v", pattern, count, found)
+		l.T.Fatalf("%s: want %d, got %v", pattern, count, found)
 	}
 	return found
 }
 
-func contentOf(t *testing.T, path string) []byte {
+func contentOf(t testing.TB, path string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -59,7 +58,7 @@ func removeAll(t *testing.T, paths ...string) {
 
 func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 2)
+	l := newManyGoals(t, 2)
 	l.expectOutput(0, migrateAll+" --yes")
 	l.expectOutput(0, "prune --all", "Nothing can be freed")
 	l.expectOutput(0, "prune --all --yes", "Nothing can be freed")
@@ -81,7 +80,7 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 
 func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, moveToSQLite)
 	state := contentOf(t, l.stateFile(0))
 	l.write(0, "legacy", "Ship it", "Typed after the migration")
@@ -92,11 +91,11 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 	retired := l.leaves(1, "retired/*/*.sqlite")[0]
 	name := "retired/" + filepath.Base(filepath.Dir(retired))
 	l.expectOutput(3, "prune --yes --free "+name, "rollback_given_up", "prune --free "+name+" --accept")
-	journals, _ := filepath.Glob(filepath.Join(l.home, ".loopx", "authority", "file-v0", "authority-store-*.json"))
+	journals, _ := filepath.Glob(filepath.Join(l.Home, ".loopx", "authority", "file-v0", "authority-store-*.json"))
 	journal := contentOf(t, journals[0])
 	writeFile(t, journals[0], []byte(strings.Replace(string(journal), "Ship it", "Sink it", 1)))
-	if got := runWith(t, l.environment(), strings.Fields("prune --free "+name+givingUp)...); got.exit == 0 {
-		t.Fatalf("a damaged authority lets its source go:\n%s", got.stdout)
+	if got := runOn(l.Host, strings.Fields("prune --free "+name+givingUp)...); got.Exit == 0 {
+		t.Fatalf("a damaged authority lets its source go:\n%s", got.Stdout)
 	}
 	l.leaves(1, "retired/*/*.sqlite")
 	writeFile(t, journals[0], journal)
@@ -111,13 +110,13 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 // A kill after the record leaves the files and no outcome.
 func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	l.expectOutput(0, moveToSQLite)
 	l.expectOutput(0, moveToJournal)
 	original, outcomes := l.leaves(1, "retired/*/*.sqlite")[0], l.left("outcomes")[0]
 	text := contentOf(t, original)
-	preview := runWith(t, l.environment(), strings.Fields("prune --accept rollback_given_up --owner me --reason done --free retired/"+filepath.Base(filepath.Dir(original)))...)
-	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.stdout)
+	preview := runOn(l.Host, strings.Fields("prune --accept rollback_given_up --owner me --reason done --free retired/"+filepath.Base(filepath.Dir(original)))...)
+	command := regexp.MustCompile(`prune --free .* --execute`).FindString(preview.Stdout)
 	l.expectOutput(0, command, "Freed .* The migration is final")
 	for steps, again := range []string{command, "prune --all --yes"} {
 		removeAll(t, outcomes)
@@ -131,15 +130,15 @@ func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 
 func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
 		l.expectOutput(0, command)
 	}
 	l.expectOutput(0, "prune --yes", "Nothing can be freed", "its migration is open")
 	l.expectOutput(0, "abort --yes")
-	before := fixture.TreeHash(t, l.home)
+	before := fixture.TreeHash(t, l.Home)
 	l.expectOutput(0, "prune --yes", "can be freed") // as in the releases
-	fixture.Unchanged(t, l.home, before)
+	fixture.Unchanged(t, l.Home, before)
 	l.expectOutput(0, "prune --all --yes", "Freed [1-9]")
 	l.expectOutput(0, "manifest verify", "target +pruned")
 
@@ -150,15 +149,15 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 	l.leaves(0, "quarantine/*/*")
 	l.leaves(1, "retained/*/*")
 	l.leaves(1, "frozen/*/before-rollback-*")
-	if got := runWith(t, l.environment(), "prune"); strings.Count(got.stdout, "kept") != 1 {
-		t.Errorf("more is kept than the rollback needs:\n%s", got.stdout)
+	if got := runOn(l.Host, "prune"); strings.Count(got.Stdout, "kept") != 1 {
+		t.Errorf("more is kept than the rollback needs:\n%s", got.Stdout)
 	}
 	l.expectOutput(0, revertAll+" --accept receipts_not_replayable --yes", "1 done")
 }
 
 func TestADeletedProjectGetsARemedy(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 2)
+	l := newManyGoals(t, 2)
 	l.expectOutput(0, "--goal-id g00 "+moveToSQLite)
 	removeAll(t, filepath.Dir(l.stateFile(0)), filepath.Dir(l.stateFile(1)))
 	const remedy = `loopx\s+retire-global-goal\s+--goal-id\s+`
@@ -175,17 +174,13 @@ func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
 	writeFile(t, filepath.Join(home, "project", "loopx.tar.gz"), backuptest.State)
 	run := func(command string) (leftovers []struct{ Name, Needed string }) {
 		t.Helper()
-		cmd := exec.Command("loopx-migrate", strings.Fields("--output json --loopx none "+command)...)
-		cmd.Dir, cmd.Env = filepath.Join(home, "project"), append(os.Environ(), "HOME="+home, "USERPROFILE="+home)
-		out, err := cmd.Output()
+		r := runOn(clitest.Host{T: t, Home: home, Dir: filepath.Join(home, "project")}, strings.Fields("--output json --loopx none "+command)...)
 		var answer struct {
 			Facts struct {
 				Leftovers []struct{ Name, Needed string }
 			}
 		}
-		if err != nil || json.Unmarshal(out, &answer) != nil {
-			t.Fatalf("%s: %v: %s", command, err, out)
-		}
+		r.OK(t).Decode(t, &answer)
 		return answer.Facts.Leftovers
 	}
 	run("restore loopx.tar.gz --goal-id shop --accept commands_in_backup --reason mine --yes")

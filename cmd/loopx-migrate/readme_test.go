@@ -3,7 +3,6 @@ package main
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // blocks returns the fenced blocks of a language in a Markdown file.
@@ -40,15 +40,13 @@ func TestREADMECommands(t *testing.T) {
 	if !strings.Contains(shown, demo) || !strings.Contains(shown, test) {
 		t.Fatalf("README lacks %q or %q", demo, test)
 	}
-	cmd := exec.Command("sh", "-c", demo)
-	cmd.Dir = root
-	out, err := cmd.Output()
+	out := clitest.Local(t).In(root).Run("sh", "-c", demo).OK(t).Stdout
 	story := regexp.MustCompile(`(?s)231 commits.*is refused.*Receipts .*identical.*original\s+receipt.*Rolled harbour-crane back.*in commit 232.*Migrated shop.*cutover --all`)
-	if err != nil || !story.Match(out) {
-		t.Errorf("%s: %v\n%s", demo, err, out)
+	if !story.MatchString(out) {
+		t.Errorf("want the demo to match %q:\n%s", story, out)
 	}
-	fits(t, "the demo", string(out))
-	if lines := strings.Count(string(out), "\n"); lines > 75 {
+	fits(t, "the demo", out)
+	if lines := strings.Count(out, "\n"); lines > 75 {
 		t.Errorf("the demo has %d lines, want about 70", lines)
 	}
 	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))

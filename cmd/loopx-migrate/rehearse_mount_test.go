@@ -1,34 +1,32 @@
 package main
 
 import (
-	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// mounted runs words behind a shell script of mounts, in a mount namespace of its own, so
-// that nothing is mounted afterwards.
-func mounted(script string, words ...string) *exec.Cmd {
-	cmd := exec.Command("sh", append([]string{"-ec", script + "\nexec \"$@\"", "sh"}, words...)...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
+// hostWithOwnMounts runs commands in a mount namespace, so that nothing stays mounted.
+func hostWithOwnMounts(t *testing.T) clitest.Host {
+	h := clitest.Local(t)
+	h.Attr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
 	if os.Geteuid() != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
+		h.Attr.Cloneflags |= syscall.CLONE_NEWUSER
+		h.Attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
+		h.Attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
 	}
-	return cmd
+	return h
 }
 
 // mounting skips a test where that kind of mount is not possible, and says why.
 func mounting(t *testing.T, script string) {
 	t.Helper()
-	if out, err := mounted(script, "true").CombinedOutput(); err != nil {
+	if out, err := hostWithOwnMounts(t).Command("sh", "-ec", script).CombinedOutput(); err != nil {
 		t.Skipf("nothing was mounted: the system refuses it to this user (%v: %s)", err, strings.TrimSpace(string(out)))
 	}
 }
@@ -36,7 +34,7 @@ func mounting(t *testing.T, script string) {
 // A bind mount gives production another path without a link in it, and an overlay another
 // device as well. Both are made, and rehearse is pointed at what they show.
 func TestRehearseOnMountsOfProduction(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "small")
 	runtime, other := filepath.Join(dir, "runtime"), t.TempDir()
 	state := filepath.Join(dir, "project", ".codex", "goals", "demo-small")
@@ -75,12 +73,9 @@ func TestRehearseOnMountsOfProduction(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			mounting(t, c.script)
 			words := append(append([]string{program}, flags...), append([]string{"rehearse"}, c.more...)...)
-			out, err := mounted(c.script, words...).Output()
-			var said struct {
-				Reason string `json:"reason_code"`
-			}
-			if failed := json.Unmarshal(out, &said); failed != nil || said.Reason != "rehearsal_on_production" || !strings.Contains(string(out), "("+c.way+")") {
-				t.Errorf("%v, %v: %s", err, failed, out)
+			r := hostWithOwnMounts(t).RunJSON(append([]string{"sh", "-ec", c.script + "\nexec \"$@\"", "sh"}, words...)...)
+			if r.Reason() != "rehearsal_on_production" || !strings.Contains(r.Stdout, "("+c.way+")") {
+				t.Errorf("want rehearsal_on_production, found by %s\n%s", c.way, r)
 			}
 		})
 	}

@@ -71,7 +71,7 @@ func serverRefused(t *testing.T, program string, flags []string, exit int, produ
 
 // A production server under any of its names is production under each other name.
 func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	s := newNamedServer(t)
 	dir, flags := rehearsedGoal(t, "small")
 	before := fixture.TreeHash(t, dir)
@@ -103,7 +103,7 @@ func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
 // A database that was renamed or is gone cannot be told from the one for copies, and a
 // standby or a physical copy of production counts as production.
 func TestRehearseOnServersThatMoved(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	s := newNamedServer(t)
 	_, flags := rehearsedGoal(t, "small")
 	old := s.socket(s.Socket())
@@ -120,7 +120,7 @@ func TestRehearseOnServersThatMoved(t *testing.T) {
 }
 
 func TestRehearseOnAStandbyOfProduction_Slow(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	own := pgtest.Own(t)
 	database := own.Database(t)
 	standby := &namedServer{Database: database.On(own.Standby(t))}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
-	program, out := rehearsalProgram(t), filepath.Join(t.TempDir(), "result.json")
+	program, out := builtProgram(t), filepath.Join(t.TempDir(), "result.json")
 	words := withArgs(goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane"), "--output=json", "rehearse", "--operations=1", "--out", out)
 	printed := runProgramJSON(t, program, 0, words...).Next.Argv
 	next := withoutFlags(printed, "max-stall") // a busy machine adds it

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -24,8 +23,8 @@ func rehearsedGoal(t *testing.T, name string) (dir string, flags []string) {
 	return dir, []string{"--goal-id", "demo-" + name, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"), "--output", "json"}
 }
 
-// rehearsalProgram is the program, as these tests run it.
-func rehearsalProgram(t *testing.T) string {
+// builtProgram is the program, as these tests run it.
+func builtProgram(t *testing.T) string {
 	t.Helper()
 	return fixture.Program(t, "loopx-migrate")
 }
@@ -42,16 +41,7 @@ func runProgramJSON(t *testing.T, program string, exit int, words ...string) (a 
 	} `json:"next"`
 }) {
 	t.Helper()
-	cmd := exec.Command(program, words...)
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if got := cmd.ProcessState.ExitCode(); got != exit {
-		t.Fatalf("%v: exit %d (%v), want %d\n%s%s", words, got, err, exit, out, complaint.String())
-	}
-	if err := json.Unmarshal(out, &a); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	clitest.Local(t).Run(append([]string{program}, words...)...).Want(t, exit).Decode(t, &a)
 	return a
 }
 
@@ -59,7 +49,7 @@ func runProgramJSON(t *testing.T, program string, exit int, words ...string) (a 
 // where there are server programs, PostgreSQL. The source is left alone, the report is
 // complete, and the real cutover takes its result.
 func TestRehearseLegacyFiles_Slow(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
 	arms := []string{"legacy", "file", "sqlite"}
@@ -100,7 +90,7 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 // A promotion that would take too long is refused, so that its arm ends before the work. Nothing
 // differs, and the result says from which step on nothing was checked.
 func TestRehearseNotBroughtToItsEnd_Slow(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
 	said := runProgramJSON(t, program, 3, append(flags, "rehearse", "--operations", "1", "--arms", "sqlite", "--max-stall", "1ns")...)
@@ -165,7 +155,7 @@ func complete(t *testing.T, report *evidence.Rehearsal, arms []string) {
 
 // Every way to point a rehearsal at production through the command line.
 func TestRehearsePointedAtProduction(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "small")
 	runtime := filepath.Join(dir, "runtime")
 	link := filepath.Join(t.TempDir(), "link")

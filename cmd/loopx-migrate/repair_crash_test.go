@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // mends are the commands that mend what was lost, restored or found wrong, each with what has
@@ -36,16 +38,16 @@ func TestMendsBrokenAtEveryEffect(t *testing.T) {
 			t.Parallel()
 			o, line := p.mended(t, from, m.command)
 			trace := filepath.Join(t.TempDir(), "trace")
-			if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace, "LM_FAULT_ROOT=" + o.world.root}, line[1:]...); got.exit != 0 {
-				t.Fatalf("%v: exit %d %s%s", line, got.exit, got.stdout, got.stderr)
+			if got := startWithFaults(clitest.Local(t).With("LM_FAULT_TRACE="+trace, "LM_FAULT_ROOT="+o.world.root), line[1:]...).Wait(); got.Exit != 0 {
+				t.Fatalf("%v: exit %d %s%s", line, got.Exit, got.Stdout, got.Stderr)
 			}
 			for i, name := range strings.Split(strings.TrimSpace(string(o.read(trace))), "\n") {
 				if testing.Short() && (!changesStoredState(name) || i%3 != 0) { // what turns nothing is left to the long run, too
 					continue
 				}
 				o, line := p.mended(t, from, m.command)
-				runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line[1:]...)
-				(&site{t: t, world: o.world}).ageTornLocks()
+				startWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_FAULT=kill:%d", i+1)), line[1:]...).Wait()
+				(&crashGoal{t: t, world: o.world}).ageTornLocks()
 				if end := o.followAdvice("status"); end != "" {
 					t.Fatalf("killed before %q: %s", name, end)
 				}

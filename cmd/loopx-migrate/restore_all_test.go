@@ -1,14 +1,12 @@
 package main
 
 import (
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 func TestRestoreAll_Slow(t *testing.T) {
@@ -21,18 +19,7 @@ func TestRestoreAll_Slow(t *testing.T) {
 	}
 	restore := func(flags string, exit int, want ...string) {
 		t.Helper()
-		cmd := exec.Command("loopx-migrate", strings.Fields("--loopx none restore old.tar.gz --all "+flags)...)
-		cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home, "USERPROFILE="+home)
-		out, err := cmd.CombinedOutput()
-		if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
-			t.Fatal(err)
-		}
-		text := strings.Join(strings.Fields(string(out)), " ")
-		for _, words := range want {
-			if !strings.Contains(text, words) || cmd.ProcessState.ExitCode() != exit {
-				t.Fatalf("%s: want exit status %d and %q, got %v:\n%s", flags, exit, words, err, out)
-			}
-		}
+		clitest.Host{T: t, Home: home}.Expect("loopx-migrate --loopx none restore old.tar.gz --all "+flags, exit, want...)
 	}
 	restore("--goal-id shop", 2, "flags_exclude")
 	restore("--registry r.json", 2, "flags_exclude")

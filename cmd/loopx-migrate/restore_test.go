@@ -1,14 +1,13 @@
 package main
 
 import (
-	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The recipes of docs/backup.md, in projects and homes that have nothing of LoopX yet.
@@ -47,14 +46,9 @@ func TestBackupRecipes_Slow(t *testing.T) {
 		for i := range words {
 			words[i] = strings.ReplaceAll(words[i], "DESK", desk)
 		}
-		cmd := exec.Command("loopx-migrate", words...)
-		cmd.Dir, cmd.Env = filepath.Join(step.home, "project"), append(os.Environ(), "HOME="+step.home, "USERPROFILE="+step.home)
-		out, failed := cmd.Output()
-		var answer struct {
-			Reason string `json:"reason_code"`
-		}
-		if err := json.Unmarshal(out, &answer); err != nil || (failed == nil) != (step.want == "done") || failed != nil && answer.Reason != step.want {
-			t.Fatalf("%s: want %s, got %v: %s", step.command, step.want, failed, out)
+		r := startOn(clitest.Host{T: t, Home: step.home, Dir: filepath.Join(step.home, "project")}, words...).WaitJSON()
+		if (r.Exit == 0) != (step.want == "done") || r.Exit != 0 && r.Reason() != step.want {
+			t.Fatalf("want %s\n%s", step.want, r)
 		}
 	}
 }

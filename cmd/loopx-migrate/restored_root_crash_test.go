@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // A runtime root is put back from before its Goal went live in a server. The adoption that follows is killed
@@ -41,8 +42,8 @@ func TestAdoptionOfARestoredRootBroken(t *testing.T) {
 	}
 	_, _, line := restored()
 	trace := filepath.Join(t.TempDir(), "trace")
-	if got := runWithFaults(t, []string{"LM_FAULT_TRACE=" + trace}, line...); got.exit != 0 {
-		t.Fatalf("%v: exit %d %s%s", line, got.exit, got.stdout, got.stderr)
+	if got := startWithFaults(clitest.Local(t).With("LM_FAULT_TRACE="+trace), line...).Wait(); got.Exit != 0 {
+		t.Fatalf("%v: exit %d %s%s", line, got.Exit, got.Stdout, got.Stderr)
 	}
 	effects, err := os.ReadFile(trace)
 	if err != nil {
@@ -53,7 +54,7 @@ func TestAdoptionOfARestoredRootBroken(t *testing.T) {
 			continue
 		}
 		o, g, line := restored()
-		runWithFaults(t, []string{fmt.Sprintf("LM_FAULT=kill:%d", i+1)}, line...)
+		startWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_FAULT=kill:%d", i+1)), line...).Wait()
 		if seen, exit := o.runAnyExit(t, withArgs(g, "status")); exit != 0 { // else agents work in the server already
 			o.followAdvice(t, g, seen.Facts.Position, nil)
 		}

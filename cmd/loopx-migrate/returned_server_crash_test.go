@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/writer"
@@ -45,10 +46,10 @@ func previewSwitchAfterReturn(t *testing.T, choice string) (c *serverCase, agent
 		previewAndExecute(t, 0, withArgs(g, "cutover", "--to", "sqlite:", "--max-stall", "1m")...)
 	}
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), c.goal)
-	must(t, err)
+	clitest.Must(t, err)
 	agent = writer.Writer{Place: place, Stores: store.Opener{}}
 	_, err = agent.Write(t.Context(), "only-on-this-host")
-	must(t, err)
+	clitest.Must(t, err)
 	c.port = 0
 	g = c.flags(dir, "t1")
 	line = withArgs(g, "adopt")
@@ -72,7 +73,7 @@ func killSwitchAfterReturn(t *testing.T, choice string, effect int) {
 		_, err := agent.Write(t.Context(), operation)
 		return err == nil
 	}
-	if got := runWithFaults(t, []string{fmt.Sprint("LM_FAULT=kill:", effect)}, line...); got.exit == 0 {
+	if got := startWithFaults(clitest.Local(t).With(fmt.Sprint("LM_FAULT=kill:", effect)), line...).Wait(); got.Exit == 0 {
 		t.Fatal("the command was not killed")
 	}
 	if strings.Contains(choice, "closed") && c.offer(t, "probe") == nil && writesLocally("probe") {
@@ -87,8 +88,8 @@ func killSwitchAfterReturn(t *testing.T, choice string, effect int) {
 			next, _ = c.runAnyExit(t, next.Next.Argv[2:])
 		}
 	}
-	if status := run(t, withArgs(g, "status")...); status.exit != 0 || strings.Contains(status.stdout, "gave up") {
-		t.Errorf("status exits with %d: %s", status.exit, status.stdout)
+	if status := run(t, withArgs(g, "status")...); status.Exit != 0 || strings.Contains(status.Stdout, "gave up") {
+		t.Errorf("status exits with %d: %s", status.Exit, status.Stdout)
 	}
 	if there, here := c.offer(t, "after") == nil, writesLocally("after"); there != toServer || here == toServer {
 		t.Errorf("the server takes writes: %t; this host's store: %t", there, here)

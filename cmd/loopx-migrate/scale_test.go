@@ -5,7 +5,6 @@ package main
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
@@ -59,7 +59,7 @@ func TestRehearseAtScale(t *testing.T) {
 	}
 	before := fixture.TreeHash(t, runtime)
 	began := time.Now()
-	cmd := exec.Command(program, "--runtime-root", runtime, "--goal-id", fixture.HistoryGoal, "--progress", "plain", "rehearse", "--operations", "40", "--arms", "sqlite,postgresql", "--out", out)
+	cmd := clitest.Local(t).Command(program, "--runtime-root", runtime, "--goal-id", fixture.HistoryGoal, "--progress", "plain", "rehearse", "--operations", "40", "--arms", "sqlite,postgresql", "--out", out)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	failed := cmd.Run()
 	took := time.Since(began)

@@ -9,15 +9,15 @@ import (
 )
 
 // tour runs commands at a terminal, whatever their exit status, and holds each screen to the rules.
-func (l laptop) tour(commands ...string) {
-	l.t.Helper()
+func (l manyGoals) tour(commands ...string) {
+	l.T.Helper()
 	for _, command := range commands {
 		c := l.atTerminal(command)
 		out, _ := io.ReadAll(c.tty) // it ends with an error when the program does
 		_ = c.cmd.Wait()            // refusals are screens too
-		l.t.Logf("$ loopx-migrate %s\n%s", command, out)
+		l.T.Logf("$ loopx-migrate %s\n%s", command, out)
 		for _, fault := range screenFaults(string(out)) {
-			l.t.Errorf("%s: %s", command, fault)
+			l.T.Errorf("%s: %s", command, fault)
 		}
 	}
 }
@@ -25,7 +25,7 @@ func (l laptop) tour(commands ...string) {
 func TestTerminalScreensFitAndExplainTheirCodes_Slow(t *testing.T) {
 	t.Parallel()
 	const one, move = "--goal-id g00 ", " --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
-	l, out := newLaptop(t, 4), t.TempDir()
+	l, out := newManyGoals(t, 4), t.TempDir()
 	l.write(0, "legacy", "Ship it", strings.Repeat("long ", 120)+"text", unknownKey)
 	writeFile(t, l.stateFile(2), []byte("## Agent Todo\n\n<<<<<<< ours\n- [ ] One\n=======\n- [ ] Two\n>>>>>>> theirs\n"))
 	if err := os.Remove(l.stateFile(3)); err != nil {
@@ -39,7 +39,7 @@ func TestTerminalScreensFitAndExplainTheirCodes_Slow(t *testing.T) {
 		one+"rollback", one+"prune", one+"report --to "+filepath.Join(out, "report"), one+"export --to backup:"+filepath.Join(out, "g00.tar.gz"),
 		"restore "+filepath.Join(out, "g00.tar.gz"))
 	text, err := os.ReadFile(l.stateFile(0))
-	databases, unlisted := filepath.Glob(filepath.Join(l.home, ".loopx", "authority", "sqlite-v0", "*.sqlite"))
+	databases, unlisted := filepath.Glob(filepath.Join(l.Home, ".loopx", "authority", "sqlite-v0", "*.sqlite"))
 	if err != nil || unlisted != nil || len(databases) != 1 {
 		t.Fatal(databases, err, unlisted)
 	}

@@ -17,7 +17,7 @@ import (
 // jargon is the engine's own vocabulary. "A" before a lower-case word at the start of a sentence is the article, and B after a number a unit.
 var jargon = regexp.MustCompile(`(?i:\bsettled\b|\bpositions?\b|\bend bound\b)|[a-z,;] A\b|\bA('s| is| was| has| live)\b|(^|\D\s)B\b`)
 
-func plainWords(t *testing.T, where, text string) {
+func plainWords(t testing.TB, where, text string) {
 	t.Helper()
 	if word := jargon.FindString(text); word != "" {
 		t.Errorf("%s says %q:\n%s", where, word, text)
@@ -51,28 +51,28 @@ func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
 }
 
 // screen is all that a command shows at a terminal.
-func (l laptop) screen(command string) string {
-	l.t.Helper()
+func (l manyGoals) screen(command string) string {
+	l.T.Helper()
 	c := l.atTerminal(command)
 	out, _ := io.ReadAll(c.tty) // it ends with an error when the program does
 	if err := c.cmd.Wait(); err != nil {
-		l.t.Fatalf("%s: %v\n%s", command, err, out)
+		l.T.Fatalf("%s: %v\n%s", command, err, out)
 	}
 	text := regexp.MustCompile(`(?m)\r|^Using the Goals? .*\n`).ReplaceAllString(string(out), "")
-	plainWords(l.t, command, text)
+	plainWords(l.T, command, text)
 	return text
 }
 
 // short demands one screen that begins with a verdict. Commands are never wrapped, so that they can be pasted.
-func (l laptop) short(command, begins string) string {
-	l.t.Helper()
+func (l manyGoals) short(command, begins string) string {
+	l.T.Helper()
 	text := l.screen(command)
 	if !strings.HasPrefix(text, begins) || strings.Count(text, "\n") > 40 {
-		l.t.Errorf("%s: want at most 40 lines that begin with %q:\n%s", command, begins, text)
+		l.T.Errorf("%s: want at most 40 lines that begin with %q:\n%s", command, begins, text)
 	}
 	for line := range strings.SplitSeq(text, "\n") {
 		if utf8.RuneCountInString(line) > 80 && !strings.HasPrefix(line, "  loopx-migrate ") {
-			l.t.Errorf("%s: too wide: %s", command, line)
+			l.T.Errorf("%s: too wide: %s", command, line)
 		}
 	}
 	return text
@@ -80,7 +80,7 @@ func (l laptop) short(command, begins string) string {
 
 func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	text := l.short("rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
 	if !regexp.MustCompile(`(?s)Markdown files .*JSON journal .*rollback verified.*SQLite .*rollback verified`).MatchString(text) {
 		t.Errorf("an arm is missing:\n%s", text)
@@ -95,7 +95,7 @@ func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 
 func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
+	l := newManyGoals(t, 1)
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	for _, step := range [][3]string{
 		{"inspect", "Nothing blocks a migration.", "1 open"},
@@ -125,7 +125,7 @@ func TestScreensAreShortAndPlain_Slow(t *testing.T) {
 
 func TestPgInstallShowsSQLOnlyWithDetails(t *testing.T) {
 	t.Parallel()
-	l, db := newLaptop(t, 1), pgtest.New(t)
+	l, db := newManyGoals(t, 1), pgtest.New(t)
 	command := fmt.Sprintf("--postgres %s pg install --runtime-role agents", db.Cluster.Cluster.URL(db.Name, pgtest.Admin))
 	if text := l.screen(command); strings.Count(text, "\n") > 20 || !regexp.MustCompile(`Runtime roles +agents`).MatchString(text) {
 		t.Errorf("the preview:\n%s", text)

@@ -35,8 +35,8 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	if got := runJSON(t, 3, withArgs(mistyped(second), "adopt", "--to", s.urlForRole(s.operator))...); !strings.HasSuffix(got.Sentence, "there is one under t1") {
 		t.Errorf("a mistyped tenant: %s", got.Sentence)
 	}
-	if got := run(t, withArgs(mistyped(third), s.moveArgs("freeze", "t11")...)...); !strings.Contains(got.stdout, "has one of this name under t1") {
-		t.Errorf("a mistyped tenant is not noticed: %s%s", got.stdout, got.stderr)
+	if got := run(t, withArgs(mistyped(third), s.moveArgs("freeze", "t11")...)...); !strings.Contains(got.Stdout, "has one of this name under t1") {
+		t.Errorf("a mistyped tenant is not noticed: %s%s", got.Stdout, got.Stderr)
 	}
 	previewAndExecute(t, 0, runJSON(t, 3, join...).Next.Argv[2:]...)
 	place, err := authority.NewPlace(strings.TrimPrefix(second[0], "--runtime-root="), s.goal)
@@ -61,8 +61,8 @@ func TestASecondHostJoins_Slow(t *testing.T) {
 	}
 	for _, leaves := range [][]string{withArgs(g, "rollback"), withArgs(g, "cutover", "--to", "sqlite:"),
 		{"pg", "rotate-identity", "--postgres", s.urlForRole(pgtest.Admin)}} {
-		if preview := run(t, leaves...); !strings.Contains(preview.stdout, joined) {
-			t.Errorf("%v does not name %s:\n%s%s", leaves, joined, preview.stdout, preview.stderr)
+		if preview := run(t, leaves...); !strings.Contains(preview.Stdout, joined) {
+			t.Errorf("%v does not name %s:\n%s%s", leaves, joined, preview.Stdout, preview.Stderr)
 		}
 	}
 	previewAndExecute(t, 0, withArgs(g, "rollback")...)
@@ -80,8 +80,8 @@ func (c *serverCase) leaves(t *testing.T, first, second []string, leads string) 
 	const where = "went to the file store of the host that owns it"
 	for _, line := range [][]string{{"status"}, {"inspect"}, {"rollback"}, {"freeze", "--to", "sqlite:"}, {"resume"}, {"abort"}, {"adopt"}} {
 		said := run(t, withArgs(second, line...)...)
-		if words := strings.Join(strings.Fields(said.stdout+said.stderr), " "); said.exit == 0 || !strings.Contains(words, where) {
-			t.Errorf("%v does not say where the Goal is: exit %d\n%s%s", line, said.exit, said.stdout, said.stderr)
+		if words := strings.Join(strings.Fields(said.Stdout+said.Stderr), " "); said.Exit == 0 || !strings.Contains(words, where) {
+			t.Errorf("%v does not say where the Goal is: exit %d\n%s%s", line, said.Exit, said.Stdout, said.Stderr)
 		}
 	}
 	held := runJSON(t, 3, gone.Ways[1].Argv[2:]...)

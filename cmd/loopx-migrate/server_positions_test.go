@@ -55,14 +55,14 @@ func (c *serverCase) followAdvice(t *testing.T, g []string, begins string, meet 
 func (c *serverCase) runAnyExit(t *testing.T, line []string) (answer jsonResult, exit int) {
 	t.Helper()
 	got := run(t, append([]string{"--output=json"}, line...)...)
-	if err := json.Unmarshal([]byte(got.stdout), &answer); err != nil {
-		t.Fatalf("%v: %v\n%s%s", line, err, got.stdout, got.stderr)
+	if err := json.Unmarshal([]byte(got.Stdout), &answer); err != nil {
+		t.Fatalf("%v: %v\n%s%s", line, err, got.Stdout, got.Stderr)
 	}
-	t.Logf("$ %s\n%d %s %s", strings.Join(line, " "), got.exit, answer.ReasonCode, answer.Sentence)
+	t.Logf("$ %s\n%d %s %s", strings.Join(line, " "), got.Exit, answer.ReasonCode, answer.Sentence)
 	if at := answer.Facts.Position; at != "" {
 		met.Store(at, true)
 	}
-	return answer, got.exit
+	return answer, got.Exit
 }
 
 // A second root that holds the same migration, on a copy of the whole disk, has promoted the Goal, and another

@@ -9,22 +9,23 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
 	t.Parallel()
-	l, db := newLaptop(t, 1), pgtest.Own(t).Database(t)
+	l, db := newManyGoals(t, 1), pgtest.Own(t).Database(t)
 	role := db.Role(t, "team")
 	db.Exec(t, "ALTER DATABASE "+db.Name+" OWNER TO "+role)
 	db.Restart(t, "full_page_writes = off")
 	says := func(exit int, command string, has, lacks []string, more ...string) {
 		t.Helper()
-		got := runWith(t, l.environment(append(more, "LOOPX_MIGRATE_POSTGRES="+db.URL(role, 0))...), strings.Fields(command)...)
-		text := got.stdout + got.stderr
+		got := runOn(l.With(append(more, "LOOPX_MIGRATE_POSTGRES="+db.URL(role, 0))...), strings.Fields(command)...)
+		text := got.Stdout + got.Stderr
 		for _, want := range has {
-			if got.exit != exit || !strings.Contains(text, want) {
-				t.Errorf("%s: exit %d, want %d and %q:\n%s", command, got.exit, exit, want, text)
+			if got.Exit != exit || !strings.Contains(text, want) {
+				t.Errorf("%s: exit %d, want %d and %q:\n%s", command, got.Exit, exit, want, text)
 			}
 		}
 		for _, unwanted := range append(lacks, db.Password()) {
@@ -42,7 +43,7 @@ func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
 	// Neither variable reaches the hook.
 	says(0, accepted, []string{line + "PASSWORD", "full_page_writes", "ignores PGSSLCRL"}, []string{"pg install"}, "PGPASSWORD="+db.Password(), "PGSSLCRL=crl")
 
-	writeFile(t, filepath.Join(l.home, ".pgpass"), []byte(line+db.Password()+"\n"))
+	writeFile(t, filepath.Join(l.Home, ".pgpass"), []byte(line+db.Password()+"\n"))
 	db.Restart(t, "full_page_writes = on")
 	says(0, accepted, []string{"Migrate g00"}, []string{".pgpass", "pg doctor"})
 	says(0, "pg doctor", []string{"passes"}, nil)
@@ -50,17 +51,17 @@ func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
 
 func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
 	t.Parallel()
-	l := newLaptop(t, 1)
-	got := runWith(t, l.environment("LOOPX_MIGRATE_POSTGRES=postgres://ann:hunter2@/shop", "PGHOST=127.0.0.1", "PGSSLMODE=verify-full"),
+	l := newManyGoals(t, 1)
+	got := runOn(l.With("LOOPX_MIGRATE_POSTGRES=postgres://ann:hunter2@/shop", "PGHOST=127.0.0.1", "PGSSLMODE=verify-full"),
 		"gateway", "--print-unit", "--socket=/run/gateway.sock")
-	if !strings.Contains(got.stdout, "postgres://ann@/shop?host=127.0.0.1&sslmode=verify-full") || strings.Contains(got.stdout, "hunter2") {
-		t.Errorf("%s%s", got.stdout, got.stderr)
+	if !strings.Contains(got.Stdout, "postgres://ann@/shop?host=127.0.0.1&sslmode=verify-full") || strings.Contains(got.Stdout, "hunter2") {
+		t.Errorf("%s%s", got.Stdout, got.Stderr)
 	}
 }
 
 func TestAListWaitsOnceForItsServer(t *testing.T) {
 	t.Parallel()
-	l, db := newLaptop(t, 3), pgtest.New(t)
+	l, db := newManyGoals(t, 3), pgtest.New(t)
 	var silent atomic.Bool
 	network := &pgtest.Network{OnRequest: func() pgtest.Silence {
 		if silent.Load() {
@@ -69,19 +70,19 @@ func TestAListWaitsOnceForItsServer(t *testing.T) {
 		return pgtest.NoSilence
 	}}
 	url := db.URL(pgtest.Admin, network.Start(t, db.Cluster))
-	run := func(url, command string) processResult {
-		return runWith(t, l.environment("LOOPX_MIGRATE_POSTGRES="+url), strings.Fields(command)...)
+	run := func(url, command string) clitest.Result {
+		return runOn(l.With("LOOPX_MIGRATE_POSTGRES="+url), strings.Fields(command)...)
 	}
 	for _, command := range []string{"pg install --yes", "cutover --all --to postgres --tenant shop --max-stall 5m --writers-stopped " +
 		"--handoff-mode soft_claim --accept needs_service_runtime --accept rehearsal_missing --reason test --yes"} {
-		if got := run(url, command); got.exit != 0 {
-			t.Fatal(got.stdout, got.stderr)
+		if got := run(url, command); got.Exit != 0 {
+			t.Fatal(got.Stdout, got.Stderr)
 		}
 	}
 	silent.Store(true)
 	before := network.Connections.Load()
 	got := run(url+"&connect_timeout=2", "status --all")
-	if attempts := network.Connections.Load() - before; got.exit == 0 || attempts > 2 || !strings.Contains(got.stdout, "did not answer") {
-		t.Errorf("%d attempts for 3 Goals, exit %d:\n%s%s", attempts, got.exit, got.stdout, got.stderr)
+	if attempts := network.Connections.Load() - before; got.Exit == 0 || attempts > 2 || !strings.Contains(got.Stdout, "did not answer") {
+		t.Errorf("%d attempts for 3 Goals, exit %d:\n%s%s", attempts, got.Exit, got.Stdout, got.Stderr)
 	}
 }

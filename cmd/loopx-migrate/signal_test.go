@@ -1,18 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // Ctrl-C comes before each durable effect of a move in turn. The last words are held against the
@@ -66,18 +64,11 @@ func interruptMove(t *testing.T, move, source string, n int) {
 	dir, g, line := plannedMove(t, move, source)
 	before := storeFiles(t, dir)
 	gate := filepath.Join(t.TempDir(), "gate")
-	cmd := exec.Command(faultInjectingProgram(t), line...)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Env = &out, append(os.Environ(), fmt.Sprintf("LM_PAUSE=%d:%s", n, gate))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
-	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	p := startWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_PAUSE=%d:%s", n, gate)), line...)
+	p.AwaitPause(gate)
+	p.Signal(os.Interrupt)
 	writeFile(t, gate, nil)
-	_ = cmd.Wait() // the answer has the exit status
+	ended := p.Wait()
 	var got struct {
 		Sentence string
 		Exit     int
@@ -87,8 +78,9 @@ func interruptMove(t *testing.T, move, source string, n int) {
 			}
 		}
 	}
-	if err := json.Unmarshal(out.Bytes(), &got); err != nil || got.Exit != 0 && got.Exit != 130 {
-		t.Fatalf("effect %d: %v: %s", n, err, &out)
+	ended.Decode(t, &got)
+	if got.Exit != 0 && got.Exit != 130 {
+		t.Fatalf("effect %d: want exit status 0 or 130\n%s", n, ended)
 	}
 	selectors, _ := filepath.Glob(filepath.Join(dir, "runtime", "authority", "provider-*.json"))
 	inSQLite := false
@@ -112,7 +104,7 @@ func interruptMove(t *testing.T, move, source string, n int) {
 	case strings.Contains(said, "nothing was changed"):
 		truthful = !moved && !unfinished && storeFiles(t, dir) == before
 	}
-	writes := source == "Markdown" && !inSQLite || run(t, withArgs(g, "probe-writer")...).exit == 0
+	writes := source == "Markdown" && !inSQLite || run(t, withArgs(g, "probe-writer")...).Exit == 0
 	if !truthful || writes != (got.Facts.Health.Answer == "yes") {
 		t.Errorf("effect %d: moved %v, unfinished %v, writable %v, but it says %q and %q", n, moved, unfinished, writes, got.Sentence, got.Facts.Health.Answer)
 	}

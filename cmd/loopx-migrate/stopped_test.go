@@ -2,14 +2,13 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // Whatever asks a command on disposable copies to stop, a terminal that went away too: it
@@ -56,23 +55,15 @@ func TestNotStoppedUnderNohup(t *testing.T) {
 func askedToStop(t *testing.T, asked syscall.Signal, begun string, line []string) (exit int, said string) {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.Command("loopx-migrate", line...)
-	cmd.Env = append(os.Environ(), "TMPDIR="+dir)
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool {
+	p := startOn(clitest.Local(t).With("TMPDIR="+dir), line...)
+	clitest.Await(t, begun+" appears", func() bool {
 		found, err := filepath.Glob(filepath.Join(dir, begun))
 		return err == nil && len(found) > 0
 	})
-	if err := cmd.Process.Signal(asked); err != nil {
-		t.Fatal(err)
-	}
-	_ = cmd.Wait() // its end is read from the state
+	p.Signal(asked)
+	ended := p.Wait()
 	if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	return cmd.ProcessState.ExitCode(), complaint.String()
+	return ended.Exit, ended.Stderr
 }

@@ -4,13 +4,13 @@ package main
 
 import (
 	"encoding/json"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // everyReal is how seldom a schedule is made of real processes: each of them takes as long as a whole schedule without.
@@ -65,7 +65,7 @@ func (m *machine) keepWriting() (stop func()) {
 // spawn runs a command as a person does: its preview, and then the line that was printed. That one meets its fate.
 func (m *machine) spawn(command []string, fate string, moment time.Duration) {
 	line := m.line(command...)
-	preview, err := exec.Command(line[0], line[1:]...).Output()
+	preview, err := clitest.Local(m.t).Command(line...).Output()
 	var answer jsonResult
 	if json.Unmarshal(preview, &answer) != nil {
 		m.t.Errorf("%v printed %q: %v", command, preview, err)
@@ -76,7 +76,7 @@ func (m *machine) spawn(command []string, fate string, moment time.Duration) {
 		return
 	}
 	next := allFilledIn(answer.Next.Argv)
-	running := exec.Command(next[0], next[1:]...)
+	running := clitest.Local(m.t).Command(next...)
 	if err := running.Start(); err != nil {
 		m.t.Error(err)
 		return

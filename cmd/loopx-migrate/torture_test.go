@@ -152,7 +152,7 @@ func (s *starts) layOut(m *machine) {
 		m.say("begins with the leftover %s", l.name)
 		m.world, acked = l.layOut(m.t), l.acknowledged
 	case 2:
-		o := &site{t: m.t, world: observer{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}}
+		o := &crashGoal{t: m.t, world: observer{t: m.t, root: filepath.Join(m.t.TempDir(), "runtime")}}
 		createMarkdownFiles(o)
 		m.world, acked = o.world, o.acknowledged
 	default:
@@ -299,9 +299,9 @@ var typedForServer = [][]string{toServer("freeze"), toServer("cutover", "--max-s
 func (m *machine) typed(rng *rand.Rand) []string {
 	if m.world.database != nil && rng.IntN(2) == 0 {
 		if m.world.files && rng.IntN(2) == 0 {
-			return (&site{world: m.world}).targeted(filesToServer)
+			return (&crashGoal{world: m.world}).targeted(filesToServer)
 		}
-		return (&site{world: m.world}).targeted(typedForServer[rng.IntN(len(typedForServer))])
+		return (&crashGoal{world: m.world}).targeted(typedForServer[rng.IntN(len(typedForServer))])
 	}
 	if m.world.files && rng.IntN(2) == 0 {
 		return typedForFiles[rng.IntN(len(typedForFiles))]

@@ -14,7 +14,7 @@ import (
 // A cutover from the legacy files fails when the new journal is in LoopX's place, the disk does not let it out again, and
 // the command dies. The journal must not take writes: whoever goes on sets it aside.
 func TestAJournalThatCannotBeSetAsideStaysClosed(t *testing.T) {
-	s := &site{t: t, world: observer{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
+	s := &crashGoal{t: t, world: observer{t: t, root: filepath.Join(t.TempDir(), "runtime")}}
 	createMarkdownFiles(s)
 	o := operator{t: t, world: s.world, acknowledged: s.acknowledged}
 	line := o.runCommand(append(o.line("cutover"), "--to=file:", "--writers-stopped", "--max-stall=1m")).Next.Argv

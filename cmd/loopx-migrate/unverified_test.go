@@ -20,15 +20,10 @@ import (
 // endsWith runs a command in an environment that change has prepared, and returns its standard output.
 func endsWith(t *testing.T, exit int, reason string, change func(*env), words ...string) []byte {
 	t.Helper()
-	var stdout, stderr strings.Builder
-	e := newEnv("loopx-migrate", &stdout, &stderr)
-	change(e)
-	got := e.run(t.Context(), append([]string{"--output=json"}, words...))
-	var answer jsonResult
-	if err := json.Unmarshal([]byte(stdout.String()), &answer); err != nil || got != exit || answer.ReasonCode != reason {
-		t.Fatalf("%v: exit %d, want %d %s: %v\n%.2000s%s", words, got, exit, reason, err, stdout.String(), stderr.String())
-	}
-	return []byte(stdout.String())
+	r := runInside(t.Context(), change, append([]string{"loopx-migrate", "--output=json"}, words...)...)
+	r.Decode(t, &jsonResult{})
+	r.WantRefusal(t, exit, reason)
+	return []byte(r.Stdout)
 }
 
 func TestTestWriteWithoutAnAnswerUndoesTheFreeze(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // osUser is an operating-system user without a name, as whom the program is really run.
@@ -40,30 +41,20 @@ type multiUserGoal struct {
 	dir, program string
 }
 
-// newHouse gives the Goal away with these modes for folders and files.
-func newHouse(t *testing.T, folders, files fs.FileMode) multiUserGoal {
+// newMultiUserGoal gives the Goal away with these modes for folders and files.
+func newMultiUserGoal(t *testing.T, folders, files fs.FileMode) multiUserGoal {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run as other users")
 	}
 	h := multiUserGoal{t, fixture.ShortCopy(t, "goal-file-v1"), filepath.Join(t.TempDir(), "loopx-migrate")}
-	from, err := exec.LookPath("loopx-migrate")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(from)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(h.program, text, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	copyProgram(t, h.program)
 	for _, above := range []string{filepath.Dir(h.dir), filepath.Dir(filepath.Dir(h.program))} {
 		if err := os.Chmod(above, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	err = filepath.WalkDir(h.dir, func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(h.dir, func(path string, entry fs.DirEntry, err error) error {
 		mode := files
 		if entry.IsDir() {
 			mode = folders
@@ -79,35 +70,31 @@ func newHouse(t *testing.T, folders, files fs.FileMode) multiUserGoal {
 // runAs runs the program as a user and demands the exit status. root runs as itself.
 func (h multiUserGoal) runAs(p osUser, exit int, args ...string) jsonResult {
 	h.Helper()
-	return h.runExpectingExit(h.command(p, args...), exit)
-}
-
-// command is the program as a user runs it.
-func (h multiUserGoal) command(p osUser, args ...string) *exec.Cmd {
-	cmd := exec.Command(h.program, append([]string{"--output=json", "--runtime-root=" + filepath.Join(h.dir, "runtime"), "--goal-id=harbour-crane"}, args...)...)
-	cmd.Dir = "/"
-	// A user may call himself what he likes in his environment.
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=/tmp", "USER=#54321", "LOGNAME=#54321", "HOME=/"}
-	if p.uid != 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: p.uid, Gid: p.uid, Groups: p.groups}}
-	}
-	return cmd
-}
-
-// runExpectingExit runs a command and demands the exit status.
-func (h multiUserGoal) runExpectingExit(cmd *exec.Cmd, exit int) jsonResult {
-	h.Helper()
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	var status *exec.ExitError
-	if err := cmd.Run(); err != nil && !errors.As(err, &status) {
-		h.Fatal(err)
-	}
 	var o jsonResult
-	if err := json.Unmarshal(stdout.Bytes(), &o); err != nil || cmd.ProcessState.ExitCode() != exit {
-		h.Fatalf("%v: exit %d, want %d, %v\n%s%s", cmd.Args, cmd.ProcessState.ExitCode(), exit, err, &stdout, &stderr)
-	}
+	h.host(p).Run(h.argv(args...)...).Want(h.T, exit).Decode(h.T, &o)
 	return o
+}
+
+func (h multiUserGoal) argv(args ...string) []string {
+	return append([]string{h.program, "--output=json", "--runtime-root=" + filepath.Join(h.dir, "runtime"), "--goal-id=harbour-crane"}, args...)
+}
+
+// host runs commands as a user whose variables claim another name.
+func (h multiUserGoal) host(p osUser) clitest.Host {
+	host := clitest.Host{T: h.T, Home: "/", Bare: true}.With("PATH="+os.Getenv("PATH"), "TMPDIR=/tmp", "USER=#54321", "LOGNAME=#54321")
+	if p.uid != 0 {
+		host.Attr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: p.uid, Gid: p.uid, Groups: p.groups}}
+	}
+	return host
+}
+
+// copyProgram copies the program out of the test binary's folder, which is closed to other users. A file that this
+// process wrote itself could still be open in a child of a parallel test, and then cannot be executed.
+func copyProgram(t *testing.T, to string) {
+	t.Helper()
+	from, err := exec.LookPath("loopx-migrate")
+	clitest.Must(t, err)
+	clitest.Local(t).Run("install", "-m", "755", from, to).OK(t)
 }
 
 // previewAndExecute previews a command as a user, runs the line that was printed, and returns it.
@@ -132,7 +119,7 @@ func (h multiUserGoal) unchanged(before fixture.Tree) {
 // A second user of one machine: denied without a grant, whatever had succeeded; at work
 // with one; and what he makes locks nobody out.
 func TestSecondUserWithAndWithoutGrant_Slow(t *testing.T) {
-	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
+	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	if got := h.runAs(bob, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
 		t.Errorf("a preview says %s", got.ReasonCode)
 	}
@@ -190,7 +177,7 @@ func equalJSON(a, b map[string]any) bool {
 
 // Grants that a user cannot read may hold his own: they are not said to lack it.
 func TestUnreadableGrantsAreSaid(t *testing.T) {
-	h := newHouse(t, 0o770|fs.ModeSetgid, 0o660)
+	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	if got := h.runAs(bob, 3, "freeze", "--to", "sqlite:"); !strings.Contains(got.Facts.Holds[0].Detail, "holds no grant") {
 		t.Errorf("without grants: %+v", got.Facts.Holds)
 	}
@@ -212,7 +199,7 @@ func TestUnreadableGrantsAreSaid(t *testing.T) {
 // Root is nobody special: it needs a grant. What it makes belongs to the folder's owner,
 // who could not open it otherwise.
 func TestRootNeedsAGrantAndLeavesFilesToTheirOwner(t *testing.T) {
-	h := newHouse(t, 0o700, 0o600)
+	h := newMultiUserGoal(t, 0o700, 0o600)
 	root := osUser{}
 	if got := h.runAs(root, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
 		t.Errorf("a preview says %s", got.ReasonCode)

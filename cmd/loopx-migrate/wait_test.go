@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,12 +14,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/coordination"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // A cutover that leaves the legacy files waits for the agents, says who has what, and goes on when
 // the last lease was released. One whose time is over changes nothing, and says how to wait again.
 func TestCutoverWaitsForLeases(t *testing.T) {
-	program := rehearsalProgram(t)
+	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
 	before := fixture.TreeHash(t, dir)
@@ -33,7 +33,7 @@ func TestCutoverWaitsForLeases(t *testing.T) {
 
 	again[slices.Index(again, "--wait")+1] = "5m"
 	again[slices.Index(again, "--owner")+1], again[slices.Index(again, "--reason")+1] = "ops", "they were looked at"
-	cmd := exec.Command(again[0], again[1:]...)
+	cmd := clitest.Local(t).Command(again...)
 	var out bytes.Buffer
 	cmd.Stdout = &out
 	said, err := cmd.StderrPipe()
