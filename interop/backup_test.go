@@ -29,7 +29,7 @@ func (u user) asPrinted(words ...string) clitest.Result {
 func (u user) restores(file string, flags ...string) {
 	u.T.Helper()
 	if a := u.asPrinted(append([]string{"restore", file}, flags...)...); a.Str("facts", "loopx", "status") != "checked" || strings.Contains(a.Text, "sync-global") {
-		u.T.Errorf("LoopX has not checked or registered the Goal: %s", a.Text)
+		u.T.Errorf("LoopX has not checked or registered the Goal\n%s", a)
 	}
 	if text, err := os.ReadFile(filepath.Join(u.Home, ".loopx", "registry.global.json")); err != nil || !strings.Contains(string(text), u.Dir) {
 		u.T.Errorf("the machine's registry lacks the project: %v", err)
@@ -119,7 +119,7 @@ func TestInteropRestore(t *testing.T) {
 			if native {
 				again := laptop.loopx("todo", "add", "--goal-id", goalID, "--role", "agent", "--text", "[P1] Write the manual", "--operation-id", "add-docs").OK(t)
 				if again.Str("todo_id") != w.todos["docs"] || again.Str("status") != "replayed" {
-					t.Errorf("the old operation was not replayed: %s", again.Text)
+					t.Errorf("the old operation was not replayed\n%s", again)
 				}
 			} else { // 0.5.2 kept no receipts
 				failed = slices.DeleteFunc(failed, func(line string) bool { return strings.Contains(line, "todo receipt") })
@@ -137,13 +137,13 @@ func TestInteropRestoreRefusals(t *testing.T) {
 	refusedAs := func(file, want string) {
 		t.Helper()
 		if a := newUser(t).migrate("restore", file); a.Exit != 3 || a.Reason() != want {
-			t.Errorf("want %s: %s", want, a.Text)
+			t.Errorf("want %s\n%s", want, a)
 		}
 	}
 	g := bootstrapped(t, installed.loopx)
 	g.add("first").OK(t)
 	if a := newUser(t).migrate("--loopx", earlier("0.5.2"), "restore", g.backupState()); a.Exit != 3 || !strings.HasPrefix(a.Reason(), "loopx_") {
-		t.Errorf("a LoopX that cannot use the restored Goal: %s", a.Text)
+		t.Errorf("a LoopX that cannot use the restored Goal\n%s", a)
 	}
 	healthy := g.save()
 	text, err := os.ReadFile(g.database())
@@ -161,7 +161,7 @@ func TestInteropRestoreRefusals(t *testing.T) {
 	h.execute("export", "--to", "backup:"+file)
 	laptop.restores(file)
 	if a := laptop.loopx("todo", "receipt", "--goal-id", goalID, "--operation-id", "served").OK(t); a.At("receipts") == nil {
-		t.Errorf("the commit in the server has no receipt: %s", a.Text)
+		t.Errorf("the commit in the server has no receipt\n%s", a)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestInteropHandOver(t *testing.T) {
 	receipt := func(c user, operation string) any {
 		a := c.loopx("todo", "receipt", "--goal-id", goalID, "--operation-id", operation).OK(t)
 		if a.At("receipts") == nil {
-			t.Fatalf("no receipt: %s", a.Text)
+			t.Fatalf("no receipt\n%s", a)
 		}
 		return a.At("receipts")
 	}

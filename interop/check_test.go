@@ -44,7 +44,7 @@ func TestFailedCheckIsNotDone(t *testing.T) {
 	failed := d.run(cutover...)
 	wantLoopXReport(t, failed, "failed", "with another claimed_by")
 	if failed.Exit != 6 || failed.Reason() != "loopx_check_failed" || failed.Str("status") == "done" || !slices.Contains(failed.Next(t), "rollback") {
-		t.Fatal(failed.Text)
+		t.Fatalf("want exit status 6, loopx_check_failed and the advice to roll back\n%s", failed)
 	}
 
 	// A retry checks again. This time an agent commits before the listing and after it.
@@ -172,14 +172,14 @@ func TestRehearsalGoesByTheRelease(t *testing.T) {
 	t.Parallel()
 	a := installedFixture(t, promotedV0, newest).rehearses().OK(t)
 	if !strings.Contains(a.Text, "cannot open a journal in format v0") || !strings.Contains(a.Text, "loopx_works") {
-		t.Errorf("the v0 copy is not skipped, or the migrated one not judged: %s", a.Text)
+		t.Errorf("the v0 copy is not skipped, or the migrated one not judged\n%s", a)
 	}
 	if !fixture.Long() {
 		return
 	}
 	newInstalledGoal(t, "1.2.4").rehearses().OK(t)
 	if a := newInstalledGoal(t, "1.0.5").migrate("rehearse", "--arms", "sqlite", "--operations", "1"); a.Exit == 0 || !strings.Contains(a.Text, "loopx_too_old") {
-		t.Errorf("with LoopX 1.0.5: %s", a.Text)
+		t.Errorf("with LoopX 1.0.5\n%s", a)
 	}
 }
 
@@ -203,12 +203,12 @@ func TestReleaseThatIgnoresTheSelector(t *testing.T) {
 	t.Parallel()
 	d := installedFixture(t, promotedV0, fixture.Scale("0.5.2", "1.0.0"))
 	if status := d.migrate("status").OK(t); status.Str("facts", "agents_can") != "unknown" {
-		t.Errorf("status vouches for a LoopX that cannot use the Goal: %s", status.Text)
+		t.Errorf("status vouches for a LoopX that cannot use the Goal\n%s", status)
 	}
 	freeze := withAccepted([]string{"freeze", "--to", "sqlite:"}, "loopx_too_old")
 	d.refuses(freeze, "writers_not_stopped", "LoopX "+d.release+" can write to a frozen Goal")
 	d.execute(append(freeze, "--writers-stopped")...).OK(t)
 	if a := d.ask("handoff-mode", "set", "--mode", "soft_claim").OK(t); a.At("changed") != true {
-		t.Errorf("the freeze stopped it: %s", a.Text)
+		t.Errorf("the freeze stopped it\n%s", a)
 	}
 }

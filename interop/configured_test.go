@@ -141,7 +141,7 @@ func (u user) answers(compared comparison, prefix ...string) answers {
 		for _, path := range paths {
 			value := a.At(strings.Split(strings.TrimSuffix(path, "?"), ".")...)
 			if value == nil && !strings.HasSuffix(path, "?") {
-				u.T.Fatalf("%s has no %s: %s", reader, path, a.Text)
+				u.T.Fatalf("%s has no %s\n%s", reader, path, a)
 			}
 			u.flatten(found, reader+": "+strings.TrimSuffix(path, "?"), value)
 		}

@@ -111,7 +111,7 @@ esac`)
 	a := m.With(logging).RunJSON(m.cutover("sqlite")...)
 	if got := statusesOf(a); a.Exit != 6 || a.Reason() != "loopx_check_failed" || got != "done:checked failed:failed done:checked ready:compatible" ||
 		!slices.Contains(a.Next(t), "--goal-id=g1") {
-		t.Errorf("%s: %s", got, a.Text)
+		t.Errorf("%s\n%s", got, a)
 	}
 	if moved, err := os.ReadFile(filepath.Join(m.Home, "moved-with-g0")); bytes.Count(moved, []byte("\n")) != 1 {
 		t.Errorf("a second Goal moved before the first had passed: %s, %v", moved, err)
@@ -133,12 +133,12 @@ func TestLongAllInterruptedInTwoChecks(t *testing.T) {
 	})
 	p.Signal(os.Interrupt)
 	if a := p.WaitJSON(); a.Exit != 130 || statusesOf(a) != "done:checked done done ready:compatible" {
-		t.Errorf("%s: %s", statusesOf(a), a.Text)
+		t.Errorf("%s\n%s", statusesOf(a), a)
 	}
 	nothingIsLeft(t, m.tmp)
 	clitest.Must(t, os.WriteFile(filepath.Join(m.Home, "again"), nil, 0o600))
 	if a := m.RunJSON(m.cutover("sqlite")...).OK(t); statusesOf(a) != "skipped skipped skipped done:checked" {
-		t.Error(a.Text)
+		t.Errorf("want only the last Goal moved\n%s", a)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestLongAllBlamesNoGoalForASharedProcess(t *testing.T) {
 	m.wrap(`case "$*" in *--dry-run*) exec "$real" "$@";; esac; mkdir "$TMPDIR/used" || { touch failed-once; exit 1; }`)
 	a := m.RunJSON(m.cutover("sqlite")...).OK(t)
 	if _, err := os.Stat(filepath.Join(m.Home, "failed-once")); err != nil || statusesOf(a) != "done:checked done:checked" {
-		t.Errorf("%v: %s", err, a.Text)
+		t.Errorf("%v\n%s", err, a)
 	}
 	nothingIsLeft(t, m.tmp)
 }

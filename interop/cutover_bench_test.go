@@ -64,7 +64,7 @@ func benchmarkMovesFromMarkdown(b *testing.B, count int) {
 				copyTree(b, before, m.Home)
 				moves[i].on(b, func() {
 					if a := testHost(b).With(env...).RunJSON(append([]string{path}, argv[1:]...)...).OK(b); strings.Count(statusesOf(a), "done:checked") != count {
-						b.Fatal(a.Text)
+						b.Fatalf("want every Goal moved and checked\n%s", a)
 					}
 				})
 			}

@@ -78,7 +78,7 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	}
 	compare("join")
 	if a := laptop.migrate("status", "--no-loopx-check"); fmt.Sprint(a.At("facts", "decisions_withheld")) != "[next_probe the operator gate's command]" {
-		t.Errorf("status does not name the commands that stay: %s", a.Text)
+		t.Errorf("status does not name the commands that stay\n%s", a)
 	}
 
 	do(desk, "configure-goal", "--execute", "--clear-write-scope", "--clear-waiting-on", "--clear-boundary-authority", "--quota-compute", "0.25", "--registered-agent", "agent-north",
@@ -118,7 +118,7 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	}
 	decides(laptop, "skip", "the joined host stopped for itself")
 	if a := laptop.migrate("status", "--no-loopx-check"); a.At("facts", "stopped_on_this_host") != true {
-		t.Errorf("status does not name this host's stop: %s", a.Text)
+		t.Errorf("status does not name this host's stop\n%s", a)
 	}
 }
 
@@ -132,12 +132,12 @@ func TestInteropValidationCommandsAreOffered(t *testing.T) {
 	clitest.Await(t, "the serving host's status names the offer", func() bool {
 		a := desk.migrateLocally("status", "--no-loopx-check")
 		if strings.Contains(a.Text, proof) {
-			t.Fatalf("status prints the command: %s", a.Text)
+			t.Fatalf("status prints the command\n%s", a)
 		}
 		return a.At("facts", "validation_offered") != nil && strings.Contains(a.Text, "offer the validation command of "+todo)
 	})
 	if a := desk.migrateLocally("project", "--yes"); a.Reason() != "validation_offered" || !strings.Contains(a.Text, proof) || strings.Contains(desk.stateFile(), todo) {
-		t.Fatalf("without consent: %s", a.Text)
+		t.Fatalf("without consent\n%s", a)
 	}
 	desk.migrateLocally("project", "--yes", "--accept", "validation_offered", "--reason", "it only touches a file").OK(t)
 	desk.awaitShown(todo)

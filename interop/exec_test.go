@@ -59,7 +59,7 @@ func TestInteropExecPassesThrough(t *testing.T) {
 	awaitGateways(t, home, 0)
 	for name, reason := range map[string]string{"help": "command_not_executable", earlier("0.5.2"): "loopx_hook_mismatch"} {
 		if a := testHost(t).RunJSON(program(t, built), "--output=json", "exec", "--", name); a.Reason() != reason {
-			t.Errorf("exec of %s: %s", name, a.Text)
+			t.Errorf("exec of %s\n%s", name, a)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestInteropHookSendsACommitOnce(t *testing.T) {
 	} {
 		a := testHost(t).RunJSON(hookCall(t, c.address, []byte("{}"), c.method)...)
 		if sent := received.Swap(0); a.Str("status") != c.status || sent != c.sent {
-			t.Errorf("%+v: sent %d times: %s", c, sent, a.Text)
+			t.Errorf("%+v: sent %d times\n%s", c, sent, a)
 		}
 	}
 }
@@ -157,11 +157,11 @@ func admitsOnlyItsUsers(t *testing.T, h *host) {
 	testHost(t).With("HOME="+root, "PGPASSWORD="+h.server.Password()).Start("env", "-C", root, "setpriv", "--reuid=61000", "--regid=61000", "--clear-groups",
 		filepath.Join(root, "program"), "gateway", "--output=json", "--runtime-root", root, "--socket", socket, "--postgres", h.server.agents, "--allow-user=root").AwaitText("listening")
 	if a := testHost(t).RunJSON(append(hookCall(t, socket, selector, "commitAuthority"), "61001")...); a.Reason() != "gateway_user_not_admitted" || a.Str("status") != "failed" {
-		t.Errorf("a user who is not admitted: %s", a.Text)
+		t.Errorf("a user who is not admitted\n%s", a)
 	}
 	h.agent = []string{program(t, built), "exec", "--socket", socket, "--"}
 	if list := h.asAgent("todo", "list").OK(t); len(standing(list)) != 2 {
-		t.Errorf("an admitted user: %s", list.Text)
+		t.Errorf("an admitted user\n%s", list)
 	}
 }
 

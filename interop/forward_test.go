@@ -28,7 +28,7 @@ func upgraded(t *testing.T, name string) goal {
 func (g goal) upgrade() {
 	g.t.Helper()
 	if a := testHost(g.t).RunJSON(g.loopxArgv("authority-archive", "upgrade", "--execute")...).OK(g.t); a.Str("status") != "upgraded" {
-		g.t.Fatalf("LoopX's upgrade: %s", a.Text)
+		g.t.Fatalf("LoopX's upgrade\n%s", a)
 	}
 }
 
@@ -139,7 +139,7 @@ func (g goal) version(todo string) string {
 	a := g.loopx("task-lease", "inspect", "--todo-id", todo).OK(g.t)
 	version, held := a.At("lease", "version").(float64)
 	if !held {
-		g.t.Fatalf("%s has no lease: %s", todo, a.Text)
+		g.t.Fatalf("%s has no lease\n%s", todo, a)
 	}
 	return strconv.Itoa(int(version))
 }
@@ -174,7 +174,7 @@ func (g goal) replays(first clitest.Result) {
 	operation := first.Str("operation_id")
 	again := g.add(operation).OK(g.t)
 	if again.Str("status") != "replayed" || again.At("changed") == true {
-		g.t.Errorf("%s again: %s", operation, again.Text)
+		g.t.Errorf("%s again\n%s", operation, again)
 	}
 	stored := g.receipt(operation).OK(g.t)
 	receipts, _ := stored.At("receipts").([]any)

@@ -124,11 +124,11 @@ func TestLongHookWithEachInstaller(t *testing.T) {
 			expect := func(step, state string) {
 				t.Helper()
 				if a := u.migrate("--no-loopx-check", "status"); a.Str("facts", "hook") != state {
-					t.Errorf("after %s the hook is %s, but status says: %s", step, state, a.Text)
+					t.Errorf("after %s the hook is %s, but status says\n%s", step, state, a)
 				}
 				a := u.onShared("todo list")
 				if works := state == "installed"; works != (a.Exit == 0) || !strings.Contains(a.Text, "postgresql_v0") {
-					t.Errorf("after %s the hook is %s, but plain LoopX ends with %d: %s", step, state, a.Exit, a.Text)
+					t.Errorf("after %s the hook is %s, but plain LoopX ends with %d\n%s", step, state, a.Exit, a)
 				}
 				u.endBackgroundProcesses()
 			}

@@ -138,7 +138,7 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 	u, desk, stopService := newPlainUser(t)
 	before := namesIn(t, u.site)
 	if a := u.migrate("hook").OK(t); len(a.At("facts", "files").([]any)) != 5 || !slices.Equal(namesIn(t, u.site), before) {
-		t.Errorf("the preview: %s", a.Text)
+		t.Errorf("the preview\n%s", a)
 	}
 	u.migrate("hook", "--yes").OK(t)
 
@@ -154,13 +154,13 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 		u.endBackgroundProcesses()
 		desk.loopx("goal-lifecycle", "--goal-id", goalID, "--operation", step[0], "--actor-kind", "owner", "--execute").OK(t)
 		if a := u.onShared("quota should-run", "--agent-id", "ben"); a.Str("decision") != step[1] {
-			t.Errorf("the first command after a %s: %s", step[0], a.Text)
+			t.Errorf("the first command after a %s\n%s", step[0], a)
 		}
 	}
 	if fixture.Long() {
 		u.RunJSON(u.program, "exec", "--", u.loopxProgram, "--format=json", "todo", "list", "--goal-id", goalID).OK(t)
 		if a := u.migrate("status").OK(t); a.Str("facts", "hook") != "installed" || !strings.Contains(a.Text, "dry run") {
-			t.Errorf("status: %s", a.Text)
+			t.Errorf("status\n%s", a)
 		}
 	}
 
@@ -168,7 +168,7 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 	outside := user{u.In(u.Home)}
 	for range fixture.Scale(1, 2) { // the second listing remembers the failure
 		if a := u.plainLoopX(outside, "", "quota plan"); !strings.Contains(fmt.Sprint(a.At("groups", "eligible")), localGoal) || !strings.Contains(a.Text, "gateway_unreachable") {
-			t.Errorf("without the service, the local Goal must stay eligible: %s", a.Text)
+			t.Errorf("without the service, the local Goal must stay eligible\n%s", a)
 		}
 	}
 
@@ -228,7 +228,7 @@ func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
 		u.plainLoopX(u.local, localGoal, "", acquireLease(todo, "ana")...).OK(t)
 		complete(u.local, localGoal, todo).OK(t)
 		if a := complete(u.user, goalID, leased); a.Exit == 0 {
-			t.Fatalf("%s: the shared Goal is not refused: %s", c.name, a.Text)
+			t.Fatalf("%s: the shared Goal is not refused\n%s", c.name, a)
 		}
 		status := u.Run(program(t, built), "--loopx", u.loopxProgram, "--no-loopx-check", "status")
 		if !strings.Contains(status.Unwrapped(), c.why) {

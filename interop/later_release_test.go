@@ -87,7 +87,7 @@ func TestLongLaterRelease(t *testing.T) {
 		d.migrate("inspect").OK(t)
 		preview := d.migrate(cutoverTo("sqlite:")...).OK(t)
 		if wantLoopXReport(t, preview, "compatible", "worked on a disposable copy"); !strings.Contains(preview.Text, "are copied unchanged") {
-			t.Errorf("no note names the fields: %s", preview.Text)
+			t.Errorf("no note names the fields\n%s", preview)
 		}
 		d.refuses(cutoverTo("sqlite:", "--no-loopx-check"), "contract_unknown", "material_change_scope")
 		d.run(program(t, built), "--registry", d.registry(), "--output=json", "cutover", "--all", "--to=sqlite", "--max-stall=2m", "--yes").OK(t)
@@ -101,11 +101,11 @@ func TestLongLaterRelease(t *testing.T) {
 
 		d.wrap(`case "$*" in */file/*" todo add "*) echo '{"ok":false,"error":"disk on fire"}'; exit 1; esac; exec "$real" "$@"`)
 		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") || strings.Contains(a.Text, newest) {
-			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head: %s", a.Text)
+			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head\n%s", a)
 		}
 		d.install(newest)
 		if a := d.migrate("status", "--check-loopx"); !strings.Contains(a.Text, "upgrade LoopX to 2.3.0 or later") {
-			t.Error(a.Text)
+			t.Errorf("want the advice to upgrade LoopX\n%s", a)
 		}
 	})
 
@@ -122,18 +122,18 @@ func TestLongReleaseThatExecRefuses(t *testing.T) {
 	h.release = imitate(t, "2.4.1", "openLocalAuthorityStoreHandle", "openAuthorityHandle")
 	h.plainLoopX("todo", "list").OK(t)
 	if a := h.migrateAsOperator("rehearse", "--arms=postgresql", "--operations=1"); a.Exit != 4 || !strings.Contains(a.Text, "loopx_hook_mismatch") {
-		t.Errorf("the rehearsal: %s", a.Text)
+		t.Errorf("the rehearsal\n%s", a)
 	}
 	before := fixture.TreeHash(t, h.root)
 	if a := h.migrateAsOperator("cutover", "--to", h.server.operator); a.Exit != 3 || !strings.Contains(a.Text, `"code": "loopx_hook_mismatch"`) {
-		t.Errorf("the preview: %s", a.Text)
+		t.Errorf("the preview\n%s", a)
 	}
 	fixture.Unchanged(t, h.root, before)
 	h.moveToServer()
 	if a := testHost(t).RunJSON(program(t, built), "--output=json", "exec", "--", h.release); a.Reason() != "loopx_hook_mismatch" {
-		t.Errorf("exec: %s", a.Text)
+		t.Errorf("exec\n%s", a)
 	}
 	if a := h.migrateAsOperator("status"); a.Str("facts", "loopx", "reason_code") != "loopx_hook_mismatch" || a.Str("facts", "agents_can") == "read and write" {
-		t.Errorf("status: %s", a.Text)
+		t.Errorf("status\n%s", a)
 	}
 }

@@ -130,7 +130,7 @@ func (f *filesGoal) readsFiles() clitest.Result {
 	f.t.Helper()
 	list := f.list().OK(f.t)
 	if list.Str("source") != "markdown_active_state" || list.Str("authority_read", "cursor") != "" {
-		f.t.Errorf("LoopX does not read the files: %s", list.Text)
+		f.t.Errorf("LoopX does not read the files\n%s", list)
 	}
 	return list
 }
@@ -329,7 +329,7 @@ func (f *filesGoal) freezeUnderFire(todos []string) {
 		case a.Exit == 0:
 			return
 		case a.Exit != 2 && a.Exit != 3 && a.Exit != 5 && a.Exit != 7:
-			f.t.Fatalf("the freeze ended with %d: %s", a.Exit, a.Text)
+			f.t.Fatalf("the freeze ended with %d\n%s", a.Exit, a)
 		}
 	}
 	f.t.Fatal("no freeze went through")

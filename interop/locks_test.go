@@ -60,7 +60,7 @@ func TestInteropFreezeWaitsForWriter(t *testing.T) {
 	clitest.Must(t, os.Remove(g.journal()+".ts-effect.lock"))
 	added := add.WaitJSON().OK(t)
 	if refused.Exit != 7 || refused.Reason() != "lock_timeout" || refused.At("facts", "where", "holder_pid") != float64(daemon.PID) {
-		t.Errorf("the freeze ended with %d, LoopX's daemon is %d: %s", refused.Exit, daemon.PID, refused.Text)
+		t.Errorf("the freeze ended with %d, LoopX's daemon is %d\n%s", refused.Exit, daemon.PID, refused)
 	}
 	if row, _ := g.authority(); row != "fence engaged, no selector, a journal" {
 		t.Errorf("after the refusal the authority is %q", row)

@@ -121,7 +121,7 @@ func TestInteropAfterLoopXsImport(t *testing.T) {
 		"--execute", "--writers-stopped").OK(t)
 	first := f.addsOnce("after-the-import")
 	if a := f.migrate("inspect").OK(t); strings.Contains(a.Text, "cold_import") {
-		t.Errorf("a completed import is unfinished: %s", a.Text)
+		t.Errorf("a completed import is unfinished\n%s", a)
 	}
 	f.previewAndExecute("cutover", "--to", "file:", "--max-stall", "2m")
 	f.replays(first)

@@ -71,7 +71,7 @@ func (w *lostServer) comesBack() {
 	w.asAgent(addTodo("after-it-came-back")...).OK(t)
 	status := w.migrateAsOperator("status")
 	if status.Exit != 6 || status.Reason() != "server_lost" {
-		t.Fatalf("status does not report the second copy: %s", status.Text)
+		t.Fatalf("status does not report the second copy\n%s", status)
 	}
 	if w.server.Text(t, count+"authority_commits") != commits {
 		t.Error("this host wrote to the server that it had given up")
@@ -121,7 +121,7 @@ func TestLongRestoreAfterALostServer(t *testing.T) {
 	w := loseServer(t, bootstrapped(t, installed.loopx))
 	held := w.migrateAsOperator("restore", w.backup)
 	if held.Exit != 3 || !strings.Contains(held.Text, "server_lost:acme") {
-		t.Fatalf("restore does not offer to give the server up: %s", held.Text)
+		t.Fatalf("restore does not offer to give the server up\n%s", held)
 	}
 	w.follow(held).OK(t)
 	w.keptTodo()
@@ -164,7 +164,7 @@ func TestLongRollbackPastADeadAgentsLease(t *testing.T) {
 	w.lease(w.plainLoopX, "the-dead-agents-key")
 	held := g.migrate("rollback", "--wait", "1s")
 	if next := strings.Join(held.Next(t), " "); !strings.Contains(next, "--wait 45m") || !strings.Contains(held.Text, "longer than --wait") {
-		t.Errorf("then %s: %s", next, held.Text)
+		t.Errorf("then %s\n%s", next, held)
 	}
 	notes, _ := held.At("facts", "notes").([]any)
 	for _, note := range notes {
@@ -173,6 +173,6 @@ func TestLongRollbackPastADeadAgentsLease(t *testing.T) {
 		}
 	}
 	if again := g.migrate("rollback"); strings.Contains(again.Text, "lease_active") {
-		t.Errorf("the lease still runs: %s", again.Text)
+		t.Errorf("the lease still runs\n%s", again)
 	}
 }

@@ -72,7 +72,7 @@ func TestInteropPausedCommitSurvivesAnotherNamespace(t *testing.T) {
 			clitest.Must(t, os.WriteFile(gate, nil, 0o600))
 			added := add.WaitJSON().OK(t)
 			if refused.Exit != 7 || refused.Reason() != "lock_timeout" || name == "tool in a container" && !strings.Contains(refused.Text, "--pid=host") {
-				t.Fatalf("the cutover ended with %d: %s", refused.Exit, refused.Text)
+				t.Fatalf("the cutover ended with %d\n%s", refused.Exit, refused)
 			}
 			testHost(t).With(withoutLoopX...).RunJSON(in.tool(g.namespaceArgv(words...))...).OK(t)
 			if list := g.list().OK(t); !strings.Contains(list.Text, "Work for paused") {

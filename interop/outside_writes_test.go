@@ -38,7 +38,7 @@ func (u projectUser) follow(words string) {
 	a := u.migrate(words)
 	for i := 0; a.Str("status") != "done"; i++ {
 		if i == 3 || !slices.Contains(a.Next(u.T), strings.Fields(words)[0]) {
-			u.T.Fatalf("%s does not finish: %s", words, a.Text)
+			u.T.Fatalf("%s does not finish\n%s", words, a)
 		}
 		a = u.RunJSON(a.NextAccepted(u.T)...)
 	}

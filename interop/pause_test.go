@@ -63,7 +63,7 @@ func (g goal) killed(effect int, words ...string) {
 	g.t.Helper()
 	a := testHost(g.t).With(fmt.Sprintf("LM_FAULT=kill:%d", effect)).RunJSON(g.preview(broken, words...)...)
 	if !a.Killed() {
-		g.t.Fatalf("%v was not killed at effect %d: %s", words, effect, a.Text)
+		g.t.Fatalf("%v was not killed at effect %d\n%s", words, effect, a)
 	}
 }
 

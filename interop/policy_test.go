@@ -49,7 +49,7 @@ func TestLongPostgreSQLInEachHandoffMode(t *testing.T) {
 					flags = []string{"--writers-stopped", "--handoff-mode", strings.Replace(mode, "legacy", "soft_claim", 1)}
 				}
 				if a := newHost(d.goal, newSharedServer(t, "v0")).followsThePage(flags...); strings.Contains(a.Text, "ordinary work by LoopX") {
-					t.Errorf("LoopX did not claim and complete a Todo: %s", a.Text)
+					t.Errorf("LoopX did not claim and complete a Todo\n%s", a)
 				}
 			})
 		}
@@ -79,7 +79,7 @@ func TestLongGoalWithAcceptanceChecks(t *testing.T) {
 	wantLoopXReport(t, preview, "compatible", "worked on a disposable copy")
 	for _, a := range []clitest.Result{preview, newHost(d.goal, newSharedServer(t, "v0")).followsThePage()} {
 		if !strings.Contains(a.Text, "goal_acceptance_unbound: Owner confirmation is required") || !strings.Contains(a.Text, "class blocker was claimed and completed") {
-			t.Errorf("it does not say what was tried: %s", a.Text)
+			t.Errorf("it does not say what was tried\n%s", a)
 		}
 	}
 	if _, err := os.Stat(trace); err == nil {

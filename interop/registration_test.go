@@ -44,7 +44,7 @@ func TestInteropAnAgentRegistersOnAJoinedHost(t *testing.T) {
 				t.Fatalf("the new agent: %.1500s\n%s", turn.Text, turn.Text[max(0, len(turn.Text)-500):])
 			}
 			if a := p.desk.migrate("grants").OK(t); !strings.Contains(fmt.Sprint(a.At("facts", "hosts")), "registered_agents:[codex-1]") {
-				t.Errorf("grants does not say which host asked: %s", a.Text)
+				t.Errorf("grants does not say which host asked\n%s", a)
 			}
 			if fixture.Long() {
 				todo := p.asAgent("todo", "add", "--role", "agent", "--text", "[P1] Oil the chain", "--task-class", "advancement_task").OK(t).Str("todo_id")

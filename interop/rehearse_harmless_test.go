@@ -97,7 +97,7 @@ func TestPreviewNotesARehearsalWithoutLoopX(t *testing.T) {
 	d, out := installedMarkdownGoal(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
 	d.migrate("rehearse", "--no-loopx-check", "--operations=1", "--out", out).OK(t)
 	if a := d.migrate(cutoverTo("sqlite:", "--writers-stopped", "--rehearsal", out)...); !strings.Contains(a.Text, "ran without LoopX") {
-		t.Error(a.Text)
+		t.Errorf("want a note that the rehearsal ran without LoopX\n%s", a)
 	}
 }
 
@@ -107,10 +107,10 @@ func TestLongPreviewNotesARehearsalWithAnotherRelease(t *testing.T) {
 	d.migrate("rehearse", "--operations=1", "--out", out).OK(t)
 	preview := cutoverTo("sqlite:", "--writers-stopped", "--rehearsal", out)
 	if a := d.migrate(preview...); strings.Contains(a.Text, "ran with") {
-		t.Errorf("with the same release: %s", a.Text)
+		t.Errorf("with the same release\n%s", a)
 	}
 	d.install(newest)
 	if a := d.migrate(preview...); !strings.Contains(a.Text, "ran with LoopX 1.2.0, but 2.1.1 is installed") {
-		t.Errorf("after an upgrade: %s", a.Text)
+		t.Errorf("after an upgrade\n%s", a)
 	}
 }

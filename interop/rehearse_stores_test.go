@@ -148,6 +148,9 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 					arms, want = "file,sqlite,postgresql", allStoreChecks
 				}
 				a, report := d.rehearsesWith(t, d.path, arms)
+				if strings.Contains(want, "writes file") && !strings.Contains(a.Text, "loopx_store_retries") {
+					t.Errorf("want the check loopx_store_retries\n%s", a)
+				}
 				t.Logf("not checked: %v", report.NotChecked)
 				if got := storeChecks(report); a.Exit != 0 || got != want {
 					t.Errorf("exit status %d, passed %s; first %+v: %s", a.Exit, got, report.First, a.Str("sentence"))

@@ -23,16 +23,16 @@ func TestLongAMoveWithARepeatedSectionAsksForATurn(t *testing.T) {
 		t.Fatal("LoopX gives a turn:", judged.Text)
 	}
 	if moved.Exit != 6 || moved.Str("facts", "health", "agents_can_work") != "no" || !strings.Contains(moved.Str("sentence"), "multiple agent Todo sections") {
-		t.Error(moved.Text)
+		t.Errorf("want exit status 6, and the repeated section as the reason why agents cannot work\n%s", moved)
 	}
 
 	undo()
 	d.migrate("project", "--yes").OK(t)
 	if a := d.migrate("status").OK(t); a.Str("facts", "health", "agents_can_work") != "yes" {
-		t.Error(a.Text)
+		t.Errorf("want that agents can work after the repair\n%s", a)
 	}
 	shouldRun().OK(t)
 	if listed := d.ask("todo", "list").OK(t); !strings.Contains(listed.Text, "From a bad merge") {
-		t.Error(listed.Text)
+		t.Errorf("want the Todo of the second section\n%s", listed)
 	}
 }

@@ -161,7 +161,7 @@ func TestLongRestoreAfterAnAgentWrote(t *testing.T) {
 				if worked {
 					laptop.addsTodo(goalID, "Written in between")
 					if a := laptop.migrate("restore", file, "--yes"); a.Reason() != "other_commits" {
-						t.Fatalf("a store with work is not held: %s", a.Text)
+						t.Fatalf("a store with work is not held\n%s", a)
 					}
 					laptop.restores(file)
 				} else {

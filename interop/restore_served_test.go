@@ -25,7 +25,7 @@ func TestLongRestoreOfASharedGoal(t *testing.T) {
 	clitest.Must(t, os.RemoveAll(filepath.Dir(desk.database())))
 	held := desk.migrateLocally("restore", nightly)
 	if held.Reason() != "commits_missing" || !strings.Contains(held.Text, "also on laptop") {
-		t.Fatalf("the restore does not name the lost commit and its host: %s", held.Text)
+		t.Fatalf("the restore does not name the lost commit and its host\n%s", held)
 	}
 	desk.start(desk.start(held.NextAccepted(t)).WaitJSON().OK(t).Next(t)).WaitJSON().OK(t)
 	if epoch, _ := desk.plainLoopX(acquireLease(todo, "ana")...).OK(t).At("lease", "lease_epoch").(float64); lost == 0 || epoch <= lost {
@@ -34,20 +34,20 @@ func TestLongRestoreOfASharedGoal(t *testing.T) {
 
 	desk.listen()
 	if a := laptop.migrateLocally("restore", nightly); a.Reason() != "goal_in_server" {
-		t.Errorf("a plain backup on a joined host: %s", a.Text)
+		t.Errorf("a plain backup on a joined host\n%s", a)
 	}
 	desk.migrateLocally("export", "--to", "backup:"+handOver, "--hand-over", "--yes").OK(t)
 	old := filepath.Join(drive, "old.tar.gz")
 	copyTree(t, handOver, old)
 	desk.start(desk.start(desk.migrateLocally("abort").NextAccepted(t)).WaitJSON().OK(t).Next(t)).WaitJSON().OK(t)
 	if a := laptop.migrateLocally("restore", old); a.Reason() != "goal_in_server" {
-		t.Errorf("a hand-over that was taken back: %s", a.Text)
+		t.Errorf("a hand-over that was taken back\n%s", a)
 	}
 	desk.migrateLocally("export", "--to", "backup:"+handOver, "--hand-over", "--yes").OK(t)
 	laptop.migrateLocally("restore", handOver, "--yes").OK(t)
 	laptop.plainLoopX(addTodo("two")...).OK(t)
 	if a := laptop.migrateLocally("status").OK(t); a.Str("facts", "authority", "kind") != "sqlite" {
-		t.Errorf("the laptop does not have the Goal: %s", a.Text)
+		t.Errorf("the laptop does not have the Goal\n%s", a)
 	}
 	if tokens, err := filepath.Glob(filepath.Join(laptop.runtime(), "authority-transition", "*", "*", "service", "link.json")); err != nil || len(tokens) > 0 {
 		t.Errorf("the token is still in %q: %v", tokens, err)

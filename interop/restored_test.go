@@ -62,7 +62,7 @@ func TestInteropRestoredGoalAnswersAlike(t *testing.T) {
 		preview := laptop.migrate("restore", theirs)
 		for _, command := range []string{probeCommand, validationCommand, gateCommand, `[\\\"true\\\",\\\"acceptance\\\"]`} {
 			if !strings.Contains(preview.Text, command) {
-				t.Errorf("the preview does not list %s: %s", command, preview.Text)
+				t.Errorf("the preview does not list %s\n%s", command, preview)
 			}
 		}
 		laptop.RunJSON(laptop.RunJSON(preview.NextAccepted(t)...).OK(t).Next(t)...).OK(t)
@@ -136,13 +136,13 @@ func TestLongDeadLaptop(t *testing.T) {
 			return laptop.at("Downloads").migrate("restore", file, "--all", "--yes", "--handoff-mode", "hard_lease").OK(t)
 		}
 		if a := restoreAll(); a.At("facts", "counts", "done") != 5.0 {
-			t.Fatalf("%s: %s", name, a.Text)
+			t.Fatalf("%s\n%s", name, a)
 		}
 		for folder, ids := range projects {
 			for _, id := range ids {
 				project := laptop.at(folder)
 				if a := project.loopx("todo", "list", "--goal-id", id).OK(t); !strings.Contains(a.Text, "Look after the "+id) {
-					t.Errorf("%s: %s", name, a.Text)
+					t.Errorf("%s\n%s", name, a)
 				}
 				project.loopx("todo", "add", "--goal-id", id, "--role", "agent", "--text", "[P2] Carry on").OK(t)
 				if folder == "src/site" { // LoopX calls any project unhealthy whose registry is tracked
@@ -151,10 +151,10 @@ func TestLongDeadLaptop(t *testing.T) {
 			}
 		}
 		if a := laptop.at("Downloads").migrate("status", "--all").OK(t); len(a.At("facts", "goals").([]any)) != 5 {
-			t.Errorf("%s: %s", name, a.Text)
+			t.Errorf("%s\n%s", name, a)
 		}
 		if a := restoreAll(); a.At("facts", "counts", "skipped") != 5.0 {
-			t.Errorf("%s: %s", name, a.Text)
+			t.Errorf("%s\n%s", name, a)
 		}
 	}
 }

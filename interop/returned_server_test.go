@@ -151,7 +151,7 @@ func TestLongADirectHostFollowsToTheService(t *testing.T) {
 	clitest.Must(t, server.Start())
 	second.env = append(second.env, "PGPASSWORD="+server.Password())
 	if a := second.join(invitation); a.Reason() != "goal_is_here" {
-		t.Fatalf("a join while the old server has the Goal open: %s", a.Text)
+		t.Fatalf("a join while the old server has the Goal open\n%s", a)
 	}
 	server.Kill()
 	joined := second.join(invitation).OK(t)
@@ -160,7 +160,7 @@ func TestLongADirectHostFollowsToTheService(t *testing.T) {
 	}
 	status := second.migrateLocally("status")
 	if status.Reason() != "commits_missing" {
-		t.Fatalf("status does not report the loss: %s", status.Text)
+		t.Fatalf("status does not report the loss\n%s", status)
 	}
 	second.follow(second.follow(status)).OK(t)
 	second.work("afterwards")
@@ -181,13 +181,13 @@ func TestLongAServedGoalReturnsToLastNight(t *testing.T) {
 	accept := func(h *host, held clitest.Result) {
 		t.Helper()
 		if held.Reason() != "commits_missing" {
-			t.Fatalf("want commits_missing: %s", held.Text)
+			t.Fatalf("want commits_missing\n%s", held)
 		}
 		h.start(h.start(held.NextAccepted(t)).WaitJSON().OK(t).Next(t)).WaitJSON().OK(t)
 	}
 	held := desk.migrateLocally("restore", nightly, "--take", "backup:history")
 	if !strings.Contains(held.Text, "also on laptop") {
-		t.Errorf("the hold does not name the joined host: %s", held.Text)
+		t.Errorf("the hold does not name the joined host\n%s", held)
 	}
 	accept(desk.host, held)
 	accept(laptop.host, laptop.migrateLocally("adopt"))

@@ -176,11 +176,11 @@ func TestInteropInviteAndJoin(t *testing.T) {
 	busy.enter = laptop.enter
 	busy.plainLoopX(addTodo("own-work")...).OK(t)
 	if a := busy.join(invitation); a.Reason() != "goal_is_here" || len(standing(busy.plainLoopX("todo", "list").OK(t))) != 1 {
-		t.Errorf("a host with work of its own: %s", a.Text)
+		t.Errorf("a host with work of its own\n%s", a)
 	}
 	laptop.join(invitation).OK(t)
 	if a := laptop.join(invitation); a.Reason() != "invitation_invalid" {
-		t.Errorf("a used invitation: %s", a.Text)
+		t.Errorf("a used invitation\n%s", a)
 	}
 	if !strings.Contains(laptop.stateFile(), one) || !strings.Contains(laptop.stateFile(), "Ship it") {
 		t.Errorf("the joined host's state file:\n%s", laptop.stateFile())
@@ -191,16 +191,16 @@ func TestInteropInviteAndJoin(t *testing.T) {
 	desk.plainLoopX(acquireLease(two, "ana")...).WantRefusal(t, 1, "todo_lease_conflict")
 	laptop.start(laptop.agent, laptop.releaseArgv(laptop.release, "connect", "--project", filepath.Join(laptop.root, "project"))).WaitJSON().OK(t)
 	if a := laptop.migrateLocally("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "yes" || !strings.Contains(a.Text, "has the Goal in SQLite") {
-		t.Errorf("status on a joined host: %s", a.Text)
+		t.Errorf("status on a joined host\n%s", a)
 	}
 	if a := laptop.migrateLocally("cutover", "--to", "sqlite", "--yes"); a.Reason() != "led_elsewhere" {
-		t.Errorf("a joined host migrates: %s", a.Text)
+		t.Errorf("a joined host migrates\n%s", a)
 	}
 
 	// The serving host's list of agents is the list: a joined host adds to it, and removes nobody.
 	laptop.plainLoopX("configure-goal", "--registered-agent=ben", "--registered-agent=eve", "--execute").OK(t)
 	if a := laptop.asAgent(acquireLease(one, "dee")...); a.Exit == 0 || !strings.Contains(a.Text, "registered") {
-		t.Errorf("an agent of no host: %s", a.Text)
+		t.Errorf("an agent of no host\n%s", a)
 	}
 	if listed, err := fence.ReadRegistry(desk.registry(), goalID); err != nil || !slices.Equal(listed.Agents, []string{"ana", "ben", "eve"}) {
 		t.Errorf("the serving host lists %v, %v", listed.Agents, err)
@@ -215,19 +215,19 @@ func TestInteropInviteAndJoin(t *testing.T) {
 	before := laptop.stateFile()
 	for _, words := range [][]string{{"todo", "list"}, addTodo("offline")} {
 		if a := laptop.asAgent(words...); a.Exit == 0 || !strings.Contains(a.Text, "does not answer") || laptop.stateFile() != before {
-			t.Errorf("without the service: %s", a.Text)
+			t.Errorf("without the service\n%s", a)
 		}
 	}
 	if a := laptop.migrateLocally("status"); a.Exit == 0 || a.Reason() != "gateway_unreachable" {
-		t.Errorf("status without the service: %s", a.Text)
+		t.Errorf("status without the service\n%s", a)
 	}
 	desk.listen()
 	desk.migrateLocally("revoke", "laptop", "--yes").OK(t)
 	if a := laptop.asAgent(addTodo("revoked")...); a.Exit == 0 || !strings.Contains(a.Text, "was revoked") {
-		t.Errorf("a revoked host: %s", a.Text)
+		t.Errorf("a revoked host\n%s", a)
 	}
 	if a := laptop.migrateLocally("status"); a.Exit == 0 || a.Reason() != "token_refused" {
-		t.Errorf("status on a revoked host: %s", a.Text)
+		t.Errorf("status on a revoked host\n%s", a)
 	}
 	hosts := desk.migrateLocally("grants").OK(t).At("facts", "hosts").([]any)
 	if got := (clitest.Result{Fields: hosts[0].(map[string]any)}); len(hosts) != 2 || got.Str("state") != "revoked" || got.At("commits") != 3.0 {
@@ -235,7 +235,7 @@ func TestInteropInviteAndJoin(t *testing.T) {
 	}
 	laptop.join(desk.migrateLocally("invite", "laptop", "--address", laptop.link.address).OK(t).Str("facts", "invitation")).OK(t)
 	if list := laptop.asAgent("todo", "list").OK(t); len(standing(list)) != 3 {
-		t.Errorf("after joining again: %s", list.Text)
+		t.Errorf("after joining again\n%s", list)
 	}
 }
 
@@ -324,7 +324,7 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	lock, err := lockfile.AcquireMarker(t.Context(), strings.TrimSuffix(laptop.maintenance(), ".ts-effect.lock"), 0)
 	clitest.Must(t, err)
 	if a := laptop.join(invitation); a.Reason() != "lock_timeout" || !strings.Contains(desk.migrateLocally("grants").Text, `"joined"`) {
-		t.Fatalf("behind LoopX's lock: %s", a.Text)
+		t.Fatalf("behind LoopX's lock\n%s", a)
 	}
 	clitest.Must(t, lock.Release())
 	laptop.join(invitation).OK(t)
@@ -334,7 +334,7 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	desk.kill()
 	other, invitation := newService(withAgents(t, "ana"), nil).invited(laptop.goal, "laptop")
 	if a := other.join(invitation); a.Reason() != "goal_is_here" {
-		t.Errorf("another team's invitation: %s", a.Text)
+		t.Errorf("another team's invitation\n%s", a)
 	}
 }
 

@@ -63,7 +63,7 @@ func (w *twoHosts) acknowledged(a clitest.Result) string {
 func (w *twoHosts) namesMissing(a clitest.Result, want any) {
 	w.Helper()
 	if got := a.OK(w).At("facts", "validation_missing"); !reflect.DeepEqual(got, want) {
-		w.Errorf("validation_missing is %v, want %v: %s", got, want, a.Text)
+		w.Errorf("validation_missing is %v, want %v\n%s", got, want, a)
 	}
 }
 
@@ -155,14 +155,14 @@ func (w *twoHosts) rollBack() {
 	todo := w.acknowledged(w.south.asAgent(addTodo("validated-south", "--validation-command-json", `["true","south"]`)...))
 	for _, a := range []clitest.Result{w.north.migrateAsOperator("rollback"), w.north.execute("rollback")} {
 		if !strings.Contains(a.Text, "lacks the validation command of "+todo) {
-			w.Errorf("the rollback does not name %s: %s", todo, a.Text)
+			w.Errorf("the rollback does not name %s\n%s", todo, a)
 		}
 	}
 	if late := w.south.asAgent(addTodo("too-late")...); late.Exit == 0 || !strings.Contains(late.Text, "moved out of PostgreSQL") {
 		w.Errorf("after the rollback: %s", late.Text)
 	}
 	if status := w.south.migrateAsOperator("status"); status.Str("facts", "agents_can") != "nothing" {
-		w.Errorf("after the rollback: %s", status.Text)
+		w.Errorf("after the rollback\n%s", status)
 	}
 	list := w.north.plainLoopX("todo", "list").OK(w)
 	got, commits := map[string]string{}, 2 // bootstrap and handoff mode

@@ -68,7 +68,7 @@ func TestInteropSharingThroughPostgreSQL(t *testing.T) {
 		t.Errorf("project did not write %s", three)
 	}
 	if status := south.start(south.agent, own, []string{"status"}).WaitJSON().OK(t); !strings.Contains(fmt.Sprint(status.At("facts", "health", "evidence")), "agents") {
-		t.Errorf("status through the gateway: %s", status.Text)
+		t.Errorf("status through the gateway\n%s", status)
 	}
 
 	north.execute("freeze", "--to", "sqlite")

@@ -153,7 +153,7 @@ func TestEachProjectKeepsItsRelease(t *testing.T) {
 			checkedWithBoth := func(a clitest.Result) {
 				t.Helper()
 				if !strings.Contains(a.Text, "checked with LoopX 1.2.0") || !strings.Contains(a.Text, "checked with LoopX "+newest) || strings.Contains(a.Text, "0.5.2") {
-					t.Fatal(a.Text)
+					t.Fatalf("want each Goal checked with its project's release\n%s", a)
 				}
 			}
 			checkedWithBoth(w.migrate(cutoverTo("sqlite", "--all", "--writers-stopped", "--yes")...))
@@ -169,7 +169,7 @@ func TestEachProjectKeepsItsRelease(t *testing.T) {
 			// On copies LoopX has another home and working directory, and still is the project's.
 			report := w.migrate("--goal-id=mill", "rehearse", "--arms=sqlite", "--operations=1")
 			if report.Str("facts", "rehearsal", "environment", "loopx") != newest || !strings.Contains(report.Text, "loopx_works") {
-				t.Error(report.Text)
+				t.Errorf("want a rehearsal with the project's release\n%s", report)
 			}
 		})
 	}

@@ -194,7 +194,7 @@ func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
 	p.owner("stop")
 	whileLocked(t, p.registry()+".lock")
 	if a := p.shouldRun(); a.At("should_run") != false || !strings.Contains(a.Str("reason"), "the policy") {
-		t.Errorf("%.1500s", a.Text)
+		t.Errorf("want no turn, because the policy could not be installed\n%.1500s", a)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestLongALaterLoopXMissesNoStopDuringACommand(t *testing.T) {
 	p.shouldRun()
 	clitest.Must(t, os.Remove(paused))
 	if a := <-slow; a.At("should_run") != false || !strings.Contains(a.Str("reason"), "while the command was running") {
-		t.Errorf("%.1500s", a.Text)
+		t.Errorf("want no turn, because the stop arrived during the command\n%.1500s", a)
 	}
 }
 
@@ -268,7 +268,7 @@ func TestLongALoopXWhoseTurnsCannotBeCheckedIsRefused(t *testing.T) {
 	}
 	p.useHook()
 	if a := p.shouldRun(); a.At("should_run") == true {
-		t.Errorf("%.1500s", a.Text)
+		t.Errorf("want no turn\n%.1500s", a)
 	}
 	requireTexts(t, p.asAgent("todo", "list").Text, "lacks work_item.context.plan")
 	p.plainLoopX(p.local, localGoal, "quota should-run").OK(t)
@@ -287,7 +287,7 @@ func TestLongTheHookOutlivesAnExec(t *testing.T) {
 	}
 	p.asAgent("todo", "list").OK(t)
 	if a := p.RunJSON(p.argv(p.route, p.program, "status", "--output=json")...).OK(t); a.At("facts", "hook_missing") != nil || strings.Contains(a.Str("facts", "health", "summary"), "exec") {
-		t.Error(a.Text)
+		t.Errorf("want no advice about the hook or exec\n%s", a)
 	}
 }
 

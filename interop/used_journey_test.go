@@ -132,7 +132,7 @@ func (j *journey) followPreview(words ...string) (execute []string) {
 		j.record("%s", screen.Shell(next))
 		a = j.RunJSON(next...)
 	}
-	j.T.Fatalf("the printed commands do not lead to a plan for %s: %s", words[0], a.Text)
+	j.T.Fatalf("the printed commands do not lead to a plan for %s\n%s", words[0], a)
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (j *journey) rehearse() {
 		arms = "postgresql"
 	}
 	if a := j.migrate("rehearse", "--arms", arms, "--operations", "1", "--out", filepath.Join(j.T.ArtifactDir(), "rehearsal.json")); a.Exit != 0 {
-		j.T.Errorf("the rehearsal ended with %d: %s", a.Exit, a.Text)
+		j.T.Errorf("the rehearsal ended with %d\n%s", a.Exit, a)
 	}
 }
 
@@ -248,7 +248,7 @@ func (j *journey) observe() observation {
 	for _, operation := range j.operations {
 		a := j.ask("todo", "receipt", "--operation-id", operation).OK(j.T)
 		if a.Str("status") != "found" {
-			j.T.Errorf("want the receipt of %s: %s", operation, a.Text)
+			j.T.Errorf("want the receipt of %s\n%s", operation, a)
 		}
 		o.receipts[operation] = map[string]any{"cursor": a.At("cursor"), "receipts": a.At("receipts")}
 	}

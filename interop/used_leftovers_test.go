@@ -42,7 +42,7 @@ func TestARefusedCommandBlocksNothingAndAWriterStillDoes(t *testing.T) {
 	move := cutoverTo("sqlite", "--writers-stopped", "--yes")
 	impatient := []string{program(t, built), "--registry", d.registry(), "--output=json", "--lock-timeout=1s", "--no-loopx-check"}
 	if a := d.run(append(impatient, withAccepted(move, "state_writer_died")...)...); a.Exit == 0 || !strings.HasPrefix(a.Reason(), "lock_") {
-		t.Fatalf("want the move to fail on the writer's lock: %s", a.Text)
+		t.Fatalf("want the move to fail on the writer's lock\n%s", a)
 	}
 	undo()
 	clitest.Must(t, os.Remove(gate))

@@ -146,10 +146,10 @@ func (s *movedGoal) syncOlderDatabase() {
 	s.addTodo().OK(s.t)
 	s.agentHost().Run(python(), "-c", "import sqlite3, sys; sqlite3.connect(sys.argv[1]).backup(sqlite3.connect(sys.argv[2], timeout=60))", older, s.database()).OK(s.t)
 	if a := s.migrate("adopt"); !strings.Contains(a.Text, "the store has lost commits") {
-		s.t.Errorf("adopt: %s", a.Text)
+		s.t.Errorf("adopt\n%s", a)
 	}
 	if a := s.migrate("status"); !slices.Contains(a.Next(s.t), "project") || !strings.Contains(a.Str("next", "need"), "newer copy") {
-		s.t.Errorf("status: %s", a.Text)
+		s.t.Errorf("status\n%s", a)
 	}
 }
 

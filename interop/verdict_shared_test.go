@@ -103,7 +103,7 @@ var sharedConditions = []sharedCondition{
 	{name: "Python that ignores the line", only: "hook", hidden: true, answer: "no", code: hookMismatch, says: "loopx-migrate exec", cause: func(p *pair) func() {
 		undo := replaceIn(p.T, p.loopxProgram, "import sys\n", "import sys\nsys.meta_path[:] = [f for f in sys.meta_path if type(f).__name__ != 'Finder']\n")
 		if a := p.migrate("hook"); a.Exit != 6 || !strings.Contains(a.Text, "use exec") {
-			p.T.Errorf("hook: %s", a.Text)
+			p.T.Errorf("hook\n%s", a)
 		}
 		return undo
 	}},
@@ -171,7 +171,7 @@ func (p *pair) judge(c sharedCondition, way string) {
 	}
 	a := host.RunJSON(tool("status", "--output=json")...)
 	if a.Str("facts", "health", "agents_can_work") != c.answer || a.Str("facts", "health", "reason_code") != c.code || (a.Exit == 0) != (c.answer == "yes") {
-		t.Errorf("%s: status: %s", c.name, a.Text)
+		t.Errorf("%s: status\n%s", c.name, a)
 	}
 	shown := host.Run(tool("status")...).Text
 	text := strings.Join(strings.Fields(shown), " ")
@@ -187,7 +187,7 @@ func (p *pair) judge(c sharedCondition, way string) {
 			fields, _ := row.(map[string]any)
 			return fields["goal_id"] == goalID && clitest.Result{Fields: fields}.Str("health", "agents_can_work") == c.answer
 		}) {
-			t.Errorf("%s: the list: %s", c.name, list.Text)
+			t.Errorf("%s: the list\n%s", c.name, list)
 		}
 	}
 	loopx := func(words ...string) clitest.Result {

@@ -285,16 +285,16 @@ func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 	s := &movedGoal{installedGoal: newInstalledGoal(t, "1.2.0"), search: os.Getenv("PATH")}
 	s.pasteRow()
 	if a := s.migrate("status"); a.Exit != 6 || !strings.Contains(a.Str("sentence"), "gives no turn") {
-		t.Error(a.Text)
+		t.Errorf("want exit status 6 and no turn\n%s", a)
 	}
 	if a := s.migrate("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.Str("next", "shell"), " inspect") {
-		t.Error(a.Text)
+		t.Errorf("want the answer unknown and the advice to inspect\n%s", a)
 	}
 	if a := s.migrate("--no-loopx-check", "status").OK(t); a.At("facts", "loopx", "checked_at") != nil {
 		t.Error("it was recorded:", a.Text)
 	}
 	if a := s.migrate("inspect"); a.Exit != 3 || !strings.Contains(a.Text, "todo_id_twice") {
-		t.Error(a.Text)
+		t.Errorf("want the hold todo_id_twice\n%s", a)
 	}
 	s.addTodo().OK(t)
 }
@@ -336,16 +336,16 @@ func TestInterruptedCheck(t *testing.T) {
 	}
 	a := interrupt("--goal-id", goalID, "cutover", "--to=file:", "--max-stall=2m", "--yes")
 	if a.Exit != 130 || a.Str("sentence") != "migrated "+goalID+" to the journal; the LoopX check was interrupted" || !strings.HasSuffix(a.Str("next", "shell"), "status --check-loopx") {
-		t.Error(a.Text)
+		t.Errorf("want exit status 130, a finished move and the advice to check it\n%s", a)
 	}
 	a = interrupt("rollback", "--all", "--yes")
 	if a.Exit != 130 || a.At("facts", "counts", "done") != 1.0 || !strings.HasPrefix(a.Str("sentence"), "rolled "+goalID+" back to SQLite") {
-		t.Error(a.Text)
+		t.Errorf("want exit status 130 and a finished rollback\n%s", a)
 	}
 	if fixture.Long() {
 		a = s.migrate("--timeout=20s", "cutover", "--to=file:", "--max-stall=2m", "--yes")
 		if a.Exit != 6 || a.Reason() != "timeout" || !strings.HasPrefix(a.Str("sentence"), "migrated ") {
-			t.Error(a.Text)
+			t.Errorf("want a timeout after a finished move\n%s", a)
 		}
 	}
 	// This LoopX still hangs, so only the record is asked.

@@ -40,7 +40,7 @@ func TestInteropAgentsWaitForAMove(t *testing.T) {
 	for _, c := range [][]string{{"sqlite_v0", "cutover", "--to", "sqlite:", "--max-stall", "2m"}, {"file_v0", "rollback"}} {
 		move, list, add := g.suspended("during-"+c[1], c[1:]...)
 		if status := g.migrate("status"); status.Str("facts", "authority", "reason_code") != "migration_frozen" {
-			t.Errorf("status during the %s: %s", c[1], status.Text)
+			t.Errorf("status during the %s\n%s", c[1], status)
 		}
 		move.resume(t).OK(t)
 		readBy(t, list.WaitJSON().OK(t), c[0])

@@ -40,7 +40,7 @@ func TestInteropWriterAllTheTime(t *testing.T) {
 			t.Errorf("an add ended with %d %q: %s", a.Exit, a.Reason(), a.Text)
 		}
 		if a.At("changed") == true || a.Str("status") == "applied" {
-			t.Errorf("an add failed and says that it changed something: %s", a.Text)
+			t.Errorf("an add failed and says that it changed something\n%s", a)
 		}
 	}
 	g.verifyAll("file:")

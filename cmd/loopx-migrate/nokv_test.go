@@ -227,9 +227,7 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 	}
 	u, fits := nokvUser{t, flags}, seen.Facts.Stores[0].NoKV
 	preview, _ := u.runJSON("export", "--to", "nokv:loopx")
-	if said := run(t, preview.Next.Argv[1:]...); said.Exit != 0 {
-		t.Fatal(said.Stdout)
-	}
+	run(t, preview.Next.Argv[1:]...).OK(t)
 	_, text := server.Document(t, nokvstore.Path("harbour", "harbour-crane"))
 	identity := int64(len("nokv:loopx:") + 32) // which nobody knows before
 	if !fits.Fits || fits.Bytes+identity != int64(len(text)) {
