@@ -97,7 +97,7 @@ platforms:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./internal/system
 
 vet:
-	$(GO) vet -tags compat,faultinject,installed,interop,live,torture,scale ./...
+	$(GO) vet -tags compat,faultinject,installed,interop,leftovers,live,torture,scale ./...
 
 # The linter includes go vet, so only the build that it does not read is vetted here.
 lint: $(LINT)
@@ -143,7 +143,7 @@ compat compat-short: $(GOTESTSUM)
 crash: CRASH_FLAGS := -count=1
 crash-short: CRASH_FLAGS := -short
 crash crash-short: $(GOTESTSUM)
-	TORTURE_SEED=2 TORTURE_TIME=5s $(GOTEST) $(CRASH_FLAGS) -tags faultinject,torture -skip '^TestMakeLeftovers$$' \
+	TORTURE_SEED=2 TORTURE_TIME=5s $(GOTEST) $(CRASH_FLAGS) -tags faultinject,torture \
 		-run '^($(call tests_with_tag,faultinject))$$' $(call with_tag,faultinject)
 
 test-windows test-arm64 test-install:
@@ -164,7 +164,7 @@ race: $(GOTESTSUM)
 GOALS ?= 200
 fleet:
 	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -count=1 -p 1 -timeout 60m -v \
-		-run '^(TestAFleetThroughTrouble|TestALegacyGoalRehearsedAndRolledBack|TestBehindPgBouncer)$$' ./cmd/loopx-fleet ./fleet/ledger
+		-run '^($(call tests_with_tag,scale))$$' ./cmd/loopx-fleet ./fleet/ledger
 
 fleet-cost: GOALS = 100
 fleet-cost:
@@ -201,22 +201,8 @@ golden:
 		$(GO) test -tags faultinject "$$folder" -update; \
 	done
 
-# Each LoopX command starts Python and Node.js. The short run leaves out whole days of work, most
-# releases, and further slow tests, so that CI ends in time: only make interop runs those. A failed
-# installation or a skip is a failure.
-LONG_INTEROP := TestLong.* \
-	TestInterop(UsersDay|PlainGoals|LoopXMigration|Back|ToJournal|FilesThereAndBack|AfterLoopXsImport|Contradictions) \
-	TestInterop(RollbackDiesBeforeItFroze|RollbackDiesFrozen|TamperedArchives) \
-	TestInterop(Restore|RestoreRefusals|RestoredGoalAnswersAlike|HandOver) \
-	TestInterop(DayOnAJoinedHost|EightWriters|InviteAndJoin|TwoHosts|TurnsOnTwoHosts|OwnersDecisionsFollow|PlainLoopXOnAJoinedHost) \
-	TestInterop(SharingThroughPostgreSQL|ValidationCommandsAreOffered|DayOnPostgreSQL|ExecByRelease|OneAgentReplacesNodeOptions) \
-	TestInteropRehearsalFromPostgreSQL TestRehearsalWithLoopX TestRehearsalNamesALoopXThatDiffers \
-	TestVerdictOnSharedGoals TestPastedRowIsAHoldAndNoFailedCheck TestStatusKeepsTheEvidenceInMarkdown \
-	TestEachProjectKeepsItsRelease TestUnknownReleaseIsTriedOnACopy TestShadowHoldsUntilLoopXPromotesIt \
-	TestInterop(Written|WriterAllTheTime|AgentsAtWork|GatewaysOfOneHost) TestAllChecksBesideLaterMoves \
-	TestCompletionByOldLoopXIsNoticedAndKept TestTheTableOfPartsKnowsEveryFileAndKey
-LONG_INTEROP_CASES := ^TestInteropForward$$/^v0|^TestReleaseMatrix$$/^(promoted|imported)$$|^TestReleaseMatrix$$/^markdown$$/^1
-interop-short: INTEROP_FLAGS := -skip '^($(shell tr ' ' '|' <<<'$(LONG_INTEROP)'))$$|$(LONG_INTEROP_CASES)'
+# A failed installation or a skip is a failure.
+interop-short: INTEROP_FLAGS := -skip '$(SLOW)$$'
 crash interop: TIMEOUT := 4h
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null

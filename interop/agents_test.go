@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -10,10 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// TestInteropAgentsAtWork: two agents have a Todo each and renew their leases all the time, while the
+// TestInteropAgentsAtWork_Slow: two agents have a Todo each and renew their leases all the time, while the
 // Goal goes to the database, back, and there again. Nobody asks them to stop. No command is refused,
 // and in the end each completes its Todo with the lease that it took in the beginning.
-func TestInteropAgentsAtWork(t *testing.T) {
+func TestInteropAgentsAtWork_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	var agents []*agent

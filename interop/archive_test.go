@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -123,9 +123,9 @@ func goesOn(t *testing.T, path string, before export.Seal) {
 	}
 }
 
-// TestInteropTamperedArchives asks LoopX again what the fixture says it answered: for
+// TestInteropTamperedArchives_Slow asks LoopX again what the fixture says it answered: for
 // each archive it lets pass, and for one of each reason it gives.
-func TestInteropTamperedArchives(t *testing.T) {
+func TestInteropTamperedArchives_Slow(t *testing.T) {
 	t.Parallel()
 	type tampered struct {
 		Case, Status, Reason, Archive string

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -69,9 +69,9 @@ func (g goal) backupState() string {
 	return testHost(g.t).RunJSON(g.loopxArgv("backup-state", "--project", filepath.Join(g.root, "project"), "--output-dir", g.t.TempDir(), "--execute")...).OK(g.t).Str("archive_path")
 }
 
-// TestInteropRestore restores each kind of Goal from LoopX's own files in another home and project
+// TestInteropRestore_Slow restores each kind of Goal from LoopX's own files in another home and project
 // path, and works through a day there. Every such day takes about a minute.
-func TestInteropRestore(t *testing.T) {
+func TestInteropRestore_Slow(t *testing.T) {
 	t.Parallel()
 	old := func(t *testing.T) *worker {
 		return newWorker(t, earlier("0.5.2"), "--no-onboarding-scan", "--codex-app-heartbeat", "no")
@@ -132,7 +132,7 @@ func TestInteropRestore(t *testing.T) {
 }
 
 // LoopX's backup exits 0 without the history of a Goal in PostgreSQL or in a damaged store.
-func TestInteropRestoreRefusals(t *testing.T) {
+func TestInteropRestoreRefusals_Slow(t *testing.T) {
 	t.Parallel()
 	refusedAs := func(file, want string) {
 		t.Helper()

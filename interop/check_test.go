@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -136,7 +136,7 @@ func openToAll(t *testing.T, path string) bool {
 
 // The releases after 2.1.1 are not published. This one is 2.1.1 under another
 // number, with the registry key that LoopX 2.4 describes.
-func TestUnknownReleaseIsTriedOnACopy(t *testing.T) {
+func TestUnknownReleaseIsTriedOnACopy_Slow(t *testing.T) {
 	t.Parallel()
 	d := installedFixture(t, promotedV0, newest)
 	d.rewrite(d.registry(), `"status": "active",`, `"status": "active", "activation": {"schema_version": "loopx_goal_activation_v1", "state": "active"},`)

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -99,7 +99,7 @@ func nothingIsLeft(t testing.TB, tmp string) {
 }
 
 // The check of g1 fails, but only after g2 has been moved and listed.
-func TestAllChecksBesideLaterMoves(t *testing.T) {
+func TestAllChecksBesideLaterMoves_Slow(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 4)
 	m.wrap(`case $goal in
@@ -122,7 +122,7 @@ esac`)
 	nothingIsLeft(t, m.tmp)
 }
 
-func TestLongAllInterruptedInTwoChecks(t *testing.T) {
+func TestAllInterruptedInTwoChecks_Slow(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 4)
 	m.wrap(`[ $goal = g0 ] || [ -e again ] || { touch $goal-begun; await never; }`)
@@ -143,7 +143,7 @@ func TestLongAllInterruptedInTwoChecks(t *testing.T) {
 }
 
 // This LoopX fails wherever another Goal has been listed before.
-func TestLongAllBlamesNoGoalForASharedProcess(t *testing.T) {
+func TestAllBlamesNoGoalForASharedProcess_Slow(t *testing.T) {
 	t.Parallel()
 	m := newManyGoals(t, 2)
 	m.wrap(`case "$*" in *--dry-run*) exec "$real" "$@";; esac; mkdir "$TMPDIR/used" || { touch failed-once; exit 1; }`)
@@ -154,7 +154,7 @@ func TestLongAllBlamesNoGoalForASharedProcess(t *testing.T) {
 	nothingIsLeft(t, m.tmp)
 }
 
-func TestLongAllSharesOneProcessInEachStore(t *testing.T) {
+func TestAllSharesOneProcessInEachStore_Slow(t *testing.T) {
 	t.Parallel()
 	m, db := newManyGoals(t, 3), pgtest.New(t)
 	server := []string{"--postgres", db.Cluster.Cluster.URL(db.Name, pgtest.Admin), "--tenant", "shop"}

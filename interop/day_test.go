@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -199,10 +199,10 @@ func standing(list clitest.Result) map[string]string {
 	return found
 }
 
-// TestInteropUsersDay: LoopX gives the same answers to some forty ordinary commands on a Goal that stays, and on a copy
+// TestInteropUsersDay_Slow: LoopX gives the same answers to some forty ordinary commands on a Goal that stays, and on a copy
 // that this program moves, takes back in the evening, and moves again for the night. A Goal that was born in 0.5.2 is also
 // compared with what LoopX's own import makes of it; one born in 2.1.1 is in a store of LoopX from the beginning.
-func TestInteropUsersDay(t *testing.T) {
+func TestInteropUsersDay_Slow(t *testing.T) {
 	t.Parallel()
 	stays := func() {}
 	t.Run("born in 2.1.1", func(t *testing.T) {

@@ -29,9 +29,9 @@ func (u user) joinsInClone(owner user) {
 	u.joins(owner, address)
 }
 
-// TestInteropOwnersDecisionsFollow compares LoopX's answers on the serving host and on a joined one. The
+// TestInteropOwnersDecisionsFollow_Slow compares LoopX's answers on the serving host and on a joined one. The
 // short form makes several changes before each comparison, and the long form compares after each.
-func TestInteropOwnersDecisionsFollow(t *testing.T) {
+func TestInteropOwnersDecisionsFollow_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop := newUser(t), newUser(t)
 	desk.configure()
@@ -122,8 +122,8 @@ func TestInteropOwnersDecisionsFollow(t *testing.T) {
 	}
 }
 
-// TestInteropValidationCommandsAreOffered: a joined host's command runs on the serving host only after it was accepted there.
-func TestInteropValidationCommandsAreOffered(t *testing.T) {
+// TestInteropValidationCommandsAreOffered_Slow: a joined host's command runs on the serving host only after it was accepted there.
+func TestInteropValidationCommandsAreOffered_Slow(t *testing.T) {
 	t.Parallel()
 	desk := newService(withAgents(t, "ana"), nil)
 	laptop := desk.add("laptop", "ben")

@@ -118,8 +118,8 @@ func TestInteropHookSendsACommitOnce(t *testing.T) {
 	}
 }
 
-// TestInteropGatewaysOfOneHost: several exec commands and a service work side by side, in format v1.
-func TestInteropGatewaysOfOneHost(t *testing.T) {
+// TestInteropGatewaysOfOneHost_Slow: several exec commands and a service work side by side, in format v1.
+func TestInteropGatewaysOfOneHost_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v1"))
 	h.asAgent(addTodo("on-sqlite")...).OK(t) // the background process outlives this exec
@@ -165,8 +165,8 @@ func admitsOnlyItsUsers(t *testing.T, h *host) {
 	}
 }
 
-// TestInteropRehearsalFromPostgreSQL: LoopX works on a copy of a Goal that is in PostgreSQL.
-func TestInteropRehearsalFromPostgreSQL(t *testing.T) {
+// TestInteropRehearsalFromPostgreSQL_Slow: LoopX works on a copy of a Goal that is in PostgreSQL.
+func TestInteropRehearsalFromPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.moveToServer()
@@ -182,8 +182,8 @@ func TestInteropRehearsalFromPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestInteropExecByRelease: LoopX 2.0 works under exec; earlier releases are refused before the move.
-func TestInteropExecByRelease(t *testing.T) {
+// TestInteropExecByRelease_Slow: LoopX 2.0 works under exec; earlier releases are refused before the move.
+func TestInteropExecByRelease_Slow(t *testing.T) {
 	t.Parallel()
 	s := newSharedServer(t, "v0")
 	for _, release := range []string{"1.1.0", "1.2.0", "1.2.4", "1.3.0", "1.4.2", "2.0.0"} {

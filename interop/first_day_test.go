@@ -107,7 +107,7 @@ func (u user) followsStatus(reason string) string {
 	return u.Sh(status.Next.Shell)
 }
 
-// TestInteropFirstDay is the short form of TestLongFirstDay.
+// TestInteropFirstDay is the short form of TestFirstDay_Slow.
 func TestInteropFirstDay(t *testing.T) {
 	t.Parallel()
 	c := newClones(t)
@@ -124,15 +124,15 @@ func TestInteropFirstDay(t *testing.T) {
 	c.laptop.getsTurn(underExec, "codex-1")
 }
 
-// TestLongFirstDay: a team upgrades LoopX, follows the manual, and goes on using git. The laptop
+// TestFirstDay_Slow: a team upgrades LoopX, follows the manual, and goes on using git. The laptop
 // migrates its clone too, and the bench pulls without reading the manual.
-func TestLongFirstDay(t *testing.T) {
+func TestFirstDay_Slow(t *testing.T) {
 	t.Parallel()
 	private, _ := privateLoopX(t) // it gets the hook
 	spendFirstDay(t, private)
 }
 
-func TestLongFirstDayWithALaterLoopX(t *testing.T) {
+func TestFirstDayWithALaterLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	desk := spendFirstDay(t, laterLoopX(t))
 	desk.Expect("loopx "+addsTodo+"Last && cat "+oldStateFile, 0, "todo-archive-pointer")
@@ -216,8 +216,8 @@ func (u user) resolvesConflict() {
 	u.Sh("test -z \"$(git ls-files -u)\" || git checkout -q HEAD -- " + oldStateFile)
 }
 
-// TestLongJoinAfterAMigrationWithOwnWork follows the advice of each refusal.
-func TestLongJoinAfterAMigrationWithOwnWork(t *testing.T) {
+// TestJoinAfterAMigrationWithOwnWork_Slow follows the advice of each refusal.
+func TestJoinAfterAMigrationWithOwnWork_Slow(t *testing.T) {
 	t.Parallel()
 	c := newClones(t)
 	c.bench.adoptsClone()
@@ -241,7 +241,7 @@ func TestLongJoinAfterAMigrationWithOwnWork(t *testing.T) {
 	}
 }
 
-func TestLongJoinWithoutInvitation(t *testing.T) {
+func TestJoinWithoutInvitation_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop, _, _ := joinedTeam(t)
 	stranger := newTeammate(t, filepath.Dir(desk.Home), "stranger")
@@ -273,7 +273,7 @@ func TestLongJoinWithoutInvitation(t *testing.T) {
 }
 
 // Outside its project, and with --all, a Goal is found through the machine's registry, which git does not track.
-func TestLongATrackedRegistryIsFoundFromAnywhere(t *testing.T) {
+func TestATrackedRegistryIsFoundFromAnywhere_Slow(t *testing.T) {
 	t.Parallel()
 	desk := newClones(t).desk
 	desk.Expect(migrates+" --all", 0, "Agents cannot work on "+shop, "git tracks its registry")
@@ -285,7 +285,7 @@ func TestLongATrackedRegistryIsFoundFromAnywhere(t *testing.T) {
 }
 
 // The owner's agents have worked without ids. What invite prints keeps them working.
-func TestLongInviteTellsTheOwnerWhatTheirAgentsNeed(t *testing.T) {
+func TestInviteTellsTheOwnerWhatTheirAgentsNeed_Slow(t *testing.T) {
 	t.Parallel()
 	desk := newTeammate(t, publicDir(t), "desk")
 	desk.Sh("mkdir -p " + desk.Dir + " && cd " + desk.Dir + " && loopx bootstrap --project . --objective 'Open the shop'" + onShop + " && loopx " + addsTodo + "Paint")

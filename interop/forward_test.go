@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -6,6 +6,7 @@ import (
 	"os"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -34,7 +35,11 @@ func (g goal) upgrade() {
 
 // TestInteropForward promotes a Goal and has LoopX go on with it. A v0 Goal cannot be
 // read by LoopX 2.1.1 as it is: there a twin, which LoopX upgraded, says what was in it.
-func TestInteropForward(t *testing.T) {
+func TestInteropForward(t *testing.T) { testForward(t, "v1") }
+
+func TestInteropForward_Slow(t *testing.T) { testForward(t, "v0") }
+
+func testForward(t *testing.T, format string) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
@@ -46,6 +51,9 @@ func TestInteropForward(t *testing.T) {
 		{"v0, upgraded by LoopX", func(t *testing.T) goal { return upgraded(t, goalV0) }, nil, true},
 		{"v0, as it is", func(t *testing.T) goal { return newGoal(t, goalV0) }, func(t *testing.T) goal { return upgraded(t, goalV0) }, false},
 	} {
+		if !strings.HasPrefix(c.name, format) {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			g := c.goal(t)
@@ -204,8 +212,8 @@ func freeTodos(t testing.TB, list clitest.Result) []string {
 	return free
 }
 
-// TestInteropWritten reads a journal that LoopX itself has written a while.
-func TestInteropWritten(t *testing.T) {
+// TestInteropWritten_Slow reads a journal that LoopX itself has written a while.
+func TestInteropWritten_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	g.worksOn(g.list())

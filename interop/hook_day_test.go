@@ -59,9 +59,9 @@ func (h *host) keepsSecret(secret string) {
 	}
 }
 
-// TestLongDayWithTheHook: plain LoopX in an emptied environment gives the same answers on a shared Goal as on a
+// TestDayWithTheHook_Slow: plain LoopX in an emptied environment gives the same answers on a shared Goal as on a
 // local one, through a cutover and a rollback. The local day leaves a background process without the hook.
-func TestLongDayWithTheHook(t *testing.T) {
+func TestDayWithTheHook_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorker(t, installed.loopx)
 	morning := w.save()
@@ -119,8 +119,8 @@ func TestLongDayWithTheHook(t *testing.T) {
 	})
 }
 
-// TestLongDashboardWithTheHook: the feed shows another host's Todo, and keeps the local Goal when the service stops.
-func TestLongDashboardWithTheHook(t *testing.T) {
+// TestDashboardWithTheHook_Slow: the feed shows another host's Todo, and keeps the local Goal when the service stops.
+func TestDashboardWithTheHook_Slow(t *testing.T) {
 	t.Parallel()
 	u, desk, stopService := newPlainUser(t)
 	u.migrate("hook", "--yes").OK(t)

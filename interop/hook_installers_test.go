@@ -91,9 +91,9 @@ func changedNames(before, after map[string]string) (names []string) {
 	return names
 }
 
-// TestLongHookWithEachInstaller: an upgrade or a reinstallation keeps the hook, a new environment loses it, and status
+// TestHookWithEachInstaller_Slow: an upgrade or a reinstallation keeps the hook, a new environment loses it, and status
 // agrees with plain LoopX each time. It installs LoopX, pipx and uv from the package index that pip and uv are set up for.
-func TestLongHookWithEachInstaller(t *testing.T) {
+func TestHookWithEachInstaller_Slow(t *testing.T) {
 	t.Parallel()
 	const older = "2.0.0"
 	desk := newUser(t)

@@ -178,8 +178,8 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 	}
 }
 
-// TestLongABrokenHookSparesLocalGoals: after each break a local Goal adds, leases and completes, and the shared one is refused.
-func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
+// TestABrokenHookSparesLocalGoals_Slow: after each break a local Goal adds, leases and completes, and the shared one is refused.
+func TestABrokenHookSparesLocalGoals_Slow(t *testing.T) {
 	t.Parallel()
 	u, _, _ := newPlainUser(t)
 	u.plainLoopX(u.local, localGoal, "configure-goal", "--registered-agent", "ana", "--execute").OK(t)
@@ -239,8 +239,8 @@ func TestLongABrokenHookSparesLocalGoals(t *testing.T) {
 	complete(u.user, goalID, leased).OK(t)
 }
 
-// TestLongPlainLoopXOnPostgreSQL: one background process works through a cutover and a rollback. The password is only in ~/.pgpass.
-func TestLongPlainLoopXOnPostgreSQL(t *testing.T) {
+// TestPlainLoopXOnPostgreSQL_Slow: one background process works through a cutover and a rollback. The password is only in ~/.pgpass.
+func TestPlainLoopXOnPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -131,7 +131,7 @@ func (c *customer) startPgBouncer() int {
 }
 
 // Each command works, or names the cause and works after the remedy.
-func TestLongHostedDatabases(t *testing.T) {
+func TestHostedDatabases_Slow(t *testing.T) {
 	for name, b := range behaviours {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -167,7 +167,7 @@ func TestLongHostedDatabases(t *testing.T) {
 	}
 }
 
-func TestLongAReplicaIsNotALoss(t *testing.T) {
+func TestAReplicaIsNotALoss_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	replica := c.db.On(c.db.Standby(t))

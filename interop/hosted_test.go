@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -130,7 +130,7 @@ func TestInteropPostgreSQLInOneCommand(t *testing.T) {
 	}
 }
 
-func TestLongHookRefusesWhatExecRefuses(t *testing.T) {
+func TestHookRefusesWhatExecRefuses_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
@@ -168,7 +168,7 @@ func TestLongHookRefusesWhatExecRefuses(t *testing.T) {
 }
 
 // Release 0.5.0 recorded a URL without libpq's variables.
-func TestLongStatusNamesAWeakerRecord(t *testing.T) {
+func TestStatusNamesAWeakerRecord_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
@@ -192,7 +192,7 @@ func TestLongStatusNamesAWeakerRecord(t *testing.T) {
 }
 
 // An agent that keeps polling keeps the gateway alive, so only a new connection can bring the new password.
-func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
+func TestAPasswordIsRotatedWhileAgentsPoll_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
@@ -232,7 +232,7 @@ func TestLongAPasswordIsRotatedWhileAgentsPoll(t *testing.T) {
 	}
 }
 
-func TestLongRehearsalOnAnEmptyDatabaseNamesPgInstall(t *testing.T) {
+func TestRehearsalOnAnEmptyDatabaseNamesPgInstall_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
@@ -242,7 +242,7 @@ func TestLongRehearsalOnAnEmptyDatabaseNamesPgInstall(t *testing.T) {
 	c.Sh("loopx-migrate pg install --yes --postgres" + url + " && " + rehearse)
 }
 
-func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
+func TestTheHooksPasswordIsTriedAndItsOwn_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + strings.Replace(c.verified(c.db.Port()), fmt.Sprint(":", c.db.Port()), "", 1), fmt.Sprint("PGPORT=", c.db.Port())}
@@ -278,7 +278,7 @@ func TestLongTheHooksPasswordIsTriedAndItsOwn(t *testing.T) {
 }
 
 // People set a project up before they think of its backup.
-func TestLongRestoreBesideAServerAfterBootstrap(t *testing.T) {
+func TestRestoreBesideAServerAfterBootstrap_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	c.setPassword(rentedPassword)
@@ -297,7 +297,7 @@ func TestLongRestoreBesideAServerAfterBootstrap(t *testing.T) {
 }
 
 // The hook's password is stored before the result says whether agents can work.
-func TestLongASecondHostJoinsInATerminal(t *testing.T) {
+func TestASecondHostJoinsInATerminal_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCustomer(t)
 	env := []string{"LOOPX_MIGRATE_POSTGRES=" + c.url(c.db.Port(), "")}

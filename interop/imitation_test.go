@@ -128,7 +128,7 @@ func (s *movedGoal) stateText() string {
 }
 
 // A test with the imitation proves nothing if the imitation still behaves as 2.1.1.
-func TestLongImitationDiffersFromTheNewestRelease(t *testing.T) {
+func TestImitationDiffersFromTheNewestRelease_Slow(t *testing.T) {
 	t.Parallel()
 	d := markdownScene(t)
 	d.addDoneRows(12)

@@ -49,7 +49,7 @@ func joinedTeam(t *testing.T) (desk, laptop user, address string, stop func()) {
 	return desk, laptop, address, stop
 }
 
-func TestLongJoinInClones(t *testing.T) {
+func TestJoinInClones_Slow(t *testing.T) {
 	t.Parallel()
 	desk, _ := newTeam(t)
 	desk.Sh("loopx todo add --role agent --text 'Not in any clone'" + onShop)
@@ -94,7 +94,7 @@ func TestLongJoinInClones(t *testing.T) {
 	desk.Expect(joins, 3, "serves "+shop+" itself")
 }
 
-func TestLongAJoinedHostOutlastsItsService(t *testing.T) {
+func TestAJoinedHostOutlastsItsService_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, stop := joinedTeam(t)
 	desk.Expect("loopx-migrate status", 0, "The service is running", "laptop (last seen")
@@ -135,8 +135,8 @@ func TestLongAJoinedHostOutlastsItsService(t *testing.T) {
 	laptop.Expect("cd && loopx status && cat "+filepath.Join(laptop.Dir, stateFile), 0, "Waited")
 }
 
-// TestLongALostLeaseIsNotIssuedAgain: the serving host's store, and then its whole machine, goes back to before a joined host's lease.
-func TestLongALostLeaseIsNotIssuedAgain(t *testing.T) {
+// TestALostLeaseIsNotIssuedAgain_Slow: the serving host's store, and then its whole machine, goes back to before a joined host's lease.
+func TestALostLeaseIsNotIssuedAgain_Slow(t *testing.T) {
 	t.Parallel()
 	const accept = "loopx-migrate adopt --yes --owner me --reason gone --accept "
 	for name, restored := range map[string]string{"store": ".loopx/authority", "machine": ".loopx"} {
@@ -161,8 +161,8 @@ func TestLongALostLeaseIsNotIssuedAgain(t *testing.T) {
 	}
 }
 
-// TestLongAFastClockGetsNoLeaseEarly: every host's clock is 20 seconds ahead of the service's.
-func TestLongAFastClockGetsNoLeaseEarly(t *testing.T) {
+// TestAFastClockGetsNoLeaseEarly_Slow: every host's clock is 20 seconds ahead of the service's.
+func TestAFastClockGetsNoLeaseEarly_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, stop := joinedTeam(t)
 	stop()
@@ -192,8 +192,8 @@ func TestLongAFastClockGetsNoLeaseEarly(t *testing.T) {
 	}
 }
 
-// TestLongSharingWithRelease040: each side works with the other's older release, and then with its own files after an upgrade.
-func TestLongSharingWithRelease040(t *testing.T) {
+// TestSharingWithRelease040_Slow: each side works with the other's older release, and then with its own files after an upgrade.
+func TestSharingWithRelease040_Slow(t *testing.T) {
 	t.Parallel()
 	old, current := released.Program(t, "cdcd3163", "loopx-migrate"), program(t, built)
 	t.Run("service", func(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -16,7 +16,7 @@ var waysOut = []struct{ command, authority, store string }{
 
 // A rollback that dies before it froze the selector has taken nothing from LoopX, and
 // loses nothing of what LoopX commits after that death.
-func TestInteropRollbackDiesBeforeItFroze(t *testing.T) {
+func TestInteropRollbackDiesBeforeItFroze_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	g.forward()
@@ -38,7 +38,7 @@ func TestInteropRollbackDiesBeforeItFroze(t *testing.T) {
 // A rollback that dies between the frozen selector and the fence in the database
 // leaves a Goal that LoopX neither reads nor writes. Resumed, it ends as it would
 // have; undone, LoopX goes on with the database.
-func TestInteropRollbackDiesFrozen(t *testing.T) {
+func TestInteropRollbackDiesFrozen_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	g.forward()

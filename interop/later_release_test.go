@@ -60,7 +60,7 @@ func withScopes(t *testing.T) string {
 		"  [\"completion_receipt_id\"],\n];", "  [\"completion_receipt_id\"],\n  [\"material_change_scope\", \"material_change_scope_generations\"],\n];")
 }
 
-func TestLongLaterRelease(t *testing.T) {
+func TestLaterRelease_Slow(t *testing.T) {
 	t.Parallel()
 	later := withScopes(t)
 	upgrade := func(d *installedGoal) { d.release, d.path = "2.4.1", later }
@@ -116,7 +116,7 @@ func TestLongLaterRelease(t *testing.T) {
 	})
 }
 
-func TestLongReleaseThatExecRefuses(t *testing.T) {
+func TestReleaseThatExecRefuses_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release = imitate(t, "2.4.1", "openLocalAuthorityStoreHandle", "openAuthorityHandle")

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -151,10 +151,10 @@ func (f *filesGoal) back() {
 	f.previewAndExecute(append(append([]string{"rollback"}, f.accepted...), "--owner", "ops", "--reason", "known")...)
 }
 
-// TestInteropFilesThereAndBack takes a Goal out of its files, has LoopX work on it, brings
+// TestInteropFilesThereAndBack_Slow takes a Goal out of its files, has LoopX work on it, brings
 // it back, and takes it there again: LoopX reads the files as exactly the head, prose keeps
 // its bytes, and what was answered once is answered again.
-func TestInteropFilesThereAndBack(t *testing.T) {
+func TestInteropFilesThereAndBack_Slow(t *testing.T) {
 	t.Parallel()
 	for target, authority := range map[string]string{"sqlite:": "sqlite_v0", "file:": "file_v0"} {
 		t.Run(authority, func(t *testing.T) {

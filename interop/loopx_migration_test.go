@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -25,7 +25,7 @@ func (g goal) moves(provider string) {
 // A database that LoopX made is read here, and so is the journal it went back to. Both programs take
 // turns with the Goal: what LoopX's migration leaves is out of the way while this tool's target stands
 // there, and a plan of before LoopX acted is refused.
-func TestInteropLoopXMigration(t *testing.T) {
+func TestInteropLoopXMigration_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	g.moves("sqlite")
@@ -73,7 +73,7 @@ func (g goal) stands(kind, row string) {
 
 // Each way in which selector and stores can contradict each other is refused by LoopX
 // for one reason, and here for the one that goes with it.
-func TestInteropContradictions(t *testing.T) {
+func TestInteropContradictions_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	g.moves("sqlite")
@@ -112,7 +112,7 @@ func TestInteropContradictions(t *testing.T) {
 
 // A Goal that LoopX imported from its files itself is one like any other: nothing is unfinished, it
 // moves, and comes back.
-func TestInteropAfterLoopXsImport(t *testing.T) {
+func TestInteropAfterLoopXsImport_Slow(t *testing.T) {
 	t.Parallel()
 	f := newFilesGoal(t)
 	prepared := f.loopx("coordination-shadow", "prepare-import", "--operation-id", "import-1", "--provider", "sqlite",

@@ -116,7 +116,7 @@ func (w *lostServer) settle() {
 	w.migrateAsOperator("status").OK(w.t)
 }
 
-func TestLongRestoreAfterALostServer(t *testing.T) {
+func TestRestoreAfterALostServer_Slow(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, installed.loopx))
 	held := w.migrateAsOperator("restore", w.backup)
@@ -130,7 +130,7 @@ func TestLongRestoreAfterALostServer(t *testing.T) {
 	w.comesBack()
 }
 
-func TestLongRollbackFromALostServer(t *testing.T) {
+func TestRollbackFromALostServer(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, installed.loopx))
 	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
@@ -142,7 +142,7 @@ func TestLongRollbackFromALostServer(t *testing.T) {
 }
 
 // The Todos that only the state file still shows become the Goal's again, and so can be leased.
-func TestLongRollbackFromALostServerToMarkdown(t *testing.T) {
+func TestRollbackFromALostServerToMarkdown_Slow(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, earlier("1.2.0")), "--writers-stopped", "--handoff-mode=hard_lease")
 	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
@@ -155,7 +155,7 @@ func TestLongRollbackFromALostServerToMarkdown(t *testing.T) {
 }
 
 // The preview prints the command that releases a dead agent's lease, and a wait that outlasts the lease.
-func TestLongRollbackPastADeadAgentsLease(t *testing.T) {
+func TestRollbackPastADeadAgentsLease_Slow(t *testing.T) {
 	t.Parallel()
 	w := &lostServer{host: newHost(bootstrapped(t, earlier("1.2.0")), nil)}
 	g := w.goal

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -12,7 +12,11 @@ import (
 // it back. The release has to work on it both times, unless the preview refused;
 // then the hold is accepted to see that its reason was true. "A>B" replaces
 // release A by B before the rollback.
-func TestReleaseMatrix(t *testing.T) {
+func TestReleaseMatrix(t *testing.T) { testReleaseMatrix(t, false) }
+
+func TestReleaseMatrix_Slow(t *testing.T) { testReleaseMatrix(t, true) }
+
+func testReleaseMatrix(t *testing.T, slow bool) {
 	t.Parallel()
 	for kind, c := range map[string]struct {
 		releases string
@@ -25,7 +29,9 @@ func TestReleaseMatrix(t *testing.T) {
 		"born":     {"1.4.2 2.0.0 2.1.1 1.4.2>2.1.1", bornCell},
 	} {
 		for cell := range strings.FieldsSeq(c.releases) {
-			if release, later, _ := strings.Cut(cell, ">"); available(release, later) {
+			release, later, _ := strings.Cut(cell, ">")
+			isSlow := release != newest || kind == "imported"
+			if isSlow == slow && available(release, later) {
 				t.Run(kind+"/"+strings.Replace(cell, ">", "-to-", 1), func(t *testing.T) {
 					t.Parallel()
 					c.run(t, release, cmp.Or(later, release))

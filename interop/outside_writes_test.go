@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -61,7 +61,7 @@ const (
 	fromMarkdown = toSQLite + " --writers-stopped"
 )
 
-func TestCompletionByOldLoopXIsNoticedAndKept(t *testing.T) {
+func TestCompletionByOldLoopXIsNoticedAndKept_Slow(t *testing.T) {
 	const old = "0.5.2"
 	u := kitchenOf(t, old)
 	todo := u.loopx(old, addSoup).OK(t).Str("todo_id")
@@ -77,7 +77,7 @@ func TestCompletionByOldLoopXIsNoticedAndKept(t *testing.T) {
 	u.migrate("status").Want(t, 0)
 }
 
-func TestShadowHoldsUntilLoopXPromotesIt(t *testing.T) {
+func TestShadowHoldsUntilLoopXPromotesIt_Slow(t *testing.T) {
 	const release = "1.2.0"
 	u := kitchenOf(t, release)
 	for _, words := range []string{"configure-goal --coordination-runtime-shadow-file --execute", "coordination-shadow bootstrap --execute", addSoup} {

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -16,7 +16,7 @@ import (
 )
 
 // A new release of LoopX may keep something of a Goal in a new place. A backup would then lose it silently.
-func TestTheTableOfPartsKnowsEveryFileAndKey(t *testing.T) {
+func TestTheTableOfPartsKnowsEveryFileAndKey_Slow(t *testing.T) {
 	t.Parallel()
 	c := newUser(t)
 	c.configure()

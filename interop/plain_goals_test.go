@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -131,10 +131,10 @@ func (g plainGoal) thereAgain(provider string) {
 	g.verifyAll(provider + ":")
 }
 
-// TestInteropPlainGoals: what this program stores first of a Goal is what LoopX's own import stores of it, in
+// TestInteropPlainGoals_Slow: what this program stores first of a Goal is what LoopX's own import stores of it, in
 // every field; and an archive, which that import refuses, gets in as well. All that LoopX writes then shows. Each Goal
 // goes back and there again by the lines that are printed.
-func TestInteropPlainGoals(t *testing.T) {
+func TestInteropPlainGoals_Slow(t *testing.T) {
 	t.Parallel()
 	for release, provider := range map[string]string{"0.5.1": "sqlite", "0.5.2": "file"} {
 		t.Run(release+" to "+provider, func(t *testing.T) {

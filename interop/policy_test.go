@@ -31,7 +31,7 @@ func (h *host) followsThePage(flags ...string) clitest.Result {
 	return rehearsed
 }
 
-func TestLongPostgreSQLInEachHandoffMode(t *testing.T) {
+func TestPostgreSQLInEachHandoffMode_Slow(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"legacy", "soft_claim", "hard_lease"} {
 		for _, release := range []string{"1.2.0", newest} { // a Goal in Markdown, and one in SQLite
@@ -70,7 +70,7 @@ func (d *installedGoal) requireAcceptance() (trace string) {
 	return trace
 }
 
-func TestLongGoalWithAcceptanceChecks(t *testing.T) {
+func TestGoalWithAcceptanceChecks_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
 	trace := d.requireAcceptance()
@@ -89,7 +89,7 @@ func TestLongGoalWithAcceptanceChecks(t *testing.T) {
 
 // Each wrapper changes what one reader answers on the SQLite arm. The stores are equal, so no other check sees it,
 // and with two arms neither is blamed.
-func TestLongPlantedDifferenceOfEachReader(t *testing.T) {
+func TestPlantedDifferenceOfEachReader_Slow(t *testing.T) {
 	t.Parallel()
 	for check, c := range map[string]struct{ command, edit, field string }{
 		"loopx_todo_list": {`sqlite/*" todo list --agent-id="`, `s/"status":"open"/"status":"blocked"/`, "todos[0].status"},

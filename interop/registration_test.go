@@ -68,7 +68,7 @@ func TestInteropAnAgentRegistersOnAJoinedHost(t *testing.T) {
 }
 
 // In a shell under exec, no command of this program runs between those of LoopX.
-func TestLongAnAgentRegistersInAShellUnderExec(t *testing.T) {
+func TestAnAgentRegistersInAShellUnderExec_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop, _, _ := joinedTeam(t)
 	register := "loopx register-agent --agent-id codex-1 --require-new --execute" + onShop
@@ -77,7 +77,7 @@ func TestLongAnAgentRegistersInAShellUnderExec(t *testing.T) {
 		0, "replaced this host's prose", filepath.Join("service", "replaced"))
 }
 
-func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
+func TestAnAgentIsToldToAskAnOlderService_Slow(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []string{"cdcd3163", "dedd2185"} {
 		t.Run(commit, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestLongAnAgentIsToldToAskAnOlderService(t *testing.T) {
 	}
 }
 
-func TestLongTheOwnerSeesWhatLeavesAndWhatDoesNotArrive(t *testing.T) {
+func TestTheOwnerSeesWhatLeavesAndWhatDoesNotArrive_Slow(t *testing.T) {
 	t.Parallel()
 	desk, laptop, address, _ := joinedTeam(t)
 	desk.Expect("loopx-migrate invite bench --address "+address+" > /dev/null", 0,

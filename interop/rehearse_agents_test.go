@@ -10,7 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-func TestLongRehearsalWhileAgentsWork(t *testing.T) {
+func TestRehearsalWhileAgentsWork_Slow(t *testing.T) {
 	t.Parallel()
 	for seed := 1; seed <= 10; seed++ {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {

@@ -68,7 +68,7 @@ func TestRehearsalFindsUndoneFixes(t *testing.T) {
 }
 
 // The manual names this kind of fault as out of reach. If the test fails, it no longer is.
-func TestLongRehearsalMissesAFaultBetweenTwoStatements(t *testing.T) {
+func TestRehearsalMissesAFaultBetweenTwoStatements_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t)
 	c.plant(t, readsWithoutSnapshot)
@@ -77,7 +77,7 @@ func TestLongRehearsalMissesAFaultBetweenTwoStatements(t *testing.T) {
 }
 
 // Both local stores of a later release answer a retry as LoopX 1.2.0 did. The adapter sets a column that its schema lacks.
-func TestLongRehearsalShowsAWeaknessThatReturnsAndTheServersError(t *testing.T) {
+func TestRehearsalShowsAWeaknessThatReturnsAndTheServersError_Slow(t *testing.T) {
 	t.Parallel()
 	d, c := newInstalledGoal(t, newest), newCheckout(t)
 	c.plant(t, fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"))

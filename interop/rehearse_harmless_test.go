@@ -59,7 +59,7 @@ func TestRehearsalPassesHarmlessChanges(t *testing.T) {
 	}
 }
 
-func TestLongRehearsalPassesWithALaterRelease(t *testing.T) {
+func TestRehearsalPassesWithALaterRelease_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
 	d.release, d.path = "2.4.1", withScopes(t)
@@ -70,7 +70,7 @@ func TestLongRehearsalPassesWithALaterRelease(t *testing.T) {
 	}
 }
 
-func TestLongRehearsalInstallsNothingInAGivenServer(t *testing.T) {
+func TestRehearsalInstallsNothingInAGivenServer_Slow(t *testing.T) {
 	t.Parallel()
 	d, c, s := newInstalledGoal(t, newest), newCheckout(t), newSharedServer(t, "v0")
 	const objects = `SELECT concat_ws(' ', (SELECT count(*) FROM pg_database), (SELECT count(*) FROM pg_roles),
@@ -101,7 +101,7 @@ func TestPreviewNotesARehearsalWithoutLoopX(t *testing.T) {
 	}
 }
 
-func TestLongPreviewNotesARehearsalWithAnotherRelease(t *testing.T) {
+func TestPreviewNotesARehearsalWithAnotherRelease_Slow(t *testing.T) {
 	t.Parallel()
 	d, out := installedMarkdownGoal(t, "1.2.0"), filepath.Join(t.TempDir(), "rehearsal.json")
 	d.migrate("rehearse", "--operations=1", "--out", out).OK(t)

@@ -95,7 +95,7 @@ func TestRehearsalFindsFaultsInLoopXStores(t *testing.T) {
 	findsFaults(t, sampledFaults)
 }
 
-func TestLongRehearsalFindsFaultsInLoopXStores(t *testing.T) {
+func TestRehearsalFindsFaultsInLoopXStores_Slow(t *testing.T) {
 	t.Parallel()
 	for name, all := range map[string][]storeFault{"own": otherFaults, "blind": blindFaults, "undone": undoneFixes[sampledFixes:], "safeguards": removedSafeguards} {
 		for faults := range slices.Chunk(all, 5) { // each group changes a copy of its own
@@ -119,7 +119,7 @@ func storeChecks(report *evidence.Rehearsal) string {
 	return strings.Join(passed, ", ")
 }
 
-func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
+func TestRehearsalPassesWithSoundReleases_Slow(t *testing.T) {
 	t.Parallel()
 	const local = "loopx reads file, loopx reads sqlite, loopx writes file, loopx writes sqlite"
 	for release := range strings.FieldsSeq("1.1.0 1.2.0 1.2.4 1.3.0 1.4.2 2.0.0 2.1.1") {
@@ -161,7 +161,7 @@ func TestLongRehearsalPassesWithSoundReleases(t *testing.T) {
 }
 
 // The journal's module has another name, SQLite's exports another class, and the PostgreSQL adapter is gone.
-func TestLongRehearsalWithMovedStoreModules(t *testing.T) {
+func TestRehearsalWithMovedStoreModules_Slow(t *testing.T) {
 	t.Parallel()
 	later := imitate(t, "2.4.1", "file_authority_store.ts", "journal_store.ts", "SqliteAuthorityStore", "SqliteStore", "postgresql_authority_store.ts", "private_store.ts")
 	modules := filepath.Join(filepath.Dir(filepath.Dir(later)), "lib", "python3", "site-packages", "loopx", "control_plane", "coordination")

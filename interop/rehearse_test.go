@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -57,7 +57,7 @@ func checked(report *evidence.Rehearsal, check string) (arms []string) {
 
 // LoopX reads the Goal before the migration, on each arm and after the way back, and what it writes
 // on the promoted copies is what package coordination writes.
-func TestRehearsalWithLoopX(t *testing.T) {
+func TestRehearsalWithLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ goal, arms, reads, works string }{
 		"goal-file-v1":   {goalID, "sqlite,postgresql", "source file sqlite postgresql sqlite", "file sqlite postgresql"},
@@ -84,7 +84,7 @@ func TestRehearsalWithLoopX(t *testing.T) {
 
 // A LoopX that lists something else, and one that knows no stores, make the rehearsal fail, by
 // arm and field.
-func TestRehearsalNamesALoopXThatDiffers(t *testing.T) {
+func TestRehearsalNamesALoopXThatDiffers_Slow(t *testing.T) {
 	t.Parallel()
 	spoilt := filepath.Join(t.TempDir(), "loopx")
 	script := "#!/bin/sh\n'" + installed.loopx + "' \"$@\" | sed 's/\"claimed_by\":\"agent-south\"/\"claimed_by\":\"agent-north\"/g'\n"
@@ -101,7 +101,7 @@ func TestRehearsalNamesALoopXThatDiffers(t *testing.T) {
 }
 
 // LoopX's read commands run in the background. One that hangs must not outlive an interrupted rehearsal.
-func TestLongRehearsalInterruptedWhileLoopXReads(t *testing.T) {
+func TestRehearsalInterruptedWhileLoopXReads_Slow(t *testing.T) {
 	t.Parallel()
 	dir, tmp, scripts := fixture.Copy(t, "goal-file-v1"), t.TempDir(), t.TempDir()
 	hanging, pids, out := filepath.Join(scripts, "loopx"), filepath.Join(scripts, "pids"), filepath.Join(scripts, "rehearsal.json")

@@ -11,7 +11,7 @@ import (
 )
 
 // LoopX commits to a Goal whose state file repeats a section, but gives no turn. The move must not say that agents can work.
-func TestLongAMoveWithARepeatedSectionAsksForATurn(t *testing.T) {
+func TestAMoveWithARepeatedSectionAsksForATurn_Slow(t *testing.T) {
 	t.Parallel()
 	const second = "## Agent Todo\n\n- [ ] [P3] From a bad merge\n\n"
 	d := &movedGoal{installedGoal: installedMarkdownGoal(t, newest), search: os.Getenv("PATH")}

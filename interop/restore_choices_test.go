@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -91,7 +91,7 @@ func TestInteropRestoreAfterAnAgentWrote(t *testing.T) {
 	}
 }
 
-func TestLongRestoreAfterAnAgentWrote(t *testing.T) {
+func TestRestoreAfterAnAgentWrote_Slow(t *testing.T) {
 	t.Parallel()
 	born := func(t *testing.T) user {
 		c := newUser(t)
@@ -206,8 +206,8 @@ func TestLongRestoreAfterAnAgentWrote(t *testing.T) {
 	}
 }
 
-// TestLongAWeekOfNightlyBackups loses a laptop with five Goals. One is in PostgreSQL, and one in no machine's registry.
-func TestLongAWeekOfNightlyBackups(t *testing.T) {
+// TestAWeekOfNightlyBackups_Slow loses a laptop with five Goals. One is in PostgreSQL, and one in no machine's registry.
+func TestAWeekOfNightlyBackups_Slow(t *testing.T) {
 	t.Parallel()
 	server, drive := newSharedServer(t, "v0"), t.TempDir()
 	ids := []string{"shop", "blog", "diary", "garden", "served"}

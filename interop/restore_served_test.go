@@ -12,7 +12,7 @@ import (
 )
 
 // The serving host loses its store, and later hands the Goal to a joined host.
-func TestLongRestoreOfASharedGoal(t *testing.T) {
+func TestRestoreOfASharedGoal_Slow(t *testing.T) {
 	t.Parallel()
 	desk, drive := newService(withAgents(t, "ana"), nil), t.TempDir()
 	todo := desk.plainLoopX(addTodo("one")...).OK(t).Str("todo_id")

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -41,9 +41,9 @@ func (u user) backupState() string {
 	return u.loopx("backup-state", "--project", ".", "--output-dir", u.T.TempDir(), "--execute").OK(u.T).Str("archive_path")
 }
 
-// TestInteropRestoredGoalAnswersAlike restores a configured Goal in another home and project path:
+// TestInteropRestoredGoalAnswersAlike_Slow restores a configured Goal in another home and project path:
 // from LoopX's own backup into a project without LoopX's files, and from a hand-over into a clone that tracks older ones.
-func TestInteropRestoredGoalAnswersAlike(t *testing.T) {
+func TestInteropRestoredGoalAnswersAlike_Slow(t *testing.T) {
 	t.Parallel()
 	desk := newUser(t)
 	desk.configure()
@@ -89,8 +89,8 @@ func TestInteropRestoredGoalAnswersAlike(t *testing.T) {
 	})
 }
 
-// TestLongDeadLaptop brings five Goals in three projects back with one command. Two projects track LoopX's files.
-func TestLongDeadLaptop(t *testing.T) {
+// TestDeadLaptop_Slow brings five Goals in three projects back with one command. Two projects track LoopX's files.
+func TestDeadLaptop_Slow(t *testing.T) {
 	t.Parallel()
 	projects := map[string][]string{"src/shop": {"till", "stock"}, "src/site": {"blog", "ads"}, "notes": {"diary"}}
 	release := func(id string) string {

@@ -114,7 +114,7 @@ func (row returnedServerRow) run(t *testing.T) {
 	}
 }
 
-func TestLongAServerReturnsToMarkdownFiles(t *testing.T) {
+func TestAServerReturnsToMarkdownFiles_Slow(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, earlier("1.2.0")), "--writers-stopped", "--handoff-mode=hard_lease")
 	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
@@ -128,7 +128,7 @@ func TestLongAServerReturnsToMarkdownFiles(t *testing.T) {
 }
 
 // The owner continues in SQLite and serves the Goal. It never saw the second host's last commits.
-func TestLongADirectHostFollowsToTheService(t *testing.T) {
+func TestADirectHostFollowsToTheService_Slow(t *testing.T) {
 	t.Parallel()
 	server := newSharedServer(t, "v0")
 	owner := &lostServer{host: newHost(bootstrapped(t, installed.loopx), server)}
@@ -170,7 +170,7 @@ func TestLongADirectHostFollowsToTheService(t *testing.T) {
 }
 
 // An agent on a joined host has wrecked the Goal, and the service keeps running during the restore.
-func TestLongAServedGoalReturnsToLastNight(t *testing.T) {
+func TestAServedGoalReturnsToLastNight_Slow(t *testing.T) {
 	t.Parallel()
 	desk, nightly := newService(withAgents(t, "ana"), nil), t.TempDir()
 	todo := desk.plainLoopX(addTodo("one")...).OK(t).Str("todo_id")

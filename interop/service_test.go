@@ -239,8 +239,8 @@ func TestInteropInviteAndJoin(t *testing.T) {
 	}
 }
 
-// TestInteropDayOnAJoinedHost: the user's day has the same answers there as on one host.
-func TestInteropDayOnAJoinedHost(t *testing.T) {
+// TestInteropDayOnAJoinedHost_Slow: the user's day has the same answers there as on one host.
+func TestInteropDayOnAJoinedHost_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorker(t, installed.loopx)
 	morning := w.save()
@@ -315,8 +315,8 @@ func (h *host) resident(t *testing.T) func(words ...string) clitest.Result {
 	}
 }
 
-// TestLongJoinContinuesAfterAnInterruption: the invitation is used up, and the selector not yet written.
-func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
+// TestJoinContinuesAfterAnInterruption_Slow: the invitation is used up, and the selector not yet written.
+func TestJoinContinuesAfterAnInterruption_Slow(t *testing.T) {
 	t.Parallel()
 	desk := newService(withAgents(t, "ana"), nil)
 	laptop, invitation := desk.invited(withAgents(t, "ana"), "laptop")
@@ -338,9 +338,9 @@ func TestLongJoinContinuesAfterAnInterruption(t *testing.T) {
 	}
 }
 
-// TestInteropEightWriters: two agents on each of four hosts, all starting together.
+// TestInteropEightWriters_Slow: two agents on each of four hosts, all starting together.
 // In the long form there are 200 independent writes and 100 races.
-func TestInteropEightWriters(t *testing.T) {
+func TestInteropEightWriters_Slow(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"sqlite", "postgresql"} {
 		t.Run(store, func(t *testing.T) {

@@ -25,9 +25,9 @@ type twoHosts struct {
 	claims       map[string]string // each acknowledged Todo, and who was told that it has the claim
 }
 
-// TestInteropTwoHosts: agents of two hosts race and work through crashes. After a rollback plain
+// TestInteropTwoHosts_Slow: agents of two hosts race and work through crashes. After a rollback plain
 // LoopX has each acknowledged commit once. The long form has 50 races in each format.
-func TestInteropTwoHosts(t *testing.T) {
+func TestInteropTwoHosts_Slow(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"v0", "v1"}[:fixture.Scale(1, 2)] {
 		t.Run(format, func(t *testing.T) {
@@ -180,8 +180,8 @@ func (w *twoHosts) rollBack() {
 	}
 }
 
-// TestInteropDayOnPostgreSQL: the user's day has the same answers under exec as on SQLite.
-func TestInteropDayOnPostgreSQL(t *testing.T) {
+// TestInteropDayOnPostgreSQL_Slow: the user's day has the same answers under exec as on SQLite.
+func TestInteropDayOnPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorker(t, installed.loopx)
 	morning := w.save()

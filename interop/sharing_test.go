@@ -31,8 +31,8 @@ func acquireLease(todo, owner string, flags ...string) []string {
 	return append([]string{"task-lease", "acquire", "--todo-id", todo, "--owner", owner, "--idempotency-key", owner + todo, "--ttl-seconds", "3600"}, flags...)
 }
 
-// TestInteropSharingThroughPostgreSQL: two hosts as the manual sets them up, each with its own agent only.
-func TestInteropSharingThroughPostgreSQL(t *testing.T) {
+// TestInteropSharingThroughPostgreSQL_Slow: two hosts as the manual sets them up, each with its own agent only.
+func TestInteropSharingThroughPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	s := newSharedServer(t, "v0")
 	w := &twoHosts{T: t, server: s, north: newHost(withAgents(t, "ana"), s), south: newHost(withAgents(t, "ben"), s)}
@@ -90,8 +90,8 @@ func (h *host) stateFile() string {
 	return string(text)
 }
 
-// TestInteropOneAgentReplacesNodeOptions: its background process is not the one that other agents get.
-func TestInteropOneAgentReplacesNodeOptions(t *testing.T) {
+// TestInteropOneAgentReplacesNodeOptions_Slow: its background process is not the one that other agents get.
+func TestInteropOneAgentReplacesNodeOptions_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.moveToServer()

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -128,7 +128,7 @@ func (w *shimmedHome) migrate(words ...string) clitest.Result {
 }
 
 // A Goal in Markdown is pinned to 1.2.0 and a journal in format v1 to 2.1.1. Neither release reads what the other needs.
-func TestEachProjectKeepsItsRelease(t *testing.T) {
+func TestEachProjectKeepsItsRelease_Slow(t *testing.T) {
 	t.Parallel()
 	managers := map[string]func(*shimmedHome){"scripts": scriptShims}
 	if fixture.Long() {

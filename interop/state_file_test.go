@@ -25,7 +25,7 @@ func (s *movedGoal) requireCurrentStateFile() {
 	requireTexts(s.t, s.migrate("project").OK(s.t).Text, "already up to date")
 }
 
-func TestLongEachTodoIsShownOnceAfterLoopXsFirstWrite(t *testing.T) {
+func TestEachTodoIsShownOnceAfterLoopXsFirstWrite_Slow(t *testing.T) {
 	t.Parallel()
 	for _, migratedBy := range []string{"this release", "d93e460b"} {
 		s := markdownScene(t)
@@ -50,7 +50,7 @@ func TestLongEachTodoIsShownOnceAfterLoopXsFirstWrite(t *testing.T) {
 }
 
 // Our parser says no without starting LoopX, and LoopX agrees.
-func TestLongAStateFileThatATestedReleaseCannotParseMeansNo(t *testing.T) {
+func TestAStateFileThatATestedReleaseCannotParseMeansNo_Slow(t *testing.T) {
 	t.Parallel()
 	s := &movedGoal{installedGoal: newInstalledGoal(t, newest), search: os.Getenv("PATH")}
 	const end = "<!-- loopx:todo-region-v0 role=agent end -->\n"
@@ -65,7 +65,7 @@ func TestLongAStateFileThatATestedReleaseCannotParseMeansNo(t *testing.T) {
 	}
 }
 
-func TestLongAShortenedStateFile(t *testing.T) {
+func TestAShortenedStateFile_Slow(t *testing.T) {
 	t.Parallel()
 	s, later := markdownScene(t), laterLoopX(t)
 	s.addDoneRows(7)
@@ -109,7 +109,7 @@ func TestLongAShortenedStateFile(t *testing.T) {
 }
 
 // One project folder is synced between two machines, and each migrates it.
-func TestLongAnotherStoreWroteTheStateFile(t *testing.T) {
+func TestAnotherStoreWroteTheStateFile_Slow(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"sqlite", "file"} {
 		c := newClones(t)
@@ -124,7 +124,7 @@ func TestLongAnotherStoreWroteTheStateFile(t *testing.T) {
 	}
 }
 
-func TestLongTheTrialReadsTheStoreBack(t *testing.T) {
+func TestTheTrialReadsTheStoreBack_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
 	d.release, d.path = laterRelease, laterLoopX(t)

@@ -183,7 +183,7 @@ func TestInteropAStopIsNeverMissed(t *testing.T) {
 }
 
 // Later releases send the background process only a part of their decision.
-func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
+func TestAStopIsNotMissedByALaterLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	replaceIn(t, filepath.Join(p.site, "loopx", "control_plane", "work_items", "context_readback.py"),
@@ -198,7 +198,7 @@ func TestLongAStopIsNotMissedByALaterLoopX(t *testing.T) {
 	}
 }
 
-func TestLongALaterLoopXLosesNoTurnAndMissesNoStop(t *testing.T) {
+func TestALaterLoopXLosesNoTurnAndMissesNoStop_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	upgradeToLater(t, p.site)
@@ -239,7 +239,7 @@ func TestLongALaterLoopXLosesNoTurnAndMissesNoStop(t *testing.T) {
 }
 
 // The stop is installed after a command has decided on a turn, and a second command overtakes that one.
-func TestLongALaterLoopXMissesNoStopDuringACommand(t *testing.T) {
+func TestALaterLoopXMissesNoStopDuringACommand_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	upgradeToLater(t, p.site)
@@ -260,7 +260,7 @@ func TestLongALaterLoopXMissesNoStopDuringACommand(t *testing.T) {
 	}
 }
 
-func TestLongALoopXWhoseTurnsCannotBeCheckedIsRefused(t *testing.T) {
+func TestALoopXWhoseTurnsCannotBeCheckedIsRefused_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	for _, file := range []string{"effect_runtime_handlers.ts", "work_items/context_readback.py"} {
@@ -275,7 +275,7 @@ func TestLongALoopXWhoseTurnsCannotBeCheckedIsRefused(t *testing.T) {
 }
 
 // A terminal multiplexer keeps the variables of an exec that has ended.
-func TestLongTheHookOutlivesAnExec(t *testing.T) {
+func TestTheHookOutlivesAnExec_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	p.useHook()
@@ -291,7 +291,7 @@ func TestLongTheHookOutlivesAnExec(t *testing.T) {
 	}
 }
 
-func TestLongASleepingServiceSparesOtherProjects(t *testing.T) {
+func TestASleepingServiceSparesOtherProjects_Slow(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	p.useHook()

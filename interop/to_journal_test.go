@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -41,4 +41,14 @@ func TestInteropToJournal(t *testing.T) {
 			longer.begins(t, g.export())
 		})
 	}
+}
+
+func TestInteropCutoverFromPostgreSQL(t *testing.T) {
+	t.Parallel()
+	h := newHost(newGoal(t, goalV1), newSharedServer(t, "v0"))
+	h.moveToServer()
+	todo := h.asAgent(addTodo("in-the-server")...).OK(t).Str("todo_id")
+	h.execute(cutoverTo("sqlite")...)
+	readBy(t, h.list().Want(t, 0, todo), "sqlite_v0")
+	h.plainLoopX(addTodo("in-the-server")...).Want(t, 0, "replayed", todo)
 }

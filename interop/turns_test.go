@@ -94,9 +94,9 @@ func (c *canary) during(event func(ana, ben turn)) {
 	c.settles(ben, "ben", second)
 }
 
-// TestInteropTurnsOnTwoHosts: whole turns while the link is cut and, in the long form, while the
+// TestInteropTurnsOnTwoHosts_Slow: whole turns while the link is cut and, in the long form, while the
 // service is killed and the Goal moves to PostgreSQL and back.
-func TestInteropTurnsOnTwoHosts(t *testing.T) {
+func TestInteropTurnsOnTwoHosts_Slow(t *testing.T) {
 	t.Parallel()
 	var server *sharedServer
 	if fixture.Long() {

@@ -28,8 +28,8 @@ func TestUsedGoals(t *testing.T) {
 	runJourneys(t, cmp.Or(os.Getenv("USED_SEEDS"), "1,5"), newest, installed.loopx)
 }
 
-// TestLongUsedGoalsWithLaterLoopX takes the same journey with the imitation of LoopX 2.4.
-func TestLongUsedGoalsWithLaterLoopX(t *testing.T) {
+// TestUsedGoalsWithLaterLoopX_Slow takes the same journey with the imitation of LoopX 2.4.
+func TestUsedGoalsWithLaterLoopX_Slow(t *testing.T) {
 	t.Parallel()
 	runJourneys(t, cmp.Or(os.Getenv("USED_SEEDS"), "101-110"), "2.4.1", laterLoopX(t))
 }

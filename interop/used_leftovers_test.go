@@ -82,7 +82,7 @@ func TestValidationCommandOutlivesTheStateFile(t *testing.T) {
 }
 
 // README's command, typed into a terminal, on a home with ten used Goals and a deleted project.
-func TestLongAllUsedGoalsOfAHome(t *testing.T) {
+func TestAllUsedGoalsOfAHome_Slow(t *testing.T) {
 	t.Parallel()
 	owner := newOwner(t, "desk")
 	var all []*usedGoal

@@ -1,4 +1,4 @@
-//go:build interop && compat
+//go:build interop && linux
 
 package interop
 

@@ -135,7 +135,7 @@ func (p *pair) followsAdviceOfStatus() {
 }
 
 // The judge is LoopX, asking for a turn and adding a Todo by the agents' way.
-func TestVerdictOnSharedGoals(t *testing.T) {
+func TestVerdictOnSharedGoals_Slow(t *testing.T) {
 	t.Parallel()
 	for _, way := range []string{"hook", "exec", "neither"} {
 		if way != "hook" && !fixture.Long() {

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -280,7 +280,7 @@ func TestStatusDisturbsNoAgent(t *testing.T) {
 }
 
 // LoopX writes to files with a repeated id, but neither lists them nor plans with them, and they cannot be migrated.
-func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
+func TestPastedRowIsAHoldAndNoFailedCheck_Slow(t *testing.T) {
 	t.Parallel()
 	s := &movedGoal{installedGoal: newInstalledGoal(t, "1.2.0"), search: os.Getenv("PATH")}
 	s.pasteRow()
@@ -300,7 +300,7 @@ func TestPastedRowIsAHoldAndNoFailedCheck(t *testing.T) {
 }
 
 // Outside exec, status gives LoopX a gateway of its own.
-func TestLongStatusAsksLoopXUnderExec(t *testing.T) {
+func TestStatusAsksLoopXUnderExec_Slow(t *testing.T) {
 	t.Parallel()
 	s := newMovedGoal(t, condition{store: "postgresql"})
 	wantLoopXReport(t, s.migrate("status").OK(t), "compatible", "has just passed a dry run")
@@ -308,7 +308,7 @@ func TestLongStatusAsksLoopXUnderExec(t *testing.T) {
 }
 
 // The lock of the state file records its last holder, which is the evidence for loopx_0_5_1_seen and for a writer that died.
-func TestStatusKeepsTheEvidenceInMarkdown(t *testing.T) {
+func TestStatusKeepsTheEvidenceInMarkdown_Slow(t *testing.T) {
 	t.Parallel()
 	s := &movedGoal{installedGoal: newInstalledGoal(t, "1.2.0"), search: os.Getenv("PATH")}
 	wantLoopXReport(t, s.migrate("status").OK(t), "compatible", "has just passed a dry run")

@@ -1,4 +1,4 @@
-//go:build interop
+//go:build interop && linux
 
 package interop
 
@@ -14,7 +14,7 @@ import (
 // A LoopX that adds Todos all the time, before, during and after a migration forward
 // and one back: what it was told is applied is in the surviving store, once and in
 // order, and what it was refused is not.
-func TestInteropWriterAllTheTime(t *testing.T) {
+func TestInteropWriterAllTheTime_Slow(t *testing.T) {
 	t.Parallel()
 	g := newGoal(t, goalV1)
 	before := g.export()

@@ -44,7 +44,7 @@ func effectLines(t *testing.T, args ...string) []string {
 	return slices.Collect(strings.Lines(string(text)))
 }
 
-func TestCase58TargetOnANetworkFilesystem(t *testing.T) {
+func TestCase58TargetOnANetworkFilesystem_Slow(t *testing.T) {
 	for _, kind := range []string{"0x6969", "0xff534d42", "0x01021997", "0x65735546"} {
 		dir := fixture.Case(t, "58-target-on-a-network-filesystem")
 		before := fixture.TreeHash(t, dir)
@@ -176,7 +176,7 @@ func noTemporaryFiles(t *testing.T, dir string) {
 
 // Ctrl-C stops a command at a safe point. It says with 130 what stands, and the same command goes on. What was being
 // read then is not called damaged. Meanwhile status says that the command is running, and proposes no other.
-func TestInterrupted(t *testing.T) {
+func TestInterrupted_Slow(t *testing.T) {
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "import")
 	interrupted(t, goal, 12, "Stopped: the import is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.")
 	runJSON(t, 0, goal.line...)

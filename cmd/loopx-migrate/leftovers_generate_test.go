@@ -1,4 +1,4 @@
-//go:build faultinject
+//go:build leftovers
 
 package main
 
@@ -105,7 +105,7 @@ var wantedLeftovers = []wanted{
 // TestMakeLeftovers writes testdata/leftovers anew, with a program that was built with its
 // fault seam on the day whose leftovers are wanted:
 //
-//	LEFTOVERS_PROGRAM=... go test -tags faultinject -run TestMakeLeftovers ./cmd/loopx-migrate
+//	LEFTOVERS_PROGRAM=... go test -tags faultinject,leftovers -run TestMakeLeftovers ./cmd/loopx-migrate
 func TestMakeLeftovers(t *testing.T) {
 	program := os.Getenv("LEFTOVERS_PROGRAM")
 	if program == "" {

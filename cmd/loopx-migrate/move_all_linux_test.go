@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected(t *testing.T) {
+func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected_Slow(t *testing.T) {
 	t.Parallel()
 	args, trace := strings.Fields(migrateAll+" --yes"), filepath.Join(t.TempDir(), "trace")
 	startWithFaults(newManyGoals(t, 1).With("LM_FAULT_TRACE="+trace), args...).Wait()
