@@ -20,7 +20,7 @@ import (
 // archive runs a verb of LoopX's authority-archive, which must succeed with that status.
 func (g goal) archive(status, verb string, flags ...string) clitest.Result {
 	g.t.Helper()
-	a := testHost(g.t).RunJSON(g.loopxArgv(append([]string{"authority-archive", verb}, flags...)...)...).OK(g.t)
+	a := runLoopX(g.t, g.loopxArgv(append([]string{"authority-archive", verb}, flags...)...)).OK(g.t)
 	if a.Str("status") != status {
 		g.t.Fatalf("%q answered %q, want %q: %s", a.Argv, a.Str("status"), status, a.Text)
 	}
@@ -147,7 +147,7 @@ func TestInteropTamperedArchives_Slow(t *testing.T) {
 			clitest.Must(t, err)
 		}
 		clitest.Must(t, os.WriteFile(path, content, 0o600))
-		a := testHost(t).RunJSON(g.loopxArgv("authority-archive", "verify", "--archive", path)...)
+		a := runLoopX(t, g.loopxArgv("authority-archive", "verify", "--archive", path))
 		if a.Exit != c.Exit || a.Str("status") != c.Status || a.Str("reason") != c.Reason {
 			t.Errorf("%s: the fixture says %d %s %q: %s", c.Case, c.Exit, c.Status, c.Reason, a.Text)
 		}

@@ -65,8 +65,8 @@ func (u user) works(w *worker, scripts ...string) (failed []string) {
 
 func (g goal) backupState() string {
 	g.t.Helper()
-	testHost(g.t).RunJSON(g.loopxArgv("sync-global")...).OK(g.t)
-	return testHost(g.t).RunJSON(g.loopxArgv("backup-state", "--project", filepath.Join(g.root, "project"), "--output-dir", g.t.TempDir(), "--execute")...).OK(g.t).Str("archive_path")
+	runLoopX(g.t, g.loopxArgv("sync-global")).OK(g.t)
+	return runLoopX(g.t, g.loopxArgv("backup-state", "--project", filepath.Join(g.root, "project"), "--output-dir", g.t.TempDir(), "--execute")).OK(g.t).Str("archive_path")
 }
 
 // TestInteropRestore_Slow restores each kind of Goal from LoopX's own files in another home and project

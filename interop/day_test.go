@@ -67,7 +67,7 @@ func (w *worker) works(script string) []clitest.Result {
 		case marked("reads"):
 			loopx = installed.loopx
 		}
-		a := testHost(w.t).RunJSON(w.releaseArgv(loopx, w.filledIn(line[equals+1:])...)...)
+		a := runLoopX(w.t, w.releaseArgv(loopx, w.filledIn(line[equals+1:])...))
 		if marked("refused") != (a.Exit != 0) {
 			w.t.Errorf("%q ended with %d: %s", a.Argv, a.Exit, a.Text)
 		}

@@ -28,7 +28,7 @@ func upgraded(t *testing.T, name string) goal {
 
 func (g goal) upgrade() {
 	g.t.Helper()
-	if a := testHost(g.t).RunJSON(g.loopxArgv("authority-archive", "upgrade", "--execute")...).OK(g.t); a.Str("status") != "upgraded" {
+	if a := runLoopX(g.t, g.loopxArgv("authority-archive", "upgrade", "--execute")).OK(g.t); a.Str("status") != "upgraded" {
 		g.t.Fatalf("LoopX's upgrade\n%s", a)
 	}
 }

@@ -68,7 +68,7 @@ func TestDayWithTheHook_Slow(t *testing.T) {
 	user := newHost(w.goal, nil)
 	user.release, _ = privateLoopX(t)
 	// TMPDIR and the mark keep the background processes within the test.
-	user.agent = []string{"env", "-i", "HOME=" + user.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + user.home, runMark + "=" + installed.mark}
+	user.agent = []string{"env", "-i", "HOME=" + user.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR=" + user.home, runMark + "=" + installed.mark}
 	want := user.hookedLives(w, func() {}, func() {})
 	nextMorning := func(t *testing.T) *host {
 		h := *user
@@ -131,7 +131,7 @@ func TestDashboardWithTheHook_Slow(t *testing.T) {
 	clitest.Must(t, err)
 	_, port, _ := strings.Cut(free.Addr().String(), ":")
 	clitest.Must(t, free.Close())
-	dashboard := testHost(t).Start("env", "-i", "HOME="+u.Home, "PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR="+u.Home, runMark+"="+installed.mark,
+	dashboard := testHost(t).Start("env", "-i", "HOME="+u.Home, "PATH="+os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR="+u.Home, runMark+"="+installed.mark,
 		u.loopxProgram, "serve-status", "--port", port, "--scan-root", t.TempDir())
 	dashboard.AwaitText("Serving LoopX status")
 	feed := func() string {

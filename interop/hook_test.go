@@ -61,7 +61,7 @@ func (u plainUser) plainLoopX(c user, goal, command string, flags ...string) cli
 	if goal != "" {
 		flags = append(flags, "--goal-id", goal)
 	}
-	return c.RunJSON(slices.Concat([]string{"env", "-i", "HOME=" + u.Home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + u.Home,
+	return c.RunJSON(slices.Concat([]string{"env", "-i", "HOME=" + u.Home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR=" + u.Home,
 		runMark + "=" + installed.mark, u.loopxProgram, "--format", "json"}, strings.Fields(command), flags)...)
 }
 
@@ -244,7 +244,7 @@ func TestPlainLoopXOnPostgreSQL_Slow(t *testing.T) {
 	t.Parallel()
 	h := newHost(bootstrapped(t, installed.loopx), newSharedServer(t, "v0"))
 	h.release, _ = privateLoopX(t)
-	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", "TMPDIR=" + h.home, runMark + "=" + installed.mark}
+	h.agent = []string{"env", "-i", "HOME=" + h.home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR=" + h.home, runMark + "=" + installed.mark}
 	clitest.Must(t, os.WriteFile(filepath.Join(h.home, ".pgpass"), []byte("*:*:*:*:"+h.server.Password()+"\n"), 0o600))
 	h.start(h.connected(h.server.agents, "--output=json", "--loopx", h.release, "hook", "--yes")).WaitJSON().OK(t)
 	if settings, err := os.ReadFile(filepath.Join(h.home, ".local", "state", "loopx-migrate", "plain", "gateway.json")); err != nil || strings.Contains(string(settings), h.server.Password()) {

@@ -4,21 +4,18 @@ package interop
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
 const (
@@ -157,7 +154,7 @@ func (g goal) loopxArgv(words ...string) []string {
 func (g goal) loopx(group, verb string, flags ...string) clitest.Result {
 	g.t.Helper()
 	words := append([]string{group, verb, "--goal-id", goalID}, flags...)
-	return testHost(g.t).RunJSON(g.loopxArgv(words...)...)
+	return runLoopX(g.t, g.loopxArgv(words...))
 }
 
 func (g goal) list() clitest.Result { g.t.Helper(); return g.loopx("todo", "list") }
@@ -175,7 +172,7 @@ func (g goal) addArgv(operation string) []string {
 
 func (g goal) add(operation string) clitest.Result {
 	g.t.Helper()
-	return testHost(g.t).RunJSON(g.addArgv(operation)...)
+	return runLoopX(g.t, g.addArgv(operation))
 }
 
 // acquire takes the lease of a Todo under a key of the same name.
@@ -190,15 +187,5 @@ func (g goal) lease(verb, todo, version string) clitest.Result {
 	return g.loopx("task-lease", verb, "--todo-id", todo, "--owner", "agent-north", "--idempotency-key", "key-of-"+todo, "--expected-version", version)
 }
 
-// sessions has one session for each LoopX, which all Goals share as those of a machine do.
-var sessions = struct {
-	sync.Mutex
-	byPath map[string]*loopx.Session
-}{byPath: map[string]*loopx.Session{}}
-
-func closeSessions() (err error) {
-	for _, s := range sessions.byPath {
-		err = errors.Join(err, s.Close())
-	}
-	return err
-}
+// compileCache spares a new background process in an emptied environment the compilation of LoopX.
+func compileCache() string { return "NODE_COMPILE_CACHE=" + os.Getenv("NODE_COMPILE_CACHE") }

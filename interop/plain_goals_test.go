@@ -31,9 +31,9 @@ func bootstrapped(t testing.TB, loopx string, flags ...string) goal {
 	g := goal{t, filepath.Join(root, "goal"), fixture.SHA256([]byte(goalID))}
 	clitest.Must(t, os.MkdirAll(filepath.Join(g.root, "project"), 0o700))
 	clitest.Must(t, os.MkdirAll(g.runtime(), 0o700))
-	testHost(t).RunJSON(append([]string{loopx, "--runtime-root", g.runtime(), "--format", "json", "bootstrap", "--project", filepath.Join(g.root, "project"),
-		"--goal-id", goalID, "--objective", "Ship it", "--no-global-sync"}, flags...)...).OK(t)
-	testHost(t).RunJSON(g.releaseArgv(loopx, "configure-goal", "--registered-agent", "agent-north", "--registered-agent", "agent-south", "--execute")...).OK(t)
+	runLoopX(t, append([]string{loopx, "--runtime-root", g.runtime(), "--format", "json", "bootstrap", "--project", filepath.Join(g.root, "project"),
+		"--goal-id", goalID, "--objective", "Ship it", "--no-global-sync"}, flags...)).OK(t)
+	runLoopX(t, g.releaseArgv(loopx, "configure-goal", "--registered-agent", "agent-north", "--registered-agent", "agent-south", "--execute")).OK(t)
 	return g
 }
 
@@ -64,7 +64,7 @@ func newPlainGoal(t testing.TB, release string) plainGoal {
 // uses runs a command of the earlier release.
 func (g plainGoal) uses(words ...string) clitest.Result {
 	g.t.Helper()
-	return testHost(g.t).RunJSON(g.releaseArgv(g.loopx05, words...)...).OK(g.t)
+	return runLoopX(g.t, g.releaseArgv(g.loopx05, words...)).OK(g.t)
 }
 
 func (g plainGoal) adds(text string) (id string) {

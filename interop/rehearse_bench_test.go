@@ -29,7 +29,7 @@ func smallGoal(b *testing.B) goal {
 		{"register-agent", "--agent-id", "ben", "--execute"},
 		{"todo", "add", "--role", "agent", "--task-class", "advancement_task", "--text", "[P2] Paint the crane"},
 	} {
-		testHost(b).RunJSON(g.releaseArgv(installed.loopx, words...)...).OK(b)
+		runLoopX(b, g.releaseArgv(installed.loopx, words...)).OK(b)
 	}
 	return g
 }

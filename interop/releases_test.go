@@ -51,10 +51,12 @@ func newInstalledGoal(t *testing.T, release string) *installedGoal {
 	root := clitest.TempDir(t)
 	d := &installedGoal{goal: goal{t, root, fixture.SHA256([]byte(goalID))}, todos: map[string]string{}}
 	d.install(release)
-	clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
-	d.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
-	d.ask("register-agent", "--agent-id", "agent-north", "--execute").OK(t)
-	d.ask("handoff-mode", "set", "--mode", "hard_lease").OK(t)
+	prepareOnce(t, "with leases by "+release, root, func() {
+		clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+		d.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
+		d.ask("register-agent", "--agent-id", "agent-north", "--execute").OK(t)
+		d.ask("handoff-mode", "set", "--mode", "hard_lease").OK(t)
+	})
 	d.addTodo().OK(t)
 	return d
 }
@@ -67,7 +69,7 @@ func installedFixture(t *testing.T, name, release string) *installedGoal {
 
 func (d *installedGoal) ask(words ...string) clitest.Result {
 	d.t.Helper()
-	return testHost(d.t).RunJSON(d.releaseArgv(d.path, words...)...)
+	return runLoopX(d.t, d.releaseArgv(d.path, words...))
 }
 
 func (d *installedGoal) addTodo() clitest.Result {

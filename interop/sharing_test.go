@@ -23,7 +23,7 @@ func withAgents(t testing.TB, agents ...string) goal {
 	for _, agent := range agents {
 		line = append(line, "--registered-agent", agent)
 	}
-	testHost(t).RunJSON(g.releaseArgv(installed.loopx, line...)...).OK(t)
+	runLoopX(t, g.releaseArgv(installed.loopx, line...)).OK(t)
 	return g
 }
 

@@ -153,24 +153,7 @@ func (u *usedGoal) install(release, path string) {
 }
 
 func (u *usedGoal) session() *loopx.Session {
-	sessions.Lock()
-	defer sessions.Unlock()
-	if sessions.byPath[u.loopx] == nil {
-		sessions.byPath[u.loopx] = u.newSession("LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")
-	}
-	return cmp.Or(u.underExec, sessions.byPath[u.loopx]).For((&loopx.Installation{}).In(u.Dir))
-}
-
-// newSession runs commands as forks of one Python, which takes a third of the time.
-func (u *usedGoal) newSession(env ...string) *loopx.Session {
-	installation := (&loopx.Installation{Program: u.loopx, Timeout: patience}).In(installed.home)
-	found, err := installation.Find(u.T.Context())
-	clitest.Must(u.T, err)
-	s, err := installation.Session(found, nil)
-	clitest.Must(u.T, err)
-	s.Env = slices.Concat(s.Env, []string{runMark + "=" + installed.mark}, env)
-	s.ShareImports()
-	return s
+	return cmp.Or(u.underExec, sharedSession(u.T, u.loopx)).For((&loopx.Installation{}).In(u.Dir))
 }
 
 // ask runs a command of LoopX on the Goal. LoopX may refuse it, or not know it yet.

@@ -197,7 +197,7 @@ func (j *journey) startExec() *loopx.Session {
 		environment, err = os.ReadFile(file)
 		return err == nil
 	})
-	s := j.newSession(strings.Split(strings.TrimSuffix(string(environment), "\x00"), "\x00")...)
+	s := newSession(j.T, j.loopx, strings.Split(strings.TrimSuffix(string(environment), "\x00"), "\x00")...)
 	j.T.Cleanup(func() { clitest.Must(j.T, errors.Join(s.Close(), input.Close(), agent.Wait())) })
 	return s
 }

@@ -125,7 +125,9 @@ func TestAMoveNamesAGate(t *testing.T) {
 func (c turnCondition) prepare(t *testing.T) (m user, move string) {
 	m = newOwner(t, "desk")
 	m.Env = append(m.Env, "old="+earlier("1.2.0"), "state="+oldStateFile, "root="+filepath.Join(m.Home, ".codex", "loopx"))
-	m.Sh("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
+	prepareOnce(t, "shop", m.Home, func() {
+		m.Sh("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
+	})
 	move = migrates + " --accept loopx_no_turn --owner ops --reason test"
 	if !c.inMarkdown {
 		m.Sh(migrates + " --no-loopx-check && loopx " + addsTodo + "'Buy flour'")

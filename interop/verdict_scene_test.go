@@ -42,8 +42,10 @@ func newMovedGoal(t *testing.T, c condition) *movedGoal {
 	if s.install(newest); c.store == "legacy" {
 		s.install("1.2.0")
 	}
-	clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
-	s.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
+	prepareOnce(t, "empty by "+s.release, root, func() {
+		clitest.Must(t, os.Mkdir(filepath.Join(root, "project"), 0o700))
+		s.ask("bootstrap", "--project", filepath.Join(root, "project"), "--objective", "Ship it").OK(t)
+	})
 	s.addTodo().OK(t)
 	switch c.store {
 	case "legacy": // an aborted migration gives the report something to tell

@@ -231,6 +231,15 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	return out, nil
 }
 
+// Output runs LoopX with any arguments. An error means that it did not run to its end.
+func (s *Session) Output(ctx context.Context, args ...string) (stdout, stderr string, exit int, err error) {
+	out, err := s.run(ctx, args...)
+	if err != nil {
+		return "", "", 0, err
+	}
+	return out.stdout.text.String(), out.stderr.text.String(), out.exit, nil
+}
+
 // execute runs a command in a new process. An error means that it did not start.
 func (s *Session) execute(ctx context.Context, args []string, out *output) error {
 	cmd := s.newCommand(ctx, slices.Concat(s.command, args))

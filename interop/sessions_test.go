@@ -1,0 +1,65 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+)
+
+// sessions has one session for each LoopX, which all Goals share as those of a machine do.
+var sessions = struct {
+	sync.Mutex
+	byPath map[string]*loopx.Session
+}{byPath: map[string]*loopx.Session{}}
+
+func closeSessions() (err error) {
+	for _, s := range sessions.byPath {
+		err = errors.Join(err, s.Close())
+	}
+	return err
+}
+
+// sharedSession uses the same background process as the commands of a testHost.
+func sharedSession(t testing.TB, program string) *loopx.Session {
+	sessions.Lock()
+	defer sessions.Unlock()
+	if sessions.byPath[program] == nil {
+		sessions.byPath[program] = newSession(t, program, append(testHost(t).Env, "LOOPX_EFFECT_RUNTIME_IDLE_MS=600000")...)
+	}
+	return sessions.byPath[program]
+}
+
+// newSession runs commands as forks of one Python, which takes a third of the time.
+func newSession(t testing.TB, program string, env ...string) *loopx.Session {
+	installation := (&loopx.Installation{Program: program, Timeout: patience}).In(installed.home)
+	found, err := installation.Find(t.Context())
+	clitest.Must(t, err)
+	s, err := installation.Session(found, nil)
+	clitest.Must(t, err)
+	s.Env = slices.Concat(s.Env, []string{runMark + "=" + installed.mark}, env)
+	s.ShareImports()
+	return s
+}
+
+// runLoopX runs a command of LoopX that names its Goal by flags. An unchanged release runs as a fork, except in
+// benchmarks. Wrappers and private copies start a new Python, as do the commands of users and hosts.
+func runLoopX(t testing.TB, argv []string) clitest.Result {
+	t.Helper()
+	if _, isBenchmark := t.(*testing.B); isBenchmark || !strings.HasPrefix(argv[0], environmentOf(newest)) {
+		return testHost(t).RunJSON(argv...)
+	}
+	stdout, stderr, exit, err := sharedSession(t, argv[0]).For((&loopx.Installation{}).In(t.TempDir())).Output(context.Background(), argv[1:]...)
+	r := clitest.NewResult(argv, exit, stdout, stderr)
+	if err != nil || r.Fields == nil {
+		t.Fatalf("want a JSON object (%v)\n%s", err, r)
+	}
+	return r
+}
