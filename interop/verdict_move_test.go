@@ -118,7 +118,7 @@ func TestAMoveNamesAGate(t *testing.T) {
 	m, move := turnCondition{inMarkdown: true, script: "$old" + addsUserTodo + "user_gate --global-gate"}.prepare(t)
 	m.Expect(move+" --all", 0, "gives no ordinary turn now")
 	m.Expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "gives no ordinary turn now")
-	m.Expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run": false`)
+	m.Expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run":false`)
 }
 
 // prepare returns the owner of a Goal in this condition, and the command that moves it.
