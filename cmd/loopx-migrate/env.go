@@ -9,8 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -92,9 +92,12 @@ func terminalInput(questions io.Writer) io.Reader {
 // goRunCommand invokes the program again after `go run`, whose temporary executable is deleted when it exits.
 var goRunCommand = []string{"go", "run", "./cmd/loopx-migrate"}
 
+// builtByGoRun matches a path in Go's work directory or in its build cache, which GOCACHE can put anywhere.
+var builtByGoRun = regexp.MustCompile(`/go-build.*/exe/|/[0-9a-f]{64}-d/[^/]+$`)
+
 // invocationPrefix returns the words with which a printed command must begin to run this program.
 func invocationPrefix(arg0 string) []string {
-	if path := filepath.ToSlash(arg0); strings.Contains(path, "/go-build") && (strings.Contains(path, "/exe/") || strings.Contains(path, "-d/")) { // built by go run, or in its cache
+	if builtByGoRun.MatchString(filepath.ToSlash(arg0)) {
 		return goRunCommand
 	}
 	return []string{arg0}

@@ -96,3 +96,15 @@ func anchors(page string) (all []string) {
 	}
 	return all
 }
+
+func TestPrintedCommandsBeginWithGoRunAfterGoRun(t *testing.T) {
+	for path, want := range map[string]string{
+		"/tmp/go-build123/b001/exe/loopx-migrate":                    "go",
+		"/cache/80/" + strings.Repeat("80", 32) + "-d/loopx-migrate": "go",
+		"/opt/a-d/loopx-migrate":                                     "/opt/a-d/loopx-migrate",
+	} {
+		if got := invocationPrefix(path); got[0] != want {
+			t.Errorf("%s prints %q, want it to begin with %s", path, got, want)
+		}
+	}
+}
