@@ -158,7 +158,7 @@ func causeOf(err error) string {
 func truncateName(name string) string {
 	const most = 120
 	if len(name) > most {
-		return name[:most] + "..."
+		return strings.ToValidUTF8(name[:most/3]+"..."+name[len(name)-2*most/3:], "?") // the end names the file
 	}
 	return name
 }
