@@ -13,7 +13,7 @@
 #   make restores      2,000 schedules of backups and restores
 #   make fleet         many Goals on five hosts move while agents are killed and the database fails over
 #   make fleet-cost    count the processes of a fleet migration with real LoopX; needs strace
-#   make platforms     build and vet for PLATFORMS
+#   make platforms     build and vet for PLATFORMS, and vet everything for macOS
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
 #   make test-install  install from an archive and with go install, and run the demos
@@ -32,6 +32,7 @@ GO ?= go
 FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
+TAGS := compat,faultinject,installed,interop,leftovers,live,torture,scale
 
 # The program is pure Go. The race detector alone needs cgo.
 export CGO_ENABLED := 0
@@ -83,9 +84,8 @@ build:
 	$(GO) build ./...
 	$(GO) build -o bin/ ./cmd/...
 
-# Each takes two minutes of a processor where its libraries were not built yet. Tests are for Linux. Of macOS,
-# which is like it, only what is its own is looked at; make dist builds for it.
-# Only the folders with a file for that system hold what vet has not seen.
+# Each takes two minutes of a processor where its libraries were not built yet. On Windows, only the tests of
+# the folders with a file for that system compile.
 PLATFORMS ?= windows/amd64
 platforms:
 	@for platform in $(PLATFORMS); do \
@@ -94,10 +94,10 @@ platforms:
 		$(GO) build ./... && $(GO) vet $$(find . -name "*_$$GOOS.go" -not -path './.*' -printf '%h\n' | sort -u) || exit 1; \
 	done
 	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/lockfile
-	GOOS=darwin GOARCH=arm64 $(GO) vet ./internal/system
+	GOOS=darwin GOARCH=arm64 $(GO) vet -tags $(TAGS) ./...
 
 vet:
-	$(GO) vet -tags compat,faultinject,installed,interop,leftovers,live,torture,scale ./...
+	$(GO) vet -tags $(TAGS) ./...
 
 # The linter includes go vet, so only the build that it does not read is vetted here.
 lint: $(LINT)

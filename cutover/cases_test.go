@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -13,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -75,14 +75,11 @@ func (r *rig) onSmallDisk(size string) {
 	if err := os.Mkdir(mount, 0o700); err != nil {
 		r.Fatal(err)
 	}
-	if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "size="+size); err != nil {
-		r.Skipf("this machine mounts nothing: %v", err)
+	host := clitest.Local(r.T)
+	if mounted := host.Run("mount", "-t", "tmpfs", "-o", "size="+size, "tmpfs", mount); mounted.Exit != 0 {
+		r.Skipf("this machine mounts nothing: %s", mounted.Text)
 	}
-	r.Cleanup(func() {
-		if err := syscall.Unmount(mount, syscall.MNT_DETACH); err != nil {
-			r.Error(err)
-		}
-	})
+	r.Cleanup(func() { host.Run("umount", "-l", mount).OK(r.T) })
 	if err := os.CopyFS(filepath.Join(mount, "runtime"), os.DirFS(r.flow.Place.Root())); err != nil {
 		r.Fatal(err)
 	}

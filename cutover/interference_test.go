@@ -310,3 +310,15 @@ func TestAbortDoesNotInterruptARollbackFromALostTarget(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandResume})
 	r.writableWith(authority.KindFile, commits)
 }
+
+// inTheStall makes the test write a simulated one that calls do behind the fence. An error of do undoes the move.
+func (r *rig) inTheStall(do func() error) {
+	r.flow.Probes = func(arm authority.Kind) fence.Prober {
+		return fence.CommandProbe{By: "model", Arm: string(arm), Clock: time.Now, Run: func(context.Context, []string) ([]byte, error) {
+			if err := do(); err != nil {
+				return nil, err
+			}
+			return []byte(`{"reason_code": "migration_frozen"}`), errors.New("exit status 3")
+		}}
+	}
+}

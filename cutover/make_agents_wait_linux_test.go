@@ -1,13 +1,11 @@
 package cutover_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -16,18 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
-
-// inTheStall makes the test write a simulated one that calls do behind the fence. An error of do undoes the move.
-func (r *rig) inTheStall(do func() error) {
-	r.flow.Probes = func(arm authority.Kind) fence.Prober {
-		return fence.CommandProbe{By: "model", Arm: string(arm), Clock: time.Now, Run: func(context.Context, []string) ([]byte, error) {
-			if err := do(); err != nil {
-				return nil, err
-			}
-			return []byte(`{"reason_code": "migration_frozen"}`), errors.New("exit status 3")
-		}}
-	}
-}
 
 func patientCutover(kind authority.Kind) cutover.Request {
 	return cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: kind}}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // writeFiles makes files below a folder, each with what stands behind its name.
@@ -39,7 +41,7 @@ func TestDefaultRegistry(t *testing.T) {
 		{"two roots", "", []string{"home/.loopx/authority/provider-0.json", earlier}, "two_runtime_roots"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := clitest.TempDir(t)
 			for _, name := range c.there {
 				writeFiles(t, dir, map[string]string{name: "{}"})
 			}

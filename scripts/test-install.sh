@@ -14,7 +14,7 @@ mkdir archive installed home
 
 clone/scripts/dist.sh "$(go env GOHOSTOS)/$(go env GOHOSTARCH)"
 (cd clone/dist && sha256sum -c SHA256SUMS)
-number=$(sed -n 's/^const number = "\(.*\)"/\1/p' clone/internal/build/version.go)
+number=$(sed -n 's/^const releaseNumber = "\(.*\)"/\1/p' clone/internal/build/version.go)
 
 # prints VERSION COMMAND... checks the first line of the command's `version`.
 prints() {
