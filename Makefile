@@ -34,13 +34,11 @@ BENCH ?= .
 TIMEOUT ?= 40m
 TAGS := compat,faultinject,installed,interop,leftovers,live,torture,scale
 
-# The program is pure Go. The race detector alone needs cgo.
-export CGO_ENABLED := 0
+# The program is pure Go. The tests keep Go's default settings, so that they share their build with go run and go test.
+build dist bench: export CGO_ENABLED := 0
 # Without this each process that the race detector watches sleeps a second at its
 # end, and the tests start thousands.
 export GORACE := atexit_sleep_ms=0
-# No path in what is built: another clone, such as that of CI, finds it all in Go's cache.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
 test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400

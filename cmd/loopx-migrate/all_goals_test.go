@@ -134,6 +134,7 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 }
 
 func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
+	t.Parallel()
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
 		for _, command := range []string{"soak start --store ", "canary --store "} {

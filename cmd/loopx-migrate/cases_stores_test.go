@@ -18,6 +18,7 @@ import (
 )
 
 func TestCase28TwoFamiliesOfLocks(t *testing.T) {
+	t.Parallel()
 	for family, hold := range map[string]func(*testing.T, string) (release func()){"kernel": holdKernel, "marker": holdMarker} {
 		t.Run(family, func(t *testing.T) {
 			dir := fixture.Case(t, "28-two-families-of-locks")
@@ -69,6 +70,7 @@ func holdMarker(t *testing.T, state string) func() {
 }
 
 func TestCase52DatabaseOfSomebodyElse(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "52-database-of-somebody-else")
 	g := goalFlags(dir, "sq-own")
 	details := map[string]string{}
@@ -88,6 +90,7 @@ func TestCase52DatabaseOfSomebodyElse(t *testing.T) {
 
 // TestForeignDatabaseInTheWay: whatever stands at LoopX's own place holds a migration there.
 func TestForeignDatabaseInTheWay(t *testing.T) {
+	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v0")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
@@ -108,6 +111,7 @@ func TestForeignDatabaseInTheWay(t *testing.T) {
 }
 
 func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "56-database-copied-without-its-wal")
 	g := goalFlags(dir, "wal-goal")
 	database, other := filepath.Join(dir, "t.db"), filepath.Join(dir, "b.db")
@@ -135,6 +139,7 @@ func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 }
 
 func TestCase59LibraryWithTheWALResetBug(t *testing.T) {
+	t.Parallel()
 	linked := sqlitestore.Version()
 	if !sqlitestore.AdmittedByLoopX(linked.Version) {
 		t.Errorf("LoopX would not open what this build's SQLite %s writes", linked.Version)
@@ -158,6 +163,7 @@ func TestCase59LibraryWithTheWALResetBug(t *testing.T) {
 }
 
 func TestCase75FlagsAfterTheArgument(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "75-flags-after-the-argument")
 	before := fixture.TreeHash(t, dir)
 	g := goalFlags(dir, "flag-goal")
@@ -176,6 +182,7 @@ func TestCase75FlagsAfterTheArgument(t *testing.T) {
 }
 
 func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "77-table-for-people-json-for-machines")
 	g := goalFlags(dir, "tab-goal")
 	if got := run(t, withArgs(g, "inspect")...); got.Exit != 3 || !strings.Contains(got.Stdout, "Markdown files") {
@@ -196,6 +203,7 @@ func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 }
 
 func TestCase79StateInTheNewFolder(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "79-state-in-the-new-folder")
 	before := fixture.TreeHash(t, dir)
 	second, err := os.ReadFile(filepath.Join(dir, "project", ".loopx", "goals", "two-homes", "ACTIVE_GOAL_STATE.md"))

@@ -132,6 +132,7 @@ func previewAndExecute(t *testing.T, exit int, args ...string) jsonResult {
 }
 
 func TestCase30FenceWithoutCanonicalHead(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "30-fence-without-canonical-head")
 	before := fixture.TreeHash(t, dir)
 	g := goalFlags(dir, "half-goal")
@@ -147,6 +148,7 @@ func TestCase30FenceWithoutCanonicalHead(t *testing.T) {
 }
 
 func TestCase32RuntimeRootByAnotherName(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "32-runtime-root-by-another-name")
 	makeJournalGoal(t, dir, "root-goal", 5)
 	g := goalFlags(dir, "root-goal")
@@ -173,6 +175,7 @@ func TestCase32RuntimeRootByAnotherName(t *testing.T) {
 }
 
 func TestCase35ShadowCaptureStillOpen(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "35-shadow-capture-still-open")
 	makeJournalGoal(t, dir, "out-goal", 5)
 	before := fixture.TreeHash(t, dir)
@@ -195,6 +198,7 @@ func TestCase35ShadowCaptureStillOpen(t *testing.T) {
 }
 
 func TestCase36JournalGoodBaseline(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "36-journal-good-baseline")
 	g := goalFlags(dir, "j-good")
 	seen := runJSON(t, 3, withArgs(g, "inspect")...) // no freeze could begin: LoopX does not take this journal for the authority
@@ -261,6 +265,7 @@ func sameJSON(t *testing.T, a, b []byte) bool {
 }
 
 func TestCase38JournalLineageBrokenNineWays(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "38-journal-lineage-broken-nine-ways")
 	before := fixture.TreeHash(t, dir)
 	details := map[string]string{}
@@ -284,6 +289,7 @@ func TestCase38JournalLineageBrokenNineWays(t *testing.T) {
 }
 
 func TestCase40JournalOfTheNextFormat(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "40-journal-of-the-next-format")
 	seen := runJSON(t, 3, withArgs(goalFlags(dir, "j-v1"), "inspect")...)
 	if s := seen.Facts.Stores[0]; s.Format != "file-v1" || s.Transactions != 2 || !s.Verified {
@@ -293,6 +299,7 @@ func TestCase40JournalOfTheNextFormat(t *testing.T) {
 
 // TestCasesOfOddSpellings: journals that LoopX reads and other readers stumble over.
 func TestCasesOfOddSpellings(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, goal, finding string }{
 		{"41-keys-that-look-like-integers", "j-int", ""},
 		{"43-numbers-in-three-languages", "j-num", authority.FindingInexactInteger},
@@ -319,6 +326,7 @@ func TestCasesOfOddSpellings(t *testing.T) {
 }
 
 func TestCase49HeadOfAnOlderContract(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "49-head-of-an-older-contract")
 	old := runJSON(t, 3, withArgs(goalFlags(dir, "j-old"), "inspect")...)
 	if len(old.Facts.Holds) != 1 || old.ReasonCode != "journal_not_authority" || !strings.Contains(old.Next.Need, "journal_not_authority") {

@@ -60,6 +60,7 @@ func exportOfThree(t *testing.T, flow *cutover.Flow, to side.Ref) func() error {
 }
 
 func TestExportToAFullDiskIsUnfinished(t *testing.T) {
+	t.Parallel()
 	for _, url := range []string{"sqlite:" + filepath.Join(t.TempDir(), "goal.db"), "file:" + filepath.Join(t.TempDir(), "goal.json")} {
 		flow := &cutover.Flow{Stores: diskFills{store.Opener{}}}
 		export := exportOfThree(t, flow, storeAt(t, url))
@@ -74,6 +75,7 @@ func TestExportToAFullDiskIsUnfinished(t *testing.T) {
 }
 
 func TestProgressOfAnExportCountsPublishes(t *testing.T) {
+	t.Parallel()
 	server, signs := nokvtest.New(t), 0
 	flow := &cutover.Flow{Stores: store.Opener{}, Watch: func(p side.Progress) {
 		if p.Act != "copy" {

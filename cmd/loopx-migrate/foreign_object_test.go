@@ -83,6 +83,7 @@ func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
 }
 
 func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
+	t.Parallel()
 	dir := fixture.Case(t, "62-restored-database-incarnation")
 	writeFence(t, dir, "pg-res")
 	g := goalFlags(dir, "pg-res")

@@ -32,6 +32,7 @@ func waitForOpen(t *testing.T, path string) (wait func()) {
 // A command that held a grant when it began and waits for the lock, while the command that
 // holds the lock withdraws that grant: it is denied, and not one byte of the Goal changes.
 func TestGrantWithdrawnWhileACommandWaits_Slow(t *testing.T) {
+	t.Parallel()
 	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	root := osUser{}
 	h.previewAndExecute(ada, "grant", bob.principal())

@@ -13,6 +13,7 @@ import (
 
 // Every command is under one task, its help fits, and its example is a line that can be run.
 func TestHelp(t *testing.T) {
+	t.Parallel()
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	fitsOneScreen(t, "--help", helpText(program, nil))
 	fits(t, "commands", helpText(program, []string{commandsTopic}))

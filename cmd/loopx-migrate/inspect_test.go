@@ -44,6 +44,7 @@ func TestInspectAgreesWithItsLine(t *testing.T) {
 
 // What the registry says against a migration is said by the inspection, before anything is fenced.
 func TestRegistryHoldsBeforehand(t *testing.T) {
+	t.Parallel()
 	for reason, change := range map[string][2]string{
 		"remote_authority":   {`"id": "demo-small"`, `"remote_authority": {"host": "b"}, "id": "demo-small"`},
 		"state_file_outside": {`".codex/goals/demo-small/ACTIVE_GOAL_STATE.md"`, `"../outside.md"`},

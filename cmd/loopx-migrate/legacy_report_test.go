@@ -11,6 +11,7 @@ import (
 // A Goal without a store has evidence too: behind the fence and after an abort. The texts
 // of its files are looked for, and so those without its files have none.
 func TestReportOfLegacyFiles_Slow(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		reason string
 		exit   int
@@ -56,6 +57,7 @@ func TestReportOfLegacyFiles_Slow(t *testing.T) {
 
 // A state file that cannot be read behind the fence is no proof either.
 func TestReportOfUnreadableFiles(t *testing.T) {
+	t.Parallel()
 	g, state := legacyGoal(t)
 	previewAndExecute(t, 0, withArgs(g, "freeze", "--to", "sqlite:", "--writers-stopped", "--accept", "loopx_0_5_1_seen:demo-small", "--owner", "ops", "--reason", "upgraded")...)
 	if err := errors.Join(os.Remove(state), os.Mkdir(state, 0o700)); err != nil {

@@ -34,6 +34,7 @@ func shownCommands(t *testing.T, section string) (commands []string) {
 }
 
 func TestManualShowsValidCommands(t *testing.T) {
+	t.Parallel()
 	pages, err := filepath.Glob(filepath.Join(fixture.Root(t), "docs", "*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
@@ -53,6 +54,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 // The task pages are followed in a shell, in the project's directory. --yes and flags stand in
 // for the answers to --confirm.
 func TestManualTasks_Slow(t *testing.T) {
+	t.Parallel()
 	const legacyAnswers = " --writers-stopped --handoff-mode hard_lease --accept lease_expired_still_active --accept loopx_0_5_1_seen --reason upgraded"
 	for _, task := range []struct {
 		goal, answers, endsIn string
@@ -102,6 +104,7 @@ func TestManualTasks_Slow(t *testing.T) {
 
 // Messages, comments and ladder claims name pages of the manual.
 func TestNamedPagesExist(t *testing.T) {
+	t.Parallel()
 	root, page := os.DirFS(fixture.Root(t)), regexp.MustCompile(`\bdocs/[a-z/-]+\.md\b`)
 	err := fs.WalkDir(root, ".", func(path string, entry fs.DirEntry, err error) error {
 		switch {

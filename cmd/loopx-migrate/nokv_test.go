@@ -88,6 +88,7 @@ func (u nokvUser) digest(url string) string {
 
 // TestHistoryThroughNoKV goes from a journal through NoKV into SQLite and into a journal again.
 func TestHistoryThroughNoKV(t *testing.T) {
+	t.Parallel()
 	u, dir := newNokvUser(t, nokvtest.New(t)), t.TempDir()
 	first := "file:" + fixture.Copy(t, "file-v1-small/store") + "/"
 	database, last := "sqlite:"+filepath.Join(dir, "goal.db"), "file:"+filepath.Join(dir, "again", "goal.json")
@@ -119,6 +120,7 @@ func TestHistoryThroughNoKV(t *testing.T) {
 // TestExportToNoKVKilled_Slow kills the program at each request that it has for NoKV, and after each publish. The
 // same line, started again, ends with one history; until then no reader takes what stands there.
 func TestExportToNoKVKilled_Slow(t *testing.T) {
+	t.Parallel()
 	const rows = 2
 	dir, server, at := t.TempDir(), nokvtest.New(t), nokvstore.Path("harbour", nokvGoal)
 	journal, _ := fixture.FileV0(t, dir, nokvGoal, fixture.History(1, rows, 1, 10))
@@ -162,6 +164,7 @@ func TestExportToNoKVKilled_Slow(t *testing.T) {
 
 // Whichever request fails, an export says that nothing was changed exactly when it has published nothing.
 func TestExportThatLosesNoKV_Slow(t *testing.T) {
+	t.Parallel()
 	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
 	exits := map[int]bool{}
 	for request := 1; ; request++ {
@@ -189,6 +192,7 @@ func TestExportThatLosesNoKV_Slow(t *testing.T) {
 }
 
 func TestNoKVAdviceFitsTheCase(t *testing.T) {
+	t.Parallel()
 	server := nokvtest.New(t)
 	u := newNokvUser(t, server)
 	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
@@ -208,6 +212,7 @@ func TestNoKVAdviceFitsTheCase(t *testing.T) {
 
 // TestInspectSaysWhatFitsIntoNoKV: what fits is exported, and the document has the length that was named.
 func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
+	t.Parallel()
 	server := nokvtest.New(t)
 	root := fixture.ShortCopy(t, "goal-file-v1")
 	flags := []string{"--output=json", "--goal-id=harbour-crane", "--runtime-root=" + filepath.Join(root, "runtime"), "--tenant=harbour", "--nokv-config=" + server.Config(t)}
@@ -238,6 +243,7 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 // TestRehearsalWithNoKV_Slow: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
 func TestRehearsalWithNoKV_Slow(t *testing.T) {
+	t.Parallel()
 	root, program := fixture.ShortCopy(t, "goal-file-v1"), builtProgram(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
 		return append([]string{"--output=json", "--goal-id=harbour-crane", "--tenant=harbour", "--runtime-root=" + filepath.Join(root, "runtime"), "--nokv-config=" + server.Config(t)}, words...)
@@ -304,6 +310,7 @@ func tooLongForNoKV(t *testing.T, runtime string) authority.Cursor {
 
 // TestNoKVIsNoAuthority: whoever could move a Goal there is refused before anything is done.
 func TestNoKVIsNoAuthority(t *testing.T) {
+	t.Parallel()
 	u := newNokvUser(t, nokvtest.New(t))
 	root := fixture.ShortCopy(t, "goal-file-v1")
 	before := fixture.TreeHash(t, root)

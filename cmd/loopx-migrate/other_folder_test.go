@@ -15,6 +15,7 @@ import (
 // A line that a preview printed is run in another folder, where there is a Goal of the same name: a copy, or
 // another project's. That one was not previewed.
 func TestPreviewedForAnotherFolder(t *testing.T) {
+	t.Parallel()
 	accepted := []string{"--writers-stopped", "--handoff-mode=hard_lease", "--accept=lease_expired_still_active", "--accept=loopx_0_5_1_seen", "--owner=ops", "--reason=known"}
 	for name, c := range map[string]struct {
 		fixture, goal string
@@ -45,6 +46,7 @@ func TestPreviewedForAnotherFolder(t *testing.T) {
 
 // Nor is SQL run on another database than the one that it was previewed for, as whoever it is run.
 func TestPreviewedForAnotherDatabase(t *testing.T) {
+	t.Parallel()
 	plan, ran := pgstore.UninstallPlan(), 0
 	administer := func(server string, r cutover.Request) (*answer.Answer, error) {
 		e := newEnv("loopx-migrate", io.Discard, io.Discard)

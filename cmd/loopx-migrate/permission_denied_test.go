@@ -16,6 +16,7 @@ import (
 // else, also those that work beside a migration. A denial of a fresh operation is stored
 // once; the same again adds not one byte.
 func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a folder away")
 	}
@@ -55,6 +56,7 @@ func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
 // A role of the database server holds a grant: who it is says the server, and not the
 // command line.
 func TestDatabaseRoleAsPrincipal(t *testing.T) {
+	t.Parallel()
 	db := pgtest.New(t)
 	role := db.Role(t, "ops")
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity(), Operators: []string{role}})
@@ -91,6 +93,7 @@ func TestDatabaseRoleAsPrincipal(t *testing.T) {
 
 // The identity of a database is rotated once: the same line again says that it was.
 func TestRotatedOnce(t *testing.T) {
+	t.Parallel()
 	db := pgtest.New(t)
 	_, err := pgstore.Install(t.Context(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
 	if err != nil {
@@ -111,6 +114,7 @@ func TestRotatedOnce(t *testing.T) {
 
 // Roles are bound by the line that the preview printed, also to a tenant with a comma in its name.
 func TestBoundByTheCommandLine(t *testing.T) {
+	t.Parallel()
 	db := pgtest.New(t)
 	role := db.Role(t, "ops")
 	server := "--postgres=" + db.Cluster.Cluster.URL(db.Name, pgtest.Admin)

@@ -57,6 +57,7 @@ func TestREADMECommands(t *testing.T) {
 
 // Every link of the documentation to a file, or to a heading of a page, leads there.
 func TestDocumentationLinks(t *testing.T) {
+	t.Parallel()
 	root := fixture.Root(t)
 	pages := []string{filepath.Join(root, "README.md")}
 	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
@@ -98,6 +99,7 @@ func anchors(page string) (all []string) {
 }
 
 func TestPrintedCommandsBeginWithGoRunAfterGoRun(t *testing.T) {
+	t.Parallel()
 	for path, want := range map[string]string{
 		"/tmp/go-build123/b001/exe/loopx-migrate":                    "go",
 		"/cache/80/" + strings.Repeat("80", 32) + "-d/loopx-migrate": "go",

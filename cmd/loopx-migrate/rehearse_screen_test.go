@@ -12,6 +12,7 @@ import (
 )
 
 func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
+	t.Parallel()
 	program, out := builtProgram(t), filepath.Join(t.TempDir(), "result.json")
 	words := withArgs(goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane"), "--output=json", "rehearse", "--operations=1", "--out", out)
 	printed := runProgramJSON(t, program, 0, words...).Next.Argv
@@ -25,6 +26,7 @@ func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
 }
 
 func TestCutoverAfterARehearsal(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		from, to            authority.Kind
 		measured, predicted int64

@@ -90,6 +90,7 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 // A promotion that would take too long is refused, so that its arm ends before the work. Nothing
 // differs, and the result says from which step on nothing was checked.
 func TestRehearseNotBroughtToItsEnd_Slow(t *testing.T) {
+	t.Parallel()
 	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
@@ -190,6 +191,7 @@ func TestRehearsePointedAtProduction(t *testing.T) {
 
 // The witness and the import name the same projection of legacy files.
 func TestTheWitnessComparesThroughTheDeclaredProjection(t *testing.T) {
+	t.Parallel()
 	if witness.FilesProjection != legacy.CompatibleName {
 		t.Errorf("%s and %s", witness.FilesProjection, legacy.CompatibleName)
 	}

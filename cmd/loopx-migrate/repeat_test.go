@@ -25,6 +25,7 @@ func repeat(t *testing.T, args ...string) {
 }
 
 func TestEveryOperationIsReplayedOrAnException_Slow(t *testing.T) {
+	t.Parallel()
 	// These need a scene of their own: heads.txtar, prune.txtar, and the tests of packages cutover and transfer.
 	covered := []string{"upgrade-head", "rebind", "prune", "resume", "adopt"}
 	b := fixture.NewBakery(t, fixture.BakeryState)
@@ -69,6 +70,7 @@ func joinedBakery(t *testing.T) fixture.Bakery {
 }
 
 func TestRepeatedLeaveFindsItsGoal(t *testing.T) {
+	t.Parallel()
 	b := joinedBakery(t)
 	line := runJSON(t, 0, "leave", "--registry="+b.Registry).Next.Argv[2:]
 	runJSON(t, 0, line...)

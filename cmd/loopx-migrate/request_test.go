@@ -37,6 +37,7 @@ func fullRequest(t *testing.T) cutover.Request {
 
 // --yes executes what is printed, so a field that is not spelled would never reach the execution.
 func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
+	t.Parallel()
 	want := fullRequest(t)
 	for command, spelled := range map[string][]string{"restore": {want.Backup}, "export": {"--to", "backup:" + want.Backup}} {
 		if line := request.Spell(cutover.Request{Command: command, Backup: want.Backup}); !slices.Equal(line[1:], spelled) {
@@ -70,6 +71,7 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 
 // The keys are those that release b1effc32 stored, and hand_over.
 func TestFingerprintKeys(t *testing.T) {
+	t.Parallel()
 	r := fullRequest(t)
 	want := map[string]string{"plan": "sha256:00", "place": r.To.Place(), "parity": `3 ["a" "b"] [5]`, "to": "postgresql", "tenant": "acme",
 		"through": "7", "writers_stopped": "true", "without_record": "true", "detach": "true", "take_the_lead": "true", "upgrade_journal": "true",

@@ -69,6 +69,7 @@ func lastCell(lines []string) (text string) {
 }
 
 func TestScreenRules(t *testing.T) {
+	t.Parallel()
 	for text, faulty := range map[string]bool{
 		"shop  SQLite  yes: work_outside_authority":                    true,
 		"│ shop │ Markdown files │ blocked: lock_stuck │":              true,
@@ -119,6 +120,7 @@ func goldenScreens(t *testing.T) map[string]string {
 }
 
 func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
+	t.Parallel()
 	for name, text := range goldenScreens(t) {
 		for _, fault := range screenFaults(text) {
 			t.Errorf("%s: %s", name, fault)
@@ -145,6 +147,7 @@ func contradiction(screen string) string {
 }
 
 func TestNoGoldenScreenContradictsItself(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"BLOCKED: agents cannot work on shop\n  Plain loopx\n  reaches this Goal.", "FROZEN\nAgents can work on shop.",
 		"LIVE\n  Nothing has to be done.\n  Run `loopx-migrate hook --confirm`."} {
 		if contradiction(text) == "" {
@@ -181,6 +184,7 @@ func parsePrintedCommands(text string) (count int, err error) {
 }
 
 func TestEveryCommandOnAGoldenScreenIsParsed(t *testing.T) {
+	t.Parallel()
 	if _, err := parsePrintedCommands("  loopx-migrate restore --confirm -- FILE --postgres URL"); err == nil {
 		t.Error("a flag after -- is not noticed")
 	}

@@ -25,6 +25,7 @@ func plainWords(t testing.TB, where, text string) {
 }
 
 func TestJargonPattern(t *testing.T) {
+	t.Parallel()
 	for text, bad := range map[string]bool{"live on B": true, "retired A damaged": true, "A is gone": true, "B selected": true, "End bound": true,
 		"A store is kept. A lease ends.": false, "Freed 0 B.": false} {
 		if jargon.MatchString(text) != bad {
@@ -34,6 +35,7 @@ func TestJargonPattern(t *testing.T) {
 }
 
 func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
+	t.Parallel()
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	plainWords(t, "--help", helpText(program, nil)+helpText(program, []string{flagsTopic}))
 	for _, command := range program.Commands {

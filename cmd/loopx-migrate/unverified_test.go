@@ -27,6 +27,7 @@ func endsWith(t *testing.T, exit int, reason string, change func(*env), words ..
 }
 
 func TestTestWriteWithoutAnAnswerUndoesTheFreeze(t *testing.T) {
+	t.Parallel()
 	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	mute := func(e *env) {
 		e.probe = func(context.Context, []string) ([]byte, error) { return []byte("Segmentation fault"), nil }
@@ -36,17 +37,20 @@ func TestTestWriteWithoutAnAnswerUndoesTheFreeze(t *testing.T) {
 }
 
 func TestGoalsFailsForAFrozenGoal(t *testing.T) {
+	t.Parallel()
 	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	runJSON(t, 0, withArgs(g, "freeze", "--to", "sqlite", "--yes")...)
 	endsWith(t, 6, "goals_not_live", func(*env) {}, g[0], "goals")
 }
 
 func TestVerifyAgainstAnotherAnchor(t *testing.T) {
+	t.Parallel()
 	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	endsWith(t, 3, "anchor_differs", func(*env) {}, withArgs(g, "verify", "--anchor", "3:"+strings.Repeat("ab", 32), "file:")...)
 }
 
 func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
+	t.Parallel()
 	idle, err := exec.LookPath("true")
 	if err != nil {
 		t.Fatal(err)
@@ -56,6 +60,7 @@ func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
 
 // No lease runs out, so nothing shows that a lost fence stops an agent.
 func TestCanaryWhoseAgentsNeverSleep_Slow(t *testing.T) {
+	t.Parallel()
 	steady := filepath.Join(t.TempDir(), "steady")
 	if err := os.WriteFile(steady, []byte("#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -87,6 +92,7 @@ func (s forgets) Commit(ctx context.Context, r authority.CommitRequest) (authori
 }
 
 func TestRehearsalOfAStoreThatForgets_Slow(t *testing.T) {
+	t.Parallel()
 	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	out := endsWith(t, 4, "rehearsal_failed", func(e *env) { e.stores = forgetful{e.stores} }, withArgs(g, "rehearse", "--operations", "3", "--arms", "sqlite")...)
 	var answer struct {

@@ -21,6 +21,7 @@ func (u *until) Write(text []byte) (int, error) {
 
 // Ctrl-C is how a watch ends: with the exit status of what was seen last, and without another word.
 func TestWatchEndsAsItsLastLook(t *testing.T) {
+	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := goalFlags(dir, "harbour-crane")
 	for _, c := range []struct {
