@@ -62,8 +62,9 @@ with_text = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --excl
 # tests_with_tag names the tests under a build tag, as a pattern: test and test-slow run the others.
 tests_with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r grep -hoE '^func Test[A-Za-z0-9_]+' | sed 's/^func //' | sort -u | paste -sd '|')
 
-# What has goroutines of its own, or shares something between processes.
-CONCURRENT := ./authority/canonical ./bootstrap ./fence ./internal/lockfile ./internal/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
+# The packages whose tests run under the race detector.
+CONCURRENT := ./cmd/... ./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/gateway ./internal/loopx/check \
+	./authority/canonical ./bootstrap ./fence ./internal/lockfile ./internal/faultio ./parity ./rehearsal ./store/filestore ./store/sqlitestore ./store/pgstore ./store/storetest
 
 # The archive for this machine is unpacked in an empty folder and has to run the demo there.
 SYSTEMS ?=
@@ -150,14 +151,9 @@ test-windows test-arm64 test-install:
 test-windows-short:
 	scripts/test-windows.sh --short
 
-# The detector makes everything ten times slower. What compares answers one after the other, in
-# hundreds of reads or on long histories, is left to test and test-slow.
-SEQUENTIAL := ^(TestLoopX|TestAnswersOf|TestDefects|TestDamaged|TestSpellings|TestFormatsHold|TestAppendMakes|TestMovedJournal|TestResume|TestRandomHistories)
-SEQUENTIAL := $(SEQUENTIAL)|^(TestRandomCommitsFind|TestGlanceReads|TestHugeCommit|TestDoctor|TestCases|TestADatabaseThatIsClosed)
-LONG := (documents|capacity|production_size|long_history)
+# Long sequential tests leave this run by fixture.SkipIfShort.
 race: $(GOTESTSUM)
-	CGO_ENABLED=1 $(GOTEST) -race -short \
-		-skip '$(SEQUENTIAL)|^TestConformance/^$(LONG)$$|^TestConformance/./^$(LONG)$$' $(CONCURRENT)
+	CGO_ENABLED=1 $(GOTEST) -race -short $(CONCURRENT)
 
 GOALS ?= 200
 fleet:

@@ -20,6 +20,7 @@ import (
 // that fails halfway leaves what a second attempt needs. The case describes a Goal in Markdown
 // files; this test uses a journal.
 func TestCase69WayBackProvenBeforeTheWayForth(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	t.Run("nowhere to put it", func(t *testing.T) {
 		r := newRig(t, "goal-file-v1")
@@ -106,6 +107,7 @@ func fill(t *testing.T, path string) {
 // Case 71: what the Goal did after the promotion goes back with it, odd values
 // included. The case's Goal is a legacy one; here the journal's.
 func TestCase71CommitsAfterPromotionThenRollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	r.forward()

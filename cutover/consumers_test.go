@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -34,6 +35,7 @@ func (r *rig) after(kind authority.Kind, cursor authority.Cursor) (operations []
 // records that cursor. A state file that lacks commits causes a hold only if LoopX cannot show them
 // later.
 func TestConsumersGoOn_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()

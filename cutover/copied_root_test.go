@@ -82,6 +82,7 @@ func (r *rig) refusesAll(kind hold.Kind, reason string, requests ...cutover.Requ
 // A runtime root is copied at each stage of a migration into the server, and of the rollback. Every
 // command in the copy is told which root is the owner, whether or not the original has continued.
 func TestACopiedRootChangesNothing(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -127,6 +128,7 @@ func TestACopiedRootChangesNothing(t *testing.T) {
 // A copy of the whole disk does not know that it is one. The server does, as soon as the original
 // has made a change there that the copy's record does not know.
 func TestAClonedDiskIsToldByTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -150,6 +152,7 @@ func TestAClonedDiskIsToldByTheServer_Slow(t *testing.T) {
 
 // A copy that is detached lives alone, and the original goes on to the server.
 func TestADetachedCopyLivesAlone_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -174,6 +177,7 @@ func TestADetachedCopyLivesAlone_Slow(t *testing.T) {
 // A Goal that LoopX or an earlier release put into the server has no owner, and its rows have no
 // seals. Once adopted, it can be moved like any other.
 func TestAGoalThatNobodyLeads_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -216,6 +220,7 @@ func (r *rig) inServer(statements ...string) {
 // A dump is restored into a second database, which gets an identity of its own, as the manual says.
 // One command makes a host continue with that database.
 func TestARotatedIdentityIsAdopted_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -258,6 +263,7 @@ func TestARotatedIdentityIsAdopted_Slow(t *testing.T) {
 
 // A clone from before a promotion cannot take the Goal away, even if nothing was committed since.
 func TestACloneOfAnIdleGoalIsToldByTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -274,6 +280,7 @@ func TestACloneOfAnIdleGoalIsToldByTheServer_Slow(t *testing.T) {
 // An earlier release, which recorded no owner, began a migration. The runtime root that finishes it
 // owns the Goal.
 func TestAnEarlierReleasesMigrationIsLed_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -304,6 +311,7 @@ func TestAnEarlierReleasesMigrationIsLed_Slow(t *testing.T) {
 // The owning root is lost after a rollback. Its copy takes ownership, and migrates into the server
 // again.
 func TestTheLeadOfAClosedPlaceIsTaken_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -343,6 +351,7 @@ func TestTheLeadOfAClosedPlaceIsTaken_Slow(t *testing.T) {
 // The owning root is lost for good during a rollback, while the server is fenced or later. A backup
 // of that root takes ownership, connected as the owner of the tables, and recovers the Goal.
 func TestABackupTakesTheLeadOfARollback_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	t.Run("died", func(t *testing.T) {
 		r, c := backupTakesTheLead(t, (*rig).dies)
@@ -408,6 +417,7 @@ func backupTakesTheLead(t *testing.T, rollback func(*rig, cutover.Request)) (r, 
 // A root is copied and both are promoted. Later the copy's database comes to production's place, by a
 // restore of the wrong backup: the same identity, as many commits, and others.
 func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(freezeToSQLite())

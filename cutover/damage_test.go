@@ -119,6 +119,7 @@ func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spo
 }
 
 func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	eachDamage(t, func(r *rig, _, to authority.Kind, how spoiler) {
 		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.spoil(how, r.home(to), damagedRow) })
@@ -137,6 +138,7 @@ func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
 }
 
 func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		r.do(cutoverTo(to))
@@ -147,6 +149,7 @@ func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 }
 
 func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		commits := r.commitsOf(from)
@@ -167,6 +170,7 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 }
 
 func TestDamagedCopyIsGivenUp_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
 		commits := r.commitsOf(from)
@@ -217,6 +221,7 @@ func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
 
 // The damaged row came after the publication, so no other store has it.
 func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		from, to authority.Kind
@@ -240,6 +245,7 @@ func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 
 // LoopX reads a database's head and not its old rows, so the commits after a damaged one are not given up.
 func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.do(cutoverTo(authority.KindSQLite))
@@ -260,6 +266,7 @@ func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
 
 // Status does not read a live Goal in full unasked, but does after a command has met damage, until it is gone.
 func TestStatusRemembersDamage(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.do(cutoverTo(authority.KindSQLite))
@@ -282,6 +289,7 @@ func TestStatusRemembersDamage(t *testing.T) {
 
 // Any byte of a file may be hit, also one that frames the rows.
 func TestAnyDamagedByteOfAFrozenSource_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for seed := range fixture.Scale(uint64(12), 600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -322,6 +330,7 @@ func (r *rig) spoilOnServer(cursor int) {
 }
 
 func TestDamageInPostgreSQL_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const pg = authority.KindPostgreSQL
 	served := func(t *testing.T) *rig {
@@ -368,6 +377,7 @@ func TestDamageInPostgreSQL_Slow(t *testing.T) {
 
 // The files that were kept at the freeze have the imported commit.
 func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
@@ -378,6 +388,7 @@ func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 
 // A kill has come between moving the damaged database away and renaming the rebuilt one.
 func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
@@ -137,6 +138,7 @@ func (r *rig) hasCommits(kind authority.Kind, before []string, a *agent) {
 }
 
 func TestDamagedDatabaseIsRebuiltBesideAWriter_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	eachAgent(t, func(r *rig, start func() (*agent, func())) {
 		r.commits(authority.KindSQLite, "checkpoint", 60) // LoopX replays only the rows since the last one
@@ -173,6 +175,7 @@ func TestDamageWithoutAnotherCopyIsReportedBesideAWriter(t *testing.T) {
 }
 
 func TestDamagedServerIsRebuiltBesideAWriter_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -214,6 +217,7 @@ func (s cancelsOnceFenced) Glance(ctx context.Context, ref side.Ref) (authority.
 }
 
 func TestAnInterruptedRebuildLeavesTheServerOpen_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -172,6 +173,7 @@ func TestSelectorRemovedByHand(t *testing.T) {
 
 // An abort of an interrupted rollback does not take the authority from the store that has it now.
 func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -191,6 +193,7 @@ func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 
 // After a pre-copy to another store is aborted, the earlier migration can still be rolled back.
 func TestGivenUpPreCopyKeepsTheWayBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -275,6 +278,7 @@ func (s unread) Open(ctx context.Context, ref side.Ref) (side.History, error) {
 // A source that was published again, and lost before it was read in full, may have taken commits:
 // giving it up is accepted by name.
 func TestSourceLostAfterItsReturn(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -295,6 +299,7 @@ func TestSourceLostAfterItsReturn(t *testing.T) {
 // A target that was published, and lost before it was read in full, is not given up: the selector
 // names it. Put back, it is continued.
 func TestTargetLostAfterItsPublication(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(freezeToSQLite())
@@ -326,6 +331,7 @@ func (s blind) Glance(ctx context.Context, ref side.Ref) (authority.Glance, erro
 
 // A repair of the manifest waits for LoopX's writers, and changes nothing while they hold a lock.
 func TestMendingWaitsForTheLocks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -71,6 +72,7 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 }
 
 func TestStatusRecordsAPassAndNoFailure(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := registeredRig(t)
 	r.do(cutoverAccepting())
@@ -157,6 +159,7 @@ func TestStatusAsksForATurn(t *testing.T) {
 }
 
 func TestSlowLoopXIsUnknown(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, slow := range []string{"todo", "quota"} {
 		r := registeredRig(t)
@@ -182,6 +185,7 @@ func TestRefusalBehindOurFreezeIsNoFailure(t *testing.T) {
 }
 
 func TestMoveIsFollowedByADryRun(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
 		r := registeredRig(t)

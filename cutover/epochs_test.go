@@ -113,6 +113,7 @@ func (s silent) Seal(ctx context.Context) error {
 // A lease's epoch never falls, also when commits are given up: here with a database that was restored from a backup, whose
 // last leases `status` had seen.
 func TestEpochsAboveThoseOfARewoundTarget_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := wholeRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
@@ -139,6 +140,7 @@ func TestEpochsAboveThoseOfARewoundTarget_Slow(t *testing.T) {
 // Here a journal is restored, grants leases, and then fails verification. The store that the Goal
 // had left is fenced, and takes no write until its epochs are above those of the journal.
 func TestEpochsAboveThoseThatWereGivenUp_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		t.Run(string(kind), func(t *testing.T) {

@@ -230,6 +230,7 @@ func (r *rig) receipts(kind authority.Kind, fixtureName string) {
 }
 
 func TestForwardAndBackRepeatedly_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -164,6 +165,7 @@ func (s *onceFenced) Open(ctx context.Context, ref side.Ref) (side.History, erro
 }
 
 func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -181,6 +183,7 @@ func TestCutoverIsUndoneWhenTheFenceInsideTheSourceLetsACommitThrough(t *testing
 }
 
 func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -194,6 +197,7 @@ func TestCommitThatFailsForAnotherReasonProvesNoFence(t *testing.T) {
 }
 
 func TestRollbackRefusesARetiredStoreThatIsWrittenAfterThePlan(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -214,6 +218,7 @@ func TestRollbackRefusesARetiredStoreThatIsWrittenAfterThePlan(t *testing.T) {
 
 // A resumed rollback has no comparison from before the fence to rely on.
 func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -229,6 +234,7 @@ func TestResumedRollbackPublishesNoCopyWithOtherContent(t *testing.T) {
 }
 
 func TestRollbackStaysOpenWhenAnotherStoreIsSelectedAfterIt(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -245,6 +251,7 @@ func TestRollbackStaysOpenWhenAnotherStoreIsSelectedAfterIt(t *testing.T) {
 
 // Only the digests of the last commits are compared while writers wait for a rollback into PostgreSQL.
 func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -265,6 +272,7 @@ func TestRollbackIntoPostgreSQLIsFrozenWhenTheFullComparisonDiffers(t *testing.T
 }
 
 func TestPromoteDoesNotPublishAStoreAgainThatWasFoundToDiffer(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	commits := r.commitsOf(authority.KindFile)
@@ -284,6 +292,7 @@ func TestPromoteDoesNotPublishAStoreAgainThatWasFoundToDiffer(t *testing.T) {
 
 // A journal has no fence of its own, so a writer with an open handle can still commit to it.
 func TestAbortKeepsAStoreThatTakesACommitAfterThePlan(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -298,6 +307,7 @@ func TestAbortKeepsAStoreThatTakesACommitAfterThePlan(t *testing.T) {
 }
 
 func TestAbortDoesNotInterruptARollbackFromALostTarget(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	commits := r.commitsOf(authority.KindFile)

@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -64,6 +65,7 @@ func (r *rig) headIn(kind authority.Kind) authority.Head {
 }
 
 func TestResumeKeepsTheFormatsOfThePlan(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.installLoopX("1.1.0", "")
@@ -84,6 +86,7 @@ func TestResumeKeepsTheFormatsOfThePlan(t *testing.T) {
 }
 
 func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, c := range []struct{ fixture, release, schema string }{
 		{"promoted-1.2.0", "1.2.0", "v0"}, {"promoted-1.2.0", "1.2.1", "v1"}, {"promoted-1.2.4", "1.2.0", "v0"},
@@ -125,6 +128,7 @@ func TestUnsuitableNodeHoldsTheMove(t *testing.T) {
 }
 
 func TestCheckThatFails(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for body, want := range map[string]string{
 		"sleep 600":                          "did not answer within 50ms",
@@ -148,6 +152,7 @@ func TestCheckThatFails(t *testing.T) {
 }
 
 func TestUnknownTodoFieldTravelsUnchanged(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := wholeRig(t, "promoted-1.2.4")
 	at := r.headIn(authority.KindFile)

@@ -20,6 +20,7 @@ func patientCutover(kind authority.Kind) cutover.Request {
 }
 
 func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	journal := func(t *testing.T) *rig { return newRig(t, "goal-file-v1") }
 	database := func(t *testing.T) *rig { r := journal(t); r.do(patientCutover(authority.KindSQLite)); return r }
@@ -86,6 +87,7 @@ func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
 // The shell represents LoopX's background process. It has found no selector, is busy until after
 // the freeze, and only then opens the journal.
 func TestAReadInFlightFindsTheOldStore(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	const read = `until [ -e "$2" ]; do :; done; i=0; while [ $i -lt 40000 ]; do i=$((i+1)); done; [ -e "$3" ] && [ ! -e "$4" ]`

@@ -22,6 +22,7 @@ import (
 )
 
 func TestFilesToPostgreSQLAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.onServer()
@@ -52,6 +53,7 @@ func TestFilesToPostgreSQLAndBack_Slow(t *testing.T) {
 // In one command: within its budget it goes through; one that grows too long is undone
 // altogether, fence and selector with it.
 func TestFilesCutover(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
@@ -132,6 +134,7 @@ func TestFilesBesideAStore(t *testing.T) {
 // A file that a crash or an editor left: either the freeze refuses, says why and changes
 // nothing, or every Todo that the file names is in the head.
 func TestFilesNothingIsDropped(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	second := "\n## Codex Todo\n\n- [ ] Further\n  <!-- loopx:todo todo_id=todo_further status=open task_class=advancement_task -->\n"
 	for name, c := range map[string]struct {
@@ -229,6 +232,7 @@ func TestCase12Flow(t *testing.T) {
 
 // Each token that LoopX drops is held until it is accepted; the line itself stays.
 func TestCase14Flow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := onCase(t, "14-unknown-and-invalid-metadata", "meta-goal")
 	refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }())
@@ -327,6 +331,7 @@ func TestCase35Flow(t *testing.T) {
 // prose untouched. A stale and an edited file are told apart and repaired, and a current one is
 // left alone. A rollback works from a rendered file too.
 func TestProject(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	project := func() cutover.Result {

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -89,6 +90,7 @@ func TestResumedFreezeIsUndoneWhenALeaseWasTakenBeforeTheWriterFence(t *testing.
 }
 
 func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hold  string
@@ -108,6 +110,7 @@ func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
 }
 
 func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	must(t, os.Mkdir(r.lease("todo_cb537be46f07"), 0o700))
@@ -116,6 +119,7 @@ func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
 }
 
 func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	commits := r.commitsOf(authority.KindSQLite)
@@ -126,6 +130,7 @@ func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 }
 
 func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	r.atFirstOpen(func(ref side.Ref) bool {
@@ -138,6 +143,7 @@ func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
 }
 
 func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 		t.Run(command, func(t *testing.T) {
@@ -162,6 +168,7 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 
 // The archive is from before the kill, and the commit leaves the state as it was: only the cursor shows it.
 func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	r.dies(backToFiles()) // only a resumed rollback saves the target's end before it writes the archive
@@ -185,6 +192,7 @@ func (r *filesRig) projectRequest() (cutover.Request, error) {
 }
 
 func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	execute, err := r.projectRequest()
@@ -198,6 +206,7 @@ func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T)
 }
 
 func TestProjectDropsNoTodoThatWasAddedAfterThePreview(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, beforeTheLock := range []bool{false, true} {
 		r := movedAndChanged(t)
@@ -222,6 +231,7 @@ func TestProjectDropsNoTodoThatWasAddedAfterThePreview(t *testing.T) {
 
 // The commits take no lock of this host, as those of other hosts do not.
 func TestProjectGoesOnWhileAgentsCommit(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := movedAndChanged(t)
 	execute, err := r.projectRequest()
@@ -242,6 +252,7 @@ func TestProjectGoesOnWhileAgentsCommit(t *testing.T) {
 }
 
 func TestProjectLeavesAStateFileAloneThatItMustNotWrite(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for reason, spoil := range map[string]func(r *filesRig){
 		legacy.CodeStateUnreadable: func(r *filesRig) { r.edit(r.state(), "- Nothing yet.", "- Not UTF-8: \xff") },

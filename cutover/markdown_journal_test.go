@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -19,6 +20,7 @@ import (
 // journal is at its default location in format v1, a selector names it, and the second one begins
 // with every row of the first.
 func TestFilesToFileAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	var operations []string
@@ -57,6 +59,7 @@ func TestFilesToFileAndBack_Slow(t *testing.T) {
 // A cutover into a journal that fails during the downtime is undone entirely, and does not block
 // the next. An abort leaves nothing at the journal's location.
 func TestFilesToFileUndone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()
@@ -95,6 +98,7 @@ func TestFilesToFileUndone(t *testing.T) {
 // heeds no lock, is seen when the journal was set aside: nothing is published, and abort gives the Goal back to the journal
 // with that commit in it, the files as they were.
 func TestFilesAndAWriteOnTheJournalBehindTheFence(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	request := freezeFiles()

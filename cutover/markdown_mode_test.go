@@ -47,6 +47,7 @@ func (r *filesRig) rows() (first authority.Transaction, last authority.Head) {
 // TestFilesInModeLegacy: the mode belongs to the plan, nothing else of the head changes with it, and the
 // files keep theirs, there and back twice.
 func TestFilesInModeLegacy(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLegacyModeRig(t)
 	before := r.read(r.state())
@@ -88,6 +89,7 @@ func TestFilesInModeLegacy(t *testing.T) {
 // A handoff mode that was set after the promotion is not rolled back into the files, and that is
 // reported.
 func TestModeSetInTheStore(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()

@@ -163,6 +163,7 @@ func (r *filesRig) readsAs(want authority.Canonical) {
 // There and back with forty changes in between, and there again: the files say what the
 // head said, prose keeps its bytes, and every old receipt is in the second store.
 func TestFilesThereAndBack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	prose := proseOf(r.read(r.state()))
@@ -232,6 +233,7 @@ func without(lines []string, drop ...string) []string {
 // Prose that is written while the store is the authority comes along; an edit that cannot
 // is held, and when it is accepted the edited file is kept in the migration's folder.
 func TestFilesEditedAfterPromotion(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -266,6 +268,7 @@ func TestFilesEditedAfterPromotion(t *testing.T) {
 
 // A rollback that died behind the fence is taken back, with every commit, or finished.
 func TestFilesUndoAndResume(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -336,6 +339,7 @@ func TestFilesRollbackHolds(t *testing.T) {
 // a command that names another state file than the migration began with is refused, and
 // one that names none works on that.
 func TestFilesAreTheSameAllTheWay(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -372,6 +376,7 @@ func TestFilesAreTheSameAllTheWay(t *testing.T) {
 // section of the agents, and what LoopX 0.5 adds at the end of a section goes along the next time.
 // A Todo that was written into the display by hand is named before anything is fenced.
 func TestFilesBackAfterADisplay_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	const end, hand = "<!-- loopx:todo-region-v0 role=agent end -->\n", "- [ ] By hand\n"

@@ -174,6 +174,7 @@ func TestFilesForward(t *testing.T) {
 // An abort from each phase returns the Goal to its files, byte for byte, and removes the selector
 // and the fence. Another program's fence is never lifted.
 func TestFilesAbort(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for steps := range 4 {
 		r := newFilesRig(t)

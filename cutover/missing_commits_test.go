@@ -99,6 +99,7 @@ func (r *rig) cutoverToServer() {
 }
 
 func TestMissingCommitsInLocalStores(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, c := range []struct {
 		kind                authority.Kind
@@ -131,6 +132,7 @@ func TestMissingCommitsInLocalStores(t *testing.T) {
 
 // The quarantined target still has what the older journal lacks.
 func TestOldJournalRestoredAfterARollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	restore := r.backUpFile(r.flow.Place.Journal())
@@ -153,6 +155,7 @@ func TestOldJournalRestoredAfterARollback(t *testing.T) {
 }
 
 func TestDamagedSeenFile_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, migrate := range []func(*rig){(*rig).forward, func(r *rig) { r.onServer(); r.cutoverToServer() }} {
 		r := tinyRig(t)
@@ -165,6 +168,7 @@ func TestDamagedSeenFile_Slow(t *testing.T) {
 }
 
 func TestManifestFolderLaidOverARollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.do(freezeToSQLite())
@@ -187,6 +191,7 @@ func TestManifestFolderLaidOverARollback(t *testing.T) {
 }
 
 func TestRollbackAfterAnAbortedMoveOutOfTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -198,6 +203,7 @@ func TestRollbackAfterAnAbortedMoveOutOfTheServer_Slow(t *testing.T) {
 }
 
 func TestMissingCommitsAfterARotatedIdentity_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r, db := tinyRig(t), pgtest.New(t)
 	r.install(db)
@@ -215,6 +221,7 @@ func TestMissingCommitsAfterARotatedIdentity_Slow(t *testing.T) {
 
 // A host that saw the first migration finds the same commits under other seals.
 func TestMigratingAgainIsNoLoss(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -230,6 +237,7 @@ func TestMigratingAgainIsNoLoss(t *testing.T) {
 
 // A streaming standby stops following. On the primary one Goal takes commits and another is rolled back.
 func TestFailoverToALaggingStandby_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	primary := pgtest.Own(t)
 	busy, back := tinyRig(t), tinyRig(t)

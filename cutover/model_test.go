@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -324,6 +325,7 @@ var requests = []cutover.Request{
 }
 
 func TestEveryPositionLeadsOut_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	met := map[string]bool{}
 	if testing.Short() {
 		t.Skip("the race detector has nothing to find here, and takes a minute for it")

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -65,6 +66,7 @@ const otherPlan = "sha256:000000000000000000000000000000000000000000000000000000
 // A final refusal is an outcome. It is stored before it is returned, and a retry gets it again,
 // with the Goal's current state and the command for a new preview.
 func TestDecidedRefusalsAreStoredAndReplayed(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		prepare func(r *rig)

@@ -21,6 +21,7 @@ const (
 )
 
 func TestPreviewForecastsTheTurn(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const gated = `echo '{"ok":true,"groups":{"operator_gate":[{"goal_id":"'$goal'"}]}}'`
 	for name, c := range map[string]struct {

@@ -91,6 +91,7 @@ func TestFileToPostgreSQLAndBack(t *testing.T) {
 // What an import of a live source left in the server is this migration's own candidate, and causes
 // no hold.
 func TestPreCopyToPostgreSQL_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -107,6 +108,7 @@ func TestPreCopyToPostgreSQL_Slow(t *testing.T) {
 // A row of a candidate in a server that was edited after the comparison is found before the Goal is
 // frozen, and not after agents work there.
 func TestEditedCandidateIsNotPromoted(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -134,6 +136,7 @@ func TestEditedCandidateIsNotPromoted(t *testing.T) {
 }
 
 func TestSQLiteToPostgreSQLAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -149,6 +152,7 @@ func TestSQLiteToPostgreSQLAndBack_Slow(t *testing.T) {
 }
 
 func TestPostgreSQLToSQLiteAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	r.onServer()
@@ -167,6 +171,7 @@ func TestPostgreSQLToSQLiteAndBack_Slow(t *testing.T) {
 }
 
 func TestAbortsAndUndosOnTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -187,6 +192,7 @@ func TestAbortsAndUndosOnTheServer_Slow(t *testing.T) {
 }
 
 func TestServerWithoutTenant(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
 	request := toServer(r, cutover.CommandFreeze)
@@ -197,6 +203,7 @@ func TestServerWithoutTenant(t *testing.T) {
 // A source that was published again stays the authority when the rollback is finished, also
 // where the first try cannot get LoopX's locks: it has taken commits.
 func TestSourceBackFromAServerStaysTheAuthority_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -225,6 +232,7 @@ func TestSourceBackFromAServerStaysTheAuthority_Slow(t *testing.T) {
 }
 
 func TestRollbackHoldsWhatPostgreSQLCannotStore(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()

@@ -53,6 +53,7 @@ func TestPromoteOverwritesNothingThatAppearedAtTheTargetsLocation(t *testing.T) 
 }
 
 func TestJournalIsNotPublishedInAFolderThatGotAnotherIdentity(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	t.Run("before the freeze", func(t *testing.T) {
 		r := tinyRig(t)
@@ -86,6 +87,7 @@ func TestPromoteRefusesATargetOutsideTheRuntimeRoot(t *testing.T) {
 }
 
 func TestAbortWithoutRecordNeedsAFrozenGoalAndItsSource(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	abort := cutover.Request{Command: cutover.CommandAbort, WithoutRecord: true}
 	t.Run("not frozen", func(t *testing.T) {
@@ -167,6 +169,7 @@ func (s wrapsStores) Open(ctx context.Context, ref side.Ref) (side.History, erro
 }
 
 func TestDatabaseThatCannotBeFencedIsNotLeft(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()

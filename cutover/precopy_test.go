@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -80,6 +81,7 @@ func (h wholeRead) Audit(ctx context.Context, from *authority.Bookmark, visit fu
 // The write stall of a rollback reads no history from its beginning, and of the target only what came
 // since it was proved, for every pair of stores whose source is a file.
 func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		forward func(r *rig)
@@ -184,6 +186,7 @@ func (r *rig) atExport(use exportUse, nth int, do func(path string) error) (stop
 // Commits made between the verification of the live target and its pre-copy are copied only after
 // the fence.
 func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -200,6 +203,7 @@ func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
 // An export that does not hold what the target holds stops the rollback, which turns round by
 // itself: the target is as it was, with every commit.
 func TestExportThatDiffersStopsTheRollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		use    exportUse
@@ -238,6 +242,7 @@ func TestExportThatDiffersStopsTheRollback(t *testing.T) {
 
 // One that goes on with a dead run and gets no locks opens the target again.
 func TestRollbackOfADeadRunThatGetsNoLocks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -261,6 +266,7 @@ func TestRollbackOfADeadRunThatGetsNoLocks(t *testing.T) {
 
 // A run that died while it wrote the export left a journal that does not verify. It is made again.
 func TestRollbackOfADeadRunWithATornExport(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -280,6 +286,7 @@ func TestRollbackOfADeadRunWithATornExport(t *testing.T) {
 
 // A rollback that cannot get LoopX's locks is given up, and leaves nothing to finish.
 func TestRollbackThatGetsNoLocks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -312,6 +319,7 @@ func TestRollbackThatGetsNoLocks(t *testing.T) {
 // A store that went out of use is read after writers can continue. No writer waits for that, and
 // nothing stays unfinished if it cannot be read.
 func TestUnreadableStoreOutOfUse(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -358,6 +366,7 @@ func (s awayWhen) Open(ctx context.Context, ref side.Ref) (side.History, error) 
 // A server that becomes unreachable after the source is restored keeps no agent from the source,
 // and the manifest records what it lacks.
 func TestServerAwayAfterTheWayBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

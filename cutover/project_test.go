@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -79,6 +80,7 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 // The state file shows what is committed, also when the Goal has moved to another store since. A
 // commit that it does not show yet is said to be pending.
 func TestDisplayAcrossStores(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -121,6 +123,7 @@ func TestDisplayAcrossStores(t *testing.T) {
 // LoopX adds a Todo with a note of two lines, which it then cannot show: neither its next write nor project can. The
 // refusal names the Todo and what helps.
 func TestProjectNamesWhatNoFileCanShow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -202,6 +205,7 @@ func TestDisplayOfAStoreThatIsGone(t *testing.T) {
 
 // A quick look at a database, which `status` takes thrice, counts only the commits that came since the last one.
 func TestQuickLookCountsWhatIsNew(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	r.forward()

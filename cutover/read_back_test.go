@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -31,6 +32,7 @@ func (r *rig) whenBack(state fence.SelectorState, do func()) (called func() bool
 // What a rollback brought back is read at its place; with another history there it turns round,
 // and the target has the Goal again.
 func TestSourceThatCameBackIsReadBack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, spoil := range map[string]func(r *rig, path string){
 		"a shorter history": func(*rig, string) {},
@@ -66,6 +68,7 @@ func TestSourceThatCameBackIsReadBack(t *testing.T) {
 
 // LoopX may go on with the source as soon as it is published.
 func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -88,6 +91,7 @@ func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
 // A rollback that was killed after the source was published has set aside two stores. The run that
 // finishes it records both.
 func TestFinishedRollbackListsWhatWasSetAside_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, forward := range map[string]func(r *rig){
 		"from sqlite":     (*rig).forward,

@@ -26,6 +26,7 @@ func rehearsed(r *rig, target authority.Kind) *hold.Rehearsed {
 // Each mismatch between the rehearsal and this promotion blocks cutover and promote, with a hold
 // that cannot be accepted.
 func TestOutdatedRehearsals_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	ways := map[string]func(*hold.Rehearsed){
 		"not_passed":      func(g *hold.Rehearsed) { g.Passed = false },
@@ -72,6 +73,7 @@ func TestOutdatedRehearsals_Slow(t *testing.T) {
 // A source that went on since is the one that was rehearsed. Into a server a rehearsal is
 // asked for without a word.
 func TestARehearsedCutover_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -94,6 +96,7 @@ func TestARehearsedCutover_Slow(t *testing.T) {
 
 // Who moves a Goal with a long history names a qualification, or accepts that there is none.
 func TestLongHistoriesAskForAQualification_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	journal := filepath.Dir(r.flow.Place.Journal())

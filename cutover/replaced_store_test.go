@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -33,6 +34,7 @@ func (r *rig) answers(request cutover.Request, kind hold.Kind, want string) {
 }
 
 func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	first := r.printed(cutoverTo(authority.KindSQLite), "first")
@@ -51,6 +53,7 @@ func TestOutcomeEndsWithItsDatabaseFile(t *testing.T) {
 }
 
 func TestOutcomeEndsWithItsServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.onServer()
@@ -76,6 +79,7 @@ func TestOutcomeEndsWithItsServer_Slow(t *testing.T) {
 
 // A database's revision is its identity and a count, so it is the same after a row was rewritten.
 func TestPlanBindsTheHistoryOfADatabase(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, request := range []cutover.Request{cutoverTo(authority.KindFile), onlyRollback(),
 		{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindFile}},
@@ -96,6 +100,7 @@ func TestPlanBindsTheHistoryOfADatabase(t *testing.T) {
 }
 
 func TestResumedFreezeBindsTheHistoryOfADatabase(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()

@@ -30,6 +30,7 @@ var restores = []struct{ older, now string }{
 // printed commands ends in one store that takes writes, and it has every commit that is left
 // anywhere.
 func TestOlderBackupPutBackOnAServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	db := pgtest.New(t)
@@ -226,6 +227,7 @@ func (r *rig) everyCommit(committed []string) {
 // A manifest from before the comparison, restored alone after the promotion, is brought up to date
 // from the stores, so that a rollback is possible again.
 func TestRecordFromBeforeTheComparison(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
@@ -261,6 +263,7 @@ func TestRecordFromBeforeTheComparison(t *testing.T) {
 
 // Without the old store there is nothing that such a record could be brought up to. It ends, and a new migration can begin.
 func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
@@ -287,6 +290,7 @@ func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
 // An unknown or different server says nothing of the old store: the manifest stays, and a rollback
 // remains possible.
 func TestRecordFromBeforeTheComparisonWithoutItsServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()

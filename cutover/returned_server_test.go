@@ -8,12 +8,14 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Other hosts may keep writing to a server that was given up and has come back. That must not keep it open.
 func TestAReturnedServerIsClosedWhileOtherHostsCommit(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r, db := newRig(t, "goal-file-v1"), pgtest.New(t)
 	r.install(db)
 	r.forwardToServer()

@@ -73,6 +73,7 @@ func onlyRollback() cutover.Request { return cutover.Request{Command: cutover.Co
 // rollback, and is dealt with by accepting it: the written-to journal is kept in
 // quarantine, and the one that goes back is rebuilt with the revisions it always had.
 func TestRogueCommitOnTheRetiredJournal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	r.forward()
@@ -171,6 +172,7 @@ func (r *rig) revisions(name string) {
 }
 
 func TestJournalBackAtLoopXsPlace(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -194,6 +196,7 @@ func TestJournalBackAtLoopXsPlace(t *testing.T) {
 // A commit on the frozen journal is named, promote refuses, and abort gives the Goal
 // back with that commit.
 func TestRogueCommitOnTheFrozenJournal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
@@ -223,6 +226,7 @@ func broken(authority.Kind) fence.Prober { return failing{errors.New("no process
 // A rollback that died behind the fence can be taken back: the target is the
 // authority again and takes commits, and a later rollback carries them.
 func TestUndoOfARollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -255,6 +259,7 @@ func (r *rig) write(kind authority.Kind) error {
 }
 
 func TestResumeFinishesARollback(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	r.forward()
@@ -302,6 +307,7 @@ func TestPlanSurvivesACommitAndNotARewrite(t *testing.T) {
 }
 
 func TestCutoverWithinABudget_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
 	to := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}
@@ -360,6 +366,7 @@ func (neverEnds) Probe(ctx context.Context) (manifest.Probe, error) {
 
 // A target that ends before it was promoted was restored from a backup.
 func TestRewoundTargetIsRefused(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})

@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -69,6 +70,7 @@ func (r *rig) log() (said []string) {
 // A command into a server, and one out of it, are retried from a second host, and after the
 // migration folder was lost. Each finds its outcome in the server.
 func TestARetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -100,6 +102,7 @@ func TestARetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
 // and before the folder has it. The same command finishes it. A server that was unreachable gets
 // the outcome with the next command.
 func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -133,6 +136,7 @@ func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
 // A command that changed the Goal in the server and was refused after that has its refusal there: the first one
 // left a candidate to go on with. The second changed nothing there, and has nothing.
 func TestARefusedCommandStandsInTheServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -150,6 +154,7 @@ func TestARefusedCommandStandsInTheServer_Slow(t *testing.T) {
 // A journal that came back from the server takes two commits, and turns out to be another one. The server goes on
 // without them, and refuses a retry of either.
 func TestWhatWasGivenUpIsNotDoneAgain_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	r.onServer()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -73,6 +74,7 @@ var asideEdits = []struct{ name, edit, undo, problem string }{
 }
 
 func TestWhatIsSetAsideOnTheServerIsProved_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rigAt(t, "goal-file-v1", 70)
 	db := r.onServerAsOperator()
@@ -100,6 +102,7 @@ func table(suffix string) string { return "loopx_control_plane.loopx_migrate_qua
 
 // A candidate that was given up is set aside too, and each of several is proved by itself.
 func TestGivenUpCandidatesOnTheServerAreProved_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	db := r.onServerAsOperator()

@@ -115,6 +115,7 @@ func (r *remote) countingStall(trips *atomic.Int64) *pgtest.Network {
 }
 
 func TestRoundTripsInTheStall_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
@@ -137,6 +138,7 @@ func TestRoundTripsInTheStall_Slow(t *testing.T) {
 // Markdown files have no history to pre-copy, so they are copied and compared entirely during the
 // downtime.
 func TestRoundTripsInTheStallFromMarkdown_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := &remote{rig: newFilesRig(t).rig, db: pgtest.New(t)}
 	r.install(r.db)
@@ -279,6 +281,7 @@ func TestSilentConnectionInTheStall_Slow(t *testing.T) {
 }
 
 func TestRollbackNamesTheSessionThatBlocksIt_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRemote(t)
 	r.forwardToServer()
@@ -295,6 +298,7 @@ func TestRollbackNamesTheSessionThatBlocksIt_Slow(t *testing.T) {
 }
 
 func TestDatabaseDefaultsDoNotMatter_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRemote(t)
 	for _, setting := range []string{"datestyle = 'SQL, DMY'", "intervalstyle = sql_standard", "timezone = 'Asia/Kathmandu'", "bytea_output = escape",

@@ -62,6 +62,7 @@ func (r *rig) provesWell() {
 // Forward to a journal and back, with commits on either side; the journal has the
 // revisions that it would have had, had every commit been made in it.
 func TestSQLiteToFileAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
@@ -92,6 +93,7 @@ func TestSQLiteToFileAndBack_Slow(t *testing.T) {
 }
 
 func TestPostgreSQLToFileAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.onServer()
@@ -113,6 +115,7 @@ func TestPostgreSQLToFileAndBack_Slow(t *testing.T) {
 // One command, from a database in a folder that never had a journal: the journal brings
 // the identity of the folder.
 func TestCutoverToFileBringsAnIdentity_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -134,6 +137,7 @@ func TestCutoverToFileBringsAnIdentity_Slow(t *testing.T) {
 // journal is moved away while the target is there, and returns after an abort or a rollback. Any
 // other journal there causes a hold.
 func TestJournalThatStandsThere_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	before := r.text(r.flow.Place.Journal())
@@ -161,6 +165,7 @@ func TestJournalThatStandsThere_Slow(t *testing.T) {
 
 // So it is with a database: LoopX went back to the journal, and left it there.
 func TestDatabaseThatStandsThere_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -226,6 +231,7 @@ func (r *rig) stands(path, text string) {
 // recorded, and before the move. The rollback notices, publishes nothing, and returns the Goal to
 // the journal with that commit in it.
 func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()
@@ -322,6 +328,7 @@ func (l lastLook) Close() error {
 // A journal that would be too long to read back is reported before anything is fenced, in a
 // migration and in a rollback, in format v1 too.
 func TestJournalThatWouldBeTooLong_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := wholeRig(t, "goal-file-v1")
 	r.forward()
@@ -342,6 +349,7 @@ func TestJournalThatWouldBeTooLong_Slow(t *testing.T) {
 // The estimate of how many more commits a rollback allows matches how the journal really grows
 // after one.
 func TestRoomOfTheWayBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		r := newRig(t, name)
@@ -372,6 +380,7 @@ func TestRoomOfTheWayBack_Slow(t *testing.T) {
 // A journal of format v0 comes back in format v1 where that is asked for: with every row, every
 // revision and every receipt.
 func TestJournalComesBackUpgraded_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rigAt(t, "goal-file-v0", 70)
 	before, err := os.Stat(r.flow.Place.Journal())
@@ -405,6 +414,7 @@ func (n nearlyFull) Measure(ref side.Ref, size int64, end authority.Applied, new
 
 // A journal elsewhere takes a copy of a live Goal; its folder keeps the identity it has.
 func TestImportIntoAJournalElsewhere(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	r.forward()

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -39,6 +40,7 @@ func (r *rig) failTwice(first func(side.Ref) bool) {
 }
 
 func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -53,6 +55,7 @@ func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
 }
 
 func TestASecondUndoOfOneRollbackThaws(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()

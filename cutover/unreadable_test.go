@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -45,6 +46,7 @@ func (s *failingStores) Glance(ctx context.Context, ref side.Ref) (authority.Gla
 
 // Wherever a store stops answering, the command says so. It finds no difference, no write and no other authority.
 func TestAStoreThatCannotBeReadNeverDiffers(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	named := []string{"provider_read_unavailable", "selected_store_unreadable"}
 	for name, c := range map[string]struct {

@@ -11,11 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestRollbackLeavesAChangedSelectorAlone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -78,6 +80,7 @@ func TestAbortReadsTheAuthorityBack(t *testing.T) {
 }
 
 func TestRollbackRefusesAnArchiveOfAnotherHistory(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -93,6 +96,7 @@ func TestRollbackRefusesAnArchiveOfAnotherHistory(t *testing.T) {
 }
 
 func TestRollbackRefusesDamagedKeptFiles(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()
@@ -129,6 +133,7 @@ func TestStatusOfAGoalBehindAForeignFence(t *testing.T) {
 }
 
 func TestALeftoverFenceIsLifted(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {

@@ -118,6 +118,7 @@ func onlyRebind() cutover.Request { return cutover.Request{Command: cutover.Comm
 // A head of schema v0 is upgraded in its store, migrated, and bound to its new store by a
 // transaction that names the migration. All of that is repeated for the rollback.
 func TestHeadIsUpgradedMigratedAndRebound(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := coordinated(t, claimedV0())
 	file := r.identity(authority.KindFile)
@@ -166,6 +167,7 @@ func TestHeadIsUpgradedMigratedAndRebound(t *testing.T) {
 
 // The same on a server, whose identity all its Goals share.
 func TestHeadIsReboundOnAServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := coordinated(t, claimedV0())
 	r.onServer()

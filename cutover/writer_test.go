@@ -117,6 +117,7 @@ func writeOnce(place authority.Place, id string) (err error) {
 // A process that commits through LoopX's protocol in every phase of both directions:
 // each of its commits is in the surviving store, or was refused to it.
 func TestAWriterInEveryPhase_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
 	r.flow.LockWait = 30 * time.Second
 	cmd := exec.Command(os.Args[0])

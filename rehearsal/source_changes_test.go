@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -146,6 +147,7 @@ func TestLogsThatNeverRestDoNotPreventTheCopy_Slow(t *testing.T) {
 
 // The last connection that closes a database writes its log into it. That changes files, and nothing that they say.
 func TestADatabaseThatIsClosed_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		edit    string // of a row that was copied, empty for none
 		commits int

@@ -26,12 +26,12 @@ if ! grep -q '"Action":"pass".*"Test":' "$events"; then
     echo 'No test ran.' >&2
     exit 1
 fi
-if grep -q '"Action":"skip".*"Test":' "$events"; then
-    echo 'Skipped tests, by reason:'
-    # A test's last message is why it was skipped.
-    awk 'match($0, /"Package":"[^"]*","Test":"[^"]*"/) { test = substr($0, RSTART, RLENGTH) }
+# A test's last message is why it was skipped.
+skipped=$(awk 'match($0, /"Package":"[^"]*","Test":"[^"]*"/) { test = substr($0, RSTART, RLENGTH) }
         /"Output":" +[^ ]*\.go:[0-9]+: / && !/: WORK=/ { sub(/.*\.go:[0-9]+: /, ""); sub(/\\n"}$/, ""); gsub(/\\/, ""); why[test] = $0; next }
-        /"Action":"skip".*"Test":/ { print why[test] }' "$events" | sort | uniq -c | sort -rn
+        /"Action":"skip".*"Test":/ && why[test] != "left out by -short" { print why[test] }' "$events" | sort | uniq -c | sort -rn)
+if [ -n "$skipped" ]; then
+    printf 'Skipped tests, by reason:\n%s\n' "$skipped"
     echo 'To run them, install PostgreSQL 15 or later, PgBouncer,'
     echo 'Chromium and Python 3, and run as root. On Debian, .ci/run installs all of these.'
     [ -z "${LOOPX_MIGRATE_NO_SKIPS:-}" ]

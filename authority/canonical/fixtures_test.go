@@ -9,19 +9,21 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// fixture is one line of LoopX's answers, read by the naive parser, since
+// example is one line of LoopX's answers, read by the naive parser, since
 // encoding/json loses lone surrogates.
-type fixture struct{ value any }
+type example struct{ value any }
 
-func fixtures(t testing.TB, name string) []fixture {
+func fixtures(t testing.TB, name string) []example {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../testdata/fixtures/canonical", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var lines []fixture
+	var lines []example
 	for line := range bytes.Lines(text) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
@@ -39,14 +41,14 @@ func fixtures(t testing.TB, name string) []fixture {
 }
 
 // text returns a member that is a string, as WTF-8.
-func (f fixture) text(key string) string {
+func (f example) text(key string) string {
 	s, _ := naiveMember(f.value, key).(utf32)
 	return s.wtf8()
 }
 
-func (f fixture) has(key string) bool { return naiveMember(f.value, key) != nil }
+func (f example) has(key string) bool { return naiveMember(f.value, key) != nil }
 
-func (f fixture) texts(key string) []string {
+func (f example) texts(key string) []string {
 	var list []string
 	for _, element := range naiveMember(f.value, key).([]any) {
 		list = append(list, element.(utf32).wtf8())
@@ -55,6 +57,7 @@ func (f fixture) texts(key string) []string {
 }
 
 func TestLoopXDocuments(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range []string{"documents.jsonl", "numbers.jsonl", "strings.jsonl"} {
 		for i, line := range fixtures(t, name) {
 			input := []byte(line.text("input"))
@@ -103,6 +106,7 @@ func checkAnswer(t *testing.T, input, want []byte) {
 }
 
 func TestLoopXNode24Deviations(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for i, line := range fixtures(t, "node24_deviations.jsonl") {
 		got, err := Append(nil, []byte(line.text("input")))
 		if err != nil || string(got) != line.text("correct") {
@@ -112,6 +116,7 @@ func TestLoopXNode24Deviations(t *testing.T) {
 }
 
 func TestLoopXKeyOrder(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, line := range fixtures(t, "key_order.jsonl") {
 		keys := line.texts("keys")
 		if got := slices.SortedFunc(slices.Values(keys), CompareKeys); !slices.Equal(got, line.texts("sorted")) {
@@ -167,6 +172,7 @@ func TestKeyPairs(t *testing.T) {
 }
 
 func TestLoopXIDs(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for i, line := range fixtures(t, "ids.jsonl") {
 		want := naiveMember(line.value, "valid_id").(bool)
 		if got := ValidID(line.text("value")); got != want {
@@ -179,6 +185,7 @@ func TestLoopXIDs(t *testing.T) {
 }
 
 func TestLoopXDeltas(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for i, line := range fixtures(t, "deltas.jsonl") {
 		prev, next := []byte(line.text("previous")), []byte(line.text("next"))
 		prev, err := Append(nil, prev)
@@ -217,6 +224,7 @@ func TestLoopXDeltas(t *testing.T) {
 // TestLoopXDeltaRefusals replays LoopX's damaged histories up to the delta that
 // LoopX refused, which must be refused here in the same words.
 func TestLoopXDeltaRefusals(t *testing.T) {
+	fixture.SkipIfShort(t)
 	folder := "../../testdata/fixtures/malformed"
 	for _, name := range []string{"delta-extra-key", "delta-path-missing-target", "delta-splice-fraction"} {
 		stores, err := filepath.Glob(filepath.Join(folder, "file-v1--"+name, "store", "authority-store-*.json"))

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // grower makes random states and changes them, as naive values.
@@ -89,6 +91,7 @@ func (g grower) changed(value any, depth int) any {
 // TestRandomHistories_Slow walks histories whose every state is printed by the naive
 // reference, and holds everything that works on sequences against it.
 func TestRandomHistories_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for seed := range uint64(60) {
 		g := grower{rand.New(rand.NewPCG(seed, 1))}
 		var root any = g.object(5)

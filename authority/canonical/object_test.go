@@ -3,11 +3,14 @@ package canonical
 import (
 	"bytes"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // TestLoopXObjects: every object that LoopX printed, taken apart at every depth and put
 // together again, is what LoopX printed.
 func TestLoopXObjects(t *testing.T) {
+	fixture.SkipIfShort(t)
 	objects := 0
 	var again func(value []byte) []byte
 	again = func(value []byte) []byte {

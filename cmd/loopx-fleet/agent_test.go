@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // An agent says what it was not told, before it looks at anything.
@@ -43,6 +44,7 @@ func TestAgentSettings(t *testing.T) {
 
 // Only after a preview another machine may speak for a host.
 func TestHostMoved_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	site := ledgertest.New(t, "north")
 	claim, err := site.As(t, "north").Claim(t.Context(), "north", "test")
 	if err != nil {

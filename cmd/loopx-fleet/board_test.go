@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -41,6 +42,7 @@ func runs(ctx context.Context, t *testing.T, site *ledgertest.Site, who string, 
 }
 
 func TestStatus(t *testing.T) {
+	fixture.SkipIfShort(t)
 	site := ledgertest.New(t, "east", "north")
 	site.Fill(t, 400, "0 seconds")
 	exit, out, complaint := runs(t.Context(), t, site, ledgertest.Viewer, "status")

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // The story that a newcomer sees first, with few Goals.
 func TestDemo_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
 	bin := binaries(t)

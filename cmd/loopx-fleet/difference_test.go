@@ -26,6 +26,7 @@ exec -a "$0" "${0%/*}/loopx-migrate" "$@"
 // A Goal whose stores differ stops its wave, and those of the next wave are not touched. The first wave goes back with
 // what was committed there meanwhile.
 func TestADifferenceStopsTheRest_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	pgtest.Server(t) // skips when there are no programs
 	bin := binaries(t)

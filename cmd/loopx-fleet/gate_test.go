@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // The first Goal loses its store while it is watched, and later its receipts, when its wave is long complete.
 func TestADamagedCanaryStopsThePlan_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	o := newOneHostFleet(t, 2)
 	_, err := o.site.Serve()

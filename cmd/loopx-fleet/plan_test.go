@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // person types command lines.
@@ -66,6 +67,7 @@ func (p person) pastes(out string) string {
 }
 
 func TestMistypedPlans_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	ada, _ := people(t, ledgertest.New(t, "north"))
 	for line, want := range map[string]struct {
@@ -107,6 +109,7 @@ func TestMistypedPlans_Slow(t *testing.T) {
 
 // A plan from the first line to the last, with a server that runs and agents that are pretended.
 func TestAWholePlan_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	site := ledgertest.New(t, "north", "south")
 	ada, bob := people(t, site)

@@ -70,6 +70,7 @@ var conditions = []condition{
 
 // Real agents move a Goal for each condition. Every reporter of the fleet must then follow loopx-migrate's answer.
 func TestReportersFollowTheVerdict_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	pgtest.Server(t)
 	// An outage has to last for a minute.

@@ -13,6 +13,7 @@ import (
 
 // The prompt of docs/agents.md is followed without a terminal, on a Goal that has each kind of hold.
 func TestAgentsPage(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(fixture.Root(t), "docs", "agents.md"))
 	if err != nil {

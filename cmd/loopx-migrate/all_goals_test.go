@@ -66,6 +66,7 @@ var overlong = strings.Repeat("long ", 120) + "text"
 const unknownKey = "Paint it\n  <!-- loopx:todo status=open colour=red -->"
 
 func TestAllContinuesAfterAKill_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 15)
 	l.write(3, "legacy", unknownKey)
@@ -101,6 +102,7 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 }
 
 func TestAllStopsAtAFailureAndSharesTheJournalIdentity(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 3)
 	l.expectOutput(3, strings.Replace(migrateAll, "5m", "1ns", 1)+" --yes", `Cannot migrate g00: .*stall_too_long`, `1 failed, 2 ready`)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
@@ -47,6 +48,7 @@ func withTwoGoals(t *testing.T) backupHome {
 }
 
 func TestExportAllMissesNoGoal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const all = "export --all --to backup:../nightly --yes"
 	newBackupHome(t).expectOutput(nil, all, 2, "!preview")
@@ -72,6 +74,7 @@ func TestExportAllMissesNoGoal_Slow(t *testing.T) {
 }
 
 func TestAFolderGivesEachGoalsNewestBackup_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const notes = "project/.loopx/goals/shop/notes.md"
 	desk, laptop := withTwoGoals(t), newBackupHome(t)
@@ -116,6 +119,7 @@ func lastPrintedCommand(t *testing.T, screen []byte) string {
 }
 
 func TestAnIncompleteBackupNamesTheCompleteOne(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const all, notes = "export --all --to backup:../nightly --yes", "project/.loopx/goals/shop/notes.md"
 	h := newBackupHome(t)
@@ -143,6 +147,7 @@ func TestAnIncompleteBackupNamesTheCompleteOne(t *testing.T) {
 
 // The manual's commands go back to a backup, and from there to the store that was replaced.
 func TestGoingBackToABackupCanBeUndone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, kind := range []string{"sqlite", "file"} {
 		h := newBackupHome(t)
@@ -174,6 +179,7 @@ func TestGoingBackToABackupCanBeUndone(t *testing.T) {
 }
 
 func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer(t *testing.T) {
+	fixture.SkipIfShort(t)
 	db, desk, laptop := pgtest.New(t), newBackupHome(t), newBackupHome(t)
 	t.Setenv("PGPASSWORD", db.Password())
 	url := (&serverCase{Database: db}).urlForRole(pgtest.Admin)
@@ -186,6 +192,7 @@ func TestRestoreAllPrintsAWorkingCommandForAGoalInAServer(t *testing.T) {
 }
 
 func TestExportAllSkipsAJoinedGoal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := withTwoGoals(t)
 	place, err := authority.NewPlace(filepath.Join(h.Home, ".loopx"), "shop")

@@ -28,6 +28,7 @@ var brokenImports = map[string]parity.CheckName{
 // An import that errs and believes itself ends well each time, and compare finds it each
 // time. The same program without a defect is found in order.
 func TestCompareFindsABrokenImport_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	program := fixture.Program(t, "loopx-migrate", "brokenimport")
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")

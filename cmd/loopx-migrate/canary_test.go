@@ -37,6 +37,7 @@ func canaryReport(t *testing.T, kind string, args ...string) canary.Report {
 // TestCanaryWantsItsMark_Slow: without a mark that names the Goal nothing is opened and not one
 // byte changes; with it two processes work on the Goal's file journal.
 func TestCanaryWantsItsMark_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	root := filepath.Join(dir, "runtime")
@@ -65,6 +66,7 @@ func TestCanaryWantsItsMark_Slow(t *testing.T) {
 // TestCanaryWhilePostgreSQLGoesDown_Slow: the server is stopped in the middle and started again;
 // what was acknowledged stays, and nobody performs an effect without a proof.
 func TestCanaryWhilePostgreSQLGoesDown_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	if pgserver.Programs() == "" {
 		t.Skip("PostgreSQL tests skipped: no server programs (initdb, postgres) were found")

@@ -66,6 +66,7 @@ func (c *serverCase) count(t *testing.T) string {
 // The answer to each COMMIT of an import is lost in turn. What was committed is told as
 // done or as unknown, never as failed, and the same line finishes it: one row each.
 func TestCase60CommitAnswerLost(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for lost := 1; lost <= 2; lost++ {
 		t.Run(fmt.Sprintf("commit %d", lost), func(t *testing.T) {
 			c, dir := newServerCase(t, "60-commit-answer-lost", "pg-amb")
@@ -112,6 +113,7 @@ func (c *serverCase) migrateToServer(t *testing.T, g []string, tenant string) {
 // saw, it is behind the anchor. LoopX's tables alone set back are behind their seals. In
 // no case anything is exported.
 func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	empty := c.dump(t)
 	g := c.flags(dir, "t1")
@@ -255,6 +257,7 @@ func (c *serverCase) offer(t *testing.T, operation string) error {
 // A tenant that sees nothing is missing, and never equal to a Goal with two transactions;
 // no tenant is refused as an argument; a role that row-level security does not bind is named.
 func TestCase63RowLevelSecurityShowsNothing(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir := newServerCase(t, "63-row-level-security-shows-nothing", "pg-rls")
 	for _, none := range [][]string{nil, {"--tenant="}} {
 		refused := runJSON(t, 2, withArgs(append(goalFlags(dir, c.goal), none...), "import", "--to", c.urlForRole(c.operator))...)

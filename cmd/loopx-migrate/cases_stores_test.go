@@ -18,6 +18,7 @@ import (
 )
 
 func TestCase28TwoFamiliesOfLocks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for family, hold := range map[string]func(*testing.T, string) (release func()){"kernel": holdKernel, "marker": holdMarker} {
 		t.Run(family, func(t *testing.T) {

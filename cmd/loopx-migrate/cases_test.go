@@ -265,6 +265,7 @@ func sameJSON(t *testing.T, a, b []byte) bool {
 }
 
 func TestCase38JournalLineageBrokenNineWays(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	dir := fixture.Case(t, "38-journal-lineage-broken-nine-ways")
 	before := fixture.TreeHash(t, dir)

@@ -14,6 +14,7 @@ import (
 // TestSameCommandHundredTimes_Slow runs one executed line 100 times in each of two
 // processes at once: one outcome, and after the first not one byte more.
 func TestSameCommandHundredTimes_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	times := fixture.Scale(10, 100)
 	dir := fixture.Copy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
@@ -105,6 +106,7 @@ func TestForeignRuntimeRoot(t *testing.T) {
 // TestWatchStatus: it prints a status, and again what changes, until Ctrl-C. It ends as
 // the last status did.
 func TestWatchStatus(t *testing.T) {
+	fixture.SkipIfShort(t)
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	g := []string{"--runtime-root=" + filepath.Join(dir, "runtime"), "--goal-id=harbour-crane"}
 	watch := startOn(clitest.Local(t), withArgs(g, "status", "--watch", "--every", "20ms")...)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
@@ -37,6 +38,7 @@ func (l manyGoals) keepCommitting(goal string) {
 }
 
 func TestCommandsAnswerBesideAWriter_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	for _, command := range []string{moveToSQLite, moveToJournal, "cutover --to sqlite --yes"} {

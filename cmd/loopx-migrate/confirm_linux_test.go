@@ -127,6 +127,7 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 }
 
 func TestConfirmAsksAndThenWaitsForLeases_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for flags, question := range map[string]string{"": "wait for ", " --wait 10m": "wait up to 10 min", " --all": "wait for "} {
 		t.Run(flags, func(t *testing.T) {
@@ -164,6 +165,7 @@ func TestConfirmRefusesAPlanThatChanged(t *testing.T) {
 }
 
 func TestConfirmNeverAsksAboutLostCommits(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.expectOutput(0, migrateAll+" --yes")
@@ -182,6 +184,7 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 }
 
 func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 1), pgtest.New(t)
 	c := l.atTerminal("cutover --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions)
@@ -197,6 +200,7 @@ func TestConfirmOffersInstallAndRehearsal_Slow(t *testing.T) {
 }
 
 func TestConfirmAllAsksOnceForTenantAndInstall(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 2), pgtest.New(t)
 	command := "cutover --all --confirm --to " + db.Cluster.Cluster.URL(db.Name, pgtest.Admin) + noQuestions

@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // A coprocess remembers nothing of a Goal: it answers as a new process does, whatever has changed meanwhile.
 func TestACoprocessAnswersAsANewProcess(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	ctx, end := coprocess.Share(t.Context(), "loopx-migrate", l.Environ())

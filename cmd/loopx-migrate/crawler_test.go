@@ -49,6 +49,7 @@ const (
 //
 //	go test ./cmd/loopx-migrate -run 'TestCrawler_Slow/candidate-gone' -v
 func TestCrawler_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for begin, positions := range map[string][]mishap{"status abort": stopped, "status rollback": live} {
 		for _, p := range positions {
 			from := leftoverOf(t, p.from)

@@ -13,6 +13,7 @@ import (
 
 // Status does not read a live database in full, unless a command has found it damaged.
 func TestStatusKnowsWhatVerifyFound(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, command := range [][]string{{"verify", "sqlite:"}, {"manifest", "verify"}} {
 		dir := fixture.ShortCopy(t, "goal-file-v1")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
@@ -51,6 +52,7 @@ func (h backupHome) expectOutput(stdin []byte, command string, exit int, says ..
 const acceptingCommands = " --accept commands_in_backup --reason mine --yes"
 
 func TestBackupsThroughPipes(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	desk, laptop := newBackupHome(t), newBackupHome(t)
 	desk.expectOutput(backuptest.State, "restore - --goal-id shop"+acceptingCommands, 0)
@@ -80,6 +82,7 @@ func TestBackupsThroughPipes(t *testing.T) {
 }
 
 func TestTheNightlyBackup_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := newBackupHome(t)
 	for _, flags := range []string{"shop" + acceptingCommands, "imp --yes"} {
@@ -107,6 +110,7 @@ func TestTheNightlyBackup_Slow(t *testing.T) {
 }
 
 func TestVerifyJudgesEachGoalOfABackup(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h, genuine, unchecked := newBackupHome(t), backuptest.Unpack(t, backuptest.State), backuptest.Unchecked(t, backuptest.State)
 	capture := "authority-captures/" + authority.GoalHash("shop")

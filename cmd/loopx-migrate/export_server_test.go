@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")

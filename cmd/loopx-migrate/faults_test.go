@@ -45,6 +45,7 @@ func effectLines(t *testing.T, args ...string) []string {
 }
 
 func TestCase58TargetOnANetworkFilesystem_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, kind := range []string{"0x6969", "0xff534d42", "0x01021997", "0x65735546"} {
 		dir := fixture.Case(t, "58-target-on-a-network-filesystem")
@@ -106,6 +107,7 @@ var stride = fixture.Scale(11, 5)
 // TestCase67PromoteGivesUpCleanly_Slow breaks a promotion at each of its effects, in turn
 // by a kill and by an error, and finishes it or takes it back.
 func TestCase67PromoteGivesUpCleanly_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "promote")
 	total := effects(t, goal.copy(t).line...)
@@ -147,6 +149,7 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 // TestCase73DiskFullAndFailedSync_Slow lets each effect of a freeze fail in turn: no exit
 // status 0 without a frozen Goal, and the same line again goes on.
 func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	goal := planned(t, "73-disk-full-and-failed-sync", "full-goal", "freeze")
 	total := effects(t, goal.copy(t).line...)
@@ -180,6 +183,7 @@ func noTemporaryFiles(t *testing.T, dir string) {
 // Ctrl-C stops a command at a safe point. It says with 130 what stands, and the same command goes on. What was being
 // read then is not called damaged. Meanwhile status says that the command is running, and proposes no other.
 func TestInterrupted_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	goal := planned(t, "67-promote-gives-up-cleanly", "cut-goal", "import")
 	interrupted(t, goal, 12, "Stopped: the import is unfinished, and what it did so far is kept. Agents can neither read nor write cut-goal.")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -20,7 +21,10 @@ import (
 
 // A Goal in a server takes 100 commits a second. A copy in SQLite follows it, by a process that is killed five times,
 // and the Goal is moved there: each commit that was acknowledged is there once, in its place.
-func TestFollowedThenMoved_Slow(t *testing.T) { followedThenMoved(t, 100*time.Millisecond) }
+func TestFollowedThenMoved_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	followedThenMoved(t, 100*time.Millisecond)
+}
 
 // followedThenMoved lets each process follow for a time before it is killed.
 func followedThenMoved(t *testing.T, each time.Duration) {
@@ -75,6 +79,7 @@ func followedThenMoved(t *testing.T, each time.Duration) {
 
 // A copy in a server follows a journal.
 func TestFollowsIntoAServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := c.flags(dir, "t1")
 	line := runJSON(t, 0, withArgs(g, c.moveArgs("import", "t1", "--follow", "--for=1ms")...)...).Next.Argv[2:]

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // withLoopX2 runs a command with a LoopX 2.1.1 that fails everything but --version. It returns the
@@ -53,6 +55,7 @@ func TestListSaysThatAStoreIsMissing(t *testing.T) {
 }
 
 func TestOnlyTheStatusOfOneGoalAsksLoopX_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.expectOutput(0, cutoverToJournal)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // waitForOpen returns what waits until a process opens the file.
@@ -32,6 +33,7 @@ func waitForOpen(t *testing.T, path string) (wait func()) {
 // A command that held a grant when it began and waits for the lock, while the command that
 // holds the lock withdraws that grant: it is denied, and not one byte of the Goal changes.
 func TestGrantWithdrawnWhileACommandWaits_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	root := osUser{}

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 const (
@@ -21,6 +23,7 @@ func (l manyGoals) editState(i int, from, to string) {
 }
 
 func TestWhatLosesNothingIsOnlyNoted(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.write(0, "legacy", overlong, "Mine\n  <!-- loopx:todo role=user -->", "Odd\n  <!-- loopx:todo colour=red -->")
@@ -47,6 +50,7 @@ func TestAutoKeepsAChosenHandoffMode(t *testing.T) {
 }
 
 func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.write(0, "legacy", unknownKey, "Ship it")
@@ -76,6 +80,7 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 }
 
 func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 3)
 	l.write(1, "legacy", unknownKey)

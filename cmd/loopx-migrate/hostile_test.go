@@ -40,6 +40,7 @@ func runJSONInProcess(t *testing.T, arguments ...string) (answer jsonResult, tex
 // A named pipe holds whoever opens it until somebody writes. Here one stands in turn in the place of every
 // file of a promoted Goal.
 func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	on := []string{"--runtime-root=" + root, "--goal-id=harbour-crane"}
 	preview, _ := runJSONInProcess(t, append(on, "cutover", "--to=sqlite:")...)
@@ -76,6 +77,7 @@ func TestANamedPipeInThePlaceOfAnyFile_Slow(t *testing.T) {
 
 // Files that are named on the command line are no different.
 func TestANamedPipeOnTheCommandLine_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	root := filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "runtime")
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {

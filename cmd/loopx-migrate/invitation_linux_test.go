@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 )
 
@@ -21,6 +22,7 @@ func wrappedInvitation(t *testing.T) []string {
 }
 
 func TestAPastedInvitationReachesNeitherScreenNorShell(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, _, _ := inProject(t, "goal-file-v1")
 	lines := wrappedInvitation(t)

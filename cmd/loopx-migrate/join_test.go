@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -36,6 +37,7 @@ func hostWithDatabase(t *testing.T, goal, todos string) authority.Place {
 }
 
 func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")
@@ -59,6 +61,7 @@ func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
 }
 
 func TestARehearsalFromPostgreSQLCountsForTheMove_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")

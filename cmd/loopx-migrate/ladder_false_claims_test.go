@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/ladder"
 )
@@ -212,9 +213,7 @@ func lying(honest ladder.Program, l liar) ladder.Program {
 
 // A claim fails when what it speaks of is not so, and when the program says yes, or no, to everything.
 func TestAClaimIsNotAlwaysTrue_Slow(t *testing.T) {
-	if testing.Short() {
-		t.Skip("each claim is tried to where it fails")
-	}
+	fixture.SkipIfShort(t)
 	claims, err := ladder.Claims()
 	if err != nil {
 		t.Fatal(err)
@@ -250,6 +249,7 @@ func TestAClaimIsNotAlwaysTrue_Slow(t *testing.T) {
 
 // The claim about privacy looks at what the program said to others.
 func TestWhatIsPrivateIsFound(t *testing.T) {
+	fixture.SkipIfShort(t)
 	claims, _, err := ladder.Select([]string{"authority.file", "privacy"})
 	if err != nil || len(claims) != 2 {
 		t.Fatalf("%d claims, %v", len(claims), err)

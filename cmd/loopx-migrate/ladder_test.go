@@ -34,9 +34,7 @@ func newTestLadder(t *testing.T) *ladder.Ladder {
 
 // Each claim by its script: none fails. go test -run TestClaims_Slow/promote.authority tries one.
 func TestClaims_Slow(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a run of the whole ladder takes a minute")
-	}
+	fixture.SkipIfShort(t)
 	claims, err := ladder.Claims()
 	if err != nil {
 		t.Fatal(err)
@@ -144,6 +142,7 @@ func TestClaimsAreNamed(t *testing.T) {
 // The command works on its own copies, whatever Goal the environment and a configuration file
 // name, and says what it tried with what.
 func TestLadderKnowsNoOtherGoal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	home := t.TempDir()
 	if err := os.Mkdir(filepath.Join(home, "loopx-migrate"), 0o700); err != nil {
 		t.Fatal(err)

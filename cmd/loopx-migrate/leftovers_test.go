@@ -213,6 +213,7 @@ func madeDatabase(t *testing.T, statements string, inLog bool) map[string][]byte
 // Whatever an earlier program left, this one leads out: by the lines it prints from status on,
 // and from abort on.
 func TestLeftovers_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	firsts := []string{"status", "abort"}
 	for i, l := range leftovers(t) {
 		for _, first := range fixture.Scale(firsts[i%2:][:1], firsts) {

@@ -6,11 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // A Goal without a store has evidence too: behind the fence and after an abort. The texts
 // of its files are looked for, and so those without its files have none.
 func TestReportOfLegacyFiles_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		reason string

@@ -33,6 +33,7 @@ func legacyGoal(t *testing.T) (g []string, state string) {
 // The legacy files through the command line, there and back: the writer that must fail is
 // a process of its own, and nothing that is printed as JSON holds the text of a Todo.
 func TestLegacyGoalThereAndBack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	g, state := legacyGoal(t)
 	before, err := os.ReadFile(state)
@@ -89,6 +90,7 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 // A hold on each of many Todos is one row, on one screen, and is accepted by one flag.
 // What goes on record is each Todo.
 func TestHoldsOfManyTodos_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const todos = 300
 	g, state := legacyGoal(t)

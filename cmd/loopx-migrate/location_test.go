@@ -108,6 +108,7 @@ func (s *workspace) absent(name string) {
 }
 
 func TestLocationOneIDInTwoProjects(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newWorkspace(t, "80-one-goal-id-in-two-projects")
 	s.cwd = "garden"
 	garden := fixture.TreeHash(t, s.path("garden"))
@@ -129,6 +130,7 @@ func TestLocationOneIDInTwoProjects(t *testing.T) {
 }
 
 func TestLocationRenamedProjectInEachPhase_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	steps := []string{"freeze" + leaveFiles, "import", "compare", "promote", "rollback"}
 	for _, steps := range [][]string{steps, {steps[0], "abort"}} {
@@ -175,6 +177,7 @@ func TestLocationRelativeRootThroughALink(t *testing.T) {
 }
 
 func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newWorkspace(t, "84-databases-on-another-disk")
 	disks := slices.DeleteFunc([]string{"/dev/shm", "/var/tmp"}, func(dir string) bool { return system.SameMount(dir, s.dir) })
 	if len(disks) == 0 {
@@ -200,6 +203,7 @@ func TestLocationDatabasesOnAnotherDisk(t *testing.T) {
 }
 
 func TestLocationTodoTypedByHand(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newWorkspace(t, "85-one-todo-typed-by-hand")
 	before := s.read("project" + bakeryState)
 	s.follow(moveFiles)
@@ -249,6 +253,7 @@ func TestLocationRuntimeRootNotThereYet(t *testing.T) {
 }
 
 func TestLocationFileKeepsLineEndsOwnerAndMode(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newWorkspace(t, "90-line-ends-changed-after-the-move")
 	const state = "project" + bakeryState
 	before, owner := s.read(state), os.Geteuid()
@@ -287,6 +292,7 @@ func TestLocationHomeThatCannotBeEntered(t *testing.T) {
 }
 
 func TestLocationLitterChangesNothing_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newWorkspace(t, plainBakery)
 	clitest.Must(s.t, os.MkdirAll(s.path(bakeryLeases+".lifecycle-fences"), 0o700))
 	for i, step := range []string{moveFiles, "rollback", "freeze" + leaveFiles, "abort"} {
@@ -317,6 +323,7 @@ func TestLocationAmbiguousEntryHidesNoOtherGoal(t *testing.T) {
 }
 
 func TestWorkOutsideTheAuthority(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const state, lease = "project" + bakeryState, bakeryLeases + "todo_oven.json"
 	work := func(s *workspace) {
@@ -356,6 +363,7 @@ func TestWorkOutsideTheAuthority(t *testing.T) {
 }
 
 func TestFileLimits(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const state = "project" + bakeryState
 	for i, c := range []struct{ file, text, limit string }{

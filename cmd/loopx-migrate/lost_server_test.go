@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -98,6 +99,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 }
 
 func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir, g, lose := movedBehindProxy(t)
 	refuses := func(what string, exit int, cause string, flags []string) {
 		t.Helper()
@@ -129,6 +131,7 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 }
 
 func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir, _, lose := movedBehindProxy(t)
 	lose()
 	other := pgtest.Own(t)
@@ -147,6 +150,7 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 }
 
 func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, command := range []string{"rollback", "restore", "rollback with another URL"} {
 		t.Run(command, func(t *testing.T) {
 			c, dir, g, _ := movedBehindProxy(t)
@@ -177,6 +181,7 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 }
 
 func TestCase139DatabaseOverItsQuota(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir, g, _ := movedBehindProxy(t)
 	runJSON(t, 0, withArgs(goalFlags(dir, c.goal), "pg", "doctor")...) // it finds the server that the Goal records
 	c.Exec(t, "ALTER DATABASE "+c.Name+" SET default_transaction_read_only = on")

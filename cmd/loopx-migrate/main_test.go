@@ -104,9 +104,15 @@ func pathWithoutLoopX(dir string) string {
 	return strings.Join(path, string(filepath.ListSeparator))
 }
 
-func TestScripts(t *testing.T) { runScripts(t, "testdata/script") }
+func TestScripts(t *testing.T) {
+	fixture.SkipIfShort(t)
+	runScripts(t, "testdata/script")
+}
 
-func TestScripts_Slow(t *testing.T) { runScripts(t, "testdata/script/slow") }
+func TestScripts_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
+	runScripts(t, "testdata/script/slow")
+}
 
 // runScripts runs the scripts of a folder. $ME is the principal that runs them, $MYUID its user
 // id. Their commands beside testscript's own:

@@ -16,6 +16,7 @@ import (
 // A server as providers run one: at a distance, and with the secrets in its URL. The long form adds 80 ms to each
 // round trip and keeps the default stall limit, so it needs a quiet machine.
 func TestManagedServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	const keyPassword = "secret-of-the-key"
 	dir, db := fixture.Copy(t, "goal-file-v1"), pgtest.New(t)
 	operator := db.Role(t, "operator")

@@ -54,6 +54,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 // The task pages are followed in a shell, in the project's directory. --yes and flags stand in
 // for the answers to --confirm.
 func TestManualTasks_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const legacyAnswers = " --writers-stopped --handoff-mode hard_lease --accept lease_expired_still_active --accept loopx_0_5_1_seen --reason upgraded"
 	for _, task := range []struct {

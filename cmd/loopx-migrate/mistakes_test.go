@@ -28,6 +28,7 @@ type mistake struct{ script, chapter, name, typed, said, next string }
 //	paste N                 run the line that the last command printed to be run next
 //	mistake N NAME CMD...   run a line that ends with that exit status; what it prints to be run next must make sense
 func TestMistakes_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	var mutex sync.Mutex
 	var made []mistake
 	t.Cleanup(func() { // when all scripts have run

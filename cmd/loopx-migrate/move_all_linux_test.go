@@ -13,6 +13,7 @@ import (
 )
 
 func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	args, trace := strings.Fields(migrateAll+" --yes"), filepath.Join(t.TempDir(), "trace")
 	startWithFaults(newManyGoals(t, 1).With("LM_FAULT_TRACE="+trace), args...).Wait()
@@ -32,6 +33,7 @@ func TestAllCountsAGoalAsMovedOnceItsStoreIsSelected_Slow(t *testing.T) {
 }
 
 func TestAllFitsATerminal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, dir, registry := inProject(t, "legacy/complex")
 	fixture.Leased(t, dir)

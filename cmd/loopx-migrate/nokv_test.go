@@ -88,6 +88,7 @@ func (u nokvUser) digest(url string) string {
 
 // TestHistoryThroughNoKV goes from a journal through NoKV into SQLite and into a journal again.
 func TestHistoryThroughNoKV(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	u, dir := newNokvUser(t, nokvtest.New(t)), t.TempDir()
 	first := "file:" + fixture.Copy(t, "file-v1-small/store") + "/"
@@ -120,6 +121,7 @@ func TestHistoryThroughNoKV(t *testing.T) {
 // TestExportToNoKVKilled_Slow kills the program at each request that it has for NoKV, and after each publish. The
 // same line, started again, ends with one history; until then no reader takes what stands there.
 func TestExportToNoKVKilled_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const rows = 2
 	dir, server, at := t.TempDir(), nokvtest.New(t), nokvstore.Path("harbour", nokvGoal)
@@ -164,6 +166,7 @@ func TestExportToNoKVKilled_Slow(t *testing.T) {
 
 // Whichever request fails, an export says that nothing was changed exactly when it has published nothing.
 func TestExportThatLosesNoKV_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 2, 1, 10))
 	exits := map[int]bool{}
@@ -243,6 +246,7 @@ func TestInspectSaysWhatFitsIntoNoKV(t *testing.T) {
 // TestRehearsalWithNoKV_Slow: the arm takes the same work under a tenant of its own, and is compared with the control.
 // A Goal that is too long for the document is refused before anything is published.
 func TestRehearsalWithNoKV_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	root, program := fixture.ShortCopy(t, "goal-file-v1"), builtProgram(t)
 	flags := func(server nokvtest.Server, words ...string) []string {
@@ -326,6 +330,7 @@ func TestNoKVIsNoAuthority(t *testing.T) {
 // TestNoKVToPostgreSQL_Slow: no copy goes into a server. The refusal has the two lines that bring the history there,
 // for a Goal whose own store is away.
 func TestNoKVToPostgreSQL_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir := newServerCase(t, "60-commit-answer-lost", "pg-amb")
 	u := nokvUser{t, append(c.flags(dir, "t1"), "--output=json", "--nokv-config="+nokvtest.New(t).Config(t))}
 	into := c.urlForRole(c.operator)

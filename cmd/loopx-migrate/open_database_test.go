@@ -15,6 +15,7 @@ import (
 // A process that has the database open and does nothing would hold up a move behind its fence.
 // The preview names it, and once it has closed the database the way is free.
 func TestPreviewNamesWhoHasTheDatabaseOpen_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("no other system says who has a file open")
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // unlistedProject creates Goal i as loopx project register does, without an entry in the machine's registry. It
@@ -19,6 +21,7 @@ func (l manyGoals) unlistedProject(i int) (inside, registry string) {
 }
 
 func TestAllMovesTheEnclosingProjectAndNamesTheRest(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	inside, _ := l.unlistedProject(1)
@@ -59,6 +62,7 @@ func TestAllLeavesTheRegistryOfAnotherMachineOrUser(t *testing.T) {
 }
 
 func TestADeletedProjectDoesNotHideTheCutover(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 3)
 	if err := os.RemoveAll(filepath.Dir(l.stateFile(0))); err != nil {

@@ -40,6 +40,7 @@ func stubResolver(t *testing.T) *sync.Map {
 }
 
 func TestNoPartOfAPasswordIsPrintedStoredOrLookedUp(t *testing.T) {
+	fixture.SkipIfShort(t)
 	asked, random := stubResolver(t), rand.New(rand.NewPCG(38, 103))
 	for i := range fixture.Scale(25, 400) {
 		c, goal := fixture.NewConnection(random), fixture.NewBakery(t, fixture.BakeryState)

@@ -16,6 +16,7 @@ import (
 // else, also those that work beside a migration. A denial of a fresh operation is stored
 // once; the same again adds not one byte.
 func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a folder away")
@@ -56,6 +57,7 @@ func TestEveryMutatingCommandAsksForAGrantFirst(t *testing.T) {
 // A role of the database server holds a grant: who it is says the server, and not the
 // command line.
 func TestDatabaseRoleAsPrincipal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	db := pgtest.New(t)
 	role := db.Role(t, "ops")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -14,6 +15,7 @@ import (
 // An administrator sees what is in a database, is kept from taking the fences off while one stands, and
 // takes everything off when none does.
 func TestPgGoalsAndUninstall_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	admin := []string{"--postgres=" + s.urlForRole(pgtest.Admin)}
 	s.goal = "other"

@@ -57,6 +57,7 @@ func removeAll(t *testing.T, paths ...string) {
 }
 
 func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 2)
 	l.expectOutput(0, migrateAll+" --yes")
@@ -79,6 +80,7 @@ func TestPruneAllGivesUpRollbacksOnlyThroughTheHold_Slow(t *testing.T) {
 }
 
 func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.expectOutput(0, moveToSQLite)
@@ -109,6 +111,7 @@ func TestPruneKeepsWhatItCannotVerify(t *testing.T) {
 
 // A kill after the record leaves the files and no outcome.
 func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	l.expectOutput(0, moveToSQLite)
@@ -129,6 +132,7 @@ func TestPruneContinuesAfterAKill_Slow(t *testing.T) {
 }
 
 func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	for _, command := range []string{"freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes", "import --yes"} {
@@ -156,6 +160,7 @@ func TestPruneCallsNothingDangerousThatIsNot_Slow(t *testing.T) {
 }
 
 func TestADeletedProjectGetsARemedy(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 2)
 	l.expectOutput(0, "--goal-id g00 "+moveToSQLite)
@@ -169,6 +174,7 @@ func TestADeletedProjectGetsARemedy(t *testing.T) {
 }
 
 func TestPruneAfterAHandOverAndARestore_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	home := t.TempDir()
 	writeFile(t, filepath.Join(home, "project", "loopx.tar.gz"), backuptest.State)

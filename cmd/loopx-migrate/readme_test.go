@@ -33,6 +33,7 @@ func blocks(t *testing.T, path, language string) []string {
 
 // README's demo runs as written, and its test command is the one that CI runs.
 func TestREADMECommands(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	root := fixture.Root(t)
 	const demo, test = "go run ./cmd/loopx-migrate demo", "make test"

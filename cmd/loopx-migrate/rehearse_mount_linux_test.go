@@ -34,6 +34,7 @@ func mounting(t *testing.T, script string) {
 // A bind mount gives production another path without a link in it, and an overlay another
 // device as well. Both are made, and rehearse is pointed at what they show.
 func TestRehearseOnMountsOfProduction(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "small")

@@ -71,6 +71,7 @@ func serverRefused(t *testing.T, program string, flags []string, exit int, produ
 
 // A production server under any of its names is production under each other name.
 func TestRehearseOnServersUnderOtherNames_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	program := builtProgram(t)
 	s := newNamedServer(t)
 	dir, flags := rehearsedGoal(t, "small")
@@ -120,6 +121,7 @@ func TestRehearseOnServersThatMoved(t *testing.T) {
 }
 
 func TestRehearseOnAStandbyOfProduction_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	program := builtProgram(t)
 	own := pgtest.Own(t)
 	database := own.Database(t)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestPassedRehearsalLeadsToItsCutover(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	program, out := builtProgram(t), filepath.Join(t.TempDir(), "result.json")
 	words := withArgs(goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane"), "--output=json", "rehearse", "--operations=1", "--out", out)

@@ -49,6 +49,7 @@ func runProgramJSON(t *testing.T, program string, exit int, words ...string) (a 
 // where there are server programs, PostgreSQL. The source is left alone, the report is
 // complete, and the real cutover takes its result.
 func TestRehearseLegacyFiles_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)
@@ -90,6 +91,7 @@ func TestRehearseLegacyFiles_Slow(t *testing.T) {
 // A promotion that would take too long is refused, so that its arm ends before the work. Nothing
 // differs, and the result says from which step on nothing was checked.
 func TestRehearseNotBroughtToItsEnd_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")

@@ -25,6 +25,7 @@ func repeat(t *testing.T, args ...string) {
 }
 
 func TestEveryOperationIsReplayedOrAnException_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	// These need a scene of their own: heads.txtar, prune.txtar, and the tests of packages cutover and transfer.
 	covered := []string{"upgrade-head", "rebind", "prune", "resume", "adopt"}

@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 func TestRestoreAll_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	home := t.TempDir()
 	// The projects of the backup are beside its home folder, so it is made the folder above them.

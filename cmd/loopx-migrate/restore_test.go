@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The recipes of docs/backup.md, in projects and homes that have nothing of LoopX yet.
 func TestBackupRecipes_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	desk, laptop := t.TempDir(), t.TempDir()
 	for _, home := range []string{desk, laptop} {

@@ -33,6 +33,7 @@ var mended = map[string]struct{ hold, from, to string }{
 // TestEveryGoalThereAndBack_Slow: LoopX 0.5.1's own Goals, none of them made for this tool, and one of 2,000 Todos go out of
 // their files, back, and out again by the lines that are printed, with a name and a reason filled in.
 func TestEveryGoalThereAndBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	states, err := filepath.Glob(fixture.Path(t, "legacy", "*", "project", ".codex", "goals", "*", "ACTIVE_GOAL_STATE.md"))
 	if err != nil || len(states) != 10 {
 		t.Fatal(states, err)
@@ -237,6 +238,7 @@ func (g *traveller) worksOnFiles(leased string) {
 
 // TestRehearseAfterAWayBack_Slow: the copies that stay in files count their leases as the migrated ones do.
 func TestRehearseAfterAWayBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	g := newTraveller(t, filepath.Join("legacy", "small"), "demo-small")
 	g.goes("cutover")
 	g.replayAndWork("todo_made_there")

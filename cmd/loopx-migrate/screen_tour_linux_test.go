@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // tour runs commands at a terminal, whatever their exit status, and holds each screen to the rules.
@@ -23,6 +25,7 @@ func (l manyGoals) tour(commands ...string) {
 }
 
 func TestTerminalScreensFitAndExplainTheirCodes_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const one, move = "--goal-id g00 ", " --to sqlite --writers-stopped --handoff-mode soft_claim --yes"
 	l, out := newManyGoals(t, 4), t.TempDir()

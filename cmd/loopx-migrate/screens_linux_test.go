@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -81,6 +82,7 @@ func (l manyGoals) short(command, begins string) string {
 }
 
 func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	text := l.short("rehearse --arms legacy,file,sqlite --operations 1", "The rehearsal passed.")
@@ -96,6 +98,7 @@ func TestAThreeArmRehearsalFitsOneScreen_Slow(t *testing.T) {
 }
 
 func TestScreensAreShortAndPlain_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l := newManyGoals(t, 1)
 	const freeze = "freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes"

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A second host joins a Goal that another one brought to a server, and agents of both work on it. Whoever would
 // take it out of there is told of the second one first, and the second one afterwards who has it.
 func TestASecondHostJoins_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	second := slices.Clone(g)

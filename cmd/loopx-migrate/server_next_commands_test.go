@@ -16,6 +16,7 @@ import (
 // Lines that are printed to be run next have the roles, the server and the tenant in them that they need, also
 // where these were not typed.
 func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	s.migrateToServer(t, s.flags(dir, "t1"), "t1")
 	bare := goalFlags(dir, s.goal)
@@ -75,6 +76,7 @@ func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
 // LoopX upgrades the database under a promoted Goal. Its agents go on, and so does everything else: proof, the way
 // back, and the way there again.
 func TestLoopXUpgradesTheServerOfAPromotedGoal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")

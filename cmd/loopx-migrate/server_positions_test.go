@@ -68,6 +68,7 @@ func (c *serverCase) runAnyExit(t *testing.T, line []string) (answer jsonResult,
 // A second root that holds the same migration, on a copy of the whole disk, has promoted the Goal, and another
 // one took the lead since.
 func TestPositionOfAnothersGoalInAServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	previewAndExecute(t, 0, withArgs(g, s.moveArgs("freeze", "t1")...)...)
@@ -88,6 +89,7 @@ func TestPositionOfAnothersGoalInAServer_Slow(t *testing.T) {
 
 // What can be wrong with a store in a server leads out by printed lines as well.
 func TestPositionsOfAServer_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for begins, c := range map[string]struct {
 		promoted       bool
 		wrong, righted string
@@ -114,6 +116,7 @@ func TestPositionsOfAServer_Slow(t *testing.T) {
 // One runtime root leads a Goal in a server. A copy of it is told so and can become a root of its own,
 // and a Goal that nobody leads is adopted; agents work on it all the while.
 func TestPositionsOfWhoLeads_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")
@@ -156,6 +159,7 @@ func TestPositionsOfWhoLeads_Slow(t *testing.T) {
 // A standby took over that lacks the last commits. status remembers what it saw, says how many are missing
 // at least, and leads on; what was lost is not done again.
 func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")
@@ -198,6 +202,7 @@ func TestPositionAfterAFailoverThatLostCommits_Slow(t *testing.T) {
 
 // A database has twenty Goals of one host and gets another identity: one line makes the host go on with all.
 func TestOneLineAfterARotatedIdentity_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	server := pgstore.Server{DSN: s.DSN(pgtest.Admin)}
 	old, err := pgstore.InstalledIdentity(t.Context(), server)
@@ -256,6 +261,7 @@ var unmet = map[string]string{
 
 // Every row of the table of positions was met by an operator who knows the printed lines alone.
 func TestEveryPositionIsMet_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, ran := range []string{"candidate gone", "a step died while being undone", "the authority is away"} {
 		if _, was := met.Load(ran); !was {
 			t.Skip("it counts what TestCrawler_Slow, TestLeftovers_Slow and TestPosition... meet: run them too")

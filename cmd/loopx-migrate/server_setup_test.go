@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 func TestAMoveSaysWhatTheServerAndTheHookLack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 1), pgtest.Own(t).Database(t)
 	role := db.Role(t, "team")
@@ -60,6 +62,7 @@ func TestThePrintedUnitHasTheEffectiveURL(t *testing.T) {
 }
 
 func TestAListWaitsOnceForItsServer(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	l, db := newManyGoals(t, 3), pgtest.New(t)
 	var silent atomic.Bool

@@ -16,6 +16,7 @@ import (
 // Ctrl-C comes before each durable effect of a move in turn. The last words are held against the
 // files, and against a writer.
 func TestInterruptAtEveryEffect_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, move := range []string{"cutover", "rollback"} {
 		for _, source := range []string{"journal", "Markdown"} {

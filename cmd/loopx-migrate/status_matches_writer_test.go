@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // notYetTrue are the leftovers and positions where status answers 0 although nobody can write. One
@@ -11,6 +13,7 @@ var notYetTrue []string
 
 // Status answers 0 only where a writer that keeps LoopX's rules can write.
 func TestStatusAnswersForTheWriter_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	answers := func(name string, from leftover, done func(*operator)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

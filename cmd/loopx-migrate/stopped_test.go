@@ -43,6 +43,7 @@ func TestStoppedOnCopies(t *testing.T) {
 
 // A command that was started to outlive its terminal, as by nohup, is not stopped by its end.
 func TestNotStoppedUnderNohup(t *testing.T) {
+	fixture.SkipIfShort(t)
 	signal.Ignore(syscall.SIGHUP)
 	defer signal.Reset(syscall.SIGHUP)
 	if exit, said := askedToStop(t, syscall.SIGHUP, "loopx-migrate-demo-*/runtime/authority-transition", []string{"demo"}); exit != 0 {

@@ -60,6 +60,7 @@ func TestCanaryWhoseAgentsDoNothing(t *testing.T) {
 
 // No lease runs out, so nothing shows that a lost fence stops an agent.
 func TestCanaryWhoseAgentsNeverSleep_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	steady := filepath.Join(t.TempDir(), "steady")
 	if err := os.WriteFile(steady, []byte("#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"), 0o700); err != nil {
@@ -92,6 +93,7 @@ func (s forgets) Commit(ctx context.Context, r authority.CommitRequest) (authori
 }
 
 func TestRehearsalOfAStoreThatForgets_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	g := goalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	out := endsWith(t, 4, "rehearsal_failed", func(e *env) { e.stores = forgetful{e.stores} }, withArgs(g, "rehearse", "--operations", "3", "--arms", "sqlite")...)

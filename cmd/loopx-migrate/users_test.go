@@ -119,6 +119,7 @@ func (h multiUserGoal) unchanged(before fixture.Tree) {
 // A second user of one machine: denied without a grant, whatever had succeeded; at work
 // with one; and what he makes locks nobody out.
 func TestSecondUserWithAndWithoutGrant_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := newMultiUserGoal(t, 0o770|fs.ModeSetgid, 0o660)
 	if got := h.runAs(bob, 3, "freeze", "--to", "sqlite:"); got.ReasonCode != "permission_denied" {
@@ -201,6 +202,7 @@ func TestUnreadableGrantsAreSaid(t *testing.T) {
 // Root is nobody special: it needs a grant. What it makes belongs to the folder's owner,
 // who could not open it otherwise.
 func TestRootNeedsAGrantAndLeavesFilesToTheirOwner(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := newMultiUserGoal(t, 0o700, 0o600)
 	root := osUser{}

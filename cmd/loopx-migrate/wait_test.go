@@ -20,6 +20,7 @@ import (
 // A cutover that leaves the legacy files waits for the agents, says who has what, and goes on when
 // the last lease was released. One whose time is over changes nothing, and says how to wait again.
 func TestCutoverWaitsForLeases(t *testing.T) {
+	fixture.SkipIfShort(t)
 	program := builtProgram(t)
 	dir, flags := rehearsedGoal(t, "complex")
 	fixture.Leased(t, dir)

@@ -151,6 +151,7 @@ func there(path string) bool {
 }
 
 func TestAGoalMovesAndComesBack_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	s := newSite(t)
 	stop := s.agent()
@@ -201,6 +202,7 @@ func (s *site) gated() string {
 // An agent dies while its command has the Goal frozen. The next one waits for that command, and the Goal
 // moves once.
 func TestTheNextAgentGoesOn_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	s := newSite(t)
 	folder := s.gated()
 	request := s.ask(fleet.Plan{Name: "spring", Target: "sqlite", Limits: fleet.Limits{Stall: time.Hour}})
@@ -300,6 +302,7 @@ func TestACopyOfAHost_Slow(t *testing.T) {
 
 // An agent that was upgraded before the database waits for it. One of this release works with the tables of the next.
 func TestAnUpgradeInTheMiddle_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	s := newSite(t)
 	var said lines
@@ -323,6 +326,7 @@ func TestAnUpgradeInTheMiddle_Slow(t *testing.T) {
 
 // A disk that is full does not end an agent that works.
 func TestAFullDisk(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	folder := t.TempDir()
 	v := &hostClaim{ledger: ledgertest.New(t, "north").As(t, "north"), host: "north", folder: folder, process: randomID(), logIfUnreachable: func(err error) error { return err },

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func spent(t *testing.T, script string) {
@@ -86,6 +87,7 @@ func TestWritersStoppedIsPassedWhereItIsNeeded(t *testing.T) {
 }
 
 func TestOnlyAChangeGetsAProcessOfItsOwn_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, refusal := range map[string]string{"this release": "", "an earlier release": `[ "$2" = __coprocess ] && exit 2`} {
 		t.Run(name, func(t *testing.T) {

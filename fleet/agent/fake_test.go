@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet/child"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // fakeScript names the file with the commands that this binary expects as loopx-migrate, one a line, each
@@ -210,6 +211,7 @@ func newFakeAgent(t *testing.T, script string) (*agent, *fakeLedger, string) {
 
 // What each end of a command means for its request, and what the agent does about it.
 func TestEachExitStatus(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const begun = "cutover 0 preview, "
 	for name, c := range map[string]struct {
@@ -294,6 +296,7 @@ func TestWhenARequestBegins(t *testing.T) {
 
 // What a busy machine did is left to River to retry, before a person has to look.
 func TestABusyMachine(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const once = "cutover 0 preview, cutover! 3 stall_exceeded, status 0 live, "
 	a, p, script := newFakeAgent(t, strings.Repeat(once, 5)+"cutover 3 database_open")
@@ -366,6 +369,7 @@ func TestWhatWasAccepted(t *testing.T) {
 
 // A moved Goal is settled when every check has passed, and what passed is not looked at again.
 func TestSettling(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	all := requiredChecks(fleet.Cutover)
 	a, p, script := newFakeAgent(t, "")
@@ -410,6 +414,7 @@ func TestSettling(t *testing.T) {
 
 // Evidence that is too large for the database stays on its host, and keeps no Goal from being settled.
 func TestLargeEvidence_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	a, p, _ := newFakeAgent(t, "status 0 live, report 0 large")
 	ended := a.now()

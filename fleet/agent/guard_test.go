@@ -57,6 +57,7 @@ func (h hanging) frozen(ctx context.Context) <-chan *fleet.Progress {
 }
 
 func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := hang(t)
 	h.s.Limit = time.Millisecond
@@ -70,6 +71,7 @@ func TestAnOverdueCommandIsKilled_Slow(t *testing.T) {
 }
 
 func TestTheCommandOfADeadAgentIsKilled_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := hang(t)
 	orphan, bystander := exec.CommandContext(t.Context(), h.s.Line[0], h.s.Line[1:]...), exec.CommandContext(t.Context(), "cat")

@@ -20,6 +20,7 @@ import (
 // Goals without a store and stores without an entry are named. What a person froze is left to them for a
 // time, and then given back.
 func TestSurvey_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json"), "empty": filepath.Join(folder, "empty.json")}
@@ -96,6 +97,7 @@ func TestSurveyOfABrokenRegistry(t *testing.T) {
 
 // Goals are freed while the database is away, and not by an agent that the database refuses.
 func TestWhoFreesGoals_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries = map[string]string{"harbour": filepath.Join(folder, "registry.json")}
@@ -224,6 +226,7 @@ func TestTheFolderOfAnotherHost(t *testing.T) {
 
 // One agent has a state folder, and a database that refuses it ends it.
 func TestAnAgentThatMayNotWork(t *testing.T) {
+	fixture.SkipIfShort(t)
 	program := fixture.Program(t, "loopx-migrate")
 	s := Settings{Folder: t.TempDir(), Program: program, Slots: 1, Log: slog.New(slog.DiscardHandler)}
 	half := filepath.Join(s.Folder, "evidence-r1", "summary.json") // an agent was killed here

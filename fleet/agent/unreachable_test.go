@@ -12,11 +12,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A lost connection is one line, however often River and the agent meet it, and so is its return.
 func TestALostConnection(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	site := ledgertest.New(t, "north")
 	var said lines

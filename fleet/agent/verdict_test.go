@@ -61,6 +61,7 @@ func TestASlowSurveyDelaysTheNextByAMinuteAtMost(t *testing.T) {
 }
 
 func TestTheInventoryShowsALongFreezeOfTheFleet_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	h := hang(t)
 	h.inventory.finishSurvey(map[fleet.Key]fleet.Goal{h.g.key: {Key: h.g.key, Live: true}}, "")
@@ -107,6 +108,7 @@ func TestASoakInPostgreSQLSaysWhetherAgentsWrote(t *testing.T) {
 }
 
 func TestTheRealProgramOnAHostWithoutLoopX(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	a, folder := surveyor(t)
 	a.Registries["harbour"] = folder + "/registry.json"

@@ -10,9 +10,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestWhichGoalsAPlanTakes(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 1, 1)
 	ctx := t.Context()
@@ -44,6 +46,7 @@ func TestWhichGoalsAPlanTakes(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 func TestWhatHoldsAPlanIsAccepted_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 3, 1)
 	ctx := t.Context()
@@ -103,6 +106,7 @@ func TestWhatHoldsAPlanIsAccepted_Slow(t *testing.T) {
 }
 
 func TestASecondPersonApproves(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, other := t.Context(), w.site.As(t, ledgertest.Second)
@@ -145,6 +149,7 @@ func TestASecondPersonApproves(t *testing.T) {
 }
 
 func TestStartRefuses(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx := t.Context()
@@ -181,6 +186,7 @@ func TestStartRefuses(t *testing.T) {
 
 // Goals that were skipped before the plan had waves are of no wave, also where one Goal goes back by itself.
 func TestRollbackOfOneGoal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, one := t.Context(), goal("north", 1)
@@ -197,6 +203,7 @@ func TestRollbackOfOneGoal(t *testing.T) {
 }
 
 func TestRollbackOfAWave_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 2)
 	ctx := t.Context()
@@ -263,6 +270,7 @@ func TestRollbackOfAWave_Slow(t *testing.T) {
 
 // A Goal cannot move back while another plan is about to move it on: the refusal says which one.
 func TestRollbackOfAGoalInAnotherPlan_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx := t.Context()

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -160,6 +161,7 @@ func TestWavesOfAPlan(t *testing.T) {
 }
 
 func TestNothingBeginsAfterASurprise(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 2)
 	ctx := t.Context()
@@ -203,6 +205,7 @@ func TestNothingBeginsAfterASurprise(t *testing.T) {
 
 // A standby that takes over can lack the newest jobs, and River gives some up.
 func TestLostJobsAreMadeAnew_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.started("spring", "2,rest")
@@ -229,6 +232,7 @@ func TestLostJobsAreMadeAnew_Slow(t *testing.T) {
 
 // The previews of a plan that has not started get new jobs too, until an agent has answered.
 func TestLostPreviewsAreMadeAnew_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 4, 0)
 	w.must(second(Draft(t.Context(), w.operator, fleet.Plan{Name: "spring", Target: "sqlite"}, fleet.Filter{}, nil)))

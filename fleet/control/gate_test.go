@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func (w *world) snapshot(plan string) fleet.Snapshot {
@@ -30,6 +31,7 @@ func (w *world) shut(why string) {
 var dead = fleet.Health{Failed: true, Code: "selected_store_missing", Sentence: "its store is gone"}
 
 func TestAGateNeedsFreshChecksOfAllEarlierGoals_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	ctx, canary := t.Context(), goal("north", 1)
@@ -79,6 +81,7 @@ func TestAGateNeedsFreshChecksOfAllEarlierGoals_Slow(t *testing.T) {
 }
 
 func TestApprovalCoversWavesAndExcludesEditors_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 3, 0)
 	ctx, editor, acceptor := t.Context(), w.site.As(t, ledgertest.Second), w.site.As(t, ledgertest.Viewer)
@@ -105,6 +108,7 @@ func TestApprovalCoversWavesAndExcludesEditors_Slow(t *testing.T) {
 }
 
 func TestARollbackPlanTakesOverWhatIsHeld_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	ctx, wave := t.Context(), Part{Wave: 1}
@@ -137,6 +141,7 @@ func TestARollbackPlanTakesOverWhatIsHeld_Slow(t *testing.T) {
 }
 
 func TestRiversPauseAndCancel_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 3, 0)
 	ctx := t.Context()
@@ -165,6 +170,7 @@ func TestRiversPauseAndCancel_Slow(t *testing.T) {
 }
 
 func TestOneIDForOneTenant(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	w.must(second(Draft(t.Context(), w.operator, fleet.Plan{Name: "spring", Target: "postgresql"}, fleet.Filter{}, nil)))
@@ -175,6 +181,7 @@ func TestOneIDForOneTenant(t *testing.T) {
 }
 
 func TestEveryAttemptsStallCounts_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")
@@ -188,6 +195,7 @@ func TestEveryAttemptsStallCounts_Slow(t *testing.T) {
 }
 
 func TestAWaveWithoutAWriteWaitsForAnOperator_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 1)
 	idle := fleet.Progress{State: fleet.Settled, Code: "not_used_yet"}
@@ -207,6 +215,7 @@ func TestAWaveWithoutAWriteWaitsForAnOperator_Slow(t *testing.T) {
 }
 
 func TestAMovedGoalIsWatchedAfterItsPlan_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")
@@ -235,6 +244,7 @@ func TestAMovedGoalIsWatchedAfterItsPlan_Slow(t *testing.T) {
 
 // A survey during a move sees the Goal in its old store. The agent corrects that just after it has reported the move.
 func TestTheInventoryGetsTimeToShowAMove_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 1, 0)
 	w.started("spring", "rest")

@@ -7,10 +7,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // Whoever has the password of an agent can leave a transaction open that has locked a plan and a job.
 func TestALockHoldsUpOnePlanAlone_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	w := newWorld(t, 1, 1)
 	for name, host := range map[string]string{"first": "north", "second": "south"} {
 		w.must(w.operator.Draft(t.Context(), fleet.Plan{Name: name, Target: "sqlite"}, []fleet.Key{goal(host, 1)}))

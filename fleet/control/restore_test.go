@@ -11,11 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
 // A plan ran when the database was dumped, and was stopped later. Restored, it must not run again by itself.
 func TestARestoredPlanIsStopped_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	w := newWorld(t, 2, 0)
 	if _, err := os.Stat(w.site.DB.Program("psql")); errors.Is(err, fs.ErrNotExist) {

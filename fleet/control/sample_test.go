@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // checks are the pending health checks, as the agents read them.
@@ -24,6 +25,7 @@ func (w *world) checks() (items []fleet.Item) {
 }
 
 func TestAGateAsksLoopXAboutTheLastWaveAndOneGoalOfEachHost_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const waves, size = 4, 4 // each wave has Goals of both hosts
 	w := newWorld(t, 8, 8)

@@ -19,6 +19,7 @@ func openCase(t *testing.T, name, goal string) *filestore.Store {
 
 // TestCases: journals whose rows verify only in LoopX's own canonical form.
 func TestCases(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		goal     string
 		rows     uint64

@@ -11,6 +11,7 @@ import (
 )
 
 func TestHugeCommitIsNotHoldable(t *testing.T) {
+	fixture.SkipIfShort(t)
 	row := authority.Row{Transaction: authority.Transaction{Cursor: 1, OperationID: "import", Events: []byte("[]"), Receipts: []byte("[]"), Projection: []byte("{}")}}
 	if found := CheckRow(row); len(found) > 0 {
 		t.Errorf("a small commit: %+v", found)
@@ -23,6 +24,7 @@ func TestHugeCommitIsNotHoldable(t *testing.T) {
 
 // Earlier releases wrote such commits, and what they stored has to open.
 func TestHugeCommitIsRead(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for size, readable := range map[int64]bool{largestCommit + 1<<20: true, largestValue + 1: false} {
 		if !readable && !fixture.Long() {
 			continue

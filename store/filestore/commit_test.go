@@ -87,6 +87,7 @@ func skip(n int, all iter.Seq2[authority.Transaction, error]) iter.Seq2[authorit
 }
 
 func TestAppendMakesLoopXsDocument(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range []string{"file-v0-small", "file-v0-mixed", "file-v0-traps", "file-v1-small", "file-v1-traps"} {
 		t.Run(name, func(t *testing.T) {
 			want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
@@ -289,6 +290,7 @@ func TestNoDocumentIsBegunUnlessToldTo(t *testing.T) {
 
 // The same rows in both formats: revisions, heads and logical digests agree.
 func TestFormatsHoldTheSameRows(t *testing.T) {
+	fixture.SkipIfShort(t)
 	const name = "file-v0-mixed"
 	want, commits := fixture.Expected(t, name), fixture.Commits(t, name)
 	var digests []authority.Digest

@@ -57,6 +57,7 @@ func eachDefect(t *testing.T, check func(t *testing.T, group string, d fixture.D
 }
 
 func TestLoopXDefects_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	eachDefect(t, func(t *testing.T, group string, d fixture.Defect) {
 		folder := filepath.Join(group, d.Name)
 		want := fixture.Decode[defective](t, folder, "expected.json")

@@ -55,6 +55,7 @@ func must(t testing.TB, err error) {
 }
 
 func TestLoopXAnswers_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range histories {
 		t.Run(name, func(t *testing.T) {
 			store, want := openFixture(t, name), fixture.Expected(t, name)
@@ -78,6 +79,7 @@ func cursor(t testing.TB, text string) authority.Cursor {
 }
 
 func TestLoopXGoals(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
 			want := fixture.ExpectedGoal(t, name)

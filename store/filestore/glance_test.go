@@ -12,6 +12,7 @@ import (
 // A glance at a journal reads its end, in every format, and all of it only where somebody
 // spelled it otherwise.
 func TestGlanceReadsTheEnd(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range []string{"v0", "v1", "respelled"} {
 		var cost [2]int64
 		for i, rows := range []int{20, 600} {

@@ -37,6 +37,7 @@ func eachFormat(t *testing.T, check func(t *testing.T, format authority.Format))
 }
 
 func TestResumeShowsTheTailOnly_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		for _, first := range []int{1, 64, 65, 100, 199, 200} {
 			store, mark := grown(t, "file-v0-mixed", format, first)
@@ -59,6 +60,7 @@ func TestResumeShowsTheTailOnly_Slow(t *testing.T) {
 
 // What stands before the remembered row is not read again; what follows is.
 func TestResumeReadsTheTailOnly(t *testing.T) {
+	fixture.SkipIfShort(t)
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		store, mark := grown(t, "file-v0-mixed", format, 150)
 		text, err := os.ReadFile(store.Path())
@@ -81,6 +83,7 @@ func TestResumeReadsTheTailOnly(t *testing.T) {
 }
 
 func TestResumeNoticesRewriting(t *testing.T) {
+	fixture.SkipIfShort(t)
 	eachFormat(t, func(t *testing.T, format authority.Format) {
 		store, mark := grown(t, "file-v0-mixed", format, 100)
 		text, err := os.ReadFile(store.Path())
@@ -121,6 +124,7 @@ func TestResumeNoticesRewriting(t *testing.T) {
 
 // A journal that was moved away with its identity is read where it is.
 func TestMovedJournal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	store, _ := grown(t, "file-v0-mixed", authority.FormatFileV1, 100)
 	want, err := store.Audit(context.Background(), nil, nil)
 	must(t, err)

@@ -95,6 +95,7 @@ func (s *speller) text(literal []byte) {
 
 // A document means the same in whatever way it is spelled.
 func TestSpellings_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range histories {
 		t.Run(name, func(t *testing.T) {
 			store := openFixture(t, name)

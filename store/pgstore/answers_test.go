@@ -15,6 +15,7 @@ import (
 )
 
 func TestAnswersOfLoopX(t *testing.T) {
+	fixture.SkipIfShort(t)
 	b := newFixtureDB(t)
 	want := fixture.Expected(t, "postgresql-v0-small")
 	for name, role := range map[string]string{"operator": b.operator, "runtime": b.runtime} {

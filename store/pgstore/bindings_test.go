@@ -201,6 +201,7 @@ func TestBindingCostsLittle(t *testing.T) {
 // The doctor names what a role is bound to, misses our policy on a table that LoopX made since, and
 // knows a policy that only has our name.
 func TestDoctorOnBindings_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	b := newTestDB(t)
 	ask := func(role, check string) Check {
 		t.Helper()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -209,6 +210,7 @@ func TestANewConnectionReadsThePasswordAgain(t *testing.T) {
 }
 
 func TestDoctorNeedsNoRole(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	db := pgtest.New(t)
 	owner := db.Role(t, "owner")

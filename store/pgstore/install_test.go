@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -142,6 +143,7 @@ func TestInstallPreview_Slow(t *testing.T) {
 
 // TestDoctor_Slow breaks one thing after the other and wants it named.
 func TestDoctor_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	b := newTestDB(t)
 	failing := func(o DoctorOptions) (names []string) {
 		t.Helper()

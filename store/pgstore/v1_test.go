@@ -31,6 +31,7 @@ func (b *testDB) small(t testing.TB) *Store {
 // Databases in LoopX's next format, made new and upgraded, give LoopX's answers, read as they are and
 // as an audit proved them.
 func TestAnswersOfLoopXInV1_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range []string{"postgresql-v1-fresh", "postgresql-v1-upgraded"} {
 		t.Run(name, func(t *testing.T) {
 			s, want := newV1DB(t, name).small(t), fixture.Expected(t, name)
@@ -81,6 +82,7 @@ type damaged struct {
 
 // Where LoopX notices that a row of v1 was changed, so do we, and an audit notices the rest.
 func TestDamagedV1_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	cases := fixture.Decode[struct{ Damaged []damaged }](t, "postgresql-v1-fresh", "damaged.json").Damaged
 	if len(cases) < 10 {
 		t.Fatal("no cases")
@@ -187,6 +189,7 @@ func TestImportIntoV1WritesLoopXsRows(t *testing.T) {
 // LoopX upgrades the database under a Goal that this tool put there, and nobody runs pg install again:
 // writes go on and are sealed, and the Goal can be fenced, set aside and brought back.
 func TestLoopXUpgradesUnderAGoal_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	b := newTestDB(t)
 	s := b.store(t, freshGoal())
 	on := commitHistory(t, s, 70)

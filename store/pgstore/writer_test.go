@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 // writer sends the statements that LoopX's adapter was seen to send, one by one, in its
@@ -122,6 +123,7 @@ func fencedBy(err error, id string) bool {
 // TestLoopXCommitsAreSealed: what LoopX's statements write is sealed, audited, and named
 // when it is edited.
 func TestLoopXCommitsAreSealed(t *testing.T) {
+	fixture.SkipIfShort(t)
 	b := newTestDB(t)
 	s := b.store(t, freshGoal())
 	for name, isolation := range map[string]string{"read committed": "", "repeatable read": " ISOLATION LEVEL REPEATABLE READ"} {

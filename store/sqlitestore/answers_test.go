@@ -17,6 +17,7 @@ import (
 var answered = []string{"sqlite-v2-small", "sqlite-v2-traps", "migrated-sqlite-v1-to-v2-small"}
 
 func TestAnswersOfLoopX(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, name := range answered {
 		want := fixture.Expected(t, name)
 		for mode, title := range map[Mode]string{Untouched: "untouched", Live: "live", ReadWrite: "read-write"} {

@@ -27,6 +27,7 @@ var variants = map[string]Options{
 const goalSmall = "goal-small"
 
 func TestDefectsAreAnsweredAsLoopXDoes(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, d := range fixture.Defects(t, "sqlite-v2") {
 		expected := fixture.Decode[defective](t, d.Group, d.Name, "expected.json")
 		for variant, o := range variants {
@@ -43,6 +44,7 @@ func TestDefectsAreAnsweredAsLoopXDoes(t *testing.T) {
 
 // Reading modes have no commit; the rest must be the same, byte for byte of the file too.
 func TestDefectsReadUntouched(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, d := range fixture.Defects(t, "sqlite-v2") {
 		if d.Name == "sqlite-v2--expected-identity-other" {
 			continue // nothing is wrong with it but what it is opened with

@@ -225,6 +225,7 @@ func commitAll(path string, from, count int) error {
 
 // What a glance reads does not grow with the database, at rest or while it is written.
 func TestGlanceReadsLittle(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, written := range []bool{false, true} {
 		var cost [2]int64
 		for i, rows := range []int{50, 1500} {

@@ -6,6 +6,7 @@ package storetest
 
 import (
 	"iter"
+	"slices"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -112,11 +113,18 @@ var checks = []check{
 	{"production size", testProductionSize},
 }
 
-// Run runs the whole suite.
+var longChecks = []string{"long history", "documents", "capacity", "production size"}
+
+// Run runs the whole suite. With -short, it leaves out the four longest sequential checks.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, c := range checks {
-		t.Run(c.name, func(t *testing.T) { c.run(t, h) })
+		t.Run(c.name, func(t *testing.T) {
+			if slices.Contains(longChecks, c.name) {
+				fixture.SkipIfShort(t)
+			}
+			c.run(t, h)
+		})
 	}
 }
 

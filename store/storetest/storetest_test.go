@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestMain(m *testing.M) {
@@ -64,6 +66,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 
 // TestRandomCommitsFind: the random check finds bugs on its own.
 func TestRandomCommitsFind(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, planted := range []bug{"the spelling of the caller is kept", "a full page always has more", "a stale revision is taken"} {
 		if len(failures(t, check{"random commits", testRandomCommits}, naiveHarness(planted))) == 0 {
 			t.Errorf("random commits pass a store in which %s", planted)
