@@ -4,7 +4,7 @@ version: "2"
 
 run:
   # With these tags all tests are read; the files they leave out are two short ones.
-  build-tags: [compat, faultinject, installed, interop, leftovers, live, scale, torture]
+  build-tags: [compat, cost, faultinject, installed, interop, leftovers, live, scale, torture]
   timeout: 0 # CI runs it at the lowest priority, beside the tests
 
 linters:

@@ -32,7 +32,7 @@ GO ?= go
 FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
-TAGS := compat,faultinject,installed,interop,leftovers,live,torture,scale
+TAGS := compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
 
 # The program is pure Go. The tests keep Go's default settings, so that they share their build with go run and go test.
 build dist bench: export CGO_ENABLED := 0
@@ -163,7 +163,7 @@ fleet:
 fleet-cost: GOALS = 100
 fleet-cost:
 	scripts/interop-install.sh >/dev/null
-	LOOPX_FLEET_GOALS=$(GOALS) LOOPX_FLEET_WAVES=$(WAVES) $(GO) test -vet=off -tags scale -count=1 -timeout 60m -v -run '^TestFleetCost$$' ./cmd/loopx-fleet
+	LOOPX_FLEET_GOALS=$(GOALS) LOOPX_FLEET_WAVES=$(WAVES) $(GO) test -vet=off -tags scale,cost -count=1 -timeout 60m -v -run '^($(call tests_with_tag,cost))$$' ./cmd/loopx-fleet
 
 # Go prints what a test says when it has ended. Built first, it says each seed with a finding at once. The Goals are
 # in memory where there is /dev/shm.

@@ -32,7 +32,7 @@ func fixtures(t testing.TB, name string) []example {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		lines = append(lines, fixture{value})
+		lines = append(lines, example{value})
 	}
 	if len(lines) == 0 {
 		t.Fatalf("%s is empty", name)

@@ -1,4 +1,4 @@
-//go:build scale
+//go:build cost
 
 package main
 
@@ -26,7 +26,7 @@ import (
 func TestFleetCost(t *testing.T) {
 	goals, err := strconv.Atoi(cmp.Or(os.Getenv("LOOPX_FLEET_GOALS"), "100"))
 	must(t, err)
-	waves := cmp.Or(os.Getenv("LOOPX_FLEET_WAVES"), strings.Repeat(fmt.Sprint(max(goals/10, 1), ","), 9)+"rest")
+	waves := cmp.Or(os.Getenv("LOOPX_FLEET_WAVES"), tenWaves(goals))
 	bin, interop := binaries(t), filepath.Join(fixture.Root(t), ".interop")
 	t.Setenv("PATH", strings.Join([]string{filepath.Join(interop, "loopx", "bin"), filepath.Join(interop, "node", "node_modules", ".bin"), os.Getenv("PATH")}, ":"))
 	t.Setenv("HOME", t.TempDir())
@@ -42,15 +42,7 @@ func TestFleetCost(t *testing.T) {
 	must(t, err)
 
 	o := &operator{t: t, site: site, began: time.Now()}
-	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == goals })
-	o.mustRun("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m", "--writers-stopped", "--handoff-mode", "soft_claim", "--waves", waves)
-	o.waitForState(fleet.Ready, goals)
-	start := o.mustRun("start", "spring").Facts.Start
-	o.mustRun("start", "spring", "--digest", start.Digest, "--execute")
-	o.waitUntil(50*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase != fleet.Moving })
-	if s, err := o.snapshot(); err != nil || s.Plans[0].Phase != fleet.Done {
-		t.Fatalf("%+v, %v", s.Plans, err)
-	}
+	waveCount := o.runWholePlan(goals, waves)
 	verdicts := 0
 	for _, r := range o.writeAndReadReport("spring").Requests {
 		verdicts += r.Health.Round
@@ -68,13 +60,29 @@ func TestFleetCost(t *testing.T) {
 		t.Fatalf("the traces are incomplete: %d moves for %d Goals", moves, goals)
 	}
 	checks := started["loopx todo list"] - goals // each cutover makes one
-	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d health checks, %d of them by LoopX", goals, len(start.Waves), float64(all)/float64(goals), verdicts, checks)
-	if all > 12*goals {
-		t.Errorf("%d processes for %d Goals, want at most 12 for each", all, goals)
+	t.Logf("%d Goals in %d waves: %.1f processes for each Goal, %d health checks, %d of them by LoopX", goals, waveCount, float64(all)/float64(goals), verdicts, checks)
+	if all > 15*goals {
+		t.Errorf("%d processes for %d Goals, want at most 15 for each", all, goals)
 	}
-	if most := goals + len(site.Hosts)*(len(start.Waves)-1); checks < goals || checks > most {
+	if most := goals + len(site.Hosts)*(waveCount-1); checks < goals || checks > most {
 		t.Errorf("%d checks by LoopX after the cutovers' own, want %d to %d", checks, goals, most)
 	}
+}
+
+func tenWaves(goals int) string { return strings.Repeat(fmt.Sprint(max(goals/10, 1), ","), 9) + "rest" }
+
+// runWholePlan moves Markdown Goals to SQLite, and returns the number of waves.
+func (o *operator) runWholePlan(goals int, waves string) int {
+	o.waitUntil(5*time.Minute, func(f fleet.Snapshot) bool { return counted(f) == goals })
+	o.mustRun("plan", "spring", "--to", "sqlite", "--soak", "0s", "--max-stall", "1m", "--writers-stopped", "--handoff-mode", "soft_claim", "--waves", waves)
+	o.waitUntil(30*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].States()[fleet.Ready] == goals })
+	start := o.mustRun("start", "spring").Facts.Start
+	o.mustRun("start", "spring", "--digest", start.Digest, "--execute")
+	o.waitUntil(50*time.Minute, func(f fleet.Snapshot) bool { return f.Plans[0].Phase != fleet.Moving })
+	if s, err := o.snapshot(); err != nil || s.Plans[0].Phase != fleet.Done {
+		o.t.Fatalf("want a finished plan, got %+v, %v", s.Plans, err)
+	}
+	return len(start.Waves)
 }
 
 // startTraced starts the agents under strace, and returns the folder of its files. Each process has its own, in which
@@ -84,27 +92,40 @@ func startTraced(t *testing.T, site *demo.Site) string {
 	must(t, err)
 	traces, program := t.TempDir(), site.Program
 	site.Program = filepath.Join(t.TempDir(), "traced")
-	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
+	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve,sendmsg -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
 	must(t, os.Chmod(site.Program, 0o700))
+	startAgents(t, site)
+	site.Program = program
+	return traces
+}
+
+func startAgents(t testing.TB, site *demo.Site) {
 	for _, h := range site.Hosts {
 		h.Registries = []string{filepath.Join(h.Dir(), "registry.json")}
 		must(t, os.MkdirAll(filepath.Join(h.Dir(), "runtime"), 0o700))
 		must(t, h.Start())
 	}
-	site.Program = program
-	return traces
 }
 
-// programsIn counts successful execs by program, and those of loopx-migrate by command.
+// programsIn counts successful execs by program, and those of loopx-migrate by command. Each request to
+// the fork server is a process too.
 func programsIn(t *testing.T, traces string) map[string]int {
 	execve := regexp.MustCompile(`(?m)^execve\("([^"]*)", \[(.*)\], .* = 0$`)
 	command := regexp.MustCompile(`, "([a-z_][a-z_-]*)"`)
+	forked := regexp.MustCompile(`(?m)^sendmsg\(.*iov_base="\{\\"args\\":\[(.*)`)
 	files, err := os.ReadDir(traces)
 	must(t, err)
 	started := map[string]int{}
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(traces, file.Name()))
 		must(t, err)
+		for _, request := range forked.FindAllStringSubmatch(string(text), -1) {
+			if strings.Contains(request[1], `\"todo\",\"list\",\"--goal-id=goal-`) {
+				started["loopx todo list"]++
+			} else {
+				started["loopx, other forks"]++
+			}
+		}
 		for _, call := range execve.FindAllStringSubmatch(string(text), -1) {
 			name, args := filepath.Base(call[1]), call[2]
 			if word := command.FindStringSubmatch(args); name == "loopx-migrate" && word != nil {

@@ -27,7 +27,7 @@ import (
 )
 
 // binaries returns a folder with both programs. They are copies, because one looks for the other beside itself.
-func binaries(t *testing.T) string {
+func binaries(t testing.TB) string {
 	t.Helper()
 	builds.Lock()
 	defer builds.Unlock()
@@ -46,7 +46,7 @@ var builds struct {
 	dir string
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ type port struct {
 
 // operator does what the program prints.
 type operator struct {
-	t      *testing.T
+	t      testing.TB
 	site   *demo.Site
 	began  time.Time
 	said   string
@@ -190,7 +190,7 @@ func (o *operator) waitUntil(patience time.Duration, done func(fleet.Snapshot) b
 	o.t.Fatalf("it did not come so far within %s", patience)
 }
 
-func writeFile(t *testing.T, path, text string) {
+func writeFile(t testing.TB, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)

@@ -100,7 +100,7 @@ func (d *damage) inflict(o *operator, f fleet.Snapshot) {
 }
 
 // repair reports whether an unhealthy Goal is worth a retry.
-func (d *damage) repair(t *testing.T, trouble fleet.Trouble) bool {
+func (d *damage) repair(t testing.TB, trouble fleet.Trouble) bool {
 	switch id := trouble.Goal.Goal; {
 	case d.lost != nil && id == d.lost.place.GoalID():
 		return false

@@ -289,7 +289,7 @@ func (n *network) set(on bool) {
 }
 
 // layOut gives each host a runtime root and a registry with its share of the Goals.
-func layOut(t *testing.T, site *demo.Site, program string, goals int, kinds ...string) (ports []*voyage) {
+func layOut(t testing.TB, site *demo.Site, program string, goals int, kinds ...string) (ports []*voyage) {
 	registry := map[string]any{}
 	if err := json.Unmarshal(fixture.Read(t, "legacy", "small", "project", ".loopx", "registry.json"), &registry); err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func layOut(t *testing.T, site *demo.Site, program string, goals int, kinds ...s
 }
 
 // lay makes the Goal as LoopX keeps it.
-func (p *voyage) lay(t *testing.T, id string) {
+func (p *voyage) lay(t testing.TB, id string) {
 	name := "small"
 	if p.from != "legacy" {
 		name = "empty" // Todos that its store lacks would be a hold
@@ -358,7 +358,7 @@ func (p *voyage) lay(t *testing.T, id string) {
 }
 
 // move brings the Goal into SQLite by hand.
-func (p *voyage) move(t *testing.T, program string) {
+func (p *voyage) move(t testing.TB, program string) {
 	preview := p.ask(t, program, "cutover", "--to", "sqlite:", "--max-stall", "1m")
 	if preview.Exit != 0 {
 		t.Fatal(p.place.GoalID(), preview.Code)
@@ -401,7 +401,7 @@ func check(t *testing.T, ports []*voyage, program string) {
 	}
 }
 
-func (p *voyage) ask(t *testing.T, program string, words ...string) (answer struct {
+func (p *voyage) ask(t testing.TB, program string, words ...string) (answer struct {
 	Exit  int
 	Code  string `json:"reason_code"`
 	Next  struct{ Argv []string }

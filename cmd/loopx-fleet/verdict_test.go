@@ -27,7 +27,7 @@ import (
 
 // victim is a Goal whose plan is done.
 type victim struct {
-	*testing.T
+	testing.TB
 	program   child.Program
 	place     authority.Place
 	stateFile string
@@ -44,10 +44,10 @@ type condition struct {
 
 var conditions = []condition{
 	{"store-gone", "file", "sqlite", func(v victim) {
-		must(v.T, os.Rename(v.place.SQLiteDir(), v.place.SQLiteDir()+".away"))
+		must(v.TB, os.Rename(v.place.SQLiteDir(), v.place.SQLiteDir()+".away"))
 	}, fleet.GoalUnreadable, "selected_store_missing"},
 	{"root-unmounted", "legacy", "sqlite", func(v victim) {
-		must(v.T, os.Rename(v.place.Root(), v.place.Root()+".away"))
+		must(v.TB, os.Rename(v.place.Root(), v.place.Root()+".away"))
 	}, fleet.GoalLive, "moved_elsewhere"},
 	{"rolled-back", "file", "sqlite", func(v victim) {
 		if answer, line := v.program.Preview(v.Context(), "rollback"); line == nil || v.program.Execute(v.Context(), line).Exit != 0 {
@@ -56,12 +56,12 @@ var conditions = []condition{
 	}, fleet.GoalLive, "moved_elsewhere"},
 	{"work-outside", "legacy", "sqlite", func(v victim) {
 		text, err := os.ReadFile(v.stateFile)
-		must(v.T, err)
+		must(v.TB, err)
 		const todo = "- [ ] [P1] Typed after the move\n  <!-- loopx:todo todo_id=todo_aaaaaaaaaaaa role=agent status=open -->\n"
-		writeFile(v.T, v.stateFile, strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n"+todo, 1))
+		writeFile(v.TB, v.stateFile, strings.Replace(string(text), "## Agent Todo\n", "## Agent Todo\n"+todo, 1))
 	}, fleet.GoalLive, "work_outside_authority"},
 	{"server-read-only", "file", "postgresql", func(v victim) {
-		v.server.Exec(v.T, "ALTER DATABASE postgres SET default_transaction_read_only = on")
+		v.server.Exec(v.TB, "ALTER DATABASE postgres SET default_transaction_read_only = on")
 	}, fleet.GoalUnreadable, "provider_write_unavailable"},
 	{"server-down", "file", "postgresql", func(v victim) { v.server.Cluster.Kill() }, fleet.GoalUnreadable, "selected_store_unreadable"},
 	// Last, because the metrics have only the newest plans that are done and healthy.
@@ -132,7 +132,7 @@ func TestReportersFollowTheVerdict_Slow(t *testing.T) {
 // lay gives a host the Goal of a condition and starts its agent.
 func (o *operator) lay(h *demo.Host, c condition) victim {
 	t := o.t
-	v := victim{T: t}
+	v := victim{TB: t}
 	if c.from == "legacy" {
 		h.Registries = []string{filepath.Join(fixture.Copy(t, "legacy/soft"), "project", ".loopx", "registry.json")}
 	} else {
