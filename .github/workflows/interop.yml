@@ -1,0 +1,37 @@
+# All tests with real LoopX, including the slow ones that .ci/run leaves out.
+name: interop
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  interop:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --pid=host # the tests create namespaces
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # some tests build earlier releases
+      - uses: actions/checkout@v4
+        with:
+          repository: pyenv/pyenv
+          path: .tools/pyenv
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: jdx/mise-action@v2
+      - name: Install the other version managers and installers that the tests use
+        run: |
+          apt-get update -qq && apt-get install -y -qq pipx python3-pip
+          PIPX_BIN_DIR=/usr/local/bin pipx install uv
+          echo "$PWD/.tools/pyenv/bin" >>"$GITHUB_PATH"
+      - run: git config --global safe.directory '*'
+      - run: .ci/run interop
