@@ -30,7 +30,7 @@ archives:
       - { goos: windows, formats: [zip] }
     builds_info: { owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}" }
     files:
-      - &top { src: "{README.md,CHANGELOG.md,LICENSE*}", info: &info { owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}" } }
+      - &top { src: "{README.md,CHANGELOG.md,CONTRIBUTING.md,LICENSE*}", info: &info { owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}" } }
       - &docs { src: docs, info: *info }
       - { src: bin/release/loopx-fleet.notices, dst: THIRD_PARTY_NOTICES.txt, info: *info }
   - <<: *archive

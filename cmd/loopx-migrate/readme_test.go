@@ -60,7 +60,7 @@ func TestREADMECommands(t *testing.T) {
 func TestDocumentationLinks(t *testing.T) {
 	t.Parallel()
 	root := fixture.Root(t)
-	pages := []string{filepath.Join(root, "README.md")}
+	pages := []string{filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")}
 	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".md") {
 			pages = append(pages, path)
