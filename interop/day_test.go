@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/tools/txtar"
 
@@ -66,6 +67,9 @@ func (w *worker) works(script string) []clitest.Result {
 			continue
 		case marked("reads"):
 			loopx = installed.loopx
+		}
+		if slices.Contains(line, "complete") || slices.Contains(line, "supersede") { // LoopX orders these by whole seconds
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
 		a := runLoopX(w.t, w.releaseArgv(loopx, w.filledIn(line[equals+1:])...))
 		if marked("refused") != (a.Exit != 0) {
