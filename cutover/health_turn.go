@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/position"
 )
 
@@ -51,10 +52,15 @@ func (x examination) reportRefusedTurn(ctx context.Context, freshReport *loopx.R
 			turn.Refusal = "as of " + last.At.Format("2006-01-02 15:04 MST") + ", " + last.Summary
 		}
 	}
-	if turn.Refusal != "" {
-		h.downgradeAnswer(no, loopx.CheckFailed, turn.Refusal)
-		x.suggestNextStep(turn.Remedy, Request{Command: "status"})
+	if turn.Refusal == "" {
+		return
 	}
+	next := Request{Command: "status"}
+	if freshReport != nil && freshReport.Reason == legacy.CodeStateUnreadable {
+		next.Command = "inspect" // it names the line
+	}
+	h.downgradeAnswer(no, loopx.CheckFailed, turn.Refusal)
+	x.suggestNextStep(turn.Remedy, next)
 }
 
 // runsLoopXDryRun reports whether this status may have LoopX do a dry run of a write, and may make other slow

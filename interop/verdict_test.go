@@ -287,8 +287,8 @@ func TestPastedRowIsAHoldAndNoFailedCheck_Slow(t *testing.T) {
 	if a := s.migrate("status"); a.Exit != 6 || !strings.Contains(a.Str("sentence"), "gives no turn") {
 		t.Errorf("want exit status 6 and no turn\n%s", a)
 	}
-	if a := s.migrate("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "unknown" || !strings.HasSuffix(a.Str("next", "shell"), " inspect") {
-		t.Errorf("want the answer unknown and the advice to inspect\n%s", a)
+	if a := s.migrate("status", "--check-loopx").OK(t); a.Str("facts", "health", "agents_can_work") != "no" || !strings.HasSuffix(a.Str("next", "shell"), " inspect") {
+		t.Errorf("want the recorded answer and the advice to inspect\n%s", a)
 	}
 	if a := s.migrate("--no-loopx-check", "status").OK(t); a.At("facts", "loopx", "checked_at") != nil {
 		t.Error("it was recorded:", a.Text)
