@@ -51,7 +51,7 @@ func (l manyGoals) write(i int, mode string, todos ...string) {
 // expectOutput runs a command, and demands its exit status and that its output matches each pattern.
 func (l manyGoals) expectOutput(exit int, command string, patterns ...string) {
 	l.T.Helper()
-	l.expectOutputIn(l.Home, exit, command, patterns...)
+	runOn(l.Host, strings.Fields(command)...).Want(l.T, exit).WantMatch(l.T, patterns...)
 }
 
 const (

@@ -8,12 +8,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
-// expectOutputIn is expectOutput in a working directory. It returns the output.
+// expectOutputIn is expectOutput in a working directory, with both streams in the order of a terminal. It returns the output.
 func (l manyGoals) expectOutputIn(folder string, exit int, command string, patterns ...string) string {
 	l.T.Helper()
-	return runOn(l.In(folder), strings.Fields(command)...).Want(l.T, exit).WantMatch(l.T, patterns...).Text
+	return l.In(folder).Shell("loopx-migrate "+screen.Shell(strings.Fields(command))).Want(l.T, exit).WantMatch(l.T, patterns...).Text
 }
 
 // subfolder gives Goal i a project registry, and returns a folder deep in that project.
