@@ -456,6 +456,7 @@ func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
 // A rollback is tried on a copy, and the command that its preview printed is run on the original by
 // mistake.
 func TestTheLineOfACopyIsNotForTheOriginal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
 	r.forward()
 	back := onlyRollback()

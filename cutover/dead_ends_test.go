@@ -358,6 +358,7 @@ func (leaks) Probe(context.Context) (manifest.Probe, error) {
 
 // An incident from before the publication says nothing against what was published.
 func TestPromotionAfterAnIncident(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	good := r.flow.Probes

@@ -138,6 +138,7 @@ func TestStatusKeepsTheEvidenceInALock(t *testing.T) {
 }
 
 func TestStatusAsksForATurn(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const unhealthy = `echo '{"ok":false,"groups":{}}'; exit 1`
 	for _, c := range []struct{ plan, status, answer, says string }{

@@ -106,6 +106,7 @@ func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 }
 
 func TestPromotionJudgesAReplacedLoopX(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.installLoopX("2.1.1", "")

@@ -299,6 +299,7 @@ func TestFilesUndoAndResume(t *testing.T) {
 // What Markdown cannot hold is refused before the fence, Todo and field named; an active
 // lease too.
 func TestFilesRollbackHolds(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.forward()

@@ -129,6 +129,7 @@ func (r *filesRig) sqlite(access side.Access) side.History {
 // The first transaction says what LoopX's own import says: one event and one receipt
 // with the operation that the writer fence names, plan and projection digest.
 func TestFilesForward(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	before := r.read(r.state())
@@ -248,6 +249,7 @@ func TestFilesHolds(t *testing.T) {
 // A Todo that is written behind the fence is named, and promote refuses; prose may be
 // written.
 func TestFilesWrittenBehindTheFence(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newFilesRig(t)
 	r.do(freezeFiles())

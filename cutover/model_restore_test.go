@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -43,6 +44,7 @@ func reachable(p pair) map[world]crumb {
 // The runtime root of any world meets the server of any other, as after a restore of either. The model has
 // no epochs, so this holds even where the server's epoch shows nothing.
 func TestModelRestoresLeaveOneWriter(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, p := range pairs[3:] {
 		worlds, servers, mixed := reachable(p), map[shop]bool{}, map[world]bool{}
 		server := func(w *world) *shop { return map[bool]*shop{true: &w.a, false: &w.b}[p.servedA] }

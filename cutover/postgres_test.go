@@ -69,6 +69,7 @@ func (r *rig) forwardToServer() {
 }
 
 func TestFileToPostgreSQLAndBack(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := fixture.Scale(newRig, wholeRig)(t, "goal-file-v1")
 	r.onServer()

@@ -245,6 +245,7 @@ func (r *remote) thawed(ended <-chan struct{}) time.Time {
 }
 
 func TestSilentConnectionInTheStall_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	var waiting sync.WaitGroup // these cases wait rather than compute, so -parallel should not limit them
 	defer waiting.Wait()

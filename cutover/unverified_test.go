@@ -58,6 +58,7 @@ func TestJournalThatReappearsIsNotOverwritten(t *testing.T) {
 }
 
 func TestRollbackFromATargetThatShrinks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()
@@ -123,6 +124,7 @@ func TestStatusOfAGoalBehindAnAbandonedLock(t *testing.T) {
 }
 
 func TestStatusOfAGoalBehindAForeignFence(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := tinyRig(t)
 	r.forward()

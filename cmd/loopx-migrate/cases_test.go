@@ -300,6 +300,7 @@ func TestCase40JournalOfTheNextFormat(t *testing.T) {
 
 // TestCasesOfOddSpellings: journals that LoopX reads and other readers stumble over.
 func TestCasesOfOddSpellings(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, c := range []struct{ name, goal, finding string }{
 		{"41-keys-that-look-like-integers", "j-int", ""},

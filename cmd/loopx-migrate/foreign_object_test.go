@@ -87,6 +87,7 @@ func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
 }
 
 func TestNothingForeignInSQLiteKeepsCommitsIn(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	dir := fixture.Case(t, "62-restored-database-incarnation")
 	writeFence(t, dir, "pg-res")

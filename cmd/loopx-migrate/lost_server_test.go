@@ -38,6 +38,7 @@ func movedBehindProxy(t *testing.T) (c *serverCase, dir string, g []string, lose
 }
 
 func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c, dir, g, lose := movedBehindProxy(t)
 	lose()
 	held := runJSON(t, 7, withArgs(g, "rollback", "--yes")...)

@@ -105,6 +105,7 @@ func TestManualTasks_Slow(t *testing.T) {
 
 // Messages, comments and ladder claims name pages of the manual.
 func TestNamedPagesExist(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	root, page := os.DirFS(fixture.Root(t)), regexp.MustCompile(`\bdocs/[a-z/-]+\.md\b`)
 	err := fs.WalkDir(root, ".", func(path string, entry fs.DirEntry, err error) error {

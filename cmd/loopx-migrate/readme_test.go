@@ -58,6 +58,7 @@ func TestREADMECommands(t *testing.T) {
 
 // Every link of the documentation to a file, or to a heading of a page, leads there.
 func TestDocumentationLinks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	root := fixture.Root(t)
 	pages := []string{filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")}

@@ -21,6 +21,7 @@ func (s shortJournals) JournalLimit() int64 { return s.limit }
 
 // status warns while there is still a way back to a journal, and says what makes it longer.
 func TestStatusWarnsOfAFullJournal(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v0")
 	g := goalFlags(dir, "harbour-crane")

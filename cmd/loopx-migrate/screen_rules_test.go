@@ -13,6 +13,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
@@ -184,6 +185,7 @@ func parsePrintedCommands(text string) (count int, err error) {
 }
 
 func TestEveryCommandOnAGoldenScreenIsParsed(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	if _, err := parsePrintedCommands("  loopx-migrate restore --confirm -- FILE --postgres URL"); err == nil {
 		t.Error("a flag after -- is not noticed")

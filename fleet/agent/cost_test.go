@@ -22,6 +22,7 @@ func spent(t *testing.T, script string) {
 }
 
 func TestWhenAGateStartsLoopX(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		skip   bool
@@ -50,6 +51,7 @@ func TestWhenAGateStartsLoopX(t *testing.T) {
 }
 
 func TestTheCheckOfACutoverIsNotRepeated(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, after := range []string{
 		"cutover! 0 checked, status-loopx 0 fits",

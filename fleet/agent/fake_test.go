@@ -326,6 +326,7 @@ func TestStoppedBeforeAnythingHappened(t *testing.T) {
 
 // A Goal that can be neither finished nor given back is tried again until it can.
 func TestAnIncidentIsNotLeftAlone(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	const stuck = "resume 6 unproved, status 6 frozen, abort 6 unproved, status 6 frozen, "
 	a, p, script := newFakeAgent(t, "cutover 0 preview, cutover! 6 unproved, status 6 frozen, "+stuck+stuck+stuck+

@@ -13,6 +13,7 @@ import (
 
 // A gate's check looks at the Goal again, also when its request was closed long ago.
 func TestHealthChecks(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	for script, want := range map[string]fleet.Health{
 		"status 0 checked, manifest 0 done":             {LoopX: "2.1.1"},

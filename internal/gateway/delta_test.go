@@ -26,6 +26,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
 )
@@ -104,6 +105,7 @@ func commitOn(loaded canonical.Map, operation string, state json.RawMessage) fie
 }
 
 func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(7, 7))
 	place, wire, ask := r.joinThroughProxy()
@@ -214,6 +216,7 @@ func TestOnlyOneFirstDownloadRuns(t *testing.T) {
 }
 
 func TestTrafficFollowsTheChange(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(1, 1))
 	place, wire, ask := r.joinThroughProxy()
@@ -284,6 +287,7 @@ func TestAPageOfHistoryIsCompressed(t *testing.T) {
 }
 
 func TestAnAnswerThatExpandsBeyondTheLimitIsRefused_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := newServiceRig(t, time.Minute)
 	service := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {
 		w.Header().Set("Content-Type", contentType)

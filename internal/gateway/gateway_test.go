@@ -20,6 +20,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/store"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -160,6 +161,7 @@ func TestAnswersHaveLoopXsShapes(t *testing.T) {
 }
 
 func TestBadRequestsChangeNothing(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, pgtest.New(t))
 	elsewhere, err := authority.NewPlace(t.TempDir(), "shop")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -50,6 +51,7 @@ func TestAHostGetsOnlyItsShareOfCalls(t *testing.T) {
 }
 
 func TestAHostGetsOnlyItsShareOfConnections(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	for n := 1; n <= maxHostConnections+1; n++ {

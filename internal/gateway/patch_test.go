@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func todoList(records []string) []byte {
@@ -18,6 +20,7 @@ func todoList(records []string) []byte {
 func randomRecord(r *rand.Rand) string { return fmt.Sprintf(`{"id":"%x%x"}`, r.Uint64(), r.Uint64()) }
 
 func TestAPatchRebuildsItsText(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	text := func() (text []byte) {
 		for range r.IntN(12) {

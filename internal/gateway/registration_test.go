@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
@@ -172,6 +173,7 @@ func numberedAgents(prefix string, from, to int) (agents []any) {
 }
 
 func TestTheLimitsOfRegistration(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	for from := 0; from < 1000; from += 100 {

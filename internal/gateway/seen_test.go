@@ -16,6 +16,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -142,6 +143,7 @@ func (r *serviceRig) joined() (place authority.Place, relay func(method string, 
 }
 
 func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
+	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newServiceRig(t, time.Minute)
 	place, relay := r.joined()
