@@ -158,7 +158,9 @@ func (j *journey) cutOver() {
 	isFirst := j.announced == ""
 	execute := j.followPreview(words...)
 	var before observation
-	j.install(newest, installed.loopx) // later releases cannot read Markdown
+	if !j.isPromoted() {
+		j.install(newest, installed.loopx) // later releases cannot read Markdown
+	}
 	j.undoAfter(func() {
 		if j.isPromoted() {
 			j.upgradeJournal()
