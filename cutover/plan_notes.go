@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -43,10 +45,26 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 }
 
 // retiredModeNote is for a store in the handoff mode legacy, which LoopX's own promotion can preserve.
-func retiredModeNote(goal string) Note {
+func retiredModeNote(goal string, unregistered []string) Note {
 	command := func(verb string, flags ...string) string {
 		return "`" + screen.Shell(append([]string{"loopx", "handoff-mode", verb, "--goal-id=" + goal, "--plan=mode.json"}, flags...)) + "`"
 	}
-	return Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, run " + command("plan-migration", "--mode=hard_lease") +
+	registrations := ""
+	for _, agent := range unregistered { // LoopX keeps the mode while such an agent has a claim
+		registrations += "`" + screen.Shell([]string{"loopx", "register-agent", "--goal-id=" + goal, "--agent-id=" + agent, "--execute"}) + "`, "
+	}
+	return Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, run " + registrations + command("plan-migration", "--mode=hard_lease") +
 		", and then " + command("migrate", "--plan-sha256=DIGEST", "--execute") + " with the digest that it prints"}
+}
+
+// findUnregisteredClaimants returns the agents that have claimed an open Todo, but are not registered.
+func findUnregisteredClaimants(projection authority.Canonical, registered []string) (agents []string) {
+	for text := range canonical.Elements(canonical.Member(projection, "todos")) {
+		todo := canonical.MapOf(text)
+		if agent := todo.Text("claimed_by"); agent != "" && string(todo["done"]) != "true" && !slices.Contains(registered, agent) {
+			agents = append(agents, agent)
+		}
+	}
+	slices.Sort(agents)
+	return slices.Compact(agents)
 }

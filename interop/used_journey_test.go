@@ -305,8 +305,8 @@ func (j *journey) work() {
 // leaveRetiredMode runs the commands that a preview prints for a journal in the handoff mode legacy. LoopX 2 refuses
 // claims in that mode in any store, and a move between stores does not change the Goal's state.
 func (j *journey) leaveRetiredMode() {
-	digest := ""
-	for _, printed := range regexp.MustCompile("`loopx (handoff-mode (?:plan-migration|migrate) [^`]*)`").FindAllStringSubmatch(j.announced, 2) {
+	digest, note := "", regexp.MustCompile(`the mode stays legacy.*`).FindString(j.announced)
+	for _, printed := range regexp.MustCompile("`loopx ([^`]*)`").FindAllStringSubmatch(note, -1) {
 		digest = j.ask(strings.Fields(strings.Replace(printed[1], "DIGEST", digest, 1))...).OK(j.T).Str("plan_sha256")
 	}
 }

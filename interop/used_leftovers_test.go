@@ -126,4 +126,6 @@ func TestPreviewNamesARetiredHandoffMode(t *testing.T) {
 	m, _ := turnCondition{inMarkdown: true, script: startsShadow +
 		"; $old coordination-shadow promote --minimum-operations 1 --handoff-mode-migration preserve --execute" + onShop}.prepare(t)
 	m.Expect("loopx-migrate cutover --to sqlite", 0, "LoopX 2 refuses claims", "handoff-mode plan-migration")
+	m.Sh("$old" + registersBen + "$old " + addsTodo + "Review --claimed-by ben && $old" + registers)
+	m.Expect("loopx-migrate cutover --to sqlite", 0, "register-agent --goal-id=shop --agent-id=ben")
 }
