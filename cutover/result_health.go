@@ -30,7 +30,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 	}
 	s, statusErr := f.buildStatus(statusCtx, checked)
 	h := s.Health
-	if checked != nil && !checked.Turn.Given && h.Answer == yes { // LoopX was not asked about a turn, or did not tell
+	if result.LoopX != nil && !result.LoopX.Turn.Given && h.Answer == yes { // LoopX was not asked about a turn, or did not tell
 		h.Summary = "agents can write to " + h.describeGoal()
 	}
 	result.Health, result.Agents = &h, h.Agents
