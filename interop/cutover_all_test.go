@@ -22,7 +22,7 @@ type manyGoals struct {
 }
 
 func newManyGoals(t testing.TB, count int) *manyGoals {
-	m := &manyGoals{Host: clitest.New(t), tmp: t.TempDir()}
+	m := &manyGoals{Host: hostWithHome(t), tmp: t.TempDir()}
 	m.Env = []string{"TMPDIR=" + m.tmp}
 	for i := range count {
 		id := fmt.Sprint("g", i)

@@ -30,7 +30,7 @@ const rentedPassword = `s3:c\ret`
 func newCustomer(t *testing.T) *customer {
 	t.Helper()
 	cluster := pgtest.Own(t)
-	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true}, ca: cluster.UseTLS(t, false)}
+	c := &customer{Host: clitest.Host{T: t, Home: publicDir(t), Bare: true, Timeout: patience}, ca: cluster.UseTLS(t, false)}
 	c.db = cluster.Database(t)
 	c.role, c.Dir = c.db.Role(t, "team"), filepath.Join(c.Home, "shop")
 	c.db.Exec(t, "ALTER DATABASE "+c.db.Name+" OWNER TO "+c.role, "ALTER ROLE "+c.role+" PASSWORD '"+rentedPassword+"'")

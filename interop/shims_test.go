@@ -22,7 +22,7 @@ type shimmedHome struct {
 }
 
 func newShimmedHome(t *testing.T) *shimmedHome {
-	return &shimmedHome{Host: clitest.New(t).With("TMPDIR="+t.TempDir(), "PATH=/usr/bin:/bin")}
+	return &shimmedHome{Host: hostWithHome(t).With("TMPDIR="+t.TempDir(), "PATH=/usr/bin:/bin")}
 }
 
 func (w *shimmedHome) shims(dirs ...string) {

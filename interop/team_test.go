@@ -13,7 +13,7 @@ import (
 )
 
 func newTeammate(t testing.TB, parent, name string) user {
-	m := user{clitest.Host{T: t, Home: filepath.Join(parent, name), Dir: filepath.Join(parent, name, shop)}}
+	m := user{clitest.Host{T: t, Home: filepath.Join(parent, name), Dir: filepath.Join(parent, name, shop), Timeout: patience}}
 	clitest.Must(t, os.MkdirAll(m.Home, 0o700))
 	m.Env = []string{"TMPDIR=" + publicDir(t), "LOOPX_MIGRATE_HOST_ID=" + name, "LOOPX_MIGRATE_PROGRESS=none",
 		"PATH=" + filepath.Dir(program(t, built)) + ":" + os.Getenv("PATH")}

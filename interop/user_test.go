@@ -13,11 +13,13 @@ import (
 
 // testHost runs commands outside any project. They share one background process of LoopX, as on a real machine.
 func testHost(t testing.TB) clitest.Host {
-	return clitest.Local(t).In(t.TempDir()).With("TMPDIR=" + filepath.Join(installed.home, "tmp"))
+	return clitest.Host{T: t, Dir: t.TempDir(), Timeout: patience}.With("TMPDIR=" + filepath.Join(installed.home, "tmp"))
 }
 
 // hostWithHome is testHost with an empty home, in which its commands run.
-func hostWithHome(t testing.TB) clitest.Host { return clitest.New(t).With(testHost(t).Env...) }
+func hostWithHome(t testing.TB) clitest.Host {
+	return clitest.Host{T: t, Home: clitest.TempDir(t), Timeout: patience}.With(testHost(t).Env...)
+}
 
 // user is a person with a home and a project in it. Their commands run in the project and name no paths.
 type user struct{ clitest.Host }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -73,6 +74,7 @@ func TestManualTasks_Slow(t *testing.T) {
 			t.Parallel()
 			project := filepath.Join(fixture.Copy(t, task.goal), "project")
 			user := clitest.New(t).In(project).With("LOOPX_MIGRATE_REGISTRY=" + project + "/.loopx/registry.json")
+			user.Timeout = 5 * time.Minute // a page may show a command that never ends
 			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse --out", " rehearse --operations 20 --out",
 				" cutover", " cutover" + task.answers, "-- loopx ", "-- echo "}
 			if task.endsIn == "PostgreSQL" {
