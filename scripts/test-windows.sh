@@ -63,7 +63,8 @@ run_tests() {
 status=0
 run_tests "$@" || status=$?
 # Under Wine 8, a Go program very rarely panics while it loads Winsock, before any of our code has run.
-if [ "$status" != 0 ] && grep -qF 'net.init.0()' "$home/log"; then
+# A second failed test has another cause, and must not get a second try.
+if [ "$(grep -c '^--- FAIL' "$home/log")" = 1 ] && grep -qF 'net.init.0()' "$home/log"; then
     grep -F -A3 'panic' "$home/log" || true
     echo 'A process could not load Winsock under Wine. Running the tests once more.'
     status=0
