@@ -10,7 +10,7 @@ if [ -z "${TEST_TMP:-}" ] && [ -w /dev/shm ] && ! grep -q ' /dev/shm .*noexec' /
 fi
 # The programs print paths with their links resolved, and a socket's path has about 100 bytes at most.
 TMPDIR=$(cd "${TEST_TMP:-${TMPDIR:-/tmp}}" && pwd -P)
-[ "${#TMPDIR}" -le 20 ] || TMPDIR=$(cd /tmp && pwd -P)
+[ -n "${TEST_TMP:-}" ] || [ "${#TMPDIR}" -le 20 ] || TMPDIR=$(cd /tmp && pwd -P)
 export TMPDIR
 
 # In a container, the tests' writers and the program share its process ids.
