@@ -12,13 +12,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
-
-var _ capability.ClockSkewReader = (*pgstore.Store)(nil)
 
 // server stands in for PostgreSQL, whose clock a test cannot set.
 type server struct {
