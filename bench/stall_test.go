@@ -78,10 +78,10 @@ func BenchmarkRollbackStall(b *testing.B) {
 	}
 }
 
-// reportStall reports the mean stall of a move, and its ratio to that of release 1e0fbee, which runs in turns with it.
+// reportStall reports the mean stall of a move, and its ratio to that of release 0.6.0, which runs in turns with it.
 func reportStall(b *testing.B, walk func(program string) func() time.Duration) {
 	b.Helper()
-	walks := []func() time.Duration{walk(program(b, broken)), walk(earlier.Program(b, "1e0fbee", "loopx-migrate", "faultinject"))}
+	walks := []func() time.Duration{walk(program(b, broken)), walk(earlier.Program(b, "d93e460b", "loopx-migrate", "faultinject"))}
 	took, runs := make([]time.Duration, len(walks)), 0
 	for ; b.Loop(); runs++ {
 		for i, once := range walks {
@@ -89,7 +89,7 @@ func reportStall(b *testing.B, walk func(program string) func() time.Duration) {
 		}
 	}
 	b.ReportMetric(float64(took[0].Milliseconds())/float64(runs), "ms-stall")
-	b.ReportMetric(float64(took[0])/float64(took[1]), "x-1e0fbee")
+	b.ReportMetric(float64(took[0])/float64(took[1]), "x-0.6.0")
 }
 
 func (l load) cutover() []string {
