@@ -259,6 +259,9 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	notes = slices.DeleteFunc(slices.Clone(notes), wording.IsCommand)
 	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
 		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
+		if row.Status == goalMoved && report.Turn.Withheld != "" {
+			notes = append(notes, cutover.Note{Label: "Turns", Text: explainWithheldTurn(report.Turn)})
+		}
 	}
 	if row.Status == goalMoved { // the overview has shown the consequences
 		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return isServerCaveat(n.Label, n.Text) })
@@ -271,17 +274,12 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		Several: true, Shorten: b.shortenPath}.Consequences())
 }
 
-// repairsTable says what gives agents their turns back, for each moved Goal that gives no ordinary one.
+// repairsTable says what gives agents their turns back, for each moved Goal that gives none.
 func repairsTable(moved []*goalRow) screen.Table {
 	t := screen.Table{Title: "To give agents their turns back"}
 	for _, row := range moved {
-		report, _ := row.Facts["loopx"].(*loopx.Report)
-		switch {
-		case report == nil:
-		case report.Turn.Refusal != "":
+		if report, _ := row.Facts["loopx"].(*loopx.Report); report != nil && report.Turn.Refusal != "" {
 			t.Add(row.Goal, report.Turn.Remedy)
-		case report.Turn.Withheld != "":
-			t.Add(row.Goal, explainWithheldTurn(report.Turn))
 		}
 	}
 	return t
