@@ -28,10 +28,9 @@ jobs:
         with:
           node-version: 24
       - uses: jdx/mise-action@v2
-      - name: Install the other version managers and installers that the tests use
+      - name: Provide pip and pyenv
         run: |
-          apt-get update -qq && apt-get install -y -qq pipx python3-pip
-          PIPX_BIN_DIR=/usr/local/bin pipx install uv
+          apt-get update -qq && apt-get install -y -qq python3-pip
           echo "$PWD/.tools/pyenv/bin" >>"$GITHUB_PATH"
       - run: git config --global safe.directory '*'
       - run: .ci/run interop
