@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
@@ -36,11 +38,22 @@ func newServerCase(t *testing.T, name, goal string) (c *serverCase, dir string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("PGPASSWORD", c.Password())
+	savePassword(t, c.Database, c.operator)
 	return c, dir
 }
 
-// urlForRole is the URL for a role; the password comes from the environment.
+// savePassword adds a database and a role to the password file of the test process. Unlike a variable, that lets
+// tests run in parallel.
+func savePassword(t *testing.T, db *pgtest.Database, role string) {
+	t.Helper()
+	file, err := os.OpenFile(os.Getenv("PGPASSFILE"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	clitest.Must(t, err)
+	_, err = fmt.Fprintf(file, "*:*:%s:*:%s\n*:*:*:%s:%[2]s\n", db.Name, db.Password(), role)
+	clitest.Must(t, err)
+	clitest.Must(t, file.Close())
+}
+
+// urlForRole is the URL for a role; the password comes from PGPASSFILE.
 func (c *serverCase) urlForRole(role string) string {
 	port := c.port
 	if port == 0 {
@@ -67,6 +80,7 @@ func (c *serverCase) count(t *testing.T) string {
 // done or as unknown, never as failed, and the same line finishes it: one row each.
 func TestCase60CommitAnswerLost(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	for lost := 1; lost <= 2; lost++ {
 		t.Run(fmt.Sprintf("commit %d", lost), func(t *testing.T) {
 			c, dir := newServerCase(t, "60-commit-answer-lost", "pg-amb")
@@ -114,6 +128,7 @@ func (c *serverCase) migrateToServer(t *testing.T, g []string, tenant string) {
 // no case anything is exported.
 func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	empty := c.dump(t)
 	g := c.flags(dir, "t1")
@@ -258,6 +273,7 @@ func (c *serverCase) offer(t *testing.T, operation string) error {
 // no tenant is refused as an argument; a role that row-level security does not bind is named.
 func TestCase63RowLevelSecurityShowsNothing(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir := newServerCase(t, "63-row-level-security-shows-nothing", "pg-rls")
 	for _, none := range [][]string{nil, {"--tenant="}} {
 		refused := runJSON(t, 2, withArgs(append(goalFlags(dir, c.goal), none...), "import", "--to", c.urlForRole(c.operator))...)

@@ -10,6 +10,7 @@ import (
 
 func TestExportOfAPostgreSQLGoalWithoutFrom_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")

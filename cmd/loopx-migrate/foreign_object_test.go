@@ -28,6 +28,7 @@ func backsUp(t *testing.T, g []string) {
 
 func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	for name, c := range map[string]struct{ change, reason, names string }{
 		"audit trigger": {change: auditTrigger},
 		"rule":          {change: "CREATE RULE tell AS ON INSERT TO " + commitsTable + " DO ALSO NOTIFY audit"},
@@ -52,6 +53,7 @@ func TestNothingForeignInAServerKeepsCommitsIn(t *testing.T) {
 
 func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, "CREATE POLICY hide ON "+commitsTable+" AS RESTRICTIVE FOR SELECT USING (cursor < 2)")
 	got := run(t, withArgs(g, "export", "--yes", "--to", "archive:"+filepath.Join(t.TempDir(), "goal.jsonl"))...)
@@ -65,6 +67,7 @@ func TestAPolicyThatHidesRowsIsNoDamage(t *testing.T) {
 // A preview cannot tell such a trigger from one that only audits.
 func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	server, _, g, _ := movedBehindProxy(t)
 	server.Exec(t, strings.Replace(auditTrigger, "PERFORM pg_notify('audit', TG_OP)", "IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'no'; END IF", 1))
 	if got := run(t, withArgs(g, "rollback", "--yes")...); got.Exit == 0 || !strings.Contains(strings.Join(strings.Fields(got.Stderr), " "), "a trigger or rule") {
@@ -77,6 +80,7 @@ func TestATriggerThatFailsARollbackIsNamed(t *testing.T) {
 
 func TestAForeignTriggerOnTheTargetIsAHold(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	c.Exec(t, auditTrigger)
 	move := withArgs(c.flags(dir, "t1"), c.wholeMove()...)

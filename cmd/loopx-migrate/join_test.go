@@ -38,6 +38,7 @@ func hostWithDatabase(t *testing.T, goal, todos string) authority.Place {
 
 func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")
@@ -62,6 +63,7 @@ func TestJoiningReplacesOnlyAnUnusedStore_Slow(t *testing.T) {
 
 func TestARehearsalFromPostgreSQLCountsForTheMove_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	s.migrateToServer(t, g, "t1")

@@ -37,6 +37,7 @@ func movedBehindProxy(t *testing.T) (c *serverCase, dir string, g []string, lose
 	return c, dir, g, func() { proxy.Close(); proxy.CutAll() }
 }
 
+// It is not parallel, because no other test may take the lost server's port.
 func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	fixture.SkipIfShort(t)
 	c, dir, g, lose := movedBehindProxy(t)
@@ -101,6 +102,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 
 func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir, g, lose := movedBehindProxy(t)
 	refuses := func(what string, exit int, cause string, flags []string) {
 		t.Helper()
@@ -133,6 +135,7 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 
 func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir, _, lose := movedBehindProxy(t)
 	lose()
 	other := pgtest.Own(t)
@@ -152,6 +155,7 @@ func TestAStandbyWithoutTheGoalIsNotGivenUp_Slow(t *testing.T) {
 
 func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	for _, command := range []string{"rollback", "restore", "rollback with another URL"} {
 		t.Run(command, func(t *testing.T) {
 			c, dir, g, _ := movedBehindProxy(t)
@@ -162,7 +166,9 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 				previewAndExecute(t, 0, withArgs(g, "export", "--to", "backup:"+file)...)
 				typed, exit = []string{"restore", file, "--yes"}, 3
 			case "rollback with another URL":
-				g = (&serverCase{Database: pgtest.New(t), goal: c.goal, operator: pgtest.Admin}).flags(dir, "t1")
+				other := pgtest.New(t)
+				savePassword(t, other, c.operator)
+				g = (&serverCase{Database: other, goal: c.goal, operator: pgtest.Admin}).flags(dir, "t1")
 			}
 			c.Exec(t, "ALTER ROLE "+c.operator+" PASSWORD 'changed'")
 			refused := runJSON(t, exit, withArgs(g, typed...)...)
@@ -183,6 +189,7 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 
 func TestCase139DatabaseOverItsQuota(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	c, dir, g, _ := movedBehindProxy(t)
 	runJSON(t, 0, withArgs(goalFlags(dir, c.goal), "pg", "doctor")...) // it finds the server that the Goal records
 	c.Exec(t, "ALTER DATABASE "+c.Name+" SET default_transaction_read_only = on")

@@ -82,6 +82,9 @@ func named(m *testing.M, names ...string) int {
 	if err := os.Setenv(config.Variable("config"), config.Off); err != nil { // those of whoever runs the tests
 		panic(err)
 	}
+	if err := os.Setenv("PGPASSFILE", filepath.Join(dir, "pgpass")); err != nil {
+		panic(err)
+	}
 	return pgtest.Main(m)
 }
 

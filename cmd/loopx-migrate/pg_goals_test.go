@@ -16,6 +16,7 @@ import (
 // takes everything off when none does.
 func TestPgGoalsAndUninstall_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	admin := []string{"--postgres=" + s.urlForRole(pgtest.Admin)}
 	s.goal = "other"

@@ -16,6 +16,7 @@ import (
 // take it out of there is told of the second one first, and the second one afterwards who has it.
 func TestASecondHostJoins_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	second := slices.Clone(g)
