@@ -57,7 +57,11 @@ var reporters = []struct {
 		if s.store == "sqlite" {
 			to = "--to=file:"
 		}
-		return s.screen("--goal-id", goalID, "cutover", to, "--require-rehearsal")
+		r := s.screen("--goal-id", goalID, "cutover", to, "--require-rehearsal")
+		if strings.Contains(r.text, "Agents can write to "+goalID) { // a preview does not ask the live Goal for a turn
+			r.answer += "yes"
+		}
+		return r
 	}},
 	{"the API", asStatus, apiStatus},
 	{"the evidence report", ownExit, evidenceReport},

@@ -41,7 +41,7 @@ func nothing(*movedGoal) {}
 const failsOnTodos = `case " $* " in *" todo "*) echo '{"ok":false,"error":"broken"}'; exit 1;; esac; exec "$real" "$@"`
 
 var conditions = []condition{
-	{store: "sqlite", name: "healthy", cause: nothing, answer: "yes"},
+	{store: "sqlite", name: "healthy", short: true, cause: nothing, answer: "yes"},
 	{store: "sqlite", name: "frozen", answer: "no", exit: 6, code: "migration_frozen", cause: func(s *movedGoal) { s.change("freeze", "--to=file:") }},
 	{store: "sqlite", name: "read-only database", short: true, answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(s.database()) }},
 	{store: "sqlite", name: "read-only directory", answer: "no", exit: 6, code: "no_permission", cause: func(s *movedGoal) { s.readOnly(filepath.Dir(s.database())) }},
