@@ -116,8 +116,9 @@ esac`)
 	if moved, err := os.ReadFile(filepath.Join(m.Home, "moved-with-g0")); bytes.Count(moved, []byte("\n")) != 1 {
 		t.Errorf("a second Goal moved before the first had passed: %s, %v", moved, err)
 	}
-	if background, other := starts(); background != 1 || other != 1 {
-		t.Errorf("Node.js was started %d times by LoopX and %d times for its version", background, other)
+	// All Goals share one background process. The failed check is repeated in another, which its question about a turn starts.
+	if background, other := starts(); background != 2 || other != 1 {
+		t.Errorf("want 2 starts of Node.js by LoopX and 1 for its version, got %d and %d", background, other)
 	}
 	nothingIsLeft(t, m.tmp)
 }
