@@ -35,7 +35,7 @@ var sampledFaults = []storeFault{
 var otherFaults = []storeFault{
 	fault("sqlite", "the expected revision is not checked", "commitAuthority on the revision before the newest",
 		`if (!conflict && revision !== normalized.expected_provider_revision)`, `if (false)`),
-	fault("sqlite", "no checkpoint after the first", "commitAuthority",
+	fault("sqlite", "no checkpoint after the first", `"cursor":65,`, // where the second is due
 		`if (isAuthorityStateCheckpoint(next)) {`, `if (next === 1n) {`),
 	fault("sqlite", "old receipts are missing", "readReceipts: status",
 		"        if (!row) return null;\n        const cursor = this.decodeCommitRow(row).cursor;",
