@@ -92,7 +92,14 @@ func startTraced(t *testing.T, site *demo.Site) string {
 	must(t, err)
 	traces, program := t.TempDir(), site.Program
 	site.Program = filepath.Join(t.TempDir(), "traced")
-	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve,sendmsg -e signal=none -o '%s/exec' '%s' \"$@\"\n", strace, traces, program))
+	log := filepath.Join(t.TempDir(), "agents.log")
+	t.Cleanup(func() { // once strace has failed, its filter lets the agents start no program
+		text, _ := os.ReadFile(log) // it is missing if no agent started
+		for _, message := range regexp.MustCompile(`strace: .*`).FindAll(text, 10) {
+			t.Logf("%s", message)
+		}
+	})
+	writeFile(t, site.Program, fmt.Sprintf("#!/bin/sh\nexec '%s' -D -ff -A -qq -s 4096 --seccomp-bpf -e trace=execve,sendmsg -e signal=none -o '%s/exec' '%s' \"$@\" 2>>'%s'\n", strace, traces, program, log))
 	must(t, os.Chmod(site.Program, 0o700))
 	startAgents(t, site)
 	site.Program = program
