@@ -103,7 +103,7 @@ func (f *Flow) Foresee(ctx context.Context, inspection *Inspection) error {
 	}
 	next := inspection.Next[0].Do
 	next.Accept = nil // so that acceptable holds are listed too
-	result, err := f.Run(ctx, next)
+	result, err := f.Run(f.withoutForecastInFleet(ctx), next)
 	if err == nil {
 		return nil
 	}

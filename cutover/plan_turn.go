@@ -15,9 +15,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
+type noForecastKey struct{}
+
+// withoutForecastInFleet returns the context for an inspection's preview. A fleet inspects every Goal for its
+// inventory, and asks about a turn only for those in a plan.
+func (f *Flow) withoutForecastInFleet(ctx context.Context) context.Context {
+	if f.LoopX == nil || f.LoopX.DryRuns != loopx.NoDryRun {
+		return ctx
+	}
+	return context.WithValue(ctx, noForecastKey{}, true)
+}
+
 // forecastTurn adds to a plan that leaves Markdown files why agents would get no turn afterwards. It is a hold if
 // the move takes their turns away. Otherwise it is a note, since a row is easier to mend while it can be edited.
 func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, layout loopx.Layout, projection authority.Canonical) error {
+	if ctx.Value(noForecastKey{}) != nil {
+		return nil
+	}
 	forecast, err := c.ForecastTurn(ctx, layout, projection)
 	if err != nil {
 		p.Notes = append(p.Notes, Note{"Turns", "not checked, since no copy could be made: " + hold.AsRefusal(err).Sentence})

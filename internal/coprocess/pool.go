@@ -15,8 +15,8 @@ import (
 
 const (
 	// processLifetime is how long a process accepts new commands. It limits how long an idle process holds
-	// resources.
-	processLifetime = time.Minute
+	// resources. Each replacement starts four more processes for LoopX.
+	processLifetime = 3 * time.Minute
 	// shutdownGrace is how long a process gets to exit before it is interrupted, and again before it is killed.
 	// Killing is safe, because its commands never freeze a Goal.
 	shutdownGrace = time.Minute

@@ -45,7 +45,9 @@ func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection au
 		return known.(TurnForecast), nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	c.Prepare(ctx, l.Kind)
+	if c.Installation.DryRuns != loopx.NoDryRun { // in a fleet, a shorter wait is not worth another process
+		c.Prepare(ctx, l.Kind)
+	}
 	lent, giveBack, err := p.borrow(ctx, c, l.Kind)
 	if err != nil {
 		return forecast, err
