@@ -64,6 +64,31 @@ func TestPreviewForecastsTheTurn(t *testing.T) {
 	}
 }
 
+func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
+	t.Parallel()
+	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
+		r := newFilesRig(t)
+		commands := r.askingLoopX("2.1.1", readsGoalID+givesTurn)
+		r.flow.LoopX.DryRuns = policy
+		request := cutoverAccepting()
+		request.WritersStopped, request.OperationID = true, "preview"
+		inspection, err := r.flow.Inspect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := r.flow.Foresee(t.Context(), &inspection); err != nil {
+			t.Fatal(err)
+		}
+		inspected := strings.Count(commands(), "quota plan")
+		if (inspected > 0) != want {
+			t.Errorf("policy %d: want the inspection to ask about a turn: %t, got:\n%s", policy, want, commands())
+		}
+		if _, err := r.flow.Run(t.Context(), request); strings.Count(commands(), "quota plan") != inspected+1 {
+			t.Errorf("policy %d: want the preview to ask once (%v), got:\n%s", policy, err, commands())
+		}
+	}
+}
+
 func TestListsRememberARefusedTurnUntilItIsRepaired(t *testing.T) {
 	t.Parallel()
 	r := registeredRig(t)
