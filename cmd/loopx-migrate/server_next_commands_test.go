@@ -59,6 +59,7 @@ func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
 
 	elsewhere, drop := s.Copy(t)
 	defer drop()
+	savePassword(t, elsewhere, s.operator)
 	dump := serverCase{Database: elsewhere, goal: s.goal, operator: s.operator}
 	copied := runJSON(t, 3, withArgs(dump.flags(dir, "t1"), "rollback")...)
 	if copied.ReasonCode != "database_copy" || len(copied.Ways) == 0 || !strings.Contains(copied.Ways[0].Need, "pg rotate-identity") {
