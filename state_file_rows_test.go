@@ -5,11 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 const (
@@ -91,6 +94,24 @@ func TestRollbackKeepsProseEditedAmongMovedRows(t *testing.T) {
 	b.edit("Now:", "At once:")
 	b.run(backToFiles)
 	b.showsOnce("At once:", "todo_oven", "validation_command=true")
+}
+
+func TestMigrationKeepsABoxTickedRightAfterThePromotion(t *testing.T) {
+	t.Parallel()
+	b := newBakery(t, strings.Replace(fixture.BakeryState, ovenRow, "Now:\n"+ovenRow, 1))
+	const ticked = "- [x] [P0] Fix the oven door"
+	tick := sync.OnceFunc(func() { b.edit("- [ ] [P0] Fix the oven timer", ticked) })
+	b.goal.Flow.Clock = func() time.Time { // it is read between the promotion and the rendering
+		if now, _ := b.goal.Flow.Folder.Load(); now.Manifest != nil && now.Manifest.Phase == manifest.PhasePromoted && now.Manifest.Intent == nil {
+			tick()
+		}
+		return time.Now()
+	}
+	b.run(leaveFiles)
+	b.showsOnce(ticked)
+	if strings.Contains(b.state(), agentEnd) {
+		t.Errorf("want the edited file left alone, got:\n%s", b.state())
+	}
 }
 
 // A retry finishes a migration that was killed before it rendered the file, but does not touch a file that changed since.

@@ -43,6 +43,7 @@ func TestFailedCheckIsNotDone(t *testing.T) {
 	cutover := d.migrate(cutoverTo("sqlite:")...).OK(t).Next(t)
 	failed := d.run(cutover...)
 	wantLoopXReport(t, failed, "failed", "with another claimed_by")
+	failed.Want(t, 6, "the Goal was moved with all its data, but")
 	if failed.Exit != 6 || failed.Reason() != "loopx_check_failed" || failed.Str("status") == "done" || !slices.Contains(failed.Next(t), "rollback") {
 		t.Fatalf("want exit status 6, loopx_check_failed and the advice to roll back\n%s", failed)
 	}
