@@ -14,9 +14,9 @@ import (
 
 // A second host joins a Goal that another one brought to a server, and agents of both work on it. Whoever would
 // take it out of there is told of the second one first, and the second one afterwards who has it.
+// It is not parallel, because TestEveryPositionIsMet_Slow counts the positions that it meets.
 func TestASecondHostJoins_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	t.Parallel()
 	s, dir := newServerCase(t, "62-restored-database-incarnation", "pg-res")
 	g := s.flags(dir, "t1")
 	second := slices.Clone(g)
