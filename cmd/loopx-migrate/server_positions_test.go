@@ -262,6 +262,7 @@ var unmet = map[string]string{
 // Every row of the table of positions was met by an operator who knows the printed lines alone.
 func TestEveryPositionIsMet_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
+	t.Parallel() // to wait for all serial tests, whatever their order; a test that it counts must be serial
 	for _, ran := range []string{"candidate gone", "a step died while being undone", "the authority is away"} {
 		if _, was := met.Load(ran); !was {
 			t.Skip("it counts what TestCrawler_Slow, TestLeftovers_Slow and TestPosition... meet: run them too")
