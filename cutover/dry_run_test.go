@@ -104,7 +104,7 @@ func TestStatusMakesNoDryRunWhereItTellsNothing(t *testing.T) {
 		prepare         func(*rig)
 	}{
 		"the API":           {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.DryRuns = loopx.DryRunAfterMove }},
-		"the fleet":         {"2.1.1", "yes", func(r *rig) { r.flow.LoopX = r.flow.LoopX.With(loopx.NoDryRun).With(loopx.DryRunEachGoal) }},
+		"the fleet":         {"2.1.1", "yes", func(r *rig) { r.flow.LoopX = r.flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) }},
 		"--no-loopx-check":  {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.SkipCheck = true }},
 		"a release too old": {"1.2.0", "no", func(*rig) {}},
 		"a frozen Goal":     {"2.1.1", "no", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutoverAccepting().To}) }},

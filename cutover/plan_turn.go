@@ -20,7 +20,7 @@ type noForecastKey struct{}
 // withoutForecastInFleet returns the context for an inspection's preview. A fleet inspects every Goal for its
 // inventory, and asks about a turn only for those in a plan.
 func (f *Flow) withoutForecastInFleet(ctx context.Context) context.Context {
-	if f.LoopX == nil || f.LoopX.DryRuns != loopx.NoDryRun {
+	if f.LoopX == nil || !f.LoopX.InFleet {
 		return ctx
 	}
 	return context.WithValue(ctx, noForecastKey{}, true)

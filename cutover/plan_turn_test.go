@@ -66,10 +66,13 @@ func TestPreviewForecastsTheTurn(t *testing.T) {
 
 func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 	t.Parallel()
-	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
+	for _, inFleet := range []bool{false, true} {
 		r := newFilesRig(t)
 		commands := r.askingLoopX("2.1.1", readsGoalID+givesTurn)
-		r.flow.LoopX.DryRuns = policy
+		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
+		if inFleet {
+			r.flow.LoopX = r.flow.LoopX.ForFleet()
+		}
 		request := cutoverAccepting()
 		request.WritersStopped, request.OperationID = true, "preview"
 		inspection, err := r.flow.Inspect(t.Context())
@@ -80,11 +83,11 @@ func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 			t.Fatal(err)
 		}
 		inspected := strings.Count(commands(), "quota plan")
-		if (inspected > 0) != want {
-			t.Errorf("policy %d: want the inspection to ask about a turn: %t, got:\n%s", policy, want, commands())
+		if (inspected == 0) != inFleet {
+			t.Errorf("in a fleet: %t; want an inspection to ask about a turn only outside a fleet, got:\n%s", inFleet, commands())
 		}
 		if _, err := r.flow.Run(t.Context(), request); strings.Count(commands(), "quota plan") != inspected+1 {
-			t.Errorf("policy %d: want the preview to ask once (%v), got:\n%s", policy, err, commands())
+			t.Errorf("in a fleet: %t; want the preview to ask once (%v), got:\n%s", inFleet, err, commands())
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -132,7 +131,7 @@ func (e *env) configureGoal(g globals, goal *migrate.Goal) *migrate.Goal {
 	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesForGoal(h.Place), e.writerProbes(g, h), e.now, e.goalProgressCallback(h.Place)
 	flow.Principal, flow.LoopX = g.principalName, g.installation.In(h.Registration.Project)
 	if e.getenv(coprocess.FleetVariable) != "" {
-		flow.LoopX = flow.LoopX.With(loopx.NoDryRun)
+		flow.LoopX = flow.LoopX.ForFleet()
 	}
 	goal.OnWait, goal.OnFollow = e.progress.Say, func(s follow.Stand) { e.progress.Watch(view.Following(s)) }
 	return goal

@@ -38,6 +38,8 @@ type Installation struct {
 	// SkipCheck keeps LoopX from being run on a Goal. The table of releases still applies.
 	SkipCheck bool
 	DryRuns   DryRuns
+	// InFleet saves processes on a host with many Goals: inspections ask about no turn, and forecasts do not start LoopX early.
+	InFleet bool
 	// Timeout limits each command of LoopX; zero means DefaultTimeout.
 	Timeout time.Duration
 	// AdmitsSQLite reports whether LoopX accepts that version of the SQLite library. If it is nil, Node.js is not checked.
@@ -104,6 +106,17 @@ func (i *Installation) With(policy DryRuns) *Installation {
 	return with
 }
 
+// ForFleet returns a copy for a command of a fleet's agent, which also makes no dry runs.
+func (i *Installation) ForFleet() *Installation {
+	if i == nil {
+		return nil
+	}
+	fleet := i.clone()
+	fleet.InFleet = true
+	fleet.DryRuns = NoDryRun
+	return fleet
+}
+
 // Knowing returns a copy that shares other's cached lookups, if both name the same program.
 func (i *Installation) Knowing(other *Installation) *Installation {
 	knowing := i.clone()
@@ -114,8 +127,8 @@ func (i *Installation) Knowing(other *Installation) *Installation {
 }
 
 func (i *Installation) clone() *Installation {
-	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, DryRuns: i.DryRuns, Timeout: i.Timeout, AdmitsSQLite: i.AdmitsSQLite, Search: i.Search,
-		project: i.project, shared: i.sharedCache()}
+	return &Installation{Program: i.Program, SkipCheck: i.SkipCheck, DryRuns: i.DryRuns, InFleet: i.InFleet, Timeout: i.Timeout,
+		AdmitsSQLite: i.AdmitsSQLite, Search: i.Search, project: i.project, shared: i.sharedCache()}
 }
 
 func (i *Installation) sharedCache() *lookupCache {

@@ -45,7 +45,7 @@ func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection au
 		return known.(TurnForecast), nil
 	}
 	c.Goal.Tell(side.Progress{Act: "loopx", Arm: string(c.Release)})
-	if c.Installation.DryRuns != loopx.NoDryRun { // in a fleet, a shorter wait is not worth another process
+	if !c.Installation.InFleet { // there, a shorter wait is not worth another process
 		c.Prepare(ctx, l.Kind)
 	}
 	lent, giveBack, err := p.borrow(ctx, c, l.Kind)
