@@ -41,7 +41,7 @@ build dist bench: export CGO_ENABLED := 0
 export GORACE := atexit_sleep_ms=0
 # Collecting garbage less often takes a quarter off the tests' processor time. Not for bench,
 # which measures what users have.
-test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture lint: export GOGC := 400
+test test-slow test-long crash crash-short compat compat-short interop interop-short platforms vet race torture golden lint: export GOGC := 400
 test-long crash compat interop used-goals: export LOOPX_MIGRATE_LONG := 1
 
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
@@ -55,12 +55,18 @@ export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 # Many tests wait for servers and processes, so more run at once than there are cores.
 GOTEST = scripts/gotest.sh -timeout $(TIMEOUT) -p 4 -parallel 4
 
-# with_tag lists the folders that have tests under a build tag, with_text those whose tests hold a text.
-with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r -n1 dirname | sort -u)
-with_text = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -F '$(1)' . | xargs -r -n1 dirname | sort -u)
+# Test files under a build tag, and test files that contain a text.
+GREP_TESTS := grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*'
+files_with_tag = $(shell $(GREP_TESTS) -E '^//go:build .*$(1)' .)
+files_with_text = $(shell $(GREP_TESTS) -F '$(1)' .)
 
-# tests_with_tag names the tests under a build tag, as a pattern: test and test-slow run the others.
-tests_with_tag = $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*' -E '^//go:build .*$(1)' . | xargs -r grep -hoE '^func Test[A-Za-z0-9_]+' | sed 's/^func //' | sort -u | paste -sd '|')
+# The folders of those files.
+with_tag = $(sort $(dir $(call files_with_tag,$(1))))
+with_text = $(sort $(dir $(call files_with_text,$(1))))
+
+# The tests in some files, as a pattern. A tagged target runs only its own, since test and test-slow run the others.
+tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^func //' | sort -u | paste -sd '|' -)
+tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages whose tests run under the race detector.
 CONCURRENT := ./cmd/... ./cutover ./fleet/agent ./fleet/control ./fleet/ledger ./internal/gateway ./internal/loopx/check \
@@ -190,10 +196,9 @@ bench:
 	@if [ -x .interop/loopx/bin/loopx ]; then $(GO) test -tags interop -run '^$$' -bench '$(BENCH)' -timeout 60m ./interop; \
 	else echo 'bench: LoopX is not installed (make interop), so nothing is measured beside it'; fi
 
-golden:
-	@for folder in $(call with_text,"update"); do \
-		$(GO) test -tags faultinject "$$folder" -update; \
-	done
+# Only the files that read the flag -update are run: the other crash tests of their packages take hours.
+golden: $(GOTESTSUM)
+	$(GOTEST) -tags faultinject -run '^($(call tests_in,$(call files_with_text,*update)))$$' $(call with_text,*update) -update
 
 # A failed installation or a skip is a failure.
 interop-short: INTEROP_FLAGS := -skip '$(SLOW)$$'
@@ -226,8 +231,8 @@ pictures:
 	$(GO) build -o "$$dir/loopx-migrate" ./cmd/loopx-migrate && \
 	on="--goal-id demo-complex --registry $$dir/goal/project/.loopx/registry.json" && \
 	"$$dir/loopx-migrate" $$on rehearse --arms file,sqlite,postgresql --operations 108 --out "$$dir/result.json" && \
-	preview=$$("$$dir/loopx-migrate" $$on cutover --to sqlite: --max-stall 10s --writers-stopped --rehearsal "$$dir/result.json" --accept lease_expired_still_active \
-		--accept loopx_0_5_1_seen --accept text_over_500 --owner ops --reason 'their agents were switched off on Monday') && \
+	preview=$$("$$dir/loopx-migrate" $$on cutover --to sqlite: --max-stall 10s --writers-stopped --rehearsal "$$dir/result.json" \
+		--accept loopx_0_5_1_seen --owner ops --reason 'their agents were switched off on Monday') && \
 	eval "$$(tail -n 1 <<<"$$preview" | sed "s#^ *[^ ]*loopx-migrate#$$dir/loopx-migrate#")" && \
 	"$$dir/loopx-migrate" $$on report --to "$$dir/bundle" --rehearsal "$$dir/result.json" && \
 	mkdir "$$dir/pictures" && LOOPX_MIGRATE_REQUIRE_CHROMIUM=1 $(GO) test -count=1 -run TestScreenshots ./evidence/page -page "$$dir/bundle/report.html" -keep "$$dir/pictures" && \
