@@ -3,6 +3,7 @@ package decisions
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -115,6 +116,9 @@ func checkProseInstallable(prose, state string) error {
 	own, _ := splitStateFile(state)              // separateSharedLines has already parsed it
 	plain, _ := splitStateFile(minimalStateFile) // this constant is well-formed
 	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
+	for i, section := range own {
+		own[i].text = withoutTypedLines(section.text)
+	}
 	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
 	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })
 	var local []piece
@@ -125,4 +129,17 @@ func checkProseInstallable(prose, state string) error {
 	}
 	_, err = withProse(joinPieces(local), owners, local, []pieceKind{ownersText})
 	return err
+}
+
+var rowOrMarker = regexp.MustCompile(`^[ \t]*(\n|<!-- loopx:|[-*] \[.\])`)
+
+// withoutTypedLines reduces a Todo section to its heading, rows, markers and blank lines, as a host renders it.
+func withoutTypedLines(section string) string {
+	var rendered strings.Builder
+	for line := range strings.Lines(section) {
+		if rendered.Len() == 0 || rowOrMarker.MatchString(line) {
+			rendered.WriteString(line)
+		}
+	}
+	return rendered.String()
 }

@@ -119,6 +119,19 @@ func TestTheOwnerIsToldWhyNoProseFollows(t *testing.T) {
 	}
 }
 
+// The owner's comment ends the Todo. A host lacks that comment, so there the indented line would continue the Todo.
+func TestTheOwnerIsToldOfProseThatOnlyAHostReadsAsATodo(t *testing.T) {
+	desk, laptop := newTeam(t)
+	const end = "<!-- loopx:todo-region-v0 role=agent end -->\n"
+	desk.editState(end, "<!--\n## Old\n-->\n"+end+"  - Tests first.\n")
+	if err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions())); err == nil {
+		t.Fatalf("want the host to refuse the prose, but it has\n%s", laptop.read(laptop.state))
+	}
+	if got := desk.omissions().Prose; !strings.Contains(got, "indented lines below the Todos") {
+		t.Errorf("want the owner to be told of the indented line, got %q", got)
+	}
+}
+
 func TestTheOwnerIsToldOfEverySetting(t *testing.T) {
 	desk := newHost(t, "desk")
 	desk.set("later", `["docs"`+strings.Repeat(`, "/srv"`, 60)+`]`)
