@@ -3,7 +3,6 @@ package decisions
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // Omissions lists what the serving host has but does not send to joined hosts.
@@ -35,19 +35,6 @@ const ReasonLocalSection = "each host writes its own Next Action and Progress Le
 
 // StopsTurns reports whether agents on joined hosts need the withheld part to get a turn.
 func (w Withheld) StopsTurns() bool { return slices.Contains(turnParts, w.Name) }
-
-// minimalStateFile has the sections that every joined host has. An unclosed code fence can hide them in the owner's file.
-const minimalStateFile = `## User Todo / Owner Review Reading Queue
-<!-- loopx:todo-region-v0 role=user begin -->
-<!-- loopx:todo-region-v0 role=user end -->
-## Agent Todo
-<!-- loopx:todo-region-v0 role=agent begin -->
-- [ ] A Todo
-<!-- loopx:todo-region-v0 role=agent end -->
-## Next Action
-
-## Progress Ledger
-`
 
 // FindOmissions applies the service's filters and then a joined host's to the serving host's files, and returns what
 // they drop.
@@ -113,33 +100,38 @@ func checkProseInstallable(prose, state string) error {
 	if err != nil {
 		return fmt.Errorf("the state file is malformed without the lines that are withheld: %w", err)
 	}
-	own, _ := splitStateFile(state)              // separateSharedLines has already parsed it
-	plain, _ := splitStateFile(minimalStateFile) // this constant is well-formed
-	own = slices.DeleteFunc(own, func(p piece) bool { return p.kind != todoSection })
-	for i, section := range own {
-		own[i].text = withoutTypedLines(section.text)
-	}
-	// A host has one section of each role. Where the owner has repeated a heading, the longer one has the Todos.
-	slices.SortStableFunc(own, func(a, b piece) int { return cmp.Compare(len(b.text), len(a.text)) })
-	var local []piece
-	for _, p := range append(own, plain...) {
-		if !slices.ContainsFunc(local, p.hasSameKindAndName) {
-			local = append(local, p)
-		}
-	}
-	_, err = withProse(joinPieces(local), owners, local, []pieceKind{ownersText})
+	hosts := modelHostStateFile(findStoredRows(state))
+	local, _ := splitStateFile(hosts) // the model is well-formed
+	_, err = withProse(hosts, owners, local, []pieceKind{ownersText})
 	return err
 }
 
-var rowOrMarker = regexp.MustCompile(`^[ \t]*(\n|<!-- loopx:|[-*] \[.\])`)
+// findStoredRows returns the rows that the store presumably has: those with an id, and those in a Todo section.
+func findStoredRows(state string) []*legacy.Row {
+	pieces, _ := splitStateFile(state) // separateSharedLines has already parsed it
+	sections := slices.DeleteFunc(pieces, func(p piece) bool { return p.kind != todoSection })
+	withID := slices.DeleteFunc(todoRows(state), func(row *legacy.Row) bool { return row.Derived || row.TodoID == "" })
+	return append(withID, todoRows(joinPieces(sections))...)
+}
 
-// withoutTypedLines reduces a Todo section to its heading, rows, markers and blank lines, as a host renders it.
-func withoutTypedLines(section string) string {
-	var rendered strings.Builder
-	for line := range strings.Lines(section) {
-		if rendered.Len() == 0 || rowOrMarker.MatchString(line) {
-			rendered.WriteString(line)
+// modelHostStateFile returns the sections of a joined host, with one Todo in each where the owner has any. A host renders
+// them from the store, so they lack whatever the owner has typed between the rows.
+func modelHostStateFile(ownersRows []*legacy.Row) string {
+	rows := map[legacy.Role]string{}
+	for _, row := range ownersRows {
+		if row.Archived {
+			rows[legacy.RoleArchive] = "- [x] A Todo\n"
+		} else {
+			rows[row.Role] = "- [ ] A Todo\n"
 		}
 	}
-	return rendered.String()
+	section := func(heading string, role legacy.Role) string {
+		marker := "<!-- loopx:todo-region-v0 role=" + string(role)
+		return "## " + heading + "\n" + marker + " begin -->\n" + rows[role] + marker + " end -->\n"
+	}
+	state := section(legacy.HeadingUser, legacy.RoleUser) + section(legacy.HeadingAgent, legacy.RoleAgent)
+	if rows[legacy.RoleArchive] != "" {
+		state += section(legacy.HeadingArchive, legacy.RoleArchive)
+	}
+	return state + "## Next Action\n\n## Progress Ledger\n"
 }

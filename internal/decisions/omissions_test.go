@@ -119,16 +119,31 @@ func TestTheOwnerIsToldWhyNoProseFollows(t *testing.T) {
 	}
 }
 
-// The owner's comment ends the Todo. A host lacks that comment, so there the indented line would continue the Todo.
+// A host renders its own Todo sections, so an indented line can continue a Todo there although it does not in the owner's file.
 func TestTheOwnerIsToldOfProseThatOnlyAHostReadsAsATodo(t *testing.T) {
-	desk, laptop := newTeam(t)
-	const end = "<!-- loopx:todo-region-v0 role=agent end -->\n"
-	desk.editState(end, "<!--\n## Old\n-->\n"+end+"  - Tests first.\n")
-	if err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions())); err == nil {
-		t.Fatalf("want the host to refuse the prose, but it has\n%s", laptop.read(laptop.state))
-	}
-	if got := desk.omissions().Prose; !strings.Contains(got, "indented lines below the Todos") {
-		t.Errorf("want the owner to be told of the indented line, got %q", got)
+	const (
+		begin    = "<!-- loopx:todo-region-v0 role=agent begin -->\n"
+		end      = "<!-- loopx:todo-region-v0 role=agent end -->\n"
+		usersEnd = "<!-- loopx:todo-region-v0 role=user end -->\n"
+		indented = "  - Tests first.\n"
+	)
+	for name, c := range map[string]struct {
+		edits   []string
+		refused bool
+	}{
+		"behind a comment":              {[]string{end, "<!--\n## Old\n-->\n" + end + indented}, true},
+		"above unmarked Todos":          {[]string{begin, indented, end, ""}, true},
+		"below a section with no Todos": {[]string{usersEnd, usersEnd + indented}, false},
+		"below a typed checklist":       {[]string{usersEnd, usersEnd + "Later:\n- [ ] An idea\n" + indented}, false},
+	} {
+		desk, laptop := newTeam(t)
+		desk.write(desk.state, strings.NewReplacer(c.edits...).Replace(desk.read(desk.state)))
+		if err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions())); (err != nil) != c.refused {
+			t.Errorf("%s: want the host to refuse the prose: %t, got %v", name, c.refused, err)
+		}
+		if got := desk.omissions().Prose; strings.Contains(got, "indented lines") != c.refused {
+			t.Errorf("%s: want the owner to be warned: %t, got %q", name, c.refused, got)
+		}
 	}
 }
 
