@@ -1,0 +1,27 @@
+package parity
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+)
+
+func TestReportJSONOmitsTodoTextAndPaths(t *testing.T) {
+	b := history(authority.KindSQLite, rows)
+	b.edit(rows, projection, `"text":"`, `"text":"SECRET `)
+	b.edit(rows-1, projection, `"todos":[{`, `"todos":[{"SECRET key":1,`)
+	b.computeLineage()
+
+	report := compare(t, Options{}, history(authority.KindFile, rows), b)
+
+	text, err := json.Marshal(report)
+	require.NoError(t, err)
+	assert.NotContains(t, string(text), "SECRET", "the JSON reveals an edited text or key")
+	assert.NotContains(t, string(text), "trolley", "the JSON reveals a Todo's text")
+	assert.NotContains(t, string(text), "/a/path", "the JSON reveals a path")
+	assert.Contains(t, report.Readable, "SECRET", "the diff for the terminal omits the edit")
+}
