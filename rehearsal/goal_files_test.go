@@ -1,19 +1,22 @@
 package rehearsal
 
 import (
-	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// A file that went between the look into its folder and the reading is not there.
-func TestFilesThatGo(t *testing.T) {
-	stays := goalFile{from: laid(t, filepath.Join(t.TempDir(), "journal")), rel: "journal"}
-	want, size, err := hashFiles([]goalFile{stays})
-	if err != nil || size != int64(len("journal")) {
-		t.Fatalf("%d bytes, %v", size, err)
-	}
-	got, _, err := hashFiles([]goalFile{stays, {from: stays.from + "-wal", rel: "journal-wal"}})
-	if err != nil || got != want {
-		t.Errorf("%s, want %s, %v", got, want, err)
-	}
+// SQLite can remove its log between the listing of a folder and the hashing.
+func TestHashFilesSkipsAFileThatHasDisappeared(t *testing.T) {
+	present := goalFile{from: makeFile(t, t.TempDir(), "journal"), rel: "journal"}
+	removed := goalFile{from: present.from + "-wal", rel: "journal-wal"}
+	want, size, err := hashFiles([]goalFile{present})
+	require.NoError(t, err)
+	require.EqualValues(t, len(fileContent), size, "wrong total size")
+
+	got, _, err := hashFiles([]goalFile{present, removed})
+
+	require.NoError(t, err)
+	assert.Equal(t, want, got, "the removed file changed the digest")
 }

@@ -1,152 +1,190 @@
 package rehearsal
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
-func made(t *testing.T, path string) string {
+const fileContent = "journal"
+
+// makeDir creates a folder with its parents, and returns its path.
+func makeDir(t *testing.T, elem ...string) string {
 	t.Helper()
-	if err := os.MkdirAll(path, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	path := filepath.Join(elem...)
+	require.NoError(t, os.MkdirAll(path, 0o700))
 	return path
 }
 
-func laid(t *testing.T, path string) string {
+// makeFile creates a file with its parents, and returns its path.
+func makeFile(t *testing.T, elem ...string) string {
 	t.Helper()
-	made(t, filepath.Dir(path))
-	if err := os.WriteFile(path, []byte("journal"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := filepath.Join(elem...)
+	makeDir(t, filepath.Dir(path))
+	require.NoError(t, os.WriteFile(path, []byte(fileContent), 0o600))
 	return path
 }
 
-// refusedAs fails unless the guard refused in that way; an empty way is no refusal.
-func refusedAs(t *testing.T, name, way string, err error) {
+// makeSymlink creates a link to target in a new folder, and returns its path.
+func makeSymlink(t *testing.T, target string) string {
 	t.Helper()
-	var guarded *GuardError
-	found := ""
-	if errors.As(err, &guarded) {
-		found = guarded.Way
-	}
-	if found != way || err != nil && hold.AsRefusal(err).Reason != "rehearsal_on_production" {
-		t.Errorf("%s: refused as %q (%v), want %q", name, found, err, way)
-	}
+	path := filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Symlink(target, path))
+	return path
 }
 
-// A writer replaces a file of production, and a copy gets the number of the inode that is free then.
-func TestInodesThatAreUsedAgain(t *testing.T) {
-	dir := t.TempDir()
-	laid(t, filepath.Join(dir, "loopx", "journal.json"))
-	copied, err := os.Stat(laid(t, filepath.Join(dir, "copy", "journal.json")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	guard := &Guard{Paths: []string{filepath.Join(dir, "loopx")}}
-	if err := guard.scanProduction(); err != nil {
-		t.Fatal(err)
-	}
-	guard.inodes[inodeOf(filepath.Join(dir, "copy", "journal.json"), copied)] = "journal.json"
-	refusedAs(t, "a copy", "", guard.Copy(filepath.Join(dir, "copy")))
+// makeHardLink is like makeSymlink, for a hard link.
+func makeHardLink(t *testing.T, target string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Link(target, path))
+	return path
 }
 
-// Each way in which a folder to work in can be production by mistake.
-func TestFoldersThatAreProduction(t *testing.T) {
-	dir := t.TempDir()
-	root := made(t, filepath.Join(dir, "srv", "loopx"))
-	journal := laid(t, filepath.Join(root, "authority", "file-v0", "journal.json"))
-	for name, to := range map[string]string{"link": root, "link-inside": filepath.Dir(journal), "link-above": filepath.Dir(root)} {
-		if err := os.Symlink(to, filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
-	}
+func newGuard(production ...string) *Guard { return &Guard{Paths: production} }
+
+// requireGuardRefusal checks that the guard detected production in the given way.
+func requireGuardRefusal(t *testing.T, err error, way string) {
+	t.Helper()
+	var refusal *GuardError
+	require.ErrorAs(t, err, &refusal, "the guard did not refuse")
+	assert.Equal(t, way, refusal.Way, "production was detected in the wrong way")
+	assert.Equal(t, "rehearsal_on_production", hold.AsRefusal(err).Reason, "wrong reason code")
+}
+
+func TestGuardRefusesFoldersInProduction(t *testing.T) {
+	parent := t.TempDir()
+	root := makeDir(t, parent, "loopx")
+	inside := filepath.Dir(makeFile(t, root, "authority", "file-v0", "journal.json"))
 	t.Chdir(root)
-	for name, c := range map[string]struct{ path, way string }{
-		"the runtime root":           {root, "path"},
-		"it spelled otherwise":       {root + "/authority/../", "path"},
-		"it from the working folder": {".", "path"},
-		"a link to it":               {filepath.Join(dir, "link"), "path"},
-		"a folder in it":             {filepath.Dir(journal), "nested_path"},
-		"a folder to be made in it":  {filepath.Join(root, "new", "one"), "nested_path"},
-		"a link to a folder in it":   {filepath.Join(dir, "link-inside"), "nested_path"},
-		"through a link to above":    {filepath.Join(dir, "link-above", "loopx", "x"), "nested_path"},
-		"the folder above":           {filepath.Dir(root), ""},
-		"a neighbour by name":        {made(t, root+"-copies"), ""},
+
+	for name, test := range map[string]struct{ path, way string }{
+		"runtime root":          {root, "path"},
+		"unclean path":          {root + "/authority/../", "path"},
+		"relative path":         {".", "path"},
+		"link to the root":      {makeSymlink(t, root), "path"},
+		"subfolder":             {inside, "nested_path"},
+		"nonexistent subfolder": {filepath.Join(root, "new", "one"), "nested_path"},
+		"link to a subfolder":   {makeSymlink(t, inside), "nested_path"},
+		"linked parent":         {filepath.Join(makeSymlink(t, parent), "loopx", "x"), "nested_path"},
 	} {
-		refusedAs(t, name, c.way, (&Guard{Paths: []string{root}}).Folder(c.path))
+		t.Run(name, func(t *testing.T) {
+			requireGuardRefusal(t, newGuard(root).Folder(test.path), test.way)
+		})
 	}
-	refusedAs(t, "production named by a link", "path", (&Guard{Paths: []string{filepath.Join(dir, "link")}}).Folder(root))
-	refusedAs(t, "one of several", "path", (&Guard{Paths: []string{filepath.Join(dir, "nowhere"), root}}).Folder(root))
 }
 
-// A hard link gives a file another path and the same inode. Bind mounts and overlays are
-// tried in cmd/loopx-migrate, as they need a mount.
-func TestCopiesThatShareInodes(t *testing.T) {
-	dir := t.TempDir()
-	root := made(t, filepath.Join(dir, "loopx"))
-	journal := laid(t, filepath.Join(root, "journal.json"))
-	fresh := made(t, filepath.Join(dir, "fresh"))
-	laid(t, filepath.Join(fresh, "journal.json"))
-	refusedAs(t, "a copy", "", (&Guard{Paths: []string{root}}).Copy(fresh))
+func TestGuardAllowsFoldersOutsideProduction(t *testing.T) {
+	parent := t.TempDir()
+	root := filepath.Dir(makeFile(t, parent, "loopx", "journal.json"))
+	sibling := makeDir(t, parent, "loopx-copies")
+	t.Chdir(root)
 
-	hard := made(t, filepath.Join(dir, "hard"))
-	if err := os.Link(journal, filepath.Join(hard, "journal.json")); err != nil {
-		t.Fatal(err)
-	}
-	refusedAs(t, "a hard link", "inode", (&Guard{Paths: []string{root}}).Copy(hard))
-	refusedAs(t, "production is one file", "inode", (&Guard{Paths: []string{journal}}).Copy(hard))
-	soft := made(t, filepath.Join(dir, "soft"))
-	if err := os.Symlink(journal, filepath.Join(soft, "journal.json")); err != nil {
-		t.Fatal(err)
-	}
-	refusedAs(t, "a link in the copy", "inode", (&Guard{Paths: []string{root}}).Copy(soft))
-	outward := made(t, filepath.Join(dir, "outward"))
-	production := made(t, filepath.Join(dir, "outside"))
-	if err := os.Symlink(filepath.Join(outward, "file"), filepath.Join(production, "link")); err != nil {
-		t.Fatal(err)
-	}
-	laid(t, filepath.Join(outward, "file"))
-	refusedAs(t, "production links into it", "inode", (&Guard{Paths: []string{production}}).Copy(outward))
+	assert.NoError(t, newGuard(root).Folder(parent), "the parent was refused")
+	assert.NoError(t, newGuard(root).Folder(sibling), "a folder with a similar name was refused")
 }
 
-func TestOutputsInProduction(t *testing.T) {
-	dir := t.TempDir()
-	root := made(t, filepath.Join(dir, "loopx"))
-	journal := laid(t, filepath.Join(root, "journal.json"))
-	hard := filepath.Join(dir, "result.json")
-	if err := os.Link(journal, hard); err != nil {
-		t.Fatal(err)
+func TestGuardResolvesLinksInProductionPaths(t *testing.T) {
+	root := t.TempDir()
+	requireGuardRefusal(t, newGuard(makeSymlink(t, root)).Folder(root), "path")
+}
+
+func TestGuardChecksEveryProductionPath(t *testing.T) {
+	root := t.TempDir()
+	missing := filepath.Join(t.TempDir(), "missing")
+	requireGuardRefusal(t, newGuard(missing, root).Folder(root), "path")
+}
+
+func TestGuardAllowsAnIndependentCopy(t *testing.T) {
+	root, copied := t.TempDir(), t.TempDir()
+	makeFile(t, root, "journal.json")
+	makeFile(t, copied, "journal.json")
+
+	assert.NoError(t, newGuard(root).Copy(copied))
+}
+
+// Bind mounts and overlays are tested in cmd/loopx-migrate.
+func TestGuardRefusesACopyThatSharesAFileWithProduction(t *testing.T) {
+	root := t.TempDir()
+	journal := makeFile(t, root, "journal.json")
+	hardLinked := filepath.Dir(makeHardLink(t, journal))
+	symlinked := filepath.Dir(makeSymlink(t, journal))
+
+	for name, test := range map[string]struct{ production, copied string }{
+		"hard link":                   {root, hardLinked},
+		"production is a single file": {journal, hardLinked},
+		"symbolic link in the copy":   {root, symlinked},
+		"symbolic link in production": {symlinked, root},
+	} {
+		t.Run(name, func(t *testing.T) {
+			requireGuardRefusal(t, newGuard(test.production).Copy(test.copied), "inode")
+		})
 	}
-	g := &Guard{Paths: []string{root}}
-	refusedAs(t, "a file in it", "path", g.Output(filepath.Join(root, "result.json")))
-	refusedAs(t, "a hard link to one", "inode", g.Output(hard))
-	refusedAs(t, "a file beside it", "", g.Output(filepath.Join(dir, "other.json")))
-	refusedAs(t, "none", "", g.Output(""))
 }
 
-func TestServersThatAreProduction(t *testing.T) {
-	g := &Guard{Servers: []Whereabouts{{System: "7412", Database: "16384:loopx"}}}
-	refusedAs(t, "the same by another name", "database", g.Server(Whereabouts{System: "7412", Database: "16384:loopx"}))
-	refusedAs(t, "another database", "", g.Server(Whereabouts{System: "7412", Database: "16390:copies"}))
-	refusedAs(t, "another cluster", "", g.Server(Whereabouts{System: "9999", Database: "16384:loopx"}))
+// When an agent replaces a production file, a copy can get the freed inode number.
+func TestGuardAllowsAReusedInodeNumber(t *testing.T) {
+	root := t.TempDir()
+	makeFile(t, root, "journal.json")
+	guard := newGuard(root)
+	require.NoError(t, guard.scanProduction())
+
+	copied := makeFile(t, t.TempDir(), "journal.json")
+	info, err := os.Stat(copied)
+	require.NoError(t, err)
+	guard.inodes[inodeOf(copied, info)] = "journal.json"
+
+	assert.NoError(t, guard.Copy(filepath.Dir(copied)))
 }
 
-// Tables as Linux writes them; what is expected is from proc(5).
-func TestWhereAnOverlayWritesTo(t *testing.T) {
-	const table = "21 1 0:20 / / rw - ext4 /dev/vda rw\n" +
-		"40 21 0:39 / /work rw,relatime shared:7 - overlay overlay rw,lowerdir=/l,upperdir=/srv/loop\\040x,workdir=/w\n" +
-		"41 21 0:39 /in /bound rw - overlay overlay rw,lowerdir=/l,upperdir=/srv/loop\\040x,workdir=/w\n" +
-		"42 40 0:50 / /work/plain rw - tmpfs tmpfs rw\n43 21 0:51 / /ro rw - overlay overlay ro,lowerdir=/a:/b\n" +
-		"44 21 0:52 / /twice rw - overlay overlay rw,upperdir=/hidden\n45 44 0:53 / /twice rw - tmpfs tmpfs rw\n"
-	for path, want := range map[string]string{"/work": "/srv/loop x", "/work/a/b": "/srv/loop x/a/b", "/bound/a": "/srv/loop x/in/a",
-		"/work/plain/a": "", "/worker": "", "/ro/a": "", "/twice/a": "", "/elsewhere": ""} {
-		if got := findOverlayUpperPath(table, path); got != want {
-			t.Errorf("%s: %q, want %q", path, got, want)
-		}
+func TestGuardRefusesOnlyOutputFilesInProduction(t *testing.T) {
+	parent := t.TempDir()
+	root := makeDir(t, parent, "loopx")
+	journal := makeFile(t, root, "journal.json")
+	guard := newGuard(root)
+
+	requireGuardRefusal(t, guard.Output(filepath.Join(root, "result.json")), "path")
+	requireGuardRefusal(t, guard.Output(makeHardLink(t, journal)), "inode")
+	assert.NoError(t, guard.Output(filepath.Join(parent, "result.json")), "a file outside was refused")
+	assert.NoError(t, guard.Output(""), "a rehearsal without an output file was refused")
+}
+
+func TestGuardRefusesOnlyTheProductionDatabase(t *testing.T) {
+	production := Whereabouts{System: "7412", Database: "16384:loopx"}
+	otherDatabase := Whereabouts{System: "7412", Database: "16390:copies"}
+	otherCluster := Whereabouts{System: "9999", Database: "16384:loopx"}
+	guard := &Guard{Servers: []Whereabouts{production}}
+
+	requireGuardRefusal(t, guard.Server(production), "database")
+	assert.NoError(t, guard.Server(otherDatabase), "another database was refused")
+	assert.NoError(t, guard.Server(otherCluster), "another cluster was refused")
+}
+
+// The format and its meaning are those of mountinfo in proc(5).
+func TestOverlayUpperPathComesFromTheInnermostMount(t *testing.T) {
+	const table = `21 1 0:20 / / rw - ext4 /dev/vda rw
+40 21 0:39 / /work rw,relatime shared:7 - overlay overlay rw,lowerdir=/l,upperdir=/srv/loop\040x,workdir=/w
+41 21 0:39 /in /bound rw - overlay overlay rw,lowerdir=/l,upperdir=/srv/loop\040x,workdir=/w
+42 40 0:50 / /work/plain rw - tmpfs tmpfs rw
+43 21 0:51 / /ro rw - overlay overlay ro,lowerdir=/a:/b
+44 21 0:52 / /twice rw - overlay overlay rw,upperdir=/hidden
+45 44 0:53 / /twice rw - tmpfs tmpfs rw
+`
+	for path, want := range map[string]string{
+		"/work":         "/srv/loop x",
+		"/work/a/b":     "/srv/loop x/a/b",
+		"/bound/a":      "/srv/loop x/in/a",
+		"/work/plain/a": "",
+		"/worker":       "",
+		"/ro/a":         "",
+		"/twice/a":      "",
+		"/elsewhere":    "",
+	} {
+		assert.Equal(t, want, findOverlayUpperPath(table, path), "wrong upper path for %s", path)
 	}
 }

@@ -5,8 +5,10 @@ package rehearsal
 import (
 	"database/sql"
 	"os"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -18,81 +20,72 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-type shortJournals struct{ side.Stores }
+// tinyJournalLimit makes every journal too long for LoopX.
+type tinyJournalLimit struct{ side.Stores }
 
-func (shortJournals) JournalLimit() int64 { return 10 }
+func (tinyJournalLimit) JournalLimit() int64 { return 10 }
 
-func trialOf(t *testing.T, kind authority.Kind, as *system.Account) *trial {
+// newTestTrial returns a trial in which LoopX would run as the given account.
+// The test fails if the trial connects to the database server.
+func newTestTrial(t *testing.T, kind authority.Kind, account *system.Account) *trial {
 	t.Helper()
 	place, err := authority.NewPlace(fixture.Copy(t, "goal-file-v1")+"/runtime", "harbour-crane")
-	if err != nil {
-		t.Fatal(err)
+	require.NoError(t, err)
+	session, err := (&loopx.Installation{}).Session(loopx.Program{}, account)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = session.Close() })
+
+	r := &run{
+		dir:     t.TempDir(),
+		report:  &evidence.Rehearsal{},
+		program: loopx.Program{Release: "2.1.1"},
 	}
-	s, err := (&loopx.Installation{}).Session(loopx.Program{}, as)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = s.Close() })
-	r := &run{dir: t.TempDir(), report: &evidence.Rehearsal{}, program: loopx.Program{Release: "2.1.1"}}
-	r.Stores, r.Server = shortJournals{}, &Server{}
+	r.Stores = tinyJournalLimit{}
+	r.Server = &Server{}
 	r.Database = func(string) (*sql.DB, error) {
 		t.Fatal("a connection was opened for LoopX")
 		return nil, nil
 	}
-	return &trial{Driver: check.Driver{Session: s}, run: r, at: goalCopy{place: place}, kind: kind, arm: string(kind)}
+	return &trial{
+		Driver: check.Driver{Session: session},
+		run:    r,
+		at:     goalCopy{place: place},
+		kind:   kind,
+		arm:    string(kind),
+	}
 }
 
 func TestJournalBeyondLoopXLimitIsNotChecked(t *testing.T) {
-	copied := trialOf(t, authority.KindFile, nil)
-	_, err := copied.run.runStoreCheck(checkStoreReads, copied, func(storecheck.Store) (storecheck.Result, error) {
-		t.Error("the check ran")
+	trial := newTestTrial(t, authority.KindFile, nil)
+	storeCheck := func(storecheck.Store) (storecheck.Result, error) {
+		t.Error("the check ran on a journal that LoopX cannot read")
 		return storecheck.Result{}, nil
-	})
-	if r := copied.run.report; err != nil || len(r.Verdicts) != 0 || len(r.NotChecked) != 1 || !strings.Contains(r.NotChecked[0].Why, "longer than LoopX can read") {
-		t.Errorf("%v, %+v", err, r)
 	}
+
+	_, err := trial.run.runStoreCheck(checkStoreReads, trial, storeCheck)
+
+	require.NoError(t, err)
+	report := trial.run.report
+	assert.Empty(t, report.Verdicts, "the skipped check has a verdict")
+	require.Len(t, report.NotChecked, 1, "wrong number of skipped checks")
+	assert.Contains(t, report.NotChecked[0].Why, "longer than LoopX can read", "wrong explanation")
 }
 
 // Root runs LoopX as the project's owner, who must not get root's connection to the server.
 func TestAnotherUsersLoopXGetsOnlyTheGateway(t *testing.T) {
-	copied := trialOf(t, authority.KindPostgreSQL, &system.Account{UID: os.Getuid(), GID: os.Getgid()})
-	_, err := copied.run.runStoreCheck(checkStoreWrites, copied, func(s storecheck.Store) (storecheck.Result, error) {
-		if s.Database != nil || s.GatewayRoot == "" {
-			t.Errorf("the check got %+v", s)
-		}
+	owner := &system.Account{UID: os.Getuid(), GID: os.Getgid()}
+	trial := newTestTrial(t, authority.KindPostgreSQL, owner)
+	storeCheck := func(s storecheck.Store) (storecheck.Result, error) {
+		assert.Nil(t, s.Database, "LoopX got a database connection")
+		assert.NotEmpty(t, s.GatewayRoot, "LoopX got no gateway")
 		return storecheck.Result{}, nil
-	})
-	if r := copied.run.report; err != nil || len(r.Verdicts) != 1 || r.Verdicts[0].By != "gateway" || len(r.NotChecked) != 1 {
-		t.Errorf("%v, %+v", err, r)
 	}
-}
 
-func TestOnlyAThirdArmAssignsBlame(t *testing.T) {
-	d := check.Difference{Field: "lease.owner", Want: "ana", Got: "ben"}
-	differs := check.Comparison{Differences: []check.Difference{d}}
-	p := readerCopies{copies: []*trial{{arm: "sqlite"}, {arm: "file"}, {arm: "postgresql"}}, pairs: []check.Pair{{Want: 0, Got: 1}, {Want: 0, Got: 2}}}
-	if got := p.armAtFault([]check.Comparison{differs, differs}, 0, d); got != "sqlite" {
-		t.Errorf("against both others: %q", got)
-	}
-	if got := p.armAtFault([]check.Comparison{differs, {}}, 0, d); got != "file" {
-		t.Errorf("against one other: %q", got)
-	}
-	p.pairs = p.pairs[:1]
-	if got := p.armAtFault([]check.Comparison{differs}, 0, d); got != "" {
-		t.Errorf("with two arms: %q", got)
-	}
-}
+	_, err := trial.run.runStoreCheck(checkStoreWrites, trial, storeCheck)
 
-func TestMessagesWithPrivateContentStayOutOfTheResult(t *testing.T) {
-	r := &run{dir: "/tmp/copies", private: evidence.Private{Texts: []string{"Paint the fence"}}}
-	for message, want := range map[string]string{
-		"open /tmp/copies/file/x: denied":      "open COPIES/file/x: denied",
-		"open /home/ana/x: denied":             "code",
-		"dial postgres://db/loopx: no route":   "code",
-		`cannot parse "Paint the fence" again`: "code",
-	} {
-		if got := r.shareableMessage(message, "code"); got != want {
-			t.Errorf("%s: %s", message, got)
-		}
-	}
+	require.NoError(t, err)
+	report := trial.run.report
+	require.Len(t, report.Verdicts, 1, "wrong number of verdicts")
+	assert.Equal(t, "gateway", report.Verdicts[0].By, "the verdict is not credited to the gateway")
+	assert.Len(t, report.NotChecked, 1, "wrong number of skipped checks")
 }

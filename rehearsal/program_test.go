@@ -1,148 +1,181 @@
 package rehearsal
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// fakeLoopX is a shell script that is to be LoopX. Its folder is $here.
+// answerVersion starts a script that is to be recognized as LoopX.
+const answerVersion = `[ "$1" = --version ] && { echo loopx 2.1.1; exit 0; }` + "\n"
+
+// fakeLoopX writes a shell script named loopx, in which $here is its folder.
 func fakeLoopX(t *testing.T, script string) (path string) {
 	t.Helper()
+	const header = "#!/bin/sh\nhere=$(dirname \"$0\")\n"
 	path = filepath.Join(t.TempDir(), "loopx")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\nhere=$(dirname \"$0\")\n"+script+"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(header+script+"\n"), 0o700))
 	return path
 }
 
-// listWith has a program list a copy that holds nothing.
-func listWith(t *testing.T, path string, patience time.Duration) error {
+// listTodos asks a program for the Todos of an empty Goal.
+func listTodos(t *testing.T, program Program) error {
 	t.Helper()
 	place, err := authority.NewPlace(t.TempDir(), "demo")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := Program{Path: path, Patience: patience}.installation(t.TempDir()).Isolated(t.Context())
+	require.NoError(t, err)
+	session, err := program.installation(t.TempDir()).Isolated(t.Context())
 	if err != nil {
 		return wrapLoopXError(err)
 	}
-	_, err = check.Driver{Session: s, Goal: loopx.Goal{Registry: "registry.json", Place: place}, Dir: place.Root()}.List(t.Context())
-	return errors.Join(wrapLoopXError(err), s.Close())
+	driver := check.Driver{
+		Session: session,
+		Goal:    loopx.Goal{Registry: "registry.json", Place: place},
+		Dir:     place.Root(),
+	}
+	_, err = driver.List(t.Context())
+	return errors.Join(wrapLoopXError(err), session.Close())
 }
 
-const saysVersion = `[ "$1" = --version ] && { echo loopx 2.1.1; exit 0; }` + "\n"
+func requireNotUsable(t *testing.T, err error, cause string) {
+	t.Helper()
+	require.Error(t, err, "the program was accepted as LoopX")
+	refusal := hold.AsRefusal(err)
+	assert.Equal(t, "loopx_not_usable", refusal.Reason, "wrong reason code")
+	assert.Equal(t, hold.KindRefused, refusal.Kind, "wrong exit status")
+	assert.Contains(t, refusal.Sentence, cause, "the message gives the wrong cause")
+}
 
-// Each program that gives no answer is refused.
-func TestProgramsThatGiveNoAnswer(t *testing.T) {
-	for name, c := range map[string]struct {
-		script   string
-		patience time.Duration
-		sentence string
-	}{
-		"it is not LoopX":     {"echo GNU bash, version 5.2", time.Minute, "it is not LoopX"},
-		"its version fails":   {"echo loopx 2.1.1; exit 1", time.Minute, "it is not LoopX"},
-		"it prints for ever":  {"yes loopx", 50 * time.Millisecond, "did not answer"},
-		"garbage":             {saysVersion + "echo Traceback", time.Minute, "no answer that can be read"},
-		"nothing":             {saysVersion, time.Minute, "no answer that can be read"},
-		"ok is not a boolean": {saysVersion + `echo '{"ok":"yes"}'`, time.Minute, "no answer that can be read"},
-		"ok, and it failed":   {saysVersion + `echo '{"ok":true}'; exit 1`, time.Minute, "no answer that can be read"},
+func readText(t *testing.T, elem ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(elem...))
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestProgramWithoutAValidAnswerIsRefused(t *testing.T) {
+	const notLoopX, unreadable = "it is not LoopX", "no answer that can be read"
+	for name, test := range map[string]struct{ script, cause string }{
+		"another program":       {"echo GNU bash, version 5.2", notLoopX},
+		"--version fails":       {"echo loopx 2.1.1; exit 1", notLoopX},
+		"output is not JSON":    {answerVersion + "echo Traceback", unreadable},
+		"no output":             {answerVersion, unreadable},
+		"ok is not a boolean":   {answerVersion + `echo '{"ok":"yes"}'`, unreadable},
+		"ok with exit status 1": {answerVersion + `echo '{"ok":true}'; exit 1`, unreadable},
 	} {
-		err := listWith(t, fakeLoopX(t, c.script), c.patience)
-		if refusal := hold.AsRefusal(err); refusal.Reason != "loopx_not_usable" || refusal.Kind != hold.KindRefused || !strings.Contains(refusal.Sentence, c.sentence) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	if err := listWith(t, filepath.Join(t.TempDir(), "loopx"), 0); !strings.Contains(hold.AsRefusal(err).Sentence, "does not exist") {
-		t.Errorf("there is none: %v", err)
+		t.Run(name, func(t *testing.T) {
+			err := listTodos(t, Program{Path: fakeLoopX(t, test.script), Patience: time.Minute})
+			requireNotUsable(t, err, test.cause)
+		})
 	}
 }
 
-// What hangs is ended with everything that it started, and nothing of this process's
-// environment reaches it but the path for programs.
-func TestProgramIsAlone(t *testing.T) {
+func TestProgramWithEndlessOutputTimesOut(t *testing.T) {
+	err := listTodos(t, Program{Path: fakeLoopX(t, "yes loopx"), Patience: 50 * time.Millisecond})
+	requireNotUsable(t, err, "did not answer")
+}
+
+func TestMissingProgramIsRefused(t *testing.T) {
+	err := listTodos(t, Program{Path: filepath.Join(t.TempDir(), "loopx")})
+	requireNotUsable(t, err, "does not exist")
+}
+
+func TestProgramThatHangsIsKilledWithItsChildren(t *testing.T) {
+	path := fakeLoopX(t, answerVersion+`sleep 1000 & echo $! > "$here/child"; wait`)
+
+	err := listTodos(t, Program{Path: path, Patience: time.Second})
+
+	requireNotUsable(t, err, "did not answer")
+	pid := strings.TrimSpace(readText(t, filepath.Dir(path), "child"))
+	require.Regexp(t, `^\d+$`, pid, "the script did not record its child")
+	clitest.Await(t, "the child process has ended", func() bool {
+		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		zombie := bytes.Contains(stat, []byte(") Z "))
+		return zombie || errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+func TestProgramDoesNotInheritTheEnvironment(t *testing.T) {
 	t.Setenv("LOOPX_REGISTRY", "/srv/registry.json")
-	path := fakeLoopX(t, saysVersion+`env > "$here/env"; sleep 1000 & echo $! > "$here/child"; wait`)
-	if err := listWith(t, path, time.Second); hold.AsRefusal(err).Reason != "loopx_not_usable" {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(filepath.Dir(path), "child"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	child, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 1000 { // it was killed, and may take a moment to end
-		var state []byte
-		if state, err = os.ReadFile("/proc/" + strconv.Itoa(child) + "/stat"); err != nil || strings.Contains(string(state), ") Z ") {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) || err == nil && syscall.Kill(child, 0) != nil {
-		t.Errorf("what it started lives on: %v", err)
-	}
-	env, err := os.ReadFile(filepath.Join(filepath.Dir(path), "env"))
-	if err != nil || strings.Contains(string(env), "/srv") || !strings.Contains(string(env), "HOME="+filepath.Join(os.TempDir(), "loopx-migrate-loopx-")) {
-		t.Errorf("%v, it was given %s", err, env)
+	path := fakeLoopX(t, answerVersion+`env > "$here/env"`)
+
+	err := listTodos(t, Program{Path: path})
+
+	requireNotUsable(t, err, "no answer that can be read")
+	env := readText(t, filepath.Dir(path), "env")
+	assert.NotContains(t, env, "/srv", "LoopX was given the production registry")
+	assert.Contains(t, env, "HOME="+filepath.Join(os.TempDir(), "loopx-migrate-loopx-"),
+		"LoopX has no private home")
+}
+
+// newLoopXCopy describes a copy, in dir, of the Goal in the fixture legacy/small.
+func newLoopXCopy(t *testing.T, dir string) loopx.Copy {
+	t.Helper()
+	place, err := authority.NewPlace("/copy/runtime", "demo-small")
+	require.NoError(t, err)
+	return loopx.Copy{
+		Project:   filepath.Join(dir, "project"),
+		Place:     place,
+		EventLogs: map[string]string{"event_log": "/copy/project/event-logs/event_log"},
+		Agents:    []string{"agent-south", "alice"},
 	}
 }
 
-// The registry of a copy names the copy and nothing of the source.
-func TestRegistryOfACopy(t *testing.T) {
-	from := filesOf(t, "small", "hard_lease")
-	source, err := os.ReadFile(from.dir + "/project/.loopx/registry.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := goalCopy{dir: t.TempDir()}
-	if at.place, err = authority.NewPlace("/copy/runtime", "demo-small"); err != nil {
-		t.Fatal(err)
-	}
-	at.registration.EventLogs = map[string]string{"event_log": "/copy/project/event-logs/event_log"}
-	c := loopx.Copy{Project: at.dir + "/project", Place: at.place, EventLogs: at.registration.EventLogs, Agents: []string{"agent-south", "alice"}}
-	registered, err := c.Register(source)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(registered.Registry)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(text), from.dir) {
-		t.Errorf("the source is in it: %s", text)
-	}
-	entry, there := legacy.RegistryEntry(text, "demo-small", "/copy/project")
-	if !there || strings.Join(entry.Agents, " ") != "alice bob agent-south" || entry.EventLogs["event_log"] != at.registration.EventLogs["event_log"] {
-		t.Errorf("%v %+v", there, entry)
-	}
-	var doc struct {
+func TestRegistryOfACopyDoesNotPointToTheSource(t *testing.T) {
+	sourceDir, copyDir := fixture.Copy(t, "legacy/small"), t.TempDir()
+	source := readText(t, sourceDir, "project", ".loopx", "registry.json")
+	copied := newLoopXCopy(t, copyDir)
+
+	registered, err := copied.Register([]byte(source))
+
+	require.NoError(t, err)
+	text := readText(t, registered.Registry)
+	assert.NotContains(t, text, sourceDir, "the registry has a path of the source")
+
+	entry, ok := legacy.RegistryEntry([]byte(text), "demo-small", "/copy/project")
+	require.True(t, ok, "the Goal is not registered")
+	assert.Equal(t, []string{"alice", "bob", "agent-south"}, entry.Agents, "wrong agents")
+	assert.Equal(t, copied.EventLogs["event_log"], entry.EventLogs["event_log"], "wrong event log")
+
+	var registry struct {
 		Root  string `json:"common_runtime_root"`
 		Goals []struct {
-			Repo  string `json:"repo"`
-			State string `json:"state_file"`
+			Repo      string `json:"repo"`
+			StateFile string `json:"state_file"`
 		} `json:"goals"`
 	}
-	if err := json.Unmarshal(text, &doc); err != nil || doc.Root != "/copy/runtime" || len(doc.Goals) != 1 || filepath.Join(doc.Goals[0].Repo, doc.Goals[0].State) != at.dir+"/"+stateRel {
-		t.Errorf("%v %+v", err, doc)
-	}
-	for name, spoilt := range map[string]string{"no JSON": "{", "another goal": strings.ReplaceAll(string(source), "demo-small", "demo-other")} {
-		if _, err := c.Register([]byte(spoilt)); err == nil {
-			t.Errorf("%s: it makes a registry", name)
-		}
+	require.NoError(t, json.Unmarshal([]byte(text), &registry))
+	assert.Equal(t, "/copy/runtime", registry.Root, "wrong runtime root")
+	require.Len(t, registry.Goals, 1, "wrong number of Goals")
+	stateFile := filepath.Join(registry.Goals[0].Repo, registry.Goals[0].StateFile)
+	assert.Equal(t, filepath.Join(copyDir, stateRel), stateFile, "wrong state file")
+}
+
+func TestCopyIsNotRegisteredFromAnUnusableRegistry(t *testing.T) {
+	source := readText(t, fixture.Copy(t, "legacy/small"), "project", ".loopx", "registry.json")
+	for name, registry := range map[string]string{
+		"invalid JSON": "{",
+		"another Goal": strings.ReplaceAll(source, "demo-small", "demo-other"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := newLoopXCopy(t, t.TempDir()).Register([]byte(registry))
+			assert.Error(t, err, "the copy was registered")
+		})
 	}
 }

@@ -1,0 +1,32 @@
+package rehearsal
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+)
+
+func TestOnlyAThirdArmAssignsBlame(t *testing.T) {
+	difference := check.Difference{Field: "lease.owner", Want: "ana", Got: "ben"}
+	differs := check.Comparison{Differences: []check.Difference{difference}}
+	same := check.Comparison{}
+	copies := []*trial{{arm: "sqlite"}, {arm: "file"}, {arm: "postgresql"}}
+	pairs := []check.Pair{{Want: 0, Got: 1}, {Want: 0, Got: 2}}
+
+	for name, test := range map[string]struct {
+		results []check.Comparison // one for each pair
+		want    string
+	}{
+		"sqlite differs from both others": {[]check.Comparison{differs, differs}, "sqlite"},
+		"sqlite differs only from file":   {[]check.Comparison{differs, same}, "file"},
+		"no third arm":                    {[]check.Comparison{differs}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			readers := readerCopies{copies: copies, pairs: pairs[:len(test.results)]}
+			got := readers.armAtFault(test.results, 0, difference)
+			assert.Equal(t, test.want, got, "the wrong arm is blamed")
+		})
+	}
+}

@@ -1,0 +1,249 @@
+package rehearsal_test
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+func TestThreeArmsAgreeAndRollBack_Slow(t *testing.T) {
+	targets := []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL}
+	s := newTestSetup(t, slices.Clone(targets)...)
+	s.onServer()
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	requireOnlyWitnessMissing(t, report)
+	assertChecksPassed(t, report)
+	assert.True(t, report.Source.LeftAlone(), "the source is reported as changed")
+	assert.Len(t, report.Stalls, 4, "not every cutover and rollback has one downtime")
+	assertNotChecked(t, report, "hold needs_service_runtime", "a real cutover")
+
+	requireRollbacksProved(t, report, 2)
+	for _, rollback := range report.WayBack {
+		assert.NotZero(t, rollback.Exported, "a rollback exported nothing: %+v", rollback)
+	}
+
+	require.Len(t, report.Arms, 3, "wrong number of arms")
+	control := report.Arms[0]
+	commits := transactions + report.WayBack[0].Exported
+	for _, arm := range report.Arms[1:] {
+		assert.Equal(t, control.LogicalDigest, arm.LogicalDigest, "%s has another history", arm.Name)
+		assert.Equal(t, control.HeadDigest, arm.HeadDigest, "%s has another head", arm.Name)
+		assert.Equal(t, commits, arm.Transactions, "wrong number of commits in %s", arm.Name)
+	}
+
+	assert.EqualValues(t, transactions, report.Plan.Cursor, "the plan has the wrong cursor")
+	assert.EqualValues(t, fixture.Identity, report.Plan.SourceIdentity, "the plan has the wrong source")
+	assert.Equal(t, targets, report.Plan.Targets, "the plan has the wrong targets")
+
+	text, err := report.Encode()
+	require.NoError(t, err)
+	_, err = evidence.DecodeRehearsal(text)
+	assert.NoError(t, err, "the result cannot be read back")
+	assert.NotContains(t, string(text), s.config.Parent, "the result reveals the copies' path")
+	assert.NotContains(t, string(text), s.root, "the result reveals the source's path")
+}
+
+// assertChecksPassed checks the verdicts of a rehearsal with two migrated arms.
+func assertChecksPassed(t *testing.T, report *evidence.Rehearsal) {
+	t.Helper()
+	runs := map[string]int{}
+	for _, v := range report.Verdicts {
+		name := v.By + " " + v.Check
+		runs[name]++
+		assert.NotEqual(t, parity.Differs, v.Outcome, "%s found %+v", name, v.Differences)
+		assert.NotEqual(t, parity.Failed, v.Outcome, "%s failed with %+v", name, v.Differences)
+		if v.Outcome == parity.Equal {
+			assert.NotZero(t, v.Compared, "%s passed without comparing anything", name)
+		}
+	}
+	for name, want := range map[string]int{
+		"rehearsal answers":        1,
+		"parity head":              1,
+		"parity receipts":          1,
+		"parity scans":             1,
+		"parity lineage":           1,
+		"parity consumers":         1,
+		"parity way_back_lineage":  2,
+		"parity way_back_receipts": 2,
+	} {
+		assert.Equal(t, want, runs[name], "%s ran the wrong number of times", name)
+	}
+}
+
+// alteringStores opens SQLite stores that alter the events of one operation.
+type alteringStores struct {
+	side.Stores
+	operationID string
+}
+
+func (s alteringStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	opened, err := s.Stores.Open(ctx, ref)
+	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
+		return opened, err
+	}
+	return alteringStore{opened, opened.(side.Fencer), s.operationID}, nil
+}
+
+type alteringStore struct {
+	side.History
+	side.Fencer
+	operationID string
+}
+
+func (s alteringStore) Commit(
+	ctx context.Context, r authority.CommitRequest,
+) (authority.Applied, error) {
+	if r.OperationID == s.operationID {
+		r.Events = bytes.Replace(r.Events, []byte("mutation_event_v0"), []byte("mutation_event_v1"), 1)
+	}
+	return s.History.Commit(ctx, r)
+}
+
+func TestArmThatAltersACommitFailsTheRehearsal(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Stores = alteringStores{s.config.Stores, "rehearsal-000002"}
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	requireResult(t, report, evidence.Failed)
+	require.NotNil(t, report.First, "no difference is named")
+	assert.EqualValues(t, transactions+2, report.First.Cursor, "the wrong commit is named")
+	assert.Equal(t, "rehearsal-000002", report.First.OperationID, "the wrong operation is named")
+	assert.Equal(t, "events[0].schema_version", report.First.Field, "the wrong field is named")
+	require.Len(t, report.WayBack, 1, "wrong number of rollbacks")
+	assert.False(t, report.WayBack[0].Proved, "the rollback of the altered arm counts as proved")
+}
+
+// A real migration would need another handoff mode, and would wait for the
+// active lease. The rehearsal goes ahead, and notes both.
+func TestMarkdownGoalWithAnActiveLeaseIsRehearsed(t *testing.T) {
+	s := newTestSetup(t, authority.KindFile, authority.KindSQLite)
+	s.onFiles()
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	assert.Nil(t, report.First, "the arms differ")
+	requireRollbacksProved(t, report, 2)
+	assertNotChecked(t, report, "handoff mode legacy", "hard_lease")
+	assertNotChecked(t, report, "lease of todo_fce99541009e", "waits for its end")
+	assertNotChecked(t, report, "hold legacy_read_only_in_loopx_2_1:demo-small", "a real rollback")
+	for _, note := range report.NotChecked {
+		assert.NotRegexp(t, "^hold.*todo_", note.What, "a hold on a Todo is listed")
+	}
+}
+
+func TestHeadBoundToItsStoreIsRehearsedWithANoteToRebind(t *testing.T) {
+	type object = map[string]any
+	s := newTestSetup(t, authority.KindSQLite)
+	s.replaceJournal(slices.Values([]fixture.Step{{
+		Cursor:      1,
+		OperationID: "seed",
+		Events:      []byte("[]"),
+		Receipts:    []byte("[]"),
+		Projection: fixture.Canonical(object{
+			"schema_version":     "loopx_coordination_head_v1",
+			"goal_id":            goal,
+			"handoff_mode":       "hard_lease",
+			"store_binding":      fixture.Identity,
+			"authority_revision": 0,
+			"coordination":       object{"todos": object{}, "leases": object{}},
+			"receipt_index":      object{},
+			"receipt_retention":  object{"mode": "retain_all_v0"},
+		}),
+	}}))
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	assert.Nil(t, report.First, "the arms differ")
+	requireRollbacksProved(t, report, 1)
+	assertNotChecked(t, report, "binding of the head", "rebind")
+	// After the seed, three Todos are created. One is claimed, renewed, reclaimed,
+	// released, claimed and completed. Its successor and another Todo are then
+	// claimed. This kind of head does not support the workload's other commands.
+	assert.EqualValues(t, 1+3+6+2, report.Arms[0].Transactions, "wrong number of commits")
+}
+
+func TestInterruptedRehearsalLeavesNoCopiesAndNoReport(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s.config.Watch = func(p side.Progress) {
+		if p.Act == "work" && p.Arm == "sqlite" && p.Done == 3 {
+			cancel()
+		}
+	}
+
+	report, err := s.run(ctx)
+
+	assert.Equal(t, hold.KindInterrupted, hold.AsRefusal(err).Kind, "wrong kind of error: %v", err)
+	assert.Nil(t, report, "an interrupted rehearsal has a report")
+}
+
+func TestRunRefusesImpossibleArms(t *testing.T) {
+	for name, test := range map[string]struct {
+		arm    authority.Kind
+		reason string
+	}{
+		"Markdown arm for a journal":  {authority.KindLegacy, "arm_not_possible"},
+		"only the source's own kind":  {authority.KindFile, "arm_required"},
+		"PostgreSQL without a server": {authority.KindPostgreSQL, "server_required"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := newTestSetup(t, test.arm).run(t.Context())
+			requireReason(t, err, test.reason)
+		})
+	}
+}
+
+func TestRunRefusesASourceWithASymbolicLink(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	require.NoError(t, os.Symlink(s.root, filepath.Join(s.root, "goals", goal, "elsewhere")))
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "source_holds_link")
+}
+
+func TestRunRefusesToMakeCopiesInsideTheSource(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Parent = filepath.Join(s.root, "goals")
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "rehearsal_on_production")
+}
+
+func TestRunRefusesTheProductionServer(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	production := rehearsal.Whereabouts{System: "1", Database: "1:loopx"}
+	s.config.Guard.Servers = []rehearsal.Whereabouts{production}
+	s.config.Server = &rehearsal.Server{
+		URL:    "postgres:///loopx?host=" + t.TempDir(),
+		Tenant: "copies",
+		At:     production,
+	}
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "rehearsal_on_production")
+}
