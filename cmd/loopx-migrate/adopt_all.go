@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -18,17 +22,16 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
 		return nil, cmp.Or(unopened, err)
 	}
-	var ids []string
-	sets := map[string]*goals.Set{}
-	for _, found := range selected {
-		if sets[found.ID] != nil {
-			found.Excluded = "another Goal has the same id"
-			others = append(others, found)
-			continue
-		}
-		ids, sets[found.ID] = append(ids, found.ID), found.Set
+	selected, twins := discovery.SplitOffTwins(selected)
+	selected, leftOut := e.limitAdoptionsOfOtherProjects(ctx, g, r, selected)
+	others = slices.Concat(others, twins, leftOut)
+	serverFlags := []string{"postgres", "tenant"} // they were given for this project's Goals
+	all, err := e.adoptGoals(ctx, g, r, selected...)
+	if hasNothingToAdopt(err) && len(leftOut) > 0 {
+		a := &answer.Answer{Command: r.Command}
+		e.nameOtherGoals(a, others, serverFlags...)
+		return a, hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt")
 	}
-	all, err := beside.AdoptAll(ctx, ids, func(id string) (*cutover.Flow, error) { return e.flowOpener(g, sets[id])(id) }, r)
 	if all == nil {
 		return nil, err
 	}
@@ -42,7 +45,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		a.Show(b)
 	}
 	a.Show(adoptionPlansTable(all.Plans))
-	e.nameOtherGoals(a, others)
+	e.nameOtherGoals(a, others, serverFlags...)
 	if err != nil && all.Adopted > 0 {
 		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
 	}
@@ -52,4 +55,65 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 		a.Status, a.Sentence, a.Next = answer.Done, fmt.Sprintf("%d goal(s) were adopted.", all.Adopted), []string{"goals"}
 	}
 	return a, err
+}
+
+func (e *env) adoptGoals(ctx context.Context, g globals, r cutover.Request, selected ...discovery.Found) (*beside.Adoptions, error) {
+	var ids []string
+	sets := map[string]*goals.Set{}
+	for _, found := range selected {
+		ids, sets[found.ID] = append(ids, found.ID), found.Set
+	}
+	return beside.AdoptAll(ctx, ids, func(id string) (*cutover.Flow, error) { return e.flowOpener(g, sets[id])(id) }, r)
+}
+
+func hasNothingToAdopt(err error) bool {
+	return err != nil && hold.AsRefusal(err).Reason == "nothing_to_adopt"
+}
+
+// limitAdoptionsOfOtherProjects leaves out each Goal of another project that needs a decision of its own. All Goals
+// share one plan, so it would stop those of the enclosing project, or be decided with them.
+func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r cutover.Request, selected []discovery.Found) (included, leftOut []discovery.Found) {
+	own := slices.DeleteFunc(slices.Clone(selected), func(found discovery.Found) bool { return found.InOtherProject })
+	if len(own) == len(selected) {
+		return selected, nil
+	}
+	r.Execute, r.PlanDigest = false, ""
+	_, err := e.adoptGoals(ctx, g, r, own...)
+	projectHasWork := !hasNothingToAdopt(err)
+	for _, found := range selected {
+		if !found.InOtherProject {
+			included = append(included, found)
+			continue
+		}
+		preview, err := e.adoptGoals(ctx, g, r, found)
+		switch {
+		case hasNothingToAdopt(err):
+			continue
+		case preview == nil:
+			found.Excluded = "it is in another project, and its preview failed: " + hold.AsRefusal(err).Sentence
+		case e.mayCloseServer(ctx, g, found):
+			found.Excluded = "it is in another project, and adopt would close a server that was given up"
+		case err != nil && projectHasWork:
+			found.Excluded = "it is in another project, and its hold " + hold.AsRefusal(err).Reason + " was not accepted"
+		default:
+			included = append(included, found)
+			continue
+		}
+		leftOut = append(leftOut, found)
+	}
+	return included, leftOut
+}
+
+// mayCloseServer reports whether a server that a Goal has given up is back, or that cannot be ruled out.
+func (e *env) mayCloseServer(ctx context.Context, g globals, found discovery.Found) bool {
+	flow, err := e.flowOpener(g, found.Set)(found.ID)
+	if err != nil {
+		return true
+	}
+	seen, err := flow.Look(ctx)
+	if err != nil {
+		return true
+	}
+	servers, err := reconcile.AskGivenUpServers(ctx, flow.Goal(), seen.Snapshot.Manifest)
+	return err != nil || slices.ContainsFunc(servers, func(s reconcile.GivenUpServer) bool { return s.Owned })
 }

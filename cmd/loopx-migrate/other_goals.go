@@ -26,12 +26,15 @@ type otherGoal struct {
 	Argv     []string `json:"argv,omitempty"`
 }
 
-// nameOtherGoals lists the Goals that a command has left alone, each with the same command for that Goal.
-func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found) {
+// nameOtherGoals lists the Goals that a command has left alone, each with the same command for that Goal,
+// without the global flags in omitted.
+func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted ...string) {
 	if a == nil || len(others) == 0 {
 		return
 	}
 	words := withoutFlags(e.words, "all", "since", "yes", "writers-stopped", "handoff-mode", "accept", "owner", "reason", "execute", "plan-digest", "operation-id")
+	formatter := e.commandFormatter()
+	formatter.Globals = withoutFlags(formatter.Globals, omitted...)
 	table, facts := screen.Table{Title: "Not included", Commands: true}, []otherGoal{}
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}
@@ -44,7 +47,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found) {
 			if found.Set.Choice.Registry == "" {
 				location = "--runtime-root=" + found.Set.Root
 			}
-			other.Goal, other.Argv = found.ID, e.commandFormatter().Line(slices.Concat([]string{"--goal-id=" + found.ID, location}, words))
+			other.Goal, other.Argv = found.ID, formatter.Line(slices.Concat([]string{"--goal-id=" + found.ID, location}, words))
 			table.Add(screen.Shell(other.Argv))
 		}
 		facts = append(facts, other)

@@ -28,6 +28,8 @@ type Found struct {
 	Err error
 	// Excluded says why SelectGoals did not select it, unless Err does.
 	Excluded string
+	// InOtherProject is set by SelectGoals if the command was typed in a project that does not register this Goal.
+	InOtherProject bool
 
 	inTransfer bool // it was handed over, or is being restored
 }
@@ -89,12 +91,17 @@ func (s *goalSearch) addMachine(root string, c goals.Choice, around fence.Surrou
 func (s *goalSearch) add(set *goals.Set) {
 	s.opened[set.Choice.Registry] = true
 	for _, id := range set.IDs {
-		home, _ := set.Home(id) // the Goal's command reports the error
-		if key := [3]string{set.Root, id, home.Registration.Project}; !s.listed[key] {
+		if key := goalKey(set, id); !s.listed[key] {
 			s.listed[key], s.listed[[3]string{set.Root, id}] = true, true
 			s.found = append(s.found, Found{ID: id, Set: set})
 		}
 	}
+}
+
+// goalKey identifies a Goal by its runtime root, id and project.
+func goalKey(set *goals.Set, id string) [3]string {
+	home, _ := set.Home(id) // the Goal's command reports the error
+	return [3]string{set.Root, id, home.Registration.Project}
 }
 
 // addRegistry adds the Goals of a registry, if it exists and root is "" or its runtime root.

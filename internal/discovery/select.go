@@ -47,7 +47,42 @@ func SelectGoals(c goals.Choice, around fence.Surroundings) (selected, others []
 	if isForeign && !s.opened[project] {
 		others = append(others, Found{ID: project, Excluded: "it belongs to another user, so it was not read; run this command as that user"})
 	}
+	if project != "" && !isForeign {
+		s.markOtherProjects(selected, project)
+	}
 	return selected, others, nil
+}
+
+// markOtherProjects marks the Goals that are not in a project's registry. If that cannot be read, none is in it.
+func (s *goalSearch) markOtherProjects(selected []Found, project string) {
+	own := map[[3]string]bool{}
+	if set, err := goals.Open(goals.Choice{Registry: project}, s.surroundings); err == nil {
+		for _, id := range set.IDs {
+			own[goalKey(set, id)] = true
+		}
+	}
+	for i, found := range selected {
+		selected[i].InOtherProject = !own[goalKey(found.Set, found.ID)]
+	}
+}
+
+// SplitOffTwins keeps one Goal for each id: that of the enclosing project, or else the first.
+func SplitOffTwins(selected []Found) (unique, twins []Found) {
+	indexByID := map[string]int{}
+	for _, found := range selected {
+		i, isTwin := indexByID[found.ID]
+		if !isTwin {
+			indexByID[found.ID] = len(unique)
+			unique = append(unique, found)
+			continue
+		}
+		if unique[i].InOtherProject && !found.InOtherProject {
+			unique[i], found = found, unique[i]
+		}
+		found.Excluded = "another Goal has the same id"
+		twins = append(twins, found)
+	}
+	return unique, twins
 }
 
 // isCopyFromElsewhere reports whether a Goal's registry was written for another folder, as in a git clone.

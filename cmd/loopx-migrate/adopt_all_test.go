@@ -1,0 +1,114 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/store/pgstore"
+)
+
+// hostedProject is a project whose Goal is in a database of its own.
+type hostedProject struct {
+	clitest.Host
+	server *serverCase
+}
+
+func newHostedProjects(t *testing.T) (own, other hostedProject) {
+	t.Helper()
+	machine := newManyGoals(t, 2)
+	var projects [2]hostedProject
+	for i := range projects {
+		id := fmt.Sprintf("g%02d", i)
+		server, _ := newServerCase(t, "62-restored-database-incarnation", id)
+		p := hostedProject{machine.In(machine.subfolder(i, id)).With("PGPASSWORD=" + server.Password()), server}
+		p.run("cutover", "--to=sqlite", "--writers-stopped", "--handoff-mode=soft_claim", "--max-stall=5m", "--yes").OK(t)
+		p.run(append(server.wholeMove(), "--tenant=t1", "--yes")...).OK(t)
+		projects[i] = p
+	}
+	return projects[0], projects[1]
+}
+
+func (p hostedProject) run(args ...string) clitest.Result {
+	p.T.Helper()
+	return runOn(p.Host, append([]string{"--output=json"}, args...)...)
+}
+
+func (p hostedProject) rotateIdentity() {
+	p.T.Helper()
+	server := pgstore.Server{DSN: p.server.DSN(pgtest.Admin)}
+	old, err := pgstore.InstalledIdentity(p.T.Context(), server)
+	clitest.Must(p.T, err)
+	clitest.Must(p.T, pgstore.RotateIdentity(p.T.Context(), server, old, pgstore.NewIdentity()))
+}
+
+// adoptAllAfterRotation follows the printed commands until the project's Goal is adopted, and returns the last result.
+func (p hostedProject) adoptAllAfterRotation(flags ...string) clitest.Result {
+	p.T.Helper()
+	p.rotateIdentity()
+	held := p.run(append(flags, "adopt", "--all")...)
+	held.WantRefusal(p.T, 3, "identity_rotated")
+	preview := runOn(p.Host, held.NextAccepted(p.T)[1:]...).OK(p.T)
+	done := runOn(p.Host, preview.Next(p.T)[1:]...).Want(p.T, 0, "1 goal(s) were adopted")
+	p.run("status").OK(p.T)
+	return done
+}
+
+// runCommandOfOtherGoal runs the command that a result gives for the only Goal that it has left out.
+func (p hostedProject) runCommandOfOtherGoal(result clitest.Result) clitest.Result {
+	p.T.Helper()
+	var printed struct {
+		Facts struct {
+			Others []otherGoal `json:"other_goals"`
+		}
+	}
+	result.Decode(p.T, &printed)
+	if len(printed.Facts.Others) != 1 {
+		p.T.Fatalf("want one Goal left out\n%s", result)
+	}
+	return runOn(p.Host, printed.Facts.Others[0].Argv[1:]...)
+}
+
+func TestAdoptAllLeavesOutAnotherProjectWhosePreviewFails(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	own, _ := newHostedProjects(t)
+	done := own.adoptAllAfterRotation("--postgres", own.server.urlForRole(own.server.operator))
+	own.runCommandOfOtherGoal(done).WantRefusal(t, 3, "nothing_to_adopt")
+}
+
+func TestAdoptAllLeavesOutAnotherProjectWithAHold(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	own, other := newHostedProjects(t)
+	other.rotateIdentity()
+	done := own.adoptAllAfterRotation()
+	own.runCommandOfOtherGoal(done).WantRefusal(t, 3, "identity_rotated")
+
+	// This project has nothing left to adopt, so the other's hold is reported, and can be accepted.
+	held := own.run("adopt", "--all")
+	held.WantRefusal(t, 3, "identity_rotated")
+	runOn(own.Host, append(held.NextAccepted(t)[1:], "--yes")...).OK(t)
+	other.run("status").OK(t)
+}
+
+func TestAdoptAllDoesNotCloseTheServerOfAnotherProject(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	own, other := newHostedProjects(t)
+	other.server.Exec(t, "ALTER ROLE "+other.server.operator+" NOLOGIN")
+	other.run(slices.Concat(giveUp, []string{"--yes"})...).OK(t)
+	other.server.Exec(t, "ALTER ROLE "+other.server.operator+" LOGIN")
+
+	own.adoptAllAfterRotation()
+	refused := own.run("adopt", "--all", "--yes")
+	refused.WantRefusal(t, 3, "nothing_to_adopt")
+	other.run("status").Want(t, 6, "a second copy of the Goal is open")
+
+	preview := own.runCommandOfOtherGoal(refused).OK(t)
+	runOn(own.Host, preview.Next(t)[1:]...).OK(t)
+	other.run("status").OK(t)
+}
