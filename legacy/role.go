@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
+	"iter"
 )
 
 // RoleKnown returns a row's role, and whether it could be determined. LoopX 0.5 writes no role into its
@@ -39,17 +40,32 @@ const maxRemovedTodos = 1000
 
 // inferRolesFromIDs finds the role of each archived row that has no other sign of one, by recomputing its
 // id. This fails if someone edited the text or chose the id. The original position is unknown, so each is
-// tried in turn. Todos are archived in order, so the position after the last match is usually right.
+// tried in turn, beginning with that of the last match: neighbours in the archive were added at nearby positions.
 func (l *Listing) inferRolesFromIDs(headings map[Role]string) {
-	places, at := len(l.Rows)+maxRemovedTodos, 0
+	lastMatch := 1
 	for _, row := range l.Rows {
 		if _, known := row.RoleKnown(); known || !derivedIDPattern().MatchString(row.TodoID) {
 			continue
 		}
-		for n := 0; n < places && row.roleFromID == RoleUnknown; n++ {
-			index := (at+n)%places + 1
-			if row.roleFromID = row.roleMatchingID(index, headings); row.roleFromID != RoleUnknown {
-				at = index
+		for index := range positionsAround(lastMatch, len(l.Rows)+maxRemovedTodos) {
+			row.roleFromID = row.roleMatchingID(index, headings)
+			if row.roleFromID != RoleUnknown {
+				lastMatch = index
+				break
+			}
+		}
+	}
+}
+
+// positionsAround yields each position from 1 to last once, by its distance from start.
+func positionsAround(start, last int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for below, above := start, start+1; below >= 1 || above <= last; below, above = below-1, above+1 {
+			if below >= 1 && !yield(below) {
+				return
+			}
+			if above <= last && !yield(above) {
+				return
 			}
 		}
 	}
