@@ -63,7 +63,7 @@ func checkSharedGoalID(place authority.Place, registered Registration) []Remark 
 	if err != nil {
 		return nil // LoopX works without the machine's registry
 	}
-	for _, entry := range machine.entries[place.GoalID()] {
+	for _, entry := range machine.entriesOf(place.GoalID()) {
 		other, err := machine.resolveEntryPaths(entry)
 		if err == nil && !pathname.Same(other.StateFile, registered.StateFile) && pathname.Exists(other.StateFile) {
 			return []Remark{{Code: "goal_id_shared", Record: place.GoalID(), Acceptable: true,

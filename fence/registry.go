@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
@@ -51,11 +51,10 @@ func (e *RegistryError) Unwrap() error { return e.Err }
 // Registry is a LoopX registry that has been read into memory. It resolves paths by the rules of LoopX
 // 2.1.1 (docs/locations.md) and is safe for concurrent use.
 type Registry struct {
-	path    string // with symbolic links resolved
-	base    string // the directory against which relative paths are resolved
-	root    string // common_runtime_root as written
-	ids     []string
-	entries map[string][]registryEntry
+	path   string // with symbolic links resolved
+	base   string // the directory against which relative paths are resolved
+	root   string // common_runtime_root as written
+	parsed registry.Registry
 
 	byState           func() map[string][]string // Goal ids by state file
 	projectRegistries sync.Map                   // cache of *Registry by path, used by the machine's registry
@@ -63,23 +62,31 @@ type Registry struct {
 
 // OpenRegistry reads a project's or a machine's registry. Its error is a *RegistryError.
 func OpenRegistry(path string) (*Registry, error) {
-	r := &Registry{path: pathname.Resolve(path, ""), entries: map[string][]registryEntry{}}
+	r := &Registry{path: pathname.Resolve(path, "")}
 	if r.base = filepath.Dir(r.path); filepath.Base(r.base) == ".loopx" {
 		r.base = filepath.Dir(r.base)
 	}
 	if err := r.read(); err != nil {
 		return nil, err
 	}
-	r.byState = sync.OnceValue(func() map[string][]string {
-		ids := map[string][]string{}
-		for _, id := range r.ids {
-			if found, err := r.resolveEntryPaths(r.entries[id][0]); err == nil && found.StateFile != "" {
-				ids[found.StateFile] = append(ids[found.StateFile], id)
-			}
-		}
-		return ids
-	})
+	r.byState = sync.OnceValue(r.groupByStateFile)
 	return r, nil
+}
+
+// groupByStateFile returns the ids of the Goals that name each state file.
+func (r *Registry) groupByStateFile() map[string][]string {
+	ids, seen, paths := map[string][]string{}, map[string]bool{}, pathname.Resolver{}
+	for id, fields := range r.parsed.Entries {
+		if seen[id] {
+			continue // LoopX uses the first entry
+		}
+		seen[id] = true
+		found, err := r.resolveEntryPathsWith(paths.Resolve, newRegistryEntry(id, fields))
+		if err == nil && found.StateFile != "" {
+			ids[found.StateFile] = append(ids[found.StateFile], id)
+		}
+	}
+	return ids
 }
 
 // ReadRegistry reads a registry for one Goal. For several, use OpenRegistry.
@@ -101,7 +108,17 @@ func RegisteredGoals(path string) (ids []string, err error) {
 }
 
 // IDs lists each Goal once, in the registry's order.
-func (r *Registry) IDs() []string { return slices.Clone(r.ids) }
+func (r *Registry) IDs() []string {
+	var ids []string
+	seen := map[string]bool{}
+	for _, id := range r.parsed.IDs() {
+		if !seen[id] {
+			seen[id] = true
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
 
 // RuntimeRoot resolves override, or without one the registry's common_runtime_root, as LoopX does.
 // It is empty when there is neither.
@@ -111,7 +128,7 @@ func (r *Registry) RuntimeRoot(override string) string {
 
 // Goal returns one Goal's registration. It refuses an entry whose paths are ambiguous.
 func (r *Registry) Goal(id string) (Registration, error) {
-	entries := r.entries[id]
+	entries := r.entriesOf(id)
 	if len(entries) == 0 {
 		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", id)}
 	}
@@ -120,7 +137,7 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	if err != nil {
 		return Registration{}, err
 	}
-	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), entry.remote
+	found.Path, found.RuntimeRoot, found.Remote = r.path, r.RuntimeRoot(""), registry.IsRemote(entry.fields)
 	for _, twin := range entries[1:] {
 		if other, err := r.resolveEntryPaths(twin); err != nil || !pathname.Same(other.StateFile, found.StateFile) {
 			return Registration{}, cmp.Or(err, ambiguousEntryError(id, "has two entries with different state files: remove one", found.StateFile, other.StateFile))
@@ -129,7 +146,7 @@ func (r *Registry) Goal(id string) (Registration, error) {
 	if err := cmp.Or(r.refusePathsOfOtherOS(entry, found), r.checkAgainstProjectRegistry(entry, found)); err != nil {
 		return Registration{}, err
 	}
-	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.text), id, found.Project); ok {
+	if more, ok := legacy.RegistryEntry(fmt.Appendf(nil, `{"goals":[%s]}`, entry.fields.JSON()), id, found.Project); ok {
 		found.EventLogs, found.Agents = more.EventLogs, more.Agents
 	}
 	for _, other := range r.byState()[found.StateFile] {
@@ -144,10 +161,14 @@ func (r *Registry) Goal(id string) (Registration, error) {
 // directory. For agents that is the registry's project, but this command may run elsewhere, so both are
 // tried.
 func (r *Registry) resolveEntryPaths(entry registryEntry) (Registration, error) {
+	return r.resolveEntryPathsWith(pathname.Resolve, entry)
+}
+
+func (r *Registry) resolveEntryPathsWith(resolve func(path, base string) string, entry registryEntry) (Registration, error) {
 	from := func(base string) (found Registration) {
-		found.Project = pathname.Resolve(entry.repo, base)
+		found.Project = resolve(entry.repo, base)
 		if found.Project != "" || !pathname.IsRelative(entry.stateFile) {
-			found.StateFile = pathname.Resolve(entry.stateFile, found.Project)
+			found.StateFile = resolve(entry.stateFile, found.Project)
 		}
 		return found
 	}
@@ -173,11 +194,11 @@ func (r *Registry) checkAgainstProjectRegistry(entry registryEntry, found Regist
 		return nil
 	}
 	source := r.projectRegistry(pathname.Resolve(entry.source, r.base))
-	if source == nil || len(source.entries[entry.id]) == 0 {
+	if source == nil || len(source.entriesOf(entry.id)) == 0 {
 		return nil
 	}
 	const stale = "has another %s in its project's registry than in the machine's: give --registry of the project"
-	own, err := source.resolveEntryPaths(source.entries[entry.id][0])
+	own, err := source.resolveEntryPaths(source.entriesOf(entry.id)[0])
 	switch root := source.RuntimeRoot(""); {
 	case err != nil:
 		return err

@@ -15,8 +15,19 @@ import (
 // registryEntry is one Goal's entry as written in the registry, with its paths unresolved.
 type registryEntry struct {
 	id, repo, stateFile, source string
-	remote                      bool
-	text                        json.RawMessage
+	fields                      registry.Object
+}
+
+func newRegistryEntry(id string, fields registry.Object) registryEntry {
+	return registryEntry{id: id, repo: fields.Scalar("repo"), stateFile: fields.Scalar("state_file"), source: fields.Scalar("source_registry"), fields: fields}
+}
+
+// entriesOf returns the entries with a Goal's id, in the registry's order.
+func (r *Registry) entriesOf(id string) (entries []registryEntry) {
+	for _, fields := range r.parsed.EntriesOf(id) {
+		entries = append(entries, newRegistryEntry(id, fields))
+	}
+	return entries
 }
 
 // read loads the registry file. It is stricter than package registry, because it must refuse what LoopX
@@ -33,14 +44,7 @@ func (r *Registry) read() error {
 	if err != nil || !utf8.Valid(text) || bytes.HasPrefix(text, []byte(byteOrderMark)) {
 		return r.malformedError(text)
 	}
-	r.root = parsed.Root()
-	for id, entry := range parsed.Entries {
-		if r.entries[id] == nil {
-			r.ids = append(r.ids, id)
-		}
-		r.entries[id] = append(r.entries[id], registryEntry{id: id, repo: entry.Scalar("repo"), stateFile: entry.Scalar("state_file"),
-			source: entry.Scalar("source_registry"), remote: registry.IsRemote(entry), text: entry.JSON()})
-	}
+	r.parsed, r.root = parsed, parsed.Root()
 	return nil
 }
 

@@ -46,7 +46,7 @@ var layers = []layer{
 	{"internal/lostserver", "authority manifest internal/versioned", "a list in the migration folder, without a notion of what is done about it"},
 	{"internal/reconcile", nouns + base + "internal/damage manifest fence bootstrap export hold side legacy internal/diagnosis internal/lostserver internal/screen internal/storename", "decides which copy may take writes, for whichever command asks"},
 	{"internal/demogoal", nouns + base + sources + "side", "copies a built-in Goal, and works on it as an agent would"},
-	{"internal/registry", base, "adds a Goal to a registry of LoopX and removes it, under LoopX's locks"},
+	{"internal/registry", base + "authority/canonical", "adds a Goal to a registry of LoopX and removes it, under LoopX's locks"},
 	{"internal/parts", "authority internal/registry", "the table of a Goal's parts, which reads and writes nothing"},
 	{"internal/decisions", nouns + base + "legacy fence hold side internal/parts internal/registry internal/screen", "the owner's decisions as files, without the network or LoopX"},
 	{"internal/validation", nouns + base + "legacy internal/parts", "validation commands as files, without the network or LoopX"},

@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"unicode/utf8"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
 
 // Object is a JSON object that keeps the order of its keys and the exact text of its values, so that an edit of a
@@ -20,31 +23,59 @@ type Field struct {
 // maxFields bounds the memory and the time that an object from a backup can take.
 const maxFields = 1000
 
-var errTooManyKeys = errors.New("it has too many keys")
+var (
+	errNotAnObject = errors.New("it is not a JSON object")
+	errTooManyKeys = errors.New("it has too many keys")
+)
 
 // ParseObject parses a JSON object. If a key is repeated, the last value counts, as in LoopX.
 func ParseObject(text []byte) (Object, error) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	if open, err := decoder.Token(); err != nil || open != json.Delim('{') || !json.Valid(text) {
-		return nil, errors.New("it is not a JSON object")
+	if !json.Valid(text) {
+		return nil, errNotAnObject
+	}
+	return splitObject(bytes.Clone(bytes.TrimSpace(text)))
+}
+
+// splitObject is ParseObject for a value that is known to be valid JSON. The values share the memory of text.
+func splitObject(text []byte) (Object, error) {
+	if canonical.Kind(text) != canonical.Object {
+		return nil, errNotAnObject
 	}
 	o := Object{}
-	for n := 0; decoder.More(); n++ {
+	key, rest := nextValue(text[1:])
+	for n := 0; key != nil; n++ {
 		if n == maxFields {
 			return nil, errTooManyKeys
 		}
-		token, err := decoder.Token()
-		if err != nil {
-			return nil, err
-		}
 		var value json.RawMessage
-		if err := decoder.Decode(&value); err != nil {
-			return nil, err
-		}
-		key, _ := token.(string) // in valid JSON, a key is a string
-		o.Set(key, value)
+		value, rest = nextValue(rest)
+		o.Set(unquote(key), value)
+		key, rest = nextValue(rest)
 	}
 	return o, nil
+}
+
+// nextValue splits the next key or value off the inside of a valid object or array. It is nil at the closing bracket.
+func nextValue(text []byte) (value json.RawMessage, rest []byte) {
+	text = bytes.TrimLeft(text, " \t\r\n,:")
+	n := canonical.ValueLength(text)
+	if n == 0 {
+		return nil, nil
+	}
+	return text[:n:n], text[n:]
+}
+
+// unquote decodes a JSON string. It returns "" for any other value.
+func unquote(value json.RawMessage) string {
+	if canonical.Kind(value) != canonical.String {
+		return ""
+	}
+	if bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value) {
+		return string(value[1 : len(value)-1])
+	}
+	var text string
+	_ = json.Unmarshal(value, &text) // every value was parsed or quoted
+	return text
 }
 
 // Get returns the value of a key, or nil.
@@ -56,18 +87,16 @@ func (o Object) Get(key string) json.RawMessage {
 }
 
 // Text returns the value of a key if it is a string, and otherwise "".
-func (o Object) Text(key string) (text string) {
-	_ = json.Unmarshal(o.Get(key), &text)
-	return text
-}
+func (o Object) Text(key string) string { return unquote(o.Get(key)) }
 
 // Scalar is like Text, but also returns the digits of a non-zero integer, since LoopX treats "id": 7 as "7".
 func (o Object) Scalar(key string) string {
 	var number int64
-	if json.Unmarshal(o.Get(key), &number) == nil && number != 0 {
-		return string(o.Get(key))
+	value := o.Get(key)
+	if canonical.Kind(value) == canonical.Number && json.Unmarshal(value, &number) == nil && number != 0 {
+		return string(value)
 	}
-	return o.Text(key)
+	return unquote(value)
 }
 
 // Set replaces the value of a key, or appends it.

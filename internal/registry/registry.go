@@ -37,36 +37,41 @@ type goal struct {
 	text json.RawMessage
 }
 
-func parseGoal(text json.RawMessage) (goal, error) {
-	entry, err := ParseObject(text)
-	if !errors.Is(err, errTooManyKeys) {
-		err = nil // LoopX skips an item that is not an object
-	}
-	return goal{entry.Scalar("id"), text}, err
+// entry returns the members of an item that has an id, and so was parsed before.
+func (g goal) entry() Object {
+	entry, _ := splitObject(g.text)
+	return entry
 }
 
 // Parse reads the text of a registry.
-func Parse(text []byte) (r Registry, err error) {
+func Parse(text []byte) (Registry, error) {
+	if r, found := recentlyParsed.find(text); found {
+		return r, nil
+	}
+	r, err := parse(text)
+	if err == nil {
+		recentlyParsed.add(text, r)
+	}
+	return r, err
+}
+
+func parse(text []byte) (r Registry, err error) {
 	if r.fields, err = ParseObject(bytes.TrimPrefix(text, []byte("\ufeff"))); err != nil {
 		return r, err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(r.fields.Get("goals")))
-	if open, _ := decoder.Token(); open != json.Delim('[') {
+	list, isList := bytes.CutPrefix(r.fields.Get("goals"), []byte("["))
+	if !isList {
 		return r, nil
 	}
-	for decoder.More() {
+	for item, rest := nextValue(list); item != nil; item, rest = nextValue(rest) {
 		if len(r.goals) == maxGoals {
 			return r, errors.New("it has too many Goals")
 		}
-		var entry json.RawMessage
-		if err := decoder.Decode(&entry); err != nil {
+		entry, err := splitObject(item)
+		if errors.Is(err, errTooManyKeys) { // LoopX skips an item that is not an object
 			return r, err
 		}
-		g, err := parseGoal(entry)
-		if err != nil {
-			return r, err
-		}
-		r.goals = append(r.goals, g)
+		r.goals = append(r.goals, goal{entry.Scalar("id"), item})
 	}
 	return r, nil
 }
@@ -100,7 +105,7 @@ func (r Registry) IDs() (ids []string) {
 // Entries yields each entry with its id. An id can occur twice; LoopX then takes the first.
 func (r Registry) Entries(yield func(string, Object) bool) {
 	for _, g := range r.goals {
-		if entry, _ := ParseObject(g.text); g.id != "" && !yield(g.id, entry) {
+		if g.id != "" && !yield(g.id, g.entry()) {
 			return
 		}
 	}
@@ -116,8 +121,17 @@ func (r Registry) Entry(id string) Object {
 	if i < 0 {
 		return nil
 	}
-	entry, _ := ParseObject(r.goals[i].text) // an entry with an id was parsed before
-	return entry
+	return r.goals[i].entry()
+}
+
+// EntriesOf returns every entry with an id, in the registry's order.
+func (r Registry) EntriesOf(id string) (entries []Object) {
+	for _, g := range r.goals {
+		if g.id == id && id != "" {
+			entries = append(entries, g.entry())
+		}
+	}
+	return entries
 }
 
 // Root is common_runtime_root as it is written.
@@ -144,7 +158,8 @@ func (r *Registry) SetRoot(root string) {
 
 // Put replaces the entry with the same id, or appends one.
 func (r *Registry) Put(entry json.RawMessage) {
-	g, _ := parseGoal(entry) // one with too many keys is appended, and refused by the next Parse
+	fields, _ := ParseObject(entry) // one with too many keys is appended, and refused by the next Parse
+	g := goal{fields.Scalar("id"), bytes.TrimSpace(entry)}
 	if i := r.index(g.id); i >= 0 {
 		r.goals[i] = g
 		return
