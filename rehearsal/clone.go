@@ -26,6 +26,25 @@ type goalCopy struct {
 // copyGoal copies a Goal's files into a new folder. It copies only content and permissions. Links are
 // refused, because they could lead back to the source.
 func copyGoal(ctx context.Context, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
+	return copyGoalWith(ctx, copyFile, place, registration, dir)
+}
+
+// duplicate copies a copy. The two share their run reports by hard links, since those can be most of a Goal's size.
+// LoopX gives each new report a new name; it rewrites only their index, which is copied.
+func (c goalCopy) duplicate(ctx context.Context, dir string) (goalCopy, error) {
+	runs := filepath.Join(c.place.Root(), "goals", c.place.GoalID(), "runs")
+	linkOrCopy := func(from, to string) error {
+		if filepath.Dir(from) == runs && (filepath.Ext(from) == ".json" || filepath.Ext(from) == ".md") {
+			if err := faultio.Link(from, to); err == nil { // not every file system has hard links
+				return nil
+			}
+		}
+		return copyFile(from, to)
+	}
+	return copyGoalWith(ctx, linkOrCopy, c.place, c.registration, dir)
+}
+
+func copyGoalWith(ctx context.Context, copyOne func(from, to string) error, place authority.Place, registration fence.Registration, dir string) (goalCopy, error) {
 	c := goalCopy{dir: dir}
 	var err error
 	if c.place, err = authority.NewPlace(filepath.Join(dir, runtimeRel), place.GoalID()); err != nil {
@@ -51,7 +70,11 @@ func copyGoal(ctx context.Context, place authority.Place, registration fence.Reg
 		if err := ctx.Err(); err != nil {
 			return c, err
 		}
-		err := copyFile(p.from, filepath.Join(dir, filepath.FromSlash(p.rel)))
+		to := filepath.Join(dir, filepath.FromSlash(p.rel))
+		if err := faultio.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+			return c, err
+		}
+		err := copyOne(p.from, to)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // agents remove temporary files; cloneSource notices any other
 			return c, err
 		}
@@ -60,9 +83,6 @@ func copyGoal(ctx context.Context, place authority.Place, registration fence.Reg
 }
 
 func copyFile(from, to string) error {
-	if err := faultio.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-		return err
-	}
 	info, err := os.Stat(from)
 	if err != nil {
 		return err

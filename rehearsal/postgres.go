@@ -38,7 +38,7 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 	if !seen.Open || seen.End.Cursor == 0 {
 		return hold.Refuse(hold.KindRefused, "source_not_copied", "the Goal is frozen in PostgreSQL, or is no longer there")
 	}
-	if r.base, err = copyGoal(ctx, r.base.place, r.base.registration, filepath.Join(r.dir, "source")); err != nil {
+	if r.base, err = r.base.duplicate(ctx, filepath.Join(r.dir, "source")); err != nil {
 		return err
 	}
 	r.remote.lineage, err = r.copyRows(ctx, r.remote.ref, &r.base)
@@ -48,7 +48,7 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 // duplicateGoalCopy duplicates a copy of the Goal whose authority has the given kind, including its rows in
 // PostgreSQL.
 func (r *run) duplicateGoalCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
-	to, err := copyGoal(ctx, from.place, from.registration, dir)
+	to, err := from.duplicate(ctx, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
 		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessUntouched), &to)
 	}
