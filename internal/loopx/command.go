@@ -15,6 +15,9 @@ type Command struct {
 	Args []string
 	// Env is added to the environment.
 	Env []string
+	// ForkOf, if set, is a session of the same LoopX whose imports the command may share. Its Python was started
+	// without the hook, so it must not be set where agents have that.
+	ForkOf *Session
 }
 
 // Command returns a LoopX command on the Goal.
@@ -36,6 +39,9 @@ func (i *Installation) Run(ctx context.Context, c Command) (Reply, error) {
 	}
 	s := (&Session{command: []string{launcher}, timeout: cmp.Or(i.Timeout, DefaultTimeout), as: Owner(c.Root), needsCleanShutdown: &atomic.Bool{}}).For(i)
 	s.Env = slices.Concat(userEnvironment(s.as), []string{"PATH=" + i.searchPath(), "PYTHONUTF8=1", "LOOPX_USAGE_PING=0"}, c.Env)
+	if c.ForkOf != nil && c.ForkOf.as == nil && s.as == nil {
+		s.forks, s.forkEnv = c.ForkOf.forks, s.Env
+	}
 	args := []string{"--format=json"}
 	if c.Registry != "" {
 		args = append(args, "--registry="+c.Registry)

@@ -13,6 +13,7 @@ if not sys.flags.safe_path:  # before other imports, which would find the projec
 
 # ruff: noqa: E402
 import atexit
+import binascii
 import contextlib
 import gc
 import importlib
@@ -20,6 +21,7 @@ import json
 import runpy
 import signal
 import socket
+import tempfile
 import threading
 import traceback
 
@@ -76,6 +78,14 @@ def run_command(args: list[str], stdout: int, stderr: int, pipe: int) -> None:
         print(json.dumps({"exit": status, "imports": imports}), file=report)
 
 
+def replace_environment(variables: bytes) -> None:
+    os.environb.clear()
+    for variable in variables.split(b"\0"):
+        name, _, value = variable.partition(b"=")
+        os.environb[name] = value
+    tempfile.tempdir = None  # LoopX finds its background process through this cached folder
+
+
 def import_modules(names: list[str]) -> None:
     gc.disable()  # imports leave hardly any garbage
     for name in names:
@@ -113,6 +123,8 @@ def serve(requests: socket.socket) -> None:
             try:
                 requests.close()
                 os.chdir(request["folder"])
+                if request["env"]:
+                    replace_environment(binascii.a2b_base64(request["env"]))
                 run_command(request["args"], *descriptors)
             finally:
                 os._exit(0)

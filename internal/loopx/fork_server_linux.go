@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -54,9 +55,10 @@ func (s *Session) startForkServer(python, preload []string) (*forkServer, error)
 	})}, nil
 }
 
-// run runs a command until it or ctx ends. If it reports false, LoopX was not started.
-func (f *forkServer) run(ctx context.Context, folder string, args []string, out *output) (started bool) {
-	pipes, err := f.sendRequest(folder, args)
+// run runs a command until it or ctx ends. If it reports false, LoopX was not started. With a nil env, the
+// command has the server's environment.
+func (f *forkServer) run(ctx context.Context, folder string, env, args []string, out *output) (started bool) {
+	pipes, err := f.sendRequest(folder, env, args)
 	if err != nil {
 		return false
 	}
@@ -95,7 +97,7 @@ func (f *forkServer) run(ctx context.Context, folder string, args []string, out 
 
 // sendRequest asks the server to run a command. It returns the pipes of the command's standard output, standard error
 // and report.
-func (f *forkServer) sendRequest(folder string, args []string) (pipes []*os.File, err error) {
+func (f *forkServer) sendRequest(folder string, env, args []string) (pipes []*os.File, err error) {
 	var descriptors []int
 	for range 3 {
 		read, write, err := os.Pipe()
@@ -111,7 +113,8 @@ func (f *forkServer) sendRequest(folder string, args []string) (pipes []*os.File
 	imports := f.imports[:min(len(f.imports), mostImports)]
 	f.imports = f.imports[len(imports):]
 	f.mu.Unlock()
-	text, err := json.Marshal(map[string]any{"folder": folder, "args": args, "imports": imports})
+	variables := []byte(strings.Join(env, "\x00")) // as bytes, because they need not be UTF-8
+	text, err := json.Marshal(map[string]any{"folder": folder, "env": variables, "args": args, "imports": imports})
 	if err == nil {
 		_, _, err = f.requests.WriteMsgUnix(text, syscall.UnixRights(descriptors...), nil)
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // The command reports who imported a module, and counts its runs in that module.
-const fakeEntryPoint = `import json, os, subprocess, sys
+const fakeEntryPoint = `import json, os, subprocess, sys, tempfile
+tempfile.gettempdir()
 def main():
     if sys.argv[1] == "--version":
         print("loopx 2.1.1")
@@ -23,6 +24,10 @@ def main():
         child = subprocess.Popen(["sleep", "1000"])
         open(sys.argv[2], "w").write(str(child.pid))
         child.wait()
+    if sys.argv[-1] == "environment":
+        print(json.dumps({"ok": True, "shared": state.importer != os.getpid(), "temporary": tempfile.gettempdir(),
+                          "idle": os.environ.get("LOOPX_EFFECT_RUNTIME_IDLE_MS", ""), "name": os.environb[b"NAME"].hex()}))
+        return 0
     if sys.argv[1] == "crash":
         raise KeyError("broken")
     print(json.dumps({"runs": state.runs, "shared": state.importer != os.getpid(), "child": subprocess.call(["false"])}))
@@ -99,6 +104,30 @@ func TestForkedCommandsShareImportsAndNoState(t *testing.T) {
 	s.forks.stop()
 	if sharesImports(t, s) {
 		t.Error("a server that has ended forked")
+	}
+}
+
+func TestAUsersCommandKeepsTheirEnvironmentInAFork(t *testing.T) {
+	s, temporary := forkingSession(t, false), t.TempDir()
+	sharesImports(t, s)
+	t.Setenv("TMPDIR", temporary)
+	t.Setenv("NAME", "\xe9=")
+	installed := (&Installation{Program: s.command[len(s.command)-1]}).In(t.TempDir())
+	reply, err := installed.Run(t.Context(), Command{Args: []string{"environment"}, ForkOf: s})
+	if err != nil {
+		t.Fatal(err)
+	}
+	type environment struct {
+		Shared                bool
+		Temporary, Idle, Name string
+	}
+	var got environment
+	if err := json.Unmarshal(reply.Text, &got); err != nil {
+		t.Fatal(err)
+	}
+	want := environment{Shared: true, Temporary: temporary, Idle: os.Getenv("LOOPX_EFFECT_RUNTIME_IDLE_MS"), Name: "e93d"}
+	if got != want {
+		t.Errorf("the command ran with %+v, want %+v", got, want)
 	}
 }
 

@@ -14,6 +14,8 @@ func (*Session) startForkServer(_, _ []string) (*forkServer, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (*forkServer) run(context.Context, string, []string, *output) (started bool) { return false }
+func (*forkServer) run(context.Context, string, []string, []string, *output) (started bool) {
+	return false
+}
 
 func (*forkServer) stop() {}

@@ -65,7 +65,7 @@ effect_runtime_request("coordination.local_authority.todo_list", {})`
 // StartRuntime has LoopX start its background process. LoopX has no command for that, and any other command
 // first imports four times as much Python. A failure only leaves the start to the next command.
 func (s *Session) StartRuntime(ctx context.Context, p Program) {
-	if s.forks != nil && s.forks.run(ctx, s.workDir, []string{"-c", startScript}, &output{}) {
+	if s.forks != nil && s.forks.run(ctx, s.workDir, nil, []string{"-c", startScript}, &output{}) {
 		return
 	}
 	interpreter := interpreterOf(readFirstBytes(p.Path))

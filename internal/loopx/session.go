@@ -45,6 +45,7 @@ type Session struct {
 
 	node    string      // the Node.js of an isolated session
 	forks   *forkServer // nil if each command starts its own Python
+	forkEnv []string    // replaces the environment of a fork, if forks belongs to another session
 	home    string      // below Dir: the commands' own temporary folder, and their home if they are isolated
 	command []string
 	workDir string
@@ -214,7 +215,7 @@ func (s *Session) run(ctx context.Context, args ...string) (*output, error) {
 	defer cancel()
 	out := &output{stdout: boundedBuffer{left: answerLimit}, stderr: boundedBuffer{left: stderrLimit}}
 	var err error
-	if s.forks == nil || !s.forks.run(limited, s.workDir, args, out) {
+	if s.forks == nil || !s.forks.run(limited, s.workDir, s.forkEnv, args, out) {
 		err = s.execute(limited, args, out)
 	}
 	if err != nil || out.exit != 0 || limited.Err() != nil {

@@ -85,11 +85,26 @@ func (c Checker) usesAgentsRuntime(ctx context.Context, kind authority.Kind) boo
 type runner func(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error)
 
 func (c Checker) runAsUser(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error) {
+	return c.runInAgentsRuntime(ctx, nil, g, args)
+}
+
+// forkAsUser returns a runner like runAsUser that shares a session's imports, unless agents load a hook.
+func (c Checker) forkAsUser(ctx context.Context, s *loopx.Session) runner {
+	if !plain.FindReach(ctx, c.Installation).LacksHook() {
+		return c.runAsUser
+	}
+	return func(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error) {
+		return c.runInAgentsRuntime(ctx, s, g, args)
+	}
+}
+
+func (c Checker) runInAgentsRuntime(ctx context.Context, forkOf *loopx.Session, g loopx.Goal, args []string) (loopx.Reply, error) {
 	var err error
 	if g.Registry, err = filepath.Abs(g.Registry); err != nil {
 		return loopx.Reply{}, err
 	}
 	command := g.Command(args...)
+	command.ForkOf = forkOf
 	if address := os.Getenv(gatewayVariable); address != "" {
 		command.Env = []string{gatewayVariable + "=" + address}
 	}

@@ -62,7 +62,7 @@ func (c Checker) listInSharedProcess(ctx context.Context, live manifest.Binding)
 }
 
 // chooseRunners returns the runners for the dry run, nil if none is made, and for the question about a turn. Using
-// the agents' own background process costs a new Python, so moves do that only until one listing has passed.
+// the agents' own background process can cost a new Python, so moves do that only until one listing has passed.
 func (c Checker) chooseRunners(ctx context.Context, l *lister, kind authority.Kind, hasPassed bool) (write, read runner) {
 	shared, isStatus := l.session.For(c.Installation).Run, c.Installation.DryRuns == loopx.DryRunEachGoal
 	switch {
@@ -73,7 +73,7 @@ func (c Checker) chooseRunners(ctx context.Context, l *lister, kind authority.Ki
 	case isStatus:
 		return c.runAsUser, c.runAsUser
 	}
-	return c.runAsUser, shared
+	return c.forkAsUser(ctx, l.session), shared
 }
 
 type routineKey struct{}
