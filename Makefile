@@ -32,6 +32,7 @@ GO ?= go
 FUZZTIME ?= 5m
 BENCH ?= .
 TIMEOUT ?= 40m
+# Every build tag but brokenimport and race, which replace files. internal/archtest checks the list.
 TAGS := compat,cost,faultinject,installed,interop,leftovers,live,torture,scale
 
 # The program is pure Go. The tests keep Go's default settings, so that they share their build with go run and go test.
@@ -102,7 +103,9 @@ platforms:
 	GOOS=darwin GOARCH=arm64 $(GO) vet -tags $(TAGS) ./...
 
 vet:
+	$(GO) vet ./...
 	$(GO) vet -tags $(TAGS) ./...
+	$(GO) vet -tags brokenimport ./bootstrap
 
 # The linter includes go vet, so only the build that it does not read is vetted here.
 lint: $(LINT)

@@ -1,5 +1,3 @@
-//go:build soak
-
 package pgstore
 
 import (
@@ -14,6 +12,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
@@ -109,7 +108,7 @@ func (s *soaker) note(call int64, in asked, out told) {
 func (s *soaker) commit(on authority.Applied, operation string) {
 	in := asked{goal: s.store.GoalID(), operation: operation, on: on.Cursor}
 	call := time.Since(s.start).Nanoseconds()
-	applied, err := s.store.Commit(context.Background(), request(on, operation))
+	applied, err := s.store.Commit(context.Background(), newCommitRequest(on, operation))
 	var e *authority.Error
 	switch {
 	case err == nil:
@@ -133,12 +132,13 @@ func lastOf(t *testing.T, projection []byte) string {
 	return head.Last
 }
 
-// TestSoak: sixteen writers on sixteen Goals and sixteen on one, while the server is
+// Sixteen writers work on sixteen Goals and sixteen on one, while the server is
 // killed and started again twice. What they were told must fit one order of events, and
 // the receipts must say the same.
-func TestSoak(t *testing.T) {
+func TestSoak_Slow(t *testing.T) {
+	fixture.SkipIfShort(t)
 	c := pgtest.Own(t)
-	b := installedOn(t, c.Database(t))
+	b := newTestDBOn(t, c.Database(t))
 	p := pgtest.NewProxy(t, c, func(n int) pgtest.Fate {
 		switch n % 97 {
 		case 13:
@@ -176,7 +176,7 @@ func TestSoak(t *testing.T) {
 }
 
 // requireSettled looks every operation up, checks the order, and audits every Goal.
-func requireSettled(t *testing.T, b *bench, soakers []*soaker) {
+func requireSettled(t *testing.T, b *testDB, soakers []*soaker) {
 	t.Helper()
 	var history []porcupine.Operation
 	applied, refused, ambiguous := 0, 0, 0
@@ -208,7 +208,7 @@ func requireSettled(t *testing.T, b *bench, soakers []*soaker) {
 				history = append(history, op)
 			}
 		}
-		audited(t, direct)
+		requireAudit(t, direct)
 	}
 	t.Logf("%d applied, %d refused, %d ambiguous", applied, refused, ambiguous)
 	if result := porcupine.CheckOperationsTimeout(goalModel, history, time.Minute); result != porcupine.Ok {
