@@ -17,17 +17,17 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --pid=host # the tests create namespaces
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # some tests build earlier releases
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           repository: pyenv/pyenv
           path: .tools/pyenv
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
-      - uses: jdx/mise-action@v2
+      - uses: jdx/mise-action@v4
       - name: Provide pip and pyenv
         run: |
           apt-get update -qq && apt-get install -y -qq python3-pip

@@ -26,14 +26,15 @@ jobs:
       - name: Allow user namespaces
         if: runner.os == 'Linux'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
-          go-version-file: go.mod
-      - uses: actions/setup-python@v5
+          go-version: "1.26"
+          check-latest: true # go.mod names the oldest patch release
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.11"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
       - run: python -m pip install loopx==2.1.1
@@ -50,10 +51,10 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --pid=host # the tests create namespaces
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
-      - uses: actions/setup-node@v4 # Debian 12 has Node.js 18, which is too old for the linters
+      - uses: actions/setup-node@v7 # Debian 12 has Node.js 18, which is too old for the linters
         with:
           node-version: 24
       - run: git config --global safe.directory '*'
