@@ -165,10 +165,12 @@ func (s Spot) nextStepsIfReplaced() []Way {
 
 func nextStepsIfStoreTruncated(p Position) []Way {
 	s := p.authorityInManifest()
-	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdvice())
+	backup := newNextStep(commandStatus, s.Kind).withPrerequisite(s.recoveryAdviceWithRestore())
 	switch {
 	case s.Where == WhereAside:
 		backup = newNextStep(CommandResume, s.Kind)
+	case p.Leg == LegBack && s.isMissing() && p.B.Where == WhereAside: // the quarantined target has the commits up to the rollback
+		return []Way{backup, newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback")}
 	case p.Leg != LegForward:
 		return s.addAdoptIfCommitsLost(backup)
 	}

@@ -101,7 +101,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"selector from before the promotion", onB.with(func(s *scene) { s.selector = "frozen" }),
 			"resume -> sqlite"},
 		{"rows short", onB.with(func(s *scene) { s.b = home(idB, 3) }),
-			"[put SQLite back as it was, from a backup] status -> sqlite; " +
+			"[put SQLite back as it was, from a backup, or run restore FILE] status -> sqlite; " +
 				"rollback accept target_rewound:3 -> file"},
 		{"rows aside", onB.with(func(s *scene) { s.b = aside(b5); s.b.Err = authority.ErrMissing }),
 			"resume -> sqlite; rollback accept target_rewound:5 -> file"},
