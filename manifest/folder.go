@@ -271,7 +271,11 @@ func (f *Folder) Reinstate(m *Manifest) error {
 	if err != nil || previous.Manifest == nil {
 		return err
 	}
-	previous.Manifest.Lead = current.Manifest.Lead // the server counted the aborted steps too
+	left, entered := previous.Manifest.Source, m.Target
+	twoServers := left.Tenant != "" && entered.Tenant != "" && (left.Identity != entered.Identity || left.Tenant != entered.Tenant)
+	if !twoServers {
+		previous.Manifest.Lead = current.Manifest.Lead // the server counted the aborted steps too
+	}
 	_, err = f.Save(current, previous.Manifest)
 	return err
 }

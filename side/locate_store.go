@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -129,8 +130,13 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 	}
 	root, _, err := g.Folder.Root()
 	own := err == nil && root.ID != "" && root.ID == glance.Lead
-	older := own && m.Lead != nil && glance.LeadEpoch < m.Lead.Epoch
-	result.Ahead = older || own && !m.Lead.Knows(glance.LeadEpoch, glance.LeadStep)
+	recorded := m.Lead
+	if own && (m.MigrationID == "" || !ownership.Uses(m, glance.Identity, ref.Tenant)) { // m is no migration of this database
+		current, _ := g.Folder.Load() // an unreadable manifest is reported separately
+		recorded = ownership.LastLead(g.Folder, current.Manifest, ref.Tenant, glance)
+	}
+	older := own && recorded != nil && glance.LeadEpoch < recorded.Epoch
+	result.Ahead = older || own && !recorded.Knows(glance.LeadEpoch, glance.LeadStep)
 	// An empty step id means that the last change was a claim of ownership. After a claim, earlier
 	// releases kept the lost server's higher epoch in the manifest, so a lower epoch does not show a
 	// restore then.
@@ -148,11 +154,11 @@ func queryStoreStatus(ctx context.Context, g *Goal, ref Ref, result Stand, m *ma
 func (s markdownStore) queryStatus(result Stand) Stand {
 	result.At, result.Name = []Place{OwnPlace}, "legacy files"
 	result.Asked, result.Identity, result.End = true, s.binding.Identity, authority.Applied{Cursor: s.binding.Cursor, Revision: s.binding.Revision}
-	if s.g.Registration.StateFile == "" {
-		return result // the path is unknown here, which is no evidence of a problem
-	}
 	if back := s.m.Rollback; back != nil && (s.m.Phase == manifest.PhaseExported || s.m.Phase == manifest.PhaseRolledBack) {
 		result.End = authority.Applied{Cursor: back.RolledBackFrom.Cursor}
+	}
+	if s.g.Registration.StateFile == "" {
+		return result // the path is unknown here, which is no evidence of a problem
 	}
 	frozen, load := s.m.Kept != nil && s.m.Promotion == nil, s.g.AdmitFiles
 	if frozen {

@@ -1,0 +1,87 @@
+// Package ownership finds what a runtime root's manifests record about the Goal in a PostgreSQL database. The root
+// stays the Goal's owner there after the migration has been closed, and after the Goal has used other databases.
+package ownership
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// Manifests returns the current manifest, unless it is nil, and then the closed ones, newest first. It leaves out
+// those that cannot be read, which manifest verify reports.
+func Manifests(folder *manifest.Folder, current *manifest.Manifest) (all []*manifest.Manifest) {
+	ids, _ := folder.Closed()
+	for _, id := range ids {
+		closed, err := folder.LoadClosed(id)
+		if err == nil && closed.Manifest != nil && (current == nil || id != current.MigrationID) {
+			all = append(all, closed.Manifest)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *manifest.Manifest) int {
+		return cmp.Or(LastUsed(b).Compare(LastUsed(a)), cmp.Compare(epochOf(b), epochOf(a)))
+	})
+	if current != nil {
+		all = slices.Insert(all, 0, current)
+	}
+	return all
+}
+
+func epochOf(m *manifest.Manifest) uint64 {
+	if m.Lead == nil {
+		return 0
+	}
+	return m.Lead.Epoch
+}
+
+// LastUsed returns when the last command of a migration was finished or undone.
+func LastUsed(m *manifest.Manifest) (at time.Time) {
+	if n := len(m.Steps); n > 0 {
+		at = m.Steps[n-1].FinishedAt
+	}
+	if n := len(m.Undone); n > 0 && m.Undone[n-1].At.After(at) {
+		at = m.Undone[n-1].At
+	}
+	return at
+}
+
+// ServerOf returns the source or the target of a migration, whichever is in a server, or else the zero value. m may
+// be nil.
+func ServerOf(m *manifest.Manifest) manifest.Binding {
+	switch {
+	case !m.Served():
+		return manifest.Binding{}
+	case m.Target.Tenant != "":
+		return m.Target
+	}
+	return m.Source
+}
+
+// Uses reports whether a migration's source or target is in that database and tenant. m may be nil.
+func Uses(m *manifest.Manifest, database authority.Identity, tenant string) bool {
+	server := ServerOf(m)
+	return m.Served() && server.Identity == database && server.Tenant == tenant
+}
+
+// LastLead returns the record with which to compare the server's last change of the Goal, or nil if there is none.
+// That is the newest record for the database and tenant. It need not have the highest epoch, since a restored server
+// counts on from an earlier one. current may be nil.
+func LastLead(folder *manifest.Folder, current *manifest.Manifest, tenant string, server authority.Glance) *manifest.Lead {
+	if Uses(current, server.Identity, tenant) {
+		return current.Lead
+	}
+	if server.Lead != "" && server.LeadStep == "" { // a claim of ownership has superseded the closed manifests
+		return nil
+	}
+	var ofOtherDatabase *manifest.Lead // the same database may have had another identity
+	for _, m := range Manifests(folder, current) {
+		if Uses(m, server.Identity, tenant) {
+			return m.Lead
+		}
+		ofOtherDatabase = cmp.Or(ofOtherDatabase, m.Lead)
+	}
+	return ofOtherDatabase
+}
