@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -34,7 +35,6 @@ import (
 func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Result, error) {
 	var lost *reconcile.LostServer
 	var next []cutover.Way
-	var stateFileIsOutdated bool
 	result, err := f.Once(ctx, r, cutover.Deed{
 		Plan: func(ctx context.Context) (cutover.Plan, error) {
 			a, err := planAdoption(ctx, f, r)
@@ -69,15 +69,11 @@ func Adopt(ctx context.Context, f *cutover.Flow, r cutover.Request) (cutover.Res
 				result.Facts["reserved_operations"] = strconv.Itoa(a.reserved)
 			}
 			a.addLostServerFacts(result.Facts)
-			stateFileIsOutdated = a.savedStateFile != "" && a.lost == nil
 			return result, err
 		},
 	})
 	if next != nil {
 		result.Next = next
-	}
-	if err == nil && stateFileIsOutdated {
-		renderStateFile(ctx, f, r)
 	}
 	return result, explainLostServerHold(lost, err)
 }
@@ -123,6 +119,11 @@ type adoption struct {
 	chosen         reconcile.Copy
 	repair         reconcile.Repair // the zero value unless a copy is damaged
 	closesManifest bool             // the manifest will no longer describe the Goal
+
+	// closedCopy is the server's copy if it is never the default; see setAsideClosedServerCopy.
+	closedCopy        reconcile.Copy
+	givesUpServerCopy bool // the server has work that the chosen copy lacks
+	revivesCopy       bool // the only copy left is one that an earlier adoption took out of use
 
 	lost           *reconcile.LostServer // the server that is given up, if any
 	savedStateFile string                // where a copy of the state file was saved
@@ -245,7 +246,15 @@ func (a *adoption) planDetachFromOwner() {
 // manifest lacks. That happens in a clone of a machine whose original kept running.
 func (a *adoption) isStaleClone(ctx context.Context) bool {
 	state, err := a.flow.Stores.Glance(ctx, a.serverRef)
-	return err == nil && a.host.Place != nil && state.Lead == a.host.Place.ID && !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)
+	return err == nil && a.host.Place != nil && state.Lead == a.host.Place.ID && !a.recordedLead(state).Knows(state.LeadEpoch, state.LeadStep)
+}
+
+// recordedLead returns this runtime root's record of its last step in the server, or nil.
+func (a *adoption) recordedLead(server authority.Glance) *manifest.Lead {
+	if a.newIdentity != "" {
+		server.Identity = a.knownIdentity
+	}
+	return ownership.LastLead(a.flow.Folder, a.snap.Manifest, a.serverRef.Tenant, server)
 }
 
 // planServerAdoption plans the adoption of a Goal that is or was in PostgreSQL. It decides ownership
@@ -275,7 +284,7 @@ func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error
 		a.mustClaim = true
 		a.addHold(hold.NotLed, a.serverRef.Tenant, "no host owns the Goal in the server: LoopX or an earlier release of loopx-migrate created it",
 			"make this runtime root the Goal's owner; no other root can then move it")
-	case isOwner && (a.hasConflict || !a.snap.Lead().Knows(state.LeadEpoch, state.LeadStep)):
+	case isOwner && (a.hasConflict || !a.recordedLead(state).Knows(state.LeadEpoch, state.LeadStep)):
 		a.mustClaim, a.mustCompareCopies = true, true
 		a.addHold(hold.Outdated, a.serverRef.Tenant, "this runtime root or the server was restored; "+undetectableLossDetail+
 			". If this is a clone of a machine that is still running, use --detach", "compare every copy of the Goal")
@@ -316,7 +325,7 @@ func (a *adoption) planAsNonOwner(ctx context.Context) error {
 // planTakeover plans to take ownership from another runtime root. The manifest is trusted only if
 // it records the last step that the owner made in the server.
 func (a *adoption) planTakeover(ctx context.Context) error {
-	state, known := a.serverState, a.snap.Lead()
+	state, known := a.serverState, a.recordedLead(a.serverState)
 	a.mustClaim, a.takesOver = true, true
 	a.addHold(hold.LedElsewhere, state.Lead, state.LeadName+" owns the Goal, and can never move it again after the takeover",
 		"take ownership of the Goal, which requires connecting as the owner of the tables")

@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -27,6 +29,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	copies = a.setAsideClosedServerCopy(copies)
 	if len(copies) == 0 {
 		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left; restore its store from a backup")
 	}
@@ -49,10 +52,40 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if err := a.addHoldIfRecordedCommitsLost(ctx); err != nil {
 		return err
 	}
+	a.reportClosedServerCopy()
 	if len(a.plan.Holds) == 0 {
 		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the store's newest commit")
 	}
 	return nil
+}
+
+// setAsideClosedServerCopy returns the copies without the server's, if the owner has given that one up or may have. The
+// latter is so if an adoption closed it, or the Goal's previous owner, whose decisions a hand-over does not carry.
+func (a *adoption) setAsideClosedServerCopy(copies []reconcile.Copy) []reconcile.Copy {
+	i := slices.IndexFunc(copies, func(c reconcile.Copy) bool { return c.Ref.Tenant != "" && !c.Selected && !c.Damaged })
+	if i < 0 || a.serverState.Fence == "" {
+		return copies
+	}
+	byAdoption := reconcile.GivenUpServer{Now: a.serverState}.IsClosedByAdoption()
+	byPreviousOwner := a.takesOver && (a.host.Place == nil || a.host.Place.ID != a.serverState.Lead) && record.CameByHandOver(a.flow.Folder)
+	if reconcile.IsServerCopyGivenUp(a.flow.Goal(), a.serverState) || len(copies) > 1 && (byAdoption || byPreviousOwner) {
+		a.closedCopy = copies[i]
+		return slices.Delete(copies, i, i+1)
+	}
+	return copies
+}
+
+// reportClosedServerCopy names the work that stays behind in a.closedCopy. That needs a hold, unless this runtime root
+// has recorded that it was given up.
+func (a *adoption) reportClosedServerCopy() {
+	if !reconcile.IsServerCopyGivenUp(a.flow.Goal(), a.serverState) {
+		a.addDivergenceHold(a.closedCopy)
+		return
+	}
+	a.noteLostOperationsAndEpochs(nil, a.closedCopy.Epochs)
+	if work := a.closedCopy.WorkAfter(a.closedCopy.Shared(a.chosen.History)); len(work) > 0 {
+		a.addNote("Server", "its copy was given up, and is not used; it has "+screen.Count(len(work), "other commit"))
+	}
 }
 
 // chooseCopy picks the undamaged copy to continue with, and returns the indexes of the copies that
@@ -94,7 +127,8 @@ func (a *adoption) selectorNamesServer() bool {
 // serverIsOlderThanManifest reports whether the server lacks changes of the fence or owner that the
 // manifest records, as after a restore of the database.
 func (a *adoption) serverIsOlderThanManifest() bool {
-	return a.snap.Lead() != nil && a.serverState.LeadEpoch < a.snap.Lead().Epoch
+	recorded := a.recordedLead(a.serverState)
+	return recorded != nil && a.serverState.LeadEpoch < recorded.Epoch
 }
 
 // trustsServerCopy reports whether the server's copy is trusted over the local ones: this runtime
@@ -108,6 +142,7 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 	g := a.flow.Goal()
 	copies, err := reconcile.Local(ctx, g, a.snap.Manifest, a.observed.Observation)
 	if err == nil && len(copies) == 0 && a.lost != nil { // the Goal had returned to this server, so no store was retired
+		a.revivesCopy = true
 		return reconcile.LastKeptByAdoption(ctx, g)
 	}
 	if err == nil {
@@ -140,6 +175,7 @@ func (a *adoption) describeCopy(c reconcile.Copy) string {
 // lacks.
 func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if c.Unfenced {
+		a.noteLostOperationsAndEpochs(nil, reconcile.EpochsInLeaseFiles(a.flow.Place, a.flow.Registration.StateFile))
 		a.addHold(hold.OtherCommits, string(c.Ref.Kind), "the Markdown files accept writes and keep no history: "+
 			"anything written to them is missing from "+a.describeCopy(a.chosen), "fence the Markdown files; copy out any new Todos first")
 		return
@@ -150,6 +186,7 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if len(work) == 0 {
 		return
 	}
+	a.givesUpServerCopy = a.givesUpServerCopy || c.Ref.Tenant != ""
 	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %d commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
 		a.describeCopy(c), len(work), shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }

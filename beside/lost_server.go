@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -23,6 +24,11 @@ import (
 // planForLostServer plans to give up a lost server. If instead a server that was given up has come
 // back, it plans to close it or, with --to, to continue with it. It returns false if neither applies.
 func (a *adoption) planForLostServer(ctx context.Context) (planned bool, err error) {
+	if away, err := record.Open(a.flow.Folder); err != nil {
+		return true, err
+	} else if away != nil {
+		return true, a.planAfterHandOver(ctx, away)
+	}
 	if a.req.Detach || a.req.TakeLead {
 		return false, nil
 	}
@@ -55,13 +61,20 @@ func (a *adoption) planGivingUpLostServer(ctx context.Context) error {
 		return err
 	}
 	kind, end := a.chosen.Ref.Kind, a.lastCursorOfChosenCopy()
+	if !a.chosen.Unfenced {
+		a.lost.CompareWith(a.chosen.Operations)
+	}
 	a.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: a.lost.Identity, Tenant: a.lost.Tenant}
 	a.plan.Source = cutover.PlanSide{Kind: kind, Identity: a.chosen.Ref.Identity, Cursor: end, Place: a.plan.Source.Place}
 	a.plan.Holds = append(slices.DeleteFunc(a.plan.Holds, func(h hold.Hold) bool { return h.Code == hold.CommitsMissing || h.Code == hold.Outdated }), a.lost.Hold(end))
+	if a.revivesCopy {
+		a.plan.Holds = reconcile.HoldForGivenUpWork(a.plan.Holds, end.String(),
+			"the only copy here is one that was given up by adopt: any work given up with it comes back, and it lacks all work done in the server since the two parted")
+	}
 	a.closesManifest = true
 	a.plan.Effects = slices.DeleteFunc([]string{
 		"continue in " + kind.Called() + " from cursor " + end.String() + "; new leases get higher epochs than any that this host saw",
-		reconcile.DescribeStateFileKept(a.flow.Goal(), kind, end),
+		reconcile.DescribeStateFileKept(a.flow.Goal(), kind, a.lastCursorSharedWithServer()),
 		"close the migration, and stop using that server; status reports it if it comes back",
 	}, func(effect string) bool { return effect == "" })
 	a.plan.Notes = append(a.plan.Notes, cutover.Note{Label: "Server", Text: a.lost.Describe()})
@@ -80,6 +93,14 @@ func (a *adoption) lastCursorOfChosenCopy() authority.Cursor {
 	return a.chosen.End()
 }
 
+// lastCursorSharedWithServer returns the cursor up to which the chosen copy is known to have the lost server's commits.
+func (a *adoption) lastCursorSharedWithServer() authority.Cursor {
+	if a.revivesCopy {
+		return 0
+	}
+	return a.lastCursorOfChosenCopy()
+}
+
 // giveUpServer records that the server is lost, and saves a copy of the state file, which may show
 // commits that only the server had. It must run before the selector changes.
 func (a *adoption) giveUpServer(context.Context) (err error) {
@@ -89,7 +110,7 @@ func (a *adoption) giveUpServer(context.Context) (err error) {
 	if err := a.lost.GiveUp(a.flow.Goal(), a.plan.Accepted); err != nil {
 		return err
 	}
-	a.savedStateFile, err = reconcile.KeepStateFile(a.flow.Goal(), a.adoptionID(), a.chosen.Ref.Kind, a.lastCursorOfChosenCopy())
+	a.savedStateFile, err = reconcile.KeepStateFile(a.flow.Goal(), a.adoptionID(), a.chosen.Ref.Kind, a.lastCursorSharedWithServer())
 	return err
 }
 
@@ -98,13 +119,16 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 	switch {
 	case a.lost != nil:
 		delete(facts, "leads")
-		facts["cursor"], facts["commits_known_lost"] = a.lastCursorOfChosenCopy().String(), (a.lost.Cursor - min(a.lost.Cursor, a.lastCursorOfChosenCopy())).String()
+		facts["cursor"], facts["commits_known_lost"] = a.lastCursorOfChosenCopy().String(), a.lost.CountLost(a.lastCursorOfChosenCopy()).String()
 	case a.action == actionCloseServer:
 		delete(facts, "leads")
 		facts["closed_tenant"] = a.serverRef.Tenant
 		if a.leftInServer.Err == nil {
 			facts["commits_left_in_server"] = strconv.Itoa(a.leftInServer.OnlyServer)
 		}
+	}
+	if a.action == actionCloseServer || a.givesUpServerCopy {
+		facts[reconcile.FactGivenUpFence] = a.serverFenceID()
 	}
 	if a.savedStateFile != "" {
 		facts["saved_state_file"] = a.savedStateFile

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -31,6 +32,17 @@ func (a *adoption) planForReturnedServer(ctx context.Context) (planned bool, err
 		return true, a.planReturnToServer(ctx, givenUp[i])
 	}
 	return true, a.planClosingReturnedServer(ctx, givenUp[i])
+}
+
+// planAfterHandOver plans the only adoption of a Goal that was handed over: closing a server that was given up. This
+// runtime root still owns the Goal there, so the machine that has the Goal now cannot.
+func (a *adoption) planAfterHandOver(ctx context.Context, away *record.Record) error {
+	givenUp, err := reconcile.AskGivenUpServers(ctx, a.flow.Goal(), a.snap.Manifest)
+	i := slices.IndexFunc(givenUp, func(s reconcile.GivenUpServer) bool { return s.Owned })
+	if err != nil || i < 0 {
+		return cmp.Or(err, away.Refusal())
+	}
+	return a.planClosingReturnedServer(ctx, givenUp[i])
 }
 
 // planForNamedServer plans adopt --to if it names a server that was given up.
@@ -69,11 +81,19 @@ func (a *adoption) planReturnToServer(ctx context.Context, server reconcile.Give
 	a.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: server.Identity, Tenant: server.Tenant}
 	a.addPlanEffect("fence this host's copy, and keep it in the quarantine with a copy of the state file")
 	a.addPlanEffect("continue in the PostgreSQL server that was given up; new leases get higher epochs than in either copy")
+	var compared reconcile.Comparison
 	if !server.IsSelected(o) {
-		a.addNote("Compared", reconcile.CompareWithAuthority(ctx, g, a.chosen, a.observed.Authority()).String())
+		compared = reconcile.CompareWithAuthority(ctx, g, a.chosen, a.observed.Authority())
+		a.addNote("Compared", compared.String())
 	}
 	a.addNote("Undo", "there is no migration to roll back afterwards; cutover moves the Goal out of the server")
-	return a.addHoldsForLocalWork(ctx)
+	if err := a.addHoldsForLocalWork(ctx); err != nil {
+		return err
+	}
+	if !server.Now.Open && (compared.OnlyServer > 0 || compared.Err != nil) {
+		a.plan.Holds = reconcile.HoldForGivenUpWork(a.plan.Holds, server.Tenant, "the server's copy was given up and closed, and the work that only it has comes back")
+	}
+	return nil
 }
 
 func (a *adoption) useReturnedServer(action adoptAction, server reconcile.GivenUpServer) {
@@ -171,16 +191,6 @@ func (a *adoption) fenceLocalStore(ctx context.Context) error {
 func (a *adoption) saveStateFile(context.Context) (err error) {
 	a.savedStateFile, err = reconcile.SaveStateFile(a.flow.Goal(), a.adoptionID())
 	return err
-}
-
-// renderStateFile shows the new authority's Todos in the state file, of which the adoption has saved a copy. If that
-// fails, status reports the outdated file and prints the command that updates it.
-func renderStateFile(ctx context.Context, f *cutover.Flow, adopt cutover.Request) {
-	id := "project-" + authority.DigestOf([]byte(adopt.OperationID)).String()[:16] // the adoption's own id has an outcome
-	preview, err := f.Project(ctx, cutover.Request{OperationID: id})
-	if err == nil && len(preview.Next) > 0 && preview.Next[0].Do.Execute {
-		_, _ = f.Project(ctx, preview.Next[0].Do)
-	}
 }
 
 // planClosingReturnedServer plans to fence and quarantine the Goal in a server that was given up and has come back.

@@ -88,7 +88,7 @@ func (a *adoption) withServer(ctx context.Context, do func(context.Context, side
 // quarantineServerCopy fences the Goal in the server at the head that was compared, and quarantines
 // its rows. The fence stays in place.
 func (a *adoption) quarantineServerCopy(ctx context.Context, server side.Standing) (err error) {
-	id := cmp.Or(a.serverState.Fence, a.serverState.Candidate, "loopx-migrate:"+a.adoptionID())
+	id := a.serverFenceID()
 	switch {
 	case a.serverState.Open:
 		err = server.EngageFence(ctx, id, a.serverState.End)
@@ -99,6 +99,11 @@ func (a *adoption) quarantineServerCopy(ctx context.Context, server side.Standin
 		_, err = server.SetAside(ctx, id)
 	}
 	return err
+}
+
+// serverFenceID returns the fence under which this adoption quarantines the server's copy.
+func (a *adoption) serverFenceID() string {
+	return cmp.Or(a.serverState.Fence, a.serverState.Candidate, "loopx-migrate:"+a.adoptionID())
 }
 
 func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err error) {

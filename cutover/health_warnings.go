@@ -10,8 +10,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -67,8 +69,11 @@ func isWrittenByOtherStore(ctx context.Context, g *side.Goal, seen Seen, state [
 	}
 	revision, cursor := marks[0].Revision, reconcile.ShownCursor(state)
 	stores := []manifest.Binding{seen.Authority()}
-	if m := seen.Snapshot.Manifest; m != nil {
+	for _, m := range ownership.Manifests(g.Folder, seen.Snapshot.Manifest) {
 		stores = append(stores, m.Source, m.Target)
+	}
+	for _, transfer := range record.History(g.Folder) {
+		stores = append(stores, transfer.Store)
 	}
 	givenUp, _ := lostserver.List(manifest.Open(g.Place)) // status reports a list that cannot be read
 	for _, server := range givenUp {

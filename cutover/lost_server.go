@@ -60,9 +60,6 @@ func (f *Flow) reportGivenUpServer(ctx context.Context, s *Status, server reconc
 		h.warn(reason.ServerLost, name+" has not come back")
 	case !server.Owned:
 		h.warn(reason.ServerLost, name+" answers again, and this runtime root does not own the Goal there")
-	case s.State == "handed_over": // adopt is refused in this state
-		h.warn(reason.ServerLost, name+" answers again, and may have a second copy open; to compare and close it, "+
-			"take ownership on the machine that has the Goal now, as docs/recovery.md describes")
 	default:
 		f.reportReturnedServer(ctx, s, server, name)
 	}

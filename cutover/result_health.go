@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/ending"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // finalStatusTimeout limits how long Conclude examines the Goal after the command was interrupted
@@ -40,6 +44,8 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		// rollback after a finished one.
 		if result.Idle && !s.Idle && s.Position.Row().Idle && h.Answer == no {
 			result.Next, result.Idle = s.Next, false
+		} else if mayShowGivenUpWork(r, h) {
+			result.Next, result.Idle = []Way{s.Position.Remedy("copy the state file, if you want to repeat the work that only it shows", Request{Command: CommandProject})}, false
 		}
 		return result, nil
 	}
@@ -65,4 +71,15 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed")}
 	}
 	return result, err
+}
+
+// mayShowGivenUpWork reports whether a command has accepted a loss of commits, and the state file shows work that the
+// authority lacks.
+func mayShowGivenUpWork(r Request, h Health) bool {
+	acceptsLoss := slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool {
+		return slices.Contains([]string{hold.CommitsMissing, hold.OtherCommits, hold.CommitsLost, hold.TargetRewound, reason.ServerLost}, a.Hold)
+	})
+	return acceptsLoss && slices.ContainsFunc(h.Display.Remarks, func(remark hold.Hold) bool {
+		return remark.Code == side.WorkOutside || remark.Code == hold.CommitsMissing
+	})
 }

@@ -94,3 +94,16 @@ func (r *run) quarantineReplacementOfTarget(ctx context.Context) error {
 	inPlace := r.g.Ref(r.m.Target.Kind, side.AccessWrite)
 	return reconcile.Move(ctx, r.g, inPlace, filepath.Join(r.f.Folder.Quarantine(r.m.MigrationID), "found-"+filepath.Base(inPlace.Path)))
 }
+
+// renderStateFileIfSaved shows the authority's Todos in the state file after a command that has given up commits, and
+// has saved the file that showed them. If that fails, the result and status print the command that updates the file.
+func (f *Flow) renderStateFileIfSaved(ctx context.Context, r Request, result Result) {
+	if result.Facts["saved_state_file"] == "" {
+		return
+	}
+	id := "project-" + authority.DigestOf([]byte(r.OperationID)).String()[:16] // the command's own id has an outcome
+	preview, err := f.Project(ctx, Request{OperationID: id})
+	if err == nil && len(preview.Next) > 0 && preview.Next[0].Do.Execute {
+		_, _ = f.Project(ctx, preview.Next[0].Do)
+	}
+}

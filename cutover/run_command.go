@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -166,7 +167,10 @@ func (f *Flow) executeUnderOperatorLock(ctx context.Context, r Request, runComma
 		return result, errors.Join(err, unlock())
 	}
 	result, err := runCommand(op)
-	return result, errors.Join(err, unlock())
+	if err = errors.Join(err, unlock()); err == nil {
+		f.renderStateFileIfSaved(ctx, r, result)
+	}
+	return result, err
 }
 
 // takeOperatorLock keeps other loopx-migrate commands off the Goal, and returns the function that
@@ -245,6 +249,8 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 	case run.oldStoreWritable:
 		left.Sentence = run.request.Command + " did not finish (" + refusal.Sentence + "); the Goal is back in " +
 			run.direction().fromKind.Called() + ", and only the clean-up is left"
+	case refusal.Reason == "candidate_diverged": // the outcome is known, and the sentence says what to do
+		left.Err = refusal.Err
 	default:
 		left.Sentence = run.request.Command + " did not finish (" + refusal.Sentence + "); its outcome is unknown"
 	}
@@ -292,6 +298,9 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 	run.oldVerified, run.report = plan.verifiedStore, plan.report
 	if run.m == nil || run.m.MigrationID != plan.MigrationID {
 		run.m = newManifest(plan, seen.Snapshot)
+		if err := run.continueOwnership(ctx, seen.Snapshot.Manifest); err != nil {
+			return nil, err
+		}
 	}
 	if err := run.prepareAndLock(ctx, c); err != nil {
 		return nil, err
@@ -316,6 +325,21 @@ func newManifest(plan Plan, before manifest.Snapshot) *manifest.Manifest {
 	return &manifest.Manifest{SchemaVersion: manifest.SchemaVersion, MigrationID: plan.MigrationID, GoalID: plan.GoalID, Lead: before.Lead(),
 		Phase: manifest.PhasePlanned, Source: bind(plan.Source), Previous: lastPromotedMigrationID(before), Target: bind(plan.Target),
 		Retained: plan.retained}
+}
+
+// continueOwnership gives a new manifest the last record of the Goal in its own database, if the previous manifest,
+// which may be nil, did not use that database.
+func (r *run) continueOwnership(ctx context.Context, previous *manifest.Manifest) error {
+	server := ownership.ServerOf(r.m)
+	if server.Tenant == "" || ownership.Uses(previous, server.Identity, server.Tenant) {
+		return nil
+	}
+	now, err := r.g.Stores.Glance(ctx, r.g.Live(server, side.AccessUntouched))
+	if err != nil {
+		return err
+	}
+	r.m.Lead = ownership.LastLead(r.f.Folder, previous, server.Tenant, now)
+	return nil
 }
 
 // checkPlanMatchesPreview makes the plan again, and returns an error if it differs from the preview

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
@@ -174,14 +175,14 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 	a, b := record.Stores(o)
 	m := record.Manifest
 	if m == nil || m.Source.Kind != a.Kind || m.Target.Kind != b.Kind {
-		m = &manifest.Manifest{Source: a, Target: b, Lead: snap.Lead()} // the manifest is missing or describes other stores
+		m = &manifest.Manifest{Source: a, Target: b} // the manifest is missing or describes other stores
 	}
 	if b.Kind != "" {
 		seen.B = toPositionObservation(g.Stands(ctx, m, side.Target), m.Target)
 	}
 	seen.A = toPositionObservation(g.Stands(ctx, m, side.Source), m.Source) // read second, so that a copy in progress never looks longer than its source
 	if there := side.InServer(g, record.Manifest); !m.Served() && there.Tenant != "" {
-		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there, Lead: snap.Lead()}, side.Source), there)
+		seen.Server = toPositionObservation(g.Stands(ctx, &manifest.Manifest{Source: there}, side.Source), there)
 		// Ignore a server that was given up and has come back under another address.
 		if lostserver.HasIdentity(f.Folder, seen.Server.Identity, there.Tenant) {
 			seen.Server = position.Glance{}
@@ -189,9 +190,23 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 			seen.Join = Target{Kind: there.Kind, Server: g.Live(there, side.AccessUntouched).Server, Tenant: there.Tenant}
 		}
 	}
+	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
+		f.discountGivenUpRows(store, o)
+	}
 	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)
 	seen.Begin = f.suggestedMigration(a)
 	return record, seen, nil
+}
+
+// discountGivenUpRows reports a server's fenced rows like quarantined ones if the owner has given them up, so that
+// their cursor is not compared with the authority's.
+func (f *Flow) discountGivenUpRows(store *position.Glance, o fence.Observation) {
+	if store.Lead == "" || store.End.Cursor == 0 || store.Identity == o.Authority().Identity {
+		return
+	}
+	if reconcile.IsServerCopyGivenUp(f.Goal(), authority.Glance{Identity: store.Identity, Fence: store.Fence, End: store.End}) {
+		store.End = authority.Applied{}
+	}
 }
 
 // suggestedMigration returns the target and the options to suggest for migrating the given store.

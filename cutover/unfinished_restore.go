@@ -26,5 +26,8 @@ func (f *Flow) checkNoOpenRestoreOrHandOver(r Request) error {
 	if open == nil {
 		return err
 	}
+	if r.Command == CommandAdopt && open.State == record.HandedOver && r.To.Kind == "" && !r.Detach && !r.TakeLead {
+		return nil // adopt may close a server that was given up, and refuses anything else itself
+	}
 	return open.Refusal()
 }

@@ -332,6 +332,8 @@ func (n Night) adoptNextStepLabel(r position.Request) string {
 		return "continue with the server"
 	case r.To.Tenant != "":
 		return "join the shared Goal"
+	case returned && n.pos.State() == "handed_over":
+		return "close the server"
 	case r.Detach:
 		return "detach this copy"
 	case n.pos.Lead == position.LeadNobody:

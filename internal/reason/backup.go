@@ -11,7 +11,7 @@ func init() {
 		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",
 			"Use another backup. `export --to backup:FILE` backs up a Goal in any store.").adviseNothing(),
 		failure("backup_outdated", 3, "A store on this host has every commit of the backup, and more.",
-			"Follow `status`. If it offers no command, write that store to an archive with `export --from`, and restore the archive.").adviseCommand("status"),
+			"Follow `status`, or write that store to an archive with `export --from` and restore the archive. `--take backup:history` gives its later commits up.").adviseCommand("status"),
 		failure("goal_exists", 3, "The Goal is already here and no part of it is missing, or another project uses its id.",
 			"Where a part differs, `--take backup:PART` takes the backup's. To look at the backup, restore it in another folder with another `--runtime-root`.").adviseCommand("status"),
 		acceptableHold("goal_in_server", "The Goal's authority is a server or a service, or was one when the backup was written. A restore to SQLite would make a second Goal.",

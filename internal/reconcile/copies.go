@@ -3,7 +3,6 @@ package reconcile
 import (
 	"cmp"
 	"context"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -222,27 +222,12 @@ func ReadArchive(ctx context.Context, g *side.Goal, retained manifest.Archive) (
 	return c, err
 }
 
-// LastKeptByAdoption reads the newest local store that an adoption has quarantined. The result is empty if there is
-// none, or if it is damaged.
-func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
-	var newest side.Ref
-	var written time.Time
-	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
-		ref := g.Ref(kind, side.AccessUntouched)
-		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), "adopt-*/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
-		for _, name := range names {
-			ref.Path = g.Folder.Quarantine(name)
-			if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(written) {
-				newest, written = ref, info.ModTime()
-			}
-		}
+// EpochsInLeaseFiles returns the epoch of each lease that was issued while the Goal was in Markdown files, by Todo.
+func EpochsInLeaseFiles(place authority.Place, stateFile string) map[string]int64 {
+	files, _ := legacy.LoadUnlimited(place, stateFile, nil) // files that cannot be read must not prevent their replacement
+	epochs := map[string]int64{}
+	for _, lease := range legacy.Inspect(legacy.Files{Goal: files.Goal, Leases: files.Leases}, time.Time{}).Leases {
+		epochs[lease.TodoID] = lease.Epoch()
 	}
-	if newest.Path == "" {
-		return nil, nil
-	}
-	c, err := Examine(ctx, g, newest)
-	if err != nil || c.Damaged || c.End() == 0 {
-		return nil, err
-	}
-	return []Copy{c}, nil
+	return epochs
 }

@@ -28,7 +28,9 @@ type LostServer struct {
 	Cause string // what was found at its address instead
 	Err   error  // the connection error; nil if an empty database answered
 
-	refusal diagnosis.Cause // set if a login or a certificate was refused
+	refusal diagnosis.Cause  // set if a login or a certificate was refused
+	seen    []string         // the operation ids of the last commits that this host saw in the server
+	lacking authority.Cursor // how many of those the copy that continues lacks
 }
 
 // FindLostServer returns the server that this runtime root may give up, or nil. It is nil if the Goal does not
@@ -83,6 +85,9 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		lost.refusal = given
 	}
 	lost.Cursor = max(store.Cursor, LastKnownCursor(g, m, store))
+	if seen, err := g.Folder.Seen(); err == nil && seen.Identity == store.Identity {
+		lost.seen = seen.Operations
+	}
 	return lost, nil
 }
 
@@ -159,11 +164,23 @@ func whyGoalCannotBeRead(ctx context.Context, g *side.Goal, ref side.Ref) (diagn
 	return diagnosis.Cause{}, err
 }
 
+// CompareWith notes which of the server's known commits are not among the operations of the copy that continues. That
+// copy may have a higher cursor and still lack them.
+func (s *LostServer) CompareWith(operations []string) {
+	lacking := slices.DeleteFunc(slices.Clone(s.seen), func(id string) bool { return IsEpochCommit(id) || slices.Contains(operations, id) })
+	s.lacking = authority.Cursor(len(lacking))
+}
+
+// CountLost returns how many commits are known to be lost if the Goal continues from a copy that ends at cursor end.
+func (s *LostServer) CountLost(end authority.Cursor) authority.Cursor {
+	return max(s.lacking, s.Cursor-min(s.Cursor, end))
+}
+
 // Hold returns the hold that the owner accepts to give up the server and continue from a copy that ends at cursor
 // end.
 func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
 	detail := fmt.Sprintf("the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
-		end, DescribeLoss(s.Cursor, end))
+		end, DescribeLoss(end+s.CountLost(end), end))
 	if s.refusal.What != "" {
 		detail += ". The server may be live, since it only refuses this host"
 	}

@@ -61,7 +61,7 @@ func DescribeStateFileKept(g *side.Goal, continues authority.Kind, end authority
 	case Traits(g, continues).Files:
 		return "keep the Todos that the state file shows, also the newer ones"
 	}
-	return "save the state file in the quarantine, since it shows Todos of later commits"
+	return "save the state file in the quarantine, since it shows Todos of lost commits, and update it"
 }
 
 // KeepStateFile saves a state file that shows commits after cursor end in the quarantine folder id, and returns

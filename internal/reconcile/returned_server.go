@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -36,6 +37,9 @@ func AskGivenUpServers(ctx context.Context, g *side.Goal, m *manifest.Manifest) 
 		return nil, err
 	}
 	inUse := side.InServer(g, m)
+	if away, _ := record.Open(g.Folder); away != nil && away.Store.Tenant != "" { // an abort of the hand-over needs those rows
+		inUse = away.Store
+	}
 	returning := !m.Served() && isSwitchingListedServer(g, inUse)
 	for _, server := range listed {
 		if server.Identity == inUse.Identity && server.Tenant == inUse.Tenant && !returning {
@@ -72,7 +76,7 @@ func isOwner(g *side.Goal, now authority.Glance) bool {
 	return err == nil && !copied && root.ID != "" && now.Lead == root.ID
 }
 
-// FindReturnedServer returns the server at ref if this runtime root has given it up, or has closed it since.
+// FindReturnedServer returns the server at ref if this runtime root has given it up, or the copy in it.
 // Otherwise it returns nil.
 func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*GivenUpServer, error) {
 	root, _, err := g.Folder.Root()
@@ -96,7 +100,7 @@ func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*Given
 	switch {
 	case i >= 0:
 		s.Server = listed[i]
-	case s.Owned && s.IsClosedByAdoption():
+	case s.Owned && (s.IsClosedByAdoption() || IsServerCopyGivenUp(g, now)):
 		s.Server = lostserver.Server{Identity: now.Identity, Tenant: ref.Tenant, URLs: []string{ref.Server}, Owner: root.Name, At: now.LeadAt.UTC()}
 	default:
 		return nil, nil
@@ -116,8 +120,7 @@ func (s GivenUpServer) IsSelected(o fence.Observation) bool {
 }
 
 // CheckCanContinue refuses to make the server the authority again if the Goal may be writable in a place that this
-// host cannot fence. state is the Goal's state in one word, as status gives it. m may be nil. The engine
-// refuses adopt altogether while the Goal is handed over.
+// host cannot fence. state is the Goal's state in one word, as status gives it. m may be nil.
 func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observation, state string) error {
 	refuse := func(code, why string) error {
 		return hold.Refuse(hold.KindRefused, code, "the Goal cannot continue in the server that was given up: %s", why)
@@ -128,7 +131,7 @@ func (s GivenUpServer) CheckCanContinue(m *manifest.Manifest, o fence.Observatio
 		return diagnosis.ErrStandby
 	case !s.Owned:
 		return refuse(hold.LedElsewhere, "this runtime root does not own it there")
-	case strings.HasPrefix(s.Now.Fence, "loopx-migrate:handover-"):
+	case state == record.HandedOver, strings.HasPrefix(s.Now.Fence, "loopx-migrate:handover-"):
 		return refuse("handed_over", "it was handed over, and may be live on another machine")
 	case m.Served(), selected != nil && selected.TenantID != "" && !s.IsSelected(o):
 		return refuse("goal_in_server", "it has moved to a server or a service since")
@@ -169,8 +172,12 @@ type Comparison struct {
 	Err error
 }
 
-// CompareWithAuthority reads the Goal's authority, and compares the server's copy with it.
+// CompareWithAuthority reads the Goal's authority, and compares the server's copy with it. After a hand-over, it reads
+// the store that was handed over.
 func CompareWithAuthority(ctx context.Context, g *side.Goal, server Copy, live manifest.Binding) Comparison {
+	if away, _ := record.Open(g.Folder); away != nil && away.State == record.HandedOver {
+		live = away.Store
+	}
 	switch {
 	case server.Damaged:
 		return Comparison{Err: errors.New("the server's copy is damaged")}

@@ -1,12 +1,14 @@
 package transfer
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -15,12 +17,18 @@ import (
 
 // compareHistories compares the backup with every copy on this host, and with every commit that this host has
 // seen.
-func (x *restore) compareHistories() error {
+func (x *restore) compareHistories(ctx context.Context) error {
 	d, end := &x.here, x.history.End.Cursor
 	if d.server != nil {
 		return x.compareWithServer()
 	}
-	defer func() { d.hasLaterCommits = d.highestCursor > end && !x.hasHold(hold.OtherCommits) }()
+	defer func() {
+		d.hasLaterCommits = d.highestCursor > end && !x.hasHold(hold.OtherCommits) && !x.handsGoalBack()
+	}()
+	x.recognizeEarlierImport()
+	if err := x.countRevivedCommits(ctx); err != nil {
+		return err
+	}
 	if live := d.liveStore(); live != nil {
 		x.compareWithLiveStore(*live)
 	}
@@ -32,7 +40,67 @@ func (x *restore) compareHistories() error {
 	}
 	x.addHoldForMissingCommits()
 	x.addHoldIfHandedOver()
+	if x.revived > 0 {
+		x.plan.Holds = reconcile.HoldForGivenUpWork(x.plan.Holds, end.String(), "the backup brings back work that was given up: "+screen.Count(x.revived, "commit"))
+	}
 	return nil
+}
+
+// recognizeEarlierImport gives the import of a backup's Markdown files the digest that this host's last import had, if
+// that was of the same files. The two would otherwise differ, since each has its own time and operation id.
+func (x *restore) recognizeEarlierImport() {
+	h, recorded := &x.history, x.here.recordedHead
+	if h.imported == nil || len(h.digests) == 0 {
+		return
+	}
+	last := &h.digests[len(h.digests)-1]
+	for _, r := range record.History(x.f.Folder) {
+		if r.SHA256 == x.file.SHA256 && r.Store.Cursor == h.End.Cursor && r.Store.LogicalDigest == recorded.LogicalDigest {
+			*last = recorded.LogicalDigest
+			return
+		}
+	}
+	for _, m := range ownership.Manifests(x.f.Folder, x.here.status.Manifest) {
+		if m.Kept == nil || m.Promotion == nil {
+			continue
+		}
+		sameFiles := m.Kept.Files == h.imported.Kept.Files || m.Source.HeadDigest == h.imported.Source.HeadDigest
+		sameStart := m.Retained == nil || h.digests.Has(m.Retained.Cursor, m.Retained.Logical)
+		if sameFiles && sameStart && m.Source.Cursor == h.End.Cursor {
+			*last = m.Source.LogicalDigest
+		}
+		return
+	}
+}
+
+// countRevivedCommits sets x.revived if the backup is of a store that the owner has given up. It counts the work that
+// the Goal's present history lacks. A hand-over that brings the Goal back is a later decision.
+func (x *restore) countRevivedCommits(ctx context.Context) error {
+	h, kept := &x.history, x.here.recordedHead.Cursor
+	live := x.here.liveStore()
+	if live != nil {
+		kept = live.Shared(h.digests)
+	}
+	if kept >= h.workEnd || kept == 0 && live == nil || x.handsGoalBack() {
+		return nil
+	}
+	givenUp, err := reconcile.GivenUpStores(ctx, x.f.Goal())
+	for _, c := range givenUp {
+		x.here.noteCursorAndEpochs(0, c.Epochs)
+		if c.Shared(h.digests) >= h.workEnd {
+			x.revived = len(reconcile.Copy{Operations: h.operations}.WorkAfter(kept))
+		}
+	}
+	return err
+}
+
+// handsGoalBack reports whether this host has handed the Goal over, and the file is a hand-over that it has neither
+// written nor restored before.
+func (x *restore) handsGoalBack() bool {
+	away := x.here.handedOver
+	return away != nil && x.file.HandOver && x.earlierRestore == nil && !slices.ContainsFunc(append(record.History(x.f.Folder), away), func(r *record.Record) bool {
+		return r.Command == CommandExport && r.HandOverID() == x.file.HandOverID
+	})
 }
 
 // compareWithLiveStore decides whether the live store stays.
@@ -54,6 +122,9 @@ func (x *restore) compareWithLiveStore(live reconcile.Copy) {
 		x.unrestorable = "the backup has " + screen.Count(end-shared, "other commit") + " after cursor " + shared.String() + ", which cannot be merged"
 	case stays:
 		x.keepsStore = true
+	case x.revived > 0 && !x.choices.history:
+		x.keepsStore = true
+		x.unrestorable = "the backup has work that was given up (" + screen.Count(x.revived, "commit") + "), which only --take " + TakeHistory + " brings back"
 	case d.unrelatedStore && d.isStoreUnused():
 		x.addNote("Replaces", "a store that has only the commit of its creation")
 		d.copies = slices.DeleteFunc(d.copies, func(c reconcile.Copy) bool { return c.End() == 1 })
@@ -77,8 +148,8 @@ func (d *destination) discountEpochCommits(live reconcile.Copy, shared authority
 	}
 }
 
-// compareWithOtherCopies refuses a backup that a copy on this host continues, and adds a hold for each copy that has
-// other work.
+// compareWithOtherCopies refuses a backup that a copy on this host continues, unless the owner has chosen the
+// backup's history. It adds a hold for each copy that has other work.
 func (x *restore) compareWithOtherCopies() error {
 	live, end := x.here.liveStore(), x.history.End.Cursor
 	for _, c := range x.here.copies {
@@ -86,8 +157,9 @@ func (x *restore) compareWithOtherCopies() error {
 		switch later := len(c.WorkAfter(shared)); {
 		case later == 0:
 		case x.givesUp != "" && (live == nil || c.Shared(live.History) == c.End()): // commits_missing covers its commits
-		case x.givesUp == "" && shared == end:
-			return hold.Refuse(hold.KindRefused, "backup_outdated", "%s has every commit of the backup and %d more", where, later)
+		case shared == end && c.Ref.Kind == authority.KindLegacy: // so it does for saved originals, which are no store to select
+		case shared == end && !x.choices.history && !x.handsGoalBack():
+			return hold.Refuse(hold.KindRefused, "backup_outdated", "%s has every commit of the backup and %d more; to give those up, add --take %s", where, later, TakeHistory)
 		default:
 			x.addHold(hold.OtherCommits, c.End().String(),
 				fmt.Sprintf("%s has %d commit(s) after cursor %s that are not in the backup; agents may hold receipts for them", where, later, shared))
@@ -109,6 +181,9 @@ func (x *restore) addHoldForMissingCommits() {
 	case d.lostServer != nil:
 		d.noteCursorAndEpochs(0, gateway.LossAfter(x.f.Place, end).Epochs(x.history.head))
 		d.lostServer.Cursor = max(d.lostServer.Cursor, d.highestCursor)
+		if x.history.imported == nil { // an import's operation id is new
+			d.lostServer.CompareWith(x.history.operations)
+		}
 		x.plan.Holds = append(x.plan.Holds, d.lostServer.Hold(end))
 		x.addNote("Server", d.lostServer.Describe())
 	case x.givesUp != "":
@@ -118,6 +193,9 @@ func (x *restore) addHoldForMissingCommits() {
 		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup ends at cursor %s, and this host saw cursor %s; agents may hold receipts for the commits between%s", end, d.highestCursor, served.Hosts()))
 	case !x.hasHold(hold.OtherCommits) && !file.Has(d.recordedHead.Cursor, d.recordedHead.LogicalDigest):
 		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup has other commits up to cursor %s than this host recorded", d.recordedHead.Cursor))
+	case !x.hasHold(hold.OtherCommits) && x.mayLackSeenCommit():
+		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup is of another store than the lost one, and may lack its commits up to cursor %s; "+
+			"agents may hold receipts for them", d.seen.Cursor))
 	case d.damaged:
 		x.addNote("Warning", "commits that only the damaged store has cannot be counted")
 	}
@@ -126,10 +204,19 @@ func (x *restore) addHoldForMissingCommits() {
 	}
 }
 
+// mayLackSeenCommit reports whether only its cursor suggests that the backup has the last commit that this host saw.
+func (x *restore) mayLackSeenCommit() bool {
+	d := &x.here
+	compared := d.seen.Cursor <= d.recordedHead.Cursor || d.liveStore() != nil ||
+		slices.ContainsFunc(d.copies, func(c reconcile.Copy) bool { return c.Ref.Identity == d.seen.Identity && c.End() >= d.seen.Cursor })
+	return !compared && x.history.Identity != d.seen.Identity && !gateway.Joined(x.f.Place)
+}
+
 func (x *restore) addHoldIfHandedOver() {
 	if away := x.here.handedOver; away != nil {
 		at := away.Store.Cursor.String()
 		switch {
+		case away.Store.Tenant != "" && x.file.HandOverID != "" && x.handsGoalBack(): // a database has the same identity for each owner
 		case x.history.Identity == away.Store.Identity:
 			x.addHold("handed_over", at, "this backup was written here, and the Goal may be live where it was handed over to")
 		case !x.file.HandOver:

@@ -47,10 +47,11 @@ type destination struct {
 	hasLaterCommits bool // this host has seen commits that continue the backup
 	laterCommits    int  // how many commits with agents' work only the live store has
 
-	// recordedHead is the newest head in the manifest or the hand-over's record. highestCursor is the highest
-	// cursor of which this host has any evidence.
+	// recordedHead is the newest head in the manifest, or in the record of a hand-over or restore. highestCursor is the
+	// highest cursor of which this host has any evidence.
 	recordedHead  manifest.Binding
 	highestCursor authority.Cursor
+	seen          manifest.Seen
 	epochs        map[string]int64
 
 	lostServer *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
@@ -107,7 +108,7 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 		}
 	}
 	if open != nil && open.State == record.HandedOver {
-		d.handedOver, d.recordedHead = open, open.Store
+		d.handedOver = open
 	}
 	if err := x.readRegistryEntries(); err != nil {
 		return err
@@ -133,20 +134,37 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 	if err := x.readCopies(ctx); err != nil {
 		return err
 	}
-	if m := d.status.Manifest; m != nil && d.handedOver == nil {
-		d.recordedHead = m.Source
-		if m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0 {
-			d.recordedHead = m.Rollback.RolledBackFrom
-		}
-	}
-	seen, err := x.f.Folder.Seen()
+	d.seen, err = x.f.Folder.Seen()
 	if _, damaged := errors.AsType[*manifest.TamperedError](err); damaged {
 		x.addHold("seen_unreadable", "seen.json", "the file is damaged, so commits that the backup lacks cannot be detected")
 	} else if err != nil {
 		return err
 	}
-	d.noteCursorAndEpochs(max(seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), seen.Epochs)
+	d.recordedHead = x.findRecordedHead()
+	d.noteCursorAndEpochs(max(d.seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), d.seen.Epochs)
+	d.noteCursorAndEpochs(0, reconcile.EpochsInLeaseFiles(x.f.Place, x.stateFile))
 	return x.checkNotFrozen()
+}
+
+// findRecordedHead returns the newest commit of the Goal whose digest this host has recorded, or the zero value.
+func (x *restore) findRecordedHead() manifest.Binding {
+	d := &x.here
+	switch m := d.status.Manifest; {
+	case d.handedOver != nil:
+		return d.handedOver.Store
+	case m != nil && m.Rollback != nil && m.Rollback.RolledBackFrom.Cursor != 0:
+		return m.Rollback.RolledBackFrom
+	case m != nil:
+		return m.Source
+	case d.liveStore() != nil:
+		return manifest.Binding{}
+	}
+	for _, earlier := range record.History(x.f.Folder) {
+		if earlier.ReplacedStore() && earlier.Store.Identity == d.seen.Identity {
+			return earlier.Store
+		}
+	}
+	return manifest.Binding{}
 }
 
 func (x *restore) readRegistryEntries() (err error) {
@@ -312,10 +330,10 @@ func (x *restore) readCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority handles Markdown files
 	for _, c := range all {
 		d.noteCursorAndEpochs(0, c.Epochs)
 	}
+	all = slices.DeleteFunc(all, func(c reconcile.Copy) bool { return c.Unfenced }) // keepsAuthority handles Markdown files
 	sound, damaged := reconcile.Separate(d.status.Manifest, all)
 	d.copies = sound
 	if err := x.readHead(ctx); err != nil {

@@ -48,13 +48,10 @@ func TestAServersHistoryIsNeverTaken(t *testing.T) {
 
 func TestHistoryIsTakenAcrossAMigrationFromMarkdown(t *testing.T) {
 	t.Parallel()
-	m := newMachine(t, "bakery")
-	write(t, m.options.Registry, `{"goals": [{"id": "bakery", "repo": ".", "state_file": ".loopx/goals/bakery/ACTIVE_GOAL_STATE.md"}]}`)
-	write(t, filepath.Join(m.place.Root(), "goals", "bakery", "rollout-event-log.jsonl"), "{}\n")
-	write(t, m.stateFile(), "---\nstatus: active\nhandoff_mode: hard_lease\n---\n\n## Agent Todo\n\n- [ ] Bake\n")
+	m := newMachineInMarkdown(t)
 	ofMarkdown := m.export(false)
 	expectRefusal(t, m.restoreWith(takingHistory(ofMarkdown)), "flag_value")
-	must(t, m.runRequest(migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true}))
+	must(t, m.runRequest(importToSQLite))
 	must(t, m.commit("in-the-store"))
 	ofStore := m.export(false)
 	must(t, m.acceptingAll(rollback))

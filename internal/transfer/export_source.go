@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -155,7 +154,7 @@ func newBackupSource(ctx context.Context, f *cutover.Flow, r *record.Record, los
 		OperationID: r.OperationID, At: f.Now(), CodexHome: os.Getenv("CODEX_HOME"), Omitted: slices.Clone(lost)}
 	s.Registry, _ = registry.Read(r.Registry) // findEntry has already handled any error
 	if r.State != "" {
-		s.HandOverID = r.At.UTC().Format(time.RFC3339Nano) + " " + r.Fingerprint.String()[:16]
+		s.HandOverID = r.HandOverID()
 	}
 	if home, err := os.UserHomeDir(); err == nil {
 		s.Home, s.CodexHome = pathname.Resolve(home, ""), cmp.Or(s.CodexHome, filepath.Join(home, ".codex"))

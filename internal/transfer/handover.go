@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -16,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
@@ -46,7 +48,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 			} else if len(hosts) > 0 {
 				p.Notes = append(p.Notes, newNote("Hosts", "these lose access, and need a new invitation from the machine that restores the file: "+strings.Join(hosts, ", ")))
 			}
-			p.Notes = append(p.Notes, notesOnMarkdownOriginals(f)...)
+			p.Notes = slices.Concat(p.Notes, notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
 			others, err := side.Left(ctx, f.Goal(), source.Store)
 			if others != "" {
 				p.Notes = append(p.Notes, newNote("Server", others))
@@ -67,7 +69,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 	})
 	if r.Execute && err == nil {
 		result.Next = nil // the only possible next command would undo the hand-over
-		result.Notes = append(result.Notes, notesOnMarkdownOriginals(f)...)
+		result.Notes = slices.Concat(result.Notes, notesOnMarkdownOriginals(f), notesOnGivenUpServers(f))
 	}
 	return result, err
 }
@@ -78,6 +80,20 @@ func notesOnMarkdownOriginals(f *cutover.Flow) (notes []cutover.Note) {
 	names, _ := fs.Glob(os.DirFS(f.Folder.Frozen("")), "*/files.json") // Glob fails only on a malformed pattern
 	for _, name := range names {
 		notes = append(notes, newNote(LeftOut, "the original Markdown files stay on this machine; copy them if you need them: "+f.Folder.Frozen(name)))
+	}
+	return notes
+}
+
+// notesOnGivenUpServers names the servers that were given up and not closed. The machine that restores the file will
+// not know of them.
+func notesOnGivenUpServers(f *cutover.Flow) (notes []cutover.Note) {
+	servers, err := lostserver.List(f.Folder)
+	if err != nil {
+		return []cutover.Note{newNote("Warning", "a server that was given up may still have the Goal open; their list cannot be read: "+hold.FirstLine(err))}
+	}
+	for _, s := range servers {
+		notes = append(notes, newNote("Warning", "the PostgreSQL server that was given up on "+s.At.Format(time.DateOnly)+" ("+strings.Join(s.URLs, " or ")+
+			", tenant "+s.Tenant+") may still have the Goal open. Keep this runtime root: when the server answers, status here reports it, and adopt closes it"))
 	}
 	return notes
 }

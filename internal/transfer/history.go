@@ -30,8 +30,11 @@ type backupHistory struct {
 	head       authority.Canonical
 	firstEvent canonical.Map    // the first event of the first commit
 	workEnd    authority.Cursor // the last commit that does more than skip lease epochs
-	// digests are kept only if this host has something to compare them with.
-	digests reconcile.History
+	// digests and operations are kept only if this host has something to compare them with.
+	digests    reconcile.History
+	operations []string
+	// imported is the manifest of the import in the stage, if the backup is of Markdown files.
+	imported *manifest.Manifest
 }
 
 // stagedFlow returns an engine for the staged copy of the Goal, to which no other process writes.
@@ -146,9 +149,10 @@ func (r *historyReader) recordRow(row authority.Row) error {
 			break
 		}
 	}
-	if len(x.here.copies) > 0 || x.here.recordedHead.Cursor > 0 {
+	if len(x.here.copies) > 0 || x.here.highestCursor > 0 {
 		r.rows.Add(row)
 		h.digests = append(h.digests, r.rows.Digest())
+		h.operations = append(h.operations, row.OperationID)
 	}
 	if !reconcile.IsEpochCommit(row.OperationID) {
 		h.workEnd = row.Cursor
@@ -205,7 +209,11 @@ func (x *restore) importMarkdown(ctx context.Context) (imported bool, err error)
 	} else if err != nil {
 		return false, err
 	}
-	_, err = flow.Run(ctx, preview.Next[0].Do)
+	if _, err = flow.Run(ctx, preview.Next[0].Do); err != nil {
+		return false, err
+	}
+	done, err := flow.Folder.Load()
+	x.history.imported = done.Manifest
 	return err == nil, err
 }
 

@@ -234,6 +234,7 @@ func (in installation) installStateFile(context.Context) error {
 }
 
 // quarantineServerRows quarantines the rows that a hand-over left in PostgreSQL, so that a later migration can go there.
+// It leaves the server alone if another runtime root has taken ownership.
 func (in installation) quarantineServerRows(ctx context.Context) error {
 	if in.open.Ends == "" {
 		return nil
@@ -241,6 +242,9 @@ func (in installation) quarantineServerRows(ctx context.Context) error {
 	away, err := record.Closed(in.f.Folder, in.open.Ends)
 	if err != nil || away == nil || away.Store.Tenant == "" || lostserver.HasIdentity(in.f.Folder, away.Store.Identity, away.Store.Tenant) {
 		return err
+	}
+	if err := checkStillFenced(ctx, in.f, away); err != nil && hold.AsRefusal(err).Reason == hold.LedElsewhere {
+		return nil
 	}
 	return changeFenceAsOwner(ctx, in.f, away, func(store side.Store) error {
 		return changeServerStore(ctx, in.f.Goal(), store, func(server side.Standing) error {

@@ -49,6 +49,8 @@ type restore struct {
 	// givesUp describes the work that --take backup:history leaves behind, after the cursor givesUpAfter, or is "".
 	givesUp      string
 	givesUpAfter authority.Cursor
+	// revived counts the backup's commits that the owner has given up before.
+	revived int
 	// head is the authority's head after the restore. It is nil for Markdown files.
 	head authority.Canonical
 
@@ -244,7 +246,7 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 			return err
 		}
 		x.isOwnHandOver = x.isOwnEndedHandOver()
-		if err := x.compareHistories(); err != nil {
+		if err := x.compareHistories(ctx); err != nil {
 			return err
 		}
 	}

@@ -185,7 +185,8 @@ func TestAClosedServerRaisesTheEpochsAndCanStillBeChosen(t *testing.T) {
 	if m.direct(server, "too-late") == nil {
 		t.Fatal("the closed server takes writes")
 	}
-	must(t, m.runRequest(adoptTo))
+	expectRefusal(t, m.runRequest(adoptTo), hold.OtherCommits)
+	must(t, m.runRequest(adoptTo, "other_commits:acme"))
 	m.expectLiveInServer()
 	must(t, m.direct(server, "again"))
 	expectEpochAtLeast(t, server, 8)
@@ -231,12 +232,28 @@ func TestAReturnedServerIsNotChosenUnsafely_Slow(t *testing.T) {
 	}
 }
 
-func TestAGoalThatWasHandedOverDoesNotReturnToItsServer(t *testing.T) {
-	m, _, _ := withReturnedServer(t)
-	m.export(true)
-	expectRefusal(t, m.runRequest(adoptTo), "handed_over")
+func TestAfterAHandOverAReturnedServerCanOnlyBeClosed(t *testing.T) {
+	m, server, d := withReturnedServer(t)
+	whileLost(t, d, func() {
+		plan, err := m.goal().Preview(t.Context(), migrate.Request{Command: migrate.Export, Backup: t.TempDir(), HandOver: true})
+		must(t, err)
+		expectMentions(t, "the hand-over", notesOf(plan), "given up", d.Name, "tenant acme")
+		m.export(true)
+		expectRefusal(t, m.runRequest(adopt), "handed_over")
+	})
+	for _, other := range []migrate.Request{adoptTo, takeLead, {Command: cutover.CommandAdopt, Detach: true}} {
+		expectRefusal(t, m.runRequest(other), "handed_over")
+	}
 	s := m.status()
-	expectMentions(t, "status", fmt.Sprint(s.Health.Warnings, s.Next), "the machine that has the Goal now", "!adopt")
+	expectMentions(t, "status", fmt.Sprint(s.Health.Warnings), "second copy", "2 commits only in the server")
+	must(t, m.runRequest(s.Next[0].Do))
+	if m.direct(server, "too-late") == nil {
+		t.Error("the printed command has not closed the server")
+	}
+	if m.commit("revived") == nil {
+		t.Error("the store that was handed over takes writes")
+	}
+	expectRefusal(t, m.runRequest(adopt), "handed_over")
 }
 
 func TestAServerThatAHandOverFencedIsNotOpenedAgain(t *testing.T) {
@@ -267,6 +284,8 @@ func TestAReturnedServerOfAnotherOwnerIsLeftAlone(t *testing.T) {
 	expectRefusal(t, err, "nothing_to_adopt")
 	_, err = m.goal().Preview(t.Context(), adoptTo)
 	expectRefusal(t, err, hold.LedElsewhere)
+	m.export(true)
+	expectRefusal(t, m.runRequest(adopt), "handed_over")
 	must(t, other.direct(server, "still-open"))
 }
 

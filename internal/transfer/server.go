@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -13,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -59,11 +61,18 @@ func (x *restore) findServer(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkServerOfHandOver requires that the server which a hand-over fenced is still fenced, or is lost.
+// checkServerOfHandOver requires that the server which a hand-over fenced is still fenced, or is lost. If the Goal is
+// handed back, the other machine may have taken ownership there and set its own fence.
 func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record) error {
 	unconfirmed := checkStillFenced(ctx, x.f, away)
 	if _, copied, err := x.f.Folder.Root(); unconfirmed == nil || copied || err != nil {
 		return unconfirmed
+	}
+	if x.handsGoalBack() && hold.AsRefusal(unconfirmed).Reason == hold.LedElsewhere {
+		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessUntouched))
+		if err == nil && now.Identity == away.Store.Identity && now.Fence != "" && !now.Standby {
+			return nil
+		}
 	}
 	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
 	x.here.lostServer = lost
@@ -105,9 +114,7 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	if x.file.Tenant == "" || x.file.HandOver || d.handedOver != nil || d.status.Manifest.Served() || selected != nil && selected.TenantID != "" {
 		return nil
 	}
-	// This host has given that server up, or has moved the Goal out of it. Scripts for release 0.6.0 accept the hold anyway.
-	hasLeft := lostserver.HasIdentity(x.f.Folder, x.history.Identity, x.file.Tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor
-	if hasLeft && !reconcile.Accepts(x.r.Accept, "goal_in_server") {
+	if x.hasLeftServerOfBackup() && !reconcile.Accepts(x.r.Accept, "goal_in_server") { // scripts for earlier releases accept the hold anyway
 		return nil
 	}
 	advice := `to continue in the server, add --postgres URL and then adopt it ("A Goal in PostgreSQL" in docs/backup.md)`
@@ -129,4 +136,15 @@ func (x *restore) addHoldIfFromUnknownServer(ctx context.Context) error {
 	}
 	x.addHold("goal_in_server", x.file.Tenant, "the Goal was in PostgreSQL and may still be live there; "+advice+"; accepting makes a second Goal in SQLite")
 	return nil
+}
+
+// hasLeftServerOfBackup reports whether this host has given up the server from which the backup was taken, or has had
+// the Goal in another store since.
+func (x *restore) hasLeftServerOfBackup() bool {
+	d, database, tenant := &x.here, x.history.Identity, x.file.Tenant
+	if lostserver.HasIdentity(x.f.Folder, database, tenant) || d.liveStore() != nil && x.givesUpAfter == x.history.End.Cursor {
+		return true
+	}
+	usedIt := slices.ContainsFunc(ownership.Manifests(x.f.Folder, nil), func(m *manifest.Manifest) bool { return ownership.Uses(m, database, tenant) })
+	return usedIt && d.seen.Identity != "" && d.seen.Identity != database
 }

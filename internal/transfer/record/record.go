@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -118,6 +120,23 @@ type Instruction struct {
 // OverwritesAll reports whether this is a restore that ends a hand-over and was begun by release 0.4.0. That
 // release listed no files in Overwrites, and replaced them all.
 func (r *Record) OverwritesAll() bool { return r.SchemaVersion == schemaV1 && r.Ends != "" }
+
+// ReplacedStore reports whether this is a finished restore that made the backup's history the Goal's.
+func (r *Record) ReplacedStore() bool { return r.State == Restored && r.Replaces != "" }
+
+// HandOverID returns the id that every file of this hand-over has, and that its restore records as FileID.
+func (r *Record) HandOverID() string {
+	return r.At.UTC().Format(time.RFC3339Nano) + " " + r.Fingerprint.String()[:16]
+}
+
+// CameByHandOver reports whether this runtime root has restored the Goal from the file of a hand-over.
+func CameByHandOver(folder *manifest.Folder) bool {
+	return slices.ContainsFunc(History(folder), func(r *Record) bool {
+		begins, _, _ := strings.Cut(r.FileID, " ") // the id of any other file begins with an operation id
+		_, err := time.Parse(time.RFC3339Nano, begins)
+		return r.ReplacedStore() && err == nil
+	})
+}
 
 // Export is an additional file that was written for a hand-over.
 type Export struct {

@@ -1,0 +1,128 @@
+package reconcile
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A copy that the owner has given up may have a higher cursor than the authority, and even all of its commits, so no
+// comparison can tell it from a newer one. This file finds such copies in the records of restores and adoptions.
+
+// FactGivenUpFence is set in the outcome of an adoption that gave up the Goal's rows in a server. Its value is the
+// fence under which they were quarantined.
+const FactGivenUpFence = "given_up_fence"
+
+// IsServerCopyGivenUp reports whether the owner has given up the Goal's rows in a server, whose state is now. It is
+// false once they have been opened, or have grown.
+func IsServerCopyGivenUp(g *side.Goal, now authority.Glance) bool {
+	if now.Fence == "" {
+		return false
+	}
+	quarantined := now.End.Cursor == 0
+	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
+	if quarantined && slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool { return o.Facts[FactGivenUpFence] == now.Fence }) {
+		return true
+	}
+	head, fencedAt := findFencedHead(g, now.Fence)
+	if head.Identity != now.Identity || !quarantined && now.End.Cursor != head.Cursor {
+		return false
+	}
+	return slices.ContainsFunc(restoresWithLoss(g), func(r *record.Record) bool { return r.At.After(fencedAt) })
+}
+
+// findFencedHead returns the head at which a closed migration or hand-over of this runtime root fenced a server, and
+// when. The head is zero if the fence is another's.
+func findFencedHead(g *side.Goal, fenceID string) (manifest.Binding, time.Time) {
+	for _, m := range ownership.Manifests(g.Folder, nil) {
+		if strings.TrimSuffix(fenceID, ":rollback") == "loopx-migrate:"+m.MigrationID {
+			return ownership.ServerOf(m), ownership.LastUsed(m)
+		}
+	}
+	for _, r := range record.History(g.Folder) {
+		if r.State == record.Returned && r.FenceID() == fenceID {
+			return r.Store, r.At
+		}
+	}
+	return manifest.Binding{}, time.Time{}
+}
+
+// restoresWithLoss returns the restores that replaced the Goal's history under a hold for the commits left behind.
+func restoresWithLoss(g *side.Goal) []*record.Record {
+	return slices.DeleteFunc(record.History(g.Folder), func(r *record.Record) bool {
+		lost := Accepts(r.Accepted, hold.CommitsMissing) || Accepts(r.Accepted, hold.OtherCommits) || Accepts(r.Accepted, reason.ServerLost)
+		return !r.ReplacedStore() || !lost
+	})
+}
+
+// GivenUpStores reads the local stores that a restore with an accepted loss, or an adoption, has quarantined. It
+// leaves out those that do not verify.
+func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error) {
+	refs := quarantinedStores(g, "adopt-*")
+	for _, restored := range restoresWithLoss(g) {
+		refs = append(refs, quarantinedStores(g, restored.ID)...)
+	}
+	for _, ref := range refs {
+		if c, err := Read(ctx, g, ref); err == nil {
+			copies = append(copies, c)
+		}
+	}
+	return copies, ctx.Err()
+}
+
+// LastKeptByAdoption reads the newest local store that an adoption has quarantined. The result is empty if there is
+// none, or if it is damaged.
+func LastKeptByAdoption(ctx context.Context, g *side.Goal) ([]Copy, error) {
+	var newest side.Ref
+	var written time.Time
+	for _, ref := range quarantinedStores(g, "adopt-*") {
+		if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(written) {
+			newest, written = ref, info.ModTime()
+		}
+	}
+	if newest.Path == "" {
+		return nil, nil
+	}
+	c, err := Examine(ctx, g, newest)
+	if err != nil || c.Damaged || c.End() == 0 {
+		return nil, err
+	}
+	return []Copy{c}, nil
+}
+
+// quarantinedStores lists the journals and databases in the quarantine's folders that match a pattern.
+func quarantinedStores(g *side.Goal, folders string) (refs []side.Ref) {
+	for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
+		ref := g.Ref(kind, side.AccessUntouched)
+		names, _ := fs.Glob(os.DirFS(g.Folder.Quarantine("")), folders+"/"+filepath.Base(ref.Path)) // Glob fails only on a malformed pattern
+		for _, name := range names {
+			ref.Path = g.Folder.Quarantine(name)
+			refs = append(refs, ref)
+		}
+	}
+	return refs
+}
+
+// HoldForGivenUpWork makes the holds say that a command brings back work which the owner gave up. It adds the detail to
+// a hold for the commits that are lost in exchange, since that is one decision, or else adds a hold for the record.
+func HoldForGivenUpWork(holds []hold.Hold, record, detail string) []hold.Hold {
+	for i, h := range holds {
+		if h.Code == hold.OtherCommits || h.Code == hold.CommitsMissing || h.Code == reason.ServerLost {
+			holds[i].Detail += "; " + detail
+			return holds
+		}
+	}
+	return append(holds, hold.Hold{Code: hold.OtherCommits, Record: record, Detail: detail, Acceptable: true})
+}

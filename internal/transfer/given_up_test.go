@@ -1,0 +1,262 @@
+package transfer_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	migrate "github.com/loopx-project/loopx-migrate"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+var (
+	toSQLite  = migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}}
+	toJournal = migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.File}}
+	takeLead  = migrate.Request{Command: cutover.CommandAdopt, TakeLead: true}
+	project   = migrate.Request{Command: cutover.CommandProject}
+)
+
+// setFence begins a statement that changes the Goal's fence row, as a restore of the database would.
+const setFence = "SET loopx_migrate.turning = yes; UPDATE loopx_control_plane.loopx_migrate_fences SET "
+
+// expectHealthyWith fails unless status succeeds, and the Goal is in SQLite with these operations. It must lack those
+// that begin with "!".
+func (m *machine) expectHealthyWith(t *testing.T, operations ...string) {
+	t.Helper()
+	must(t, m.status().Health.Err())
+	expectMentions(t, "the history", fmt.Sprint(m.operations()), operations...)
+}
+
+// holdsOf returns the codes and details of the holds that block a request.
+func (m *machine) holdsOf(r migrate.Request) string {
+	m.t.Helper()
+	plan, _ := m.goal().Preview(m.t.Context(), r)
+	return fmt.Sprint(plan.Holds)
+}
+
+// afterGivingUpAWreck returns a machine that has left its server by a request, and then returned to a backup from before
+// the server's last two commits.
+func afterGivingUpAWreck(t *testing.T, d *pgtest.Database, leave migrate.Request) (m *machine, server side.Ref, backup string) {
+	t.Helper()
+	m, server = changeServerStore(t, d)
+	backup = m.export(false)
+	must(t, m.direct(server, "wreck-1"))
+	must(t, m.direct(server, "wreck-2"))
+	must(t, m.acceptingAll(leave))
+	must(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
+	return m, server, backup
+}
+
+func TestAServersGivenUpWorkIsNoConflictAndNoDefault(t *testing.T) {
+	for _, leave := range []migrate.Request{rollback, toSQLite} {
+		t.Run(leave.Command, func(t *testing.T) {
+			m, _, backup := afterGivingUpAWreck(t, pgtest.New(t), leave)
+			m.expectHealthyWith(t, "!wreck")
+			must(t, m.commit("regretted"))
+			must(t, m.restoreWith(takingHistory(backup, "commits_missing:4")))
+
+			older := read(t, m.place.Database())
+			must(t, m.commit("lost"))
+			m.status()
+			write(t, m.place.Database(), older)
+			must(t, m.runRequest(adopt, "other_commits:4"))
+			m.expectHealthyWith(t, "!wreck")
+
+			expectMentions(t, "the holds", m.holdsOf(adoptTo), "was given up")
+			must(t, m.runRequest(adoptTo, "other_commits:acme"))
+			m.expectLiveInServer()
+		})
+	}
+}
+
+func TestAGivenUpCopyThatChangesIsComparedAgain(t *testing.T) {
+	d := pgtest.New(t)
+	m, server, _ := afterGivingUpAWreck(t, d, toSQLite)
+	fenceID := d.Text(t, "SELECT fence_id FROM loopx_control_plane.loopx_migrate_fences")
+	d.Exec(t, setFence+"state = 'open', fence_id = ''")
+	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
+	must(t, m.direct(server, "grown"))
+	d.Exec(t, setFence+"state = 'fenced', fence_id = '"+fenceID+"'")
+	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
+}
+
+func TestARestoredServerIsNoticedAfterItsManifestWasClosed(t *testing.T) {
+	d := pgtest.New(t)
+	m, _, _ := afterGivingUpAWreck(t, d, rollback)
+	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
+	expectRefusal(t, m.status().Health.Err(), hold.Outdated)
+	must(t, m.runRequest(adopt, "record_outdated:acme"))
+	m.expectHealthyWith(t, "!wreck")
+	must(t, m.acceptingAll(toServer))
+	must(t, m.runRequest(rollback))
+	must(t, m.acceptingAll(toJournal))
+	must(t, m.status().Health.Err())
+}
+
+// Neither a closed manifest nor a loss that was accepted before the migration gives the server's copy up.
+func TestAServersCopyStillReplacesALostStore(t *testing.T) {
+	d := pgtest.New(t)
+	m, server, _ := afterGivingUpAWreck(t, d, rollback)
+	must(t, m.acceptingAll(toServer))
+	must(t, m.direct(server, "wanted"))
+	must(t, m.runRequest(rollback))
+	backup := m.export(false)
+	must(t, os.Remove(m.place.Database()))
+	must(t, m.restore(backup))
+	m.expectHealthyWith(t, "wanted")
+	must(t, os.Remove(m.place.Database()))
+	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
+	must(t, m.runRequest(adopt, "record_outdated:acme"))
+	m.expectLiveInServer()
+}
+
+func TestEachDatabaseKeepsItsOwnEpoch(t *testing.T) {
+	m, first := changeServerStore(t, pgtest.New(t))
+	must(t, m.runRequest(rollback))
+	second := m.moveToNewServer(t)
+	must(t, m.runRequest(rollback))
+	m.options.Postgres = first.Server
+	must(t, m.acceptingAll(toServer))
+	must(t, m.acceptingAll(toSQLite))
+
+	m.options.Postgres = second.Server
+	must(t, m.acceptingAll(migrate.Request{Command: cutover.CommandImport, To: toServer.To}))
+	must(t, m.runRequest(abort))
+	m.options.Postgres = first.Server
+	must(t, m.acceptingAll(rollback))
+	m.expectLiveInServer()
+}
+
+func TestASecondLossSaysThatGivenUpWorkComesBack(t *testing.T) {
+	m, _, d := withReturnedServer(t)
+	for _, operation := range []string{"given-up-1", "given-up-2", "given-up-3"} {
+		must(t, m.commit(operation))
+	}
+	backup := m.export(false)
+	must(t, m.acceptingAll(adoptTo))
+	whileLost(t, d, func() {
+		expectMentions(t, "the restore's hold", m.expectHolds(backup, "server_lost:acme").Holds[0].Detail, "at least 2 commits lost")
+		expectMentions(t, "the rollback's hold", m.holdsOf(rollback), "at least 2 commits lost", "given up by adopt")
+		must(t, m.runRequest(rollback, "server_lost:acme"))
+		m.expectHealthyWith(t, "given-up-3")
+	})
+	expectMentions(t, "the state file", read(t, m.stateFile()), "!provider_revision=postgresql:")
+}
+
+func TestABackupOfGivenUpWorkIsRestoredOnlyByNameAndHold(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	good := m.export(false)
+	must(t, m.commit("wreck"))
+	wrecked := m.export(false)
+	must(t, m.restoreWith(takingHistory(good, "commits_missing:4")))
+	must(t, os.Remove(m.stateFile()))
+	must(t, m.restore(wrecked))
+	m.expectHealthyWith(t, "!wreck")
+	expectRefusal(t, m.restoreWith(takingHistory(wrecked)), hold.OtherCommits)
+	must(t, os.Remove(m.place.Database()))
+	expectMentions(t, "the hold", m.expectHolds(wrecked, "other_commits:5").Holds[0].Detail, "given up")
+	must(t, m.restore(wrecked, "other_commits:5"))
+	m.expectHealthyWith(t, "wreck")
+}
+
+func TestALongerBackupOfAnotherStoreReplacesALostOneOnlyUnderAHold(t *testing.T) {
+	t.Parallel()
+	m, fork := newMachineWithShop(t), newMachineWithShop(t)
+	must(t, m.commit("here"))
+	m.status()
+	must(t, fork.commit("there-1"))
+	must(t, fork.commit("there-2"))
+	own := m.export(false)
+	must(t, os.Remove(m.place.Database()))
+	m.expectHolds(fork.export(false), "commits_missing:6")
+	must(t, m.restore(own))
+	must(t, os.Remove(m.place.Database()))
+	m.expectHolds(fork.export(false), "commits_missing:6")
+	m.expectHolds(own)
+}
+
+func TestAGoalIsHandedBackAfterItReturnedToAnEarlierBackup(t *testing.T) {
+	t.Parallel()
+	desk, laptop := newMachineWithShop(t), newMachine(t, "shop")
+	good := desk.export(false)
+	must(t, desk.commit("wreck"))
+	laptop.restoreTaking(desk.export(true))
+	must(t, laptop.restoreWith(takingHistory(good, "commits_missing:4")))
+	back := laptop.export(true)
+	desk.expectHolds(back, "commits_missing:4", "other_commits:5")
+	must(t, desk.restore(back, "commits_missing:4", "other_commits:5"))
+	desk.expectHealthyWith(t, "!wreck")
+}
+
+func TestTheNextOwnerDoesNotReviveGivenUpWork(t *testing.T) {
+	d := pgtest.New(t)
+	desk, _, _ := afterGivingUpAWreck(t, d, rollback)
+	laptop := newMachine(t, "shop")
+	laptop.restoreTaking(desk.export(true))
+	laptop.options.Postgres, laptop.options.Tenant = urlOf(d, pgtest.Admin), "acme"
+	expectMentions(t, "the holds", laptop.holdsOf(takeLead), "has 2 commit(s) after cursor 4")
+	must(t, laptop.acceptingAll(takeLead))
+	laptop.expectHealthyWith(t, "!wreck")
+	must(t, laptop.runRequest(adoptTo, "other_commits:acme"))
+	laptop.expectLiveInServer()
+}
+
+func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
+	d := pgtest.New(t)
+	desk, server := changeServerStore(t, d)
+	laptop, sent := newMachine(t, "shop"), desk.export(true)
+	laptop.restoreTaking(sent)
+	laptop.options.Postgres, laptop.options.Tenant = urlOf(d, pgtest.Admin), "acme"
+	must(t, laptop.acceptingAll(takeLead))
+	must(t, laptop.acceptingAll(toServer))
+	must(t, laptop.direct(server, "on-the-laptop"))
+	takenBack := saveBackup(t, []byte(read(t, laptop.export(true))))
+	must(t, laptop.acceptingAll(abort))
+	expectRefusal(t, desk.restore(takenBack), hold.LedElsewhere)
+	back := laptop.export(true)
+	expectRefusal(t, desk.restore(sent, "handed_over:4"), hold.LedElsewhere)
+	must(t, desk.restore(back))
+	desk.expectHealthyWith(t, "on-the-laptop")
+}
+
+func TestARollbackWithALossUpdatesTheStateFile(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	must(t, m.runRequest(toJournal))
+	must(t, m.commit("lost"))
+	must(t, m.runRequest(project))
+	m.edit(t, m.stateFile(), "todo_8a1c", "todo_0000")
+	must(t, os.Remove(m.place.Journal()))
+	must(t, m.acceptingAll(rollback))
+	m.expectHealthyWith(t, "!lost")
+	saved, _ := filepath.Glob(filepath.Join(m.place.Migration(), "quarantine", "mig-*", "*.md"))
+	expectMentions(t, "the saved state file", read(t, saved...), "todo_0000")
+}
+
+func TestAnAdoptionWithALossPrintsTheCommandThatUpdatesTheStateFile(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	must(t, m.runRequest(toJournal))
+	must(t, m.runRequest(rollback))
+	must(t, m.commit("lost"))
+	must(t, m.runRequest(project))
+	m.status()
+	m.edit(t, m.stateFile(), "todo_8a1c", "todo_0000")
+	must(t, os.Remove(m.place.Database()))
+	next := m.status().Next
+	plan, err := m.goal().Preview(t.Context(), accepting(next[len(next)-1].Do, "commits_missing:4"))
+	must(t, err)
+	adopted, err := m.goal().Execute(t.Context(), plan)
+	must(t, err)
+	if slices.ContainsFunc(m.status().Next, func(w cutover.Way) bool { return w.Do.Command == "join" }) {
+		t.Error("status blames another machine for this host's own lost store")
+	}
+	must(t, m.runRequest(adopted.Next[0].Do))
+	must(t, m.status().Health.Err())
+}
