@@ -109,3 +109,38 @@ func killSwitchAfterReturn(t *testing.T, choice string, effect int) {
 		t.Errorf("none of %q has this host's commit", stores)
 	}
 }
+
+func TestClosingAServerAfterAHandOverBroken(t *testing.T) {
+	preview := func(t *testing.T) (c *serverCase, agent writer.Writer, g, line []string) {
+		t.Helper()
+		c, agent, g, _ = previewSwitchAfterReturn(t, "this host")
+		previewAndExecute(t, 0, withArgs(g, "export", "--to", "backup:"+t.TempDir(), "--hand-over")...)
+		printed := runJSON(t, 6, withArgs(g, "status")...).Next.Argv[2:]
+		return c, agent, g, runJSON(t, 0, printed...).Next.Argv[2:]
+	}
+	_, _, _, line := preview(t)
+	for i, effect := range effectLines(t, line...) {
+		if !changesStoredState(effect) {
+			continue
+		}
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			c, agent, g, line := preview(t)
+			if got := startWithFaults(clitest.Local(t).With(fmt.Sprint("LM_FAULT=kill:", i+1)), line...).Wait(); got.Exit == 0 {
+				t.Fatal("the command was not killed")
+			}
+			previewAndExecute(t, 0, runJSON(t, 6, withArgs(g, "status")...).Next.Argv[2:]...)
+			if c.offer(t, "after") == nil {
+				t.Error("the server takes writes")
+			}
+			if _, err := agent.Write(t.Context(), "after"); err == nil {
+				t.Error("the store that was handed over takes writes")
+			}
+			if kept := c.Text(t, "SELECT count(*)::text FROM loopx_control_plane.loopx_migrate_quarantine_commits"); kept != "4" {
+				t.Errorf("the quarantine has %s of the server's 4 commits", kept)
+			}
+			if status := run(t, withArgs(g, "status")...); strings.Contains(status.Stdout, "gave up") {
+				t.Errorf("status still reports the server: %s", status.Stdout)
+			}
+		})
+	}
+}
