@@ -10,8 +10,8 @@ import (
 
 // waysOut are the commands that lead out of a rollback that died, and the store that
 // LoopX goes on with after each.
-var waysOut = []struct{ command, authority, store string }{
-	{"abort", "sqlite_v0", "sqlite:"}, {"resume", "file_v0", "file:"},
+var waysOut = []struct{ command, authority, store, other string }{
+	{"abort", "sqlite_v0", "sqlite:", "file:"}, {"resume", "file_v0", "file:", "sqlite:"},
 }
 
 // A rollback that dies before it froze the selector has taken nothing from LoopX, and
@@ -56,6 +56,8 @@ func TestInteropRollbackDiesFrozen_Slow(t *testing.T) {
 		g.matches(history, "")
 		g.addsOnce("after-" + way.command)
 		g.verifyAll(way.store)
+		g.migrate("status").OK(t)
+		g.previewAndExecute("cutover", "--to", way.other, "--max-stall=5m")
 	}
 }
 

@@ -18,6 +18,7 @@ type lostServer struct {
 	*host
 	backup, leased string
 	epoch          float64 // of the last lease in the server
+	writes         int     // how many Todos continuesWith has added
 }
 
 func (w *lostServer) lease(run func(...string) clitest.Result, key string) (epoch float64, release []string) {
@@ -105,17 +106,6 @@ func (w *lostServer) skipsLostEpochs() {
 	}
 }
 
-// settle follows status until it is content.
-func (w *lostServer) settle() {
-	w.t.Helper()
-	for range 2 {
-		if status := w.migrateAsOperator("status"); status.Exit != 0 {
-			w.follow(status).OK(w.t)
-		}
-	}
-	w.migrateAsOperator("status").OK(w.t)
-}
-
 func TestRestoreAfterALostServer_Slow(t *testing.T) {
 	t.Parallel()
 	w := loseServer(t, bootstrapped(t, installed.loopx))
@@ -125,7 +115,7 @@ func TestRestoreAfterALostServer_Slow(t *testing.T) {
 	}
 	w.follow(held).OK(t)
 	w.keptTodo()
-	w.settle()
+	w.continuesWith(map[string]bool{"before-the-backup": true, "after-the-backup": false}, "file:")
 	w.skipsLostEpochs()
 	w.comesBack()
 }
@@ -135,7 +125,8 @@ func TestRollbackFromALostServer(t *testing.T) {
 	w := loseServer(t, bootstrapped(t, installed.loopx))
 	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
 	w.keptTodo()
-	w.settle()
+	w.expectTodos(map[string]bool{"before-the-backup": false})
+	w.migrateAsOperator("status").OK(t)
 	w.comesBack()
 	w.moveToServer()
 	w.asAgent(addTodo("in-the-server-again")...).OK(t)

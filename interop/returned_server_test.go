@@ -79,7 +79,7 @@ func (row returnedServerRow) run(t *testing.T) {
 	commits := w.server.Text(t, count+"authority_commits")
 	w.server.Kill()
 	w.follow(w.follow(w.migrateAsOperator("status"))).OK(t)
-	w.settle()
+	w.migrateAsOperator("status").OK(t)
 	if row.workHere {
 		w.work("only-here")
 	}
@@ -112,6 +112,7 @@ func (row returnedServerRow) run(t *testing.T) {
 			t.Errorf("the quarantined store %q lacks this host's Todo: %v", stores, err)
 		}
 	}
+	w.execute("cutover", "--to", "file:", "--max-stall=5m")
 }
 
 func TestAServerReturnsToMarkdownFiles_Slow(t *testing.T) {
