@@ -291,7 +291,11 @@ func checkSameTodos(listing *Listing, todos []canonical.Map) error {
 	}
 	for _, todo := range todos {
 		id := todo.Text("todo_id")
-		if field := differingField(read[id], markdownFields(todo)); field != "" {
+		stored := markdownFields(todo)
+		if field := fieldContradictingText(read[id], stored); field != "" {
+			return &RenderError{Reason: "field_not_expressible", TodoID: id, Field: field}
+		}
+		if field := differingField(read[id], stored); field != "" {
 			return &RenderError{Reason: "parity_mismatch", TodoID: id, Field: field}
 		}
 		delete(read, id)
@@ -300,6 +304,20 @@ func checkSameTodos(listing *Listing, todos []canonical.Map) error {
 		return &RenderError{Reason: "parity_mismatch", TodoID: id}
 	}
 	return nil
+}
+
+// fieldContradictingText returns "priority" or "title" if a row has a Todo's text, but that text implies another
+// value than the stored one. LoopX 1.1 leaves such a Todo when it edits a text, and no release renders it.
+func fieldContradictingText(row, stored canonical.Map) string {
+	if !bytes.Equal(row["text"], stored["text"]) {
+		return ""
+	}
+	for _, field := range []string{"priority", "title"} {
+		if !bytes.Equal(row[field], stored[field]) {
+			return field
+		}
+	}
+	return ""
 }
 
 // differingField returns a field in which two records differ, or "" if there is none.

@@ -88,7 +88,7 @@ func TestDisplayRefusals(t *testing.T) {
 		"line in a text": {state, change(`"text":"[P0] Implement the parser"`, `"text":"[P0] Implement\nthe parser"`), "sqlite:1", "text_not_expressible"},
 		"validation":     {state, change(`"done":false`, `"completion_validation_required":true,"completion_validation_sha256":"00","done":false`), "sqlite:1", "validation_missing"},
 		"claim":          {state, change(`"claimed_by":"alice"`, `"claimed_by":"Alice"`), "sqlite:1", "field_not_expressible"},
-		"title":          {state, change(`"title":"Implement the parser"`, `"title":"Another"`), "sqlite:1", "parity_mismatch"},
+		"title":          {state, change(`"title":"Implement the parser"`, `"title":"Another"`), "sqlite:1", "field_not_expressible"},
 	} {
 		_, err := Display(try.state, try.head, try.revision, nil)
 		var refused *RenderError
