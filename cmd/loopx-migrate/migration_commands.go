@@ -38,7 +38,7 @@ func (e *env) resumeCommand() *cli.Command {
 func (e *env) freezeCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "freeze",
-		Usage:       "stop all writes to the source until promote or abort",
+		Usage:       "fence the source against all writers until promote or abort",
 		Description: "While frozen, LoopX refuses reads as well as writes of this Goal.",
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the target `STORE`: sqlite, file, postgres or a PostgreSQL URL"},

@@ -75,7 +75,7 @@ func Read(program Command, typed []string, values Values) (Line, error) {
 		_, again := parse(&program, meant, values)
 		if again == nil {
 			refused.Meant = meant
-			if enablesAnyBoolFlag(typed, "dry-run", "n", "preview") && enablesAnyBoolFlag(meant, "execute", "yes", "confirm") {
+			if asksForDryRun(typed) && enablesAnyBoolFlag(meant, "execute", "yes", "confirm") {
 				refused.Meant = nil // never suggest executing to a user who asked for a dry run
 			}
 			return line, refused

@@ -43,6 +43,8 @@ var commandSynonyms = map[string]string{
 	"list": "goals", "ls": "goals", "info": "status", "state": "status", "show": "status", "check": "inspect", "doctor": "inspect", "validate": "verify",
 	"diff": "compare", "continue": "resume", "retry": "resume", "stop": "abort", "cancel": "abort", "copy": "import", "backup": "export", "dump": "export",
 	"unfreeze": "abort", "test": "rehearse", "dry-run": "rehearse", "postgres": "pg", "log": "manifest show", "history": "manifest show",
+	// The names of the stages, as README and the packages have them.
+	"preview": "cutover", "fence": "freeze", "bootstrap": "import", "parity": "compare", "rehearsal": "rehearse", "promotion": "promote",
 }
 
 // suggestCommand returns the command that a word was probably meant to be, or "".
@@ -73,6 +75,12 @@ var unnecessaryFlags = map[string]string{
 	"preview": "every command only previews by default",
 	"yes":     "run the command that the preview prints", "y": "run the command that the preview prints",
 	"force": "a hold is accepted by its name, as the preview shows", "f": "a hold is accepted by its name, as the preview shows",
+}
+
+// asksForDryRun reports whether the words have a command or flag with which other tools only preview.
+func asksForDryRun(words []string) bool {
+	isPreviewCommand := func(word string) bool { return strings.EqualFold(word, "preview") }
+	return enablesAnyBoolFlag(words, "dry-run", "n", "preview") || slices.ContainsFunc(words, isPreviewCommand)
 }
 
 // enablesAnyBoolFlag reports whether the words turn on any of the named boolean flags.
@@ -110,8 +118,9 @@ func (r *parser) unknownFlagError(at int, name, value string, attached bool) *Er
 		return e
 	}
 	meant := flagSynonyms[name]
-	if f := r.suggestFlag(name); f != "" {
-		meant = "--" + f
+	synonym, _, _ := strings.Cut(strings.TrimPrefix(meant, "--"), "=")
+	if similar := r.suggestFlag(name); similar != "" && r.program.findFlagRecursively(synonym) == nil {
+		meant = "--" + similar
 	}
 	if meant == "" {
 		return e
@@ -238,6 +247,9 @@ func checkTime(value string) (wrong, meant string) {
 	return wrong, meant
 }
 
+// formatName matches LoopX's names for the formats and folders of local stores, such as file-v0.
+var formatName = regexp.MustCompile(`^(file|sqlite)[-_]v\d$`)
+
 // checkStore detects a store that was given by a wrong name or a bare path, and suggests its URL. Other
 // mistakes are reported when the store is opened.
 func checkStore(value string) (wrong, meant string) {
@@ -248,9 +260,9 @@ func checkStore(value string) (wrong, meant string) {
 	switch lower := strings.ToLower(value); {
 	case strings.Contains(value, ":"):
 		return "", ""
-	case lower == "sqlite3":
+	case lower == "sqlite3" || strings.HasPrefix(lower, "sqlite") && formatName.MatchString(lower):
 		return wrong + "; sqlite is LoopX's default database", "sqlite:"
-	case lower == "journal":
+	case lower == "journal" || formatName.MatchString(lower):
 		return wrong + "; file is LoopX's default journal", "file:"
 	case strings.HasPrefix(lower, "postgres") || lower == "pg":
 		return wrong + ", as postgres://HOST/DATABASE", ""
