@@ -58,6 +58,10 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	if to == backup.Stdio || to == archiveScheme+backup.Stdio {
 		return nil, usageError("flag_value", "only a backup can be written to standard output: give --to backup:-")
 	}
+	g, err := e.selectGoalOfStores(ctx, g, c.String("from"))
+	if err != nil {
+		return nil, err
+	}
 	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {
 		return nil, err

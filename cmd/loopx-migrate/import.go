@@ -37,28 +37,32 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 	if r.Follow && from != "" {
 		return nil, usageError("flag_without_effect", "--follow cannot be used with --from")
 	}
-	if from != "" {
-		return e.copyWithoutMigration(ctx, g, r, from, c.String("to"))
+	if from == "" {
+		return e.runMigrationCommand(ctx, c, g, r)
 	}
-	return e.runMigrationCommand(ctx, c, g, r)
+	if c.String("to") == "" {
+		return nil, usageError("target_required", "--from needs --to: where does the copy go?")
+	}
+	g, err := e.selectGoalOfStores(ctx, g, from)
+	if err != nil {
+		return nil, err
+	}
+	return e.copyWithoutMigration(ctx, g, r, from, c.String("to"))
 }
 
 // copyWithoutMigration copies one store into another, without a migration.
 func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
-	if to == "" {
-		return nil, usageError("target_required", "--from needs --to: where does the copy go?")
-	}
 	source, err := e.resolveStoreURL(g, from)
-	if err != nil {
-		return nil, err
-	}
-	target, err := e.resolveStoreURL(g, to)
 	if err != nil {
 		return nil, err
 	}
 	if kind, named := storename.Parse(to); named && kind != authority.KindPostgreSQL {
 		return nil, hold.Refuse(hold.KindRefused, "target_not_standalone",
-			"a copy without a migration does not go to LoopX's default location; give a path, or import without --from")
+			"a copy without a migration does not go to LoopX's default location; give a path, as in sqlite:copy.sqlite, or import without --from")
+	}
+	target, err := e.resolveStoreURL(g, to)
+	if err != nil {
+		return nil, err
 	}
 	if target.Kind == authority.KindPostgreSQL {
 		return e.refuseCopyToPostgres(ctx, g, from, to)

@@ -37,6 +37,10 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if isBackupPath(c.Args().First()) {
 		return e.verifyBackup(ctx, c)
 	}
+	g, err := e.selectGoalOfStores(ctx, g, c.Args().First())
+	if err != nil {
+		return nil, err
+	}
 	ref, err := e.resolveStoreURL(g, c.Args().First())
 	if err != nil {
 		return nil, err

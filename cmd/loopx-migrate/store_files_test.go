@@ -1,0 +1,78 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+)
+
+// newUserWithStores returns a user without LoopX or a project. The folders journal and database have the Goal
+// goal-small, and the folder traps has the journal of another.
+func newUserWithStores(t *testing.T) clitest.Host {
+	t.Helper()
+	user := clitest.New(t)
+	for folder, name := range map[string]string{"journal": "file-v0-small", "database": "sqlite-v2-small", "traps": "file-v1-traps"} {
+		clitest.Must(t, os.CopyFS(filepath.Join(user.Home, folder), os.DirFS(fixture.Path(t, name, "store"))))
+	}
+	return user.In(user.Home)
+}
+
+func TestVerifyTakesTheGoalFromAStoreAndLeavesItUnchanged(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t)
+	before := fixture.TreeHash(t, user.Home)
+	for _, url := range []string{"file:journal", "file:$(ls journal/*.json)", "sqlite:database", "sqlite:$(ls database/*.sqlite)"} {
+		user.Expect("loopx-migrate verify "+url, 0, "12 transactions")
+	}
+	fixture.Unchanged(t, user.Home, before)
+}
+
+func TestStoreIsCopiedAndComparedWithoutAGoalID(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t)
+	user.Expect("loopx-migrate import --from file:journal --to sqlite:copy.db --yes", 0, "Copy goal-small")
+	user.Expect("loopx-migrate export --from sqlite:copy.db --to archive:copy.jsonl --yes", 0, "Export goal-small")
+}
+
+func TestMistakenStoreFileIsRefusedWithItsCause(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t)
+	user.Sh("mkdir empty both && cp journal/*.json alone.json && cp journal/* traps/*.json both && head -c 900 alone.json > journal/cut.json")
+	const otherGoal = "holds the Goal goal-small, not shop"
+	for _, c := range []struct {
+		command string
+		exit    int
+		cause   string
+	}{
+		{"verify file:$(ls journal/a*.json) --goal-id shop", 3, otherGoal},
+		{"verify sqlite:$(ls database/*.sqlite) --goal-id shop", 3, otherGoal},
+		{"import --from file:journal --to sqlite:copy.db --goal-id shop", 3, otherGoal},
+		{"verify file:alone.json", 3, "store-identity is missing"},
+		{"verify file:alone.json --goal-id goal-small", 3, "store-identity is missing"},
+		{"verify file:both", 2, "goal-small, goal-traps-～😀; choose one with --goal-id"},
+		{"verify file:empty", 3, "no file named authority-store-"},
+		{"verify file:absent.json", 3, "no such file"},
+		{"verify file:journal/cut.json", 3, "JSON is invalid"},
+		{"verify sqlite:alone.json", 2, "name it as file:PATH"},
+		{"verify file:database", 2, "name it as sqlite:PATH"},
+	} {
+		user.Expect("loopx-migrate "+c.command, c.exit, c.cause)
+	}
+}
+
+func TestStoreDoesNotOverrideTheGoalOfAProject(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t).In(filepath.Join(fixture.ShortCopy(t, "goal-file-v1"), "project"))
+	user.Expect("loopx-migrate verify file:$HOME/journal", 3, "holds the Goal goal-small, not harbour-crane")
+}
+
+func TestMachinesOnlyGoalIsUsedOnlyIfTheStoreHasIt(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t).With("GOAL=" + fixture.ShortCopy(t, "goal-file-v1"))
+	user.Sh("mkdir .loopx work && cp $GOAL/project/.loopx/registry.json .loopx/registry.global.json")
+	user.Expect("cd work && loopx-migrate verify file:$GOAL/runtime/authority/file-v0", 0, "Using the Goal harbour-crane")
+	user.Expect("cd work && loopx-migrate verify file:../journal", 0, "12 transactions")
+}
