@@ -55,14 +55,15 @@ func (s *serverSetup) lacksSchema() bool { return slices.ContainsFunc(s.checks, 
 
 func fixedByInstall(c pgstore.Check) bool { return !c.OK && strings.Contains(c.Fix, "pg install") }
 
-// notes describes the problems of the server, and of the hook's connection to it.
-func (s *serverSetup) notes() (notes []cutover.Note) {
+// notes describes the problems of the server, and of the hook's connection to it. configured is the value of
+// --postgres.
+func (s *serverSetup) notes(configured string) (notes []cutover.Note) {
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
 	if s.err != nil {
 		add("Server", "could not be examined: "+diagnosis.Describe(s.err))
 	}
 	if s.lacksSchema() {
-		add("Schema", "is missing or outdated: loopx-migrate pg install --confirm")
+		add("Schema", "is missing or outdated: "+installCommand(s.url, configured))
 	}
 	for _, c := range s.checks {
 		if !c.OK && !fixedByInstall(c) {
@@ -73,6 +74,15 @@ func (s *serverSetup) notes() (notes []cutover.Note) {
 		add("Warning", "this program ignores "+strings.Join(names, ", "))
 	}
 	return append(notes, s.login.notes()...)
+}
+
+// installCommand returns the command that installs the schema in a server. It names the server unless --postgres does.
+func installCommand(url, configured string) string {
+	words := []string{"loopx-migrate", "pg", "install", "--confirm"}
+	if url != configured {
+		words = append(words, "--postgres", url)
+	}
+	return screen.Shell(words)
 }
 
 // hookLogin is the result of a trial connection with the settings that the hook's gateway will use.
@@ -197,7 +207,11 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 		}
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: reasonNotInstalled, Sentence: refusal.Sentence}
 	}
-	notes = append(notes, e.examineServer(ctx, r.To.Server).notes()...)
+	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server
+		add("Schema", "must be installed once in each database: "+installCommand(r.To.Server, g.postgres))
+	} else {
+		notes = append(notes, e.examineServer(ctx, r.To.Server).notes(g.postgres)...)
+	}
 	if r.Demand.File == "" && !accepted(hold.RehearsalMissing) {
 		add("Rehearsal", "tries the move on a copy: loopx-migrate rehearse --arms postgresql --out FILE, then add --rehearsal FILE")
 	}

@@ -120,12 +120,11 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	result, err := goal.Run(ctx, r)
 	entersServer := !r.Execute && r.To.Server != "" && e.getenv(coprocess.FleetVariable) == "" // a fleet shows no notes
 	if entersServer && result.Plan != nil {
-		result.Notes = append(result.Notes, e.examineServer(ctx, r.To.Server).notes()...)
+		result.Notes = append(result.Notes, e.examineServer(ctx, r.To.Server).notes(g.postgres)...)
 	}
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
-	// A plain preview without a tenant is a usage error, which contacts no server.
-	if entersServer && result.Plan == nil && err != nil && needsServerSetup(hold.AsRefusal(err)) && (r.To.Tenant != "" || e.asSubcommand != nil) {
+	if entersServer && result.Plan == nil && err != nil && needsServerSetup(hold.AsRefusal(err)) {
 		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}
 	return a, err
