@@ -27,6 +27,9 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	attests := slices.Contains(argv, "--writers-stopped") && !l.wasTyped("--writers-stopped")
 	startsCutover := command == cutover.CommandCutover && !l.wasTyped(command)
 	confirming := l.wasTyped("--confirm") && (l.wasTyped(command) || slices.Contains(confirmableCommands, command))
+	if command == cutover.CommandCompare && l.wasTyped(cutover.CommandPromote) && !confirming {
+		return append(slices.Clone(argv), "--yes") // promote needs a recorded comparison, and a preview records none
+	}
 	if !attests && !startsCutover && !confirming {
 		return l.matchStyleOfTypedCommand(command, argv)
 	}

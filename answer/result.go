@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -55,12 +56,12 @@ func (a *Answer) addPreview(result cutover.Result, details bool) {
 }
 
 // addNotes adds notes to the facts, and returns them for display, preceded by a note on the LoopX
-// check if there was one.
+// check, unless the Goal's health says the same.
 func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover.Note {
 	if len(notes) > 0 {
 		a.Fact("notes", notes)
 	}
-	if result.LoopX == nil {
+	if result.LoopX == nil || healthExplainsMissingCheck(result) {
 		return notes
 	}
 	text := result.LoopX.Summary
@@ -68,6 +69,13 @@ func (a *Answer) addNotes(result cutover.Result, notes []cutover.Note) []cutover
 		text += " (" + result.LoopX.Path + ")"
 	}
 	return append([]cutover.Note{{Label: "LoopX", Text: text}}, notes...)
+}
+
+// healthExplainsMissingCheck reports whether the sentence on the Goal's health, which ends the output, already says
+// why LoopX did not check the Goal.
+func healthExplainsMissingCheck(result cutover.Result) bool {
+	h := result.Health
+	return h != nil && h.Cause != "" && result.LoopX.Summary == "not checked: "+h.Cause && strings.HasSuffix(h.Summary, h.Cause)
 }
 
 // detailFacts are the facts of a migration step that text output shows only with --details.

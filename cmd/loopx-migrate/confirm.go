@@ -31,6 +31,8 @@ type dialog struct {
 	wait                time.Duration   // --wait
 	effect              string          // what the dialog's extra commands, such as pg install, have changed
 	shownRows           map[string]bool // table rows already printed, which a repeated preview omits
+	// movesUnasked is set for a move with --yes, whose result follows its preview on the same screen.
+	movesUnasked bool
 
 	server      string // the URL of the PostgreSQL server that a move goes to
 	tenant      string // the tenant that the operator entered
@@ -56,6 +58,7 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	}
 	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shownRows: map[string]bool{}, ownerAndReasonFlags: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
+	d.movesUnasked = c.Bool("yes") && wording.Moves(c.Command.Name)
 	if url, _ := storename.URL(c.String("to"), g.postgres); wording.Moves(c.Command.Name) && pgurl.Is(url) {
 		d.server = pgurl.Conceal(url)
 	}
@@ -216,7 +219,7 @@ func notConfirmedError() error {
 	return hold.Refuse(hold.KindRefused, "not_confirmed", "you did not confirm")
 }
 
-// printNewRows prints tables without the rows that an earlier preview has shown.
+// printNewRows prints tables without the rows that an earlier preview has shown, or that the result will repeat.
 func (d *dialog) printNewRows(tables ...screen.Table) {
 	earlier := maps.Clone(d.shownRows)
 	var fresh []screen.Table
@@ -226,6 +229,9 @@ func (d *dialog) printNewRows(tables ...screen.Table) {
 			d.shownRows[key] = true
 			return earlier[key]
 		})
+		if d.movesUnasked {
+			t.Rows = withoutMissingLoopX(t.Rows)
+		}
 		if len(t.Rows) > 0 {
 			fresh = append(fresh, t)
 		}
@@ -237,6 +243,20 @@ func (d *dialog) printNewRows(tables ...screen.Table) {
 	} else if text.Len() > 0 {
 		d.write(text.String() + "\n")
 	}
+}
+
+// withoutMissingLoopX removes from a preview's rows that no LoopX was found. It keeps what else that row says, such as
+// the release that the Goal will need.
+func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
+	const missing = "not checked: no loopx was found on PATH"
+	for _, row := range rows {
+		if len(row.Cells) != 2 || !strings.HasPrefix(row.Cells[1], missing) {
+			kept = append(kept, row)
+		} else if _, rest, more := strings.Cut(row.Cells[1], "; "); more {
+			kept = append(kept, screen.Row{Cells: []string{row.Cells[0], rest}})
+		}
+	}
+	return kept
 }
 
 func (d *dialog) printLine(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }

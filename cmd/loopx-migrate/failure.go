@@ -3,9 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // failureAnswer adds an error and a next command to the answer a, which may be nil. It keeps the output that
@@ -17,6 +22,10 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
 		err = usageError(mistaken.Reason, "%s", mistaken.Sentence)
 		a.Next, a.Alone = mistaken.Meant, true
+	}
+	if e.comparesRetiredStore(a.Command, err) {
+		err = hold.Refuse(hold.KindRefused, "wrong_phase", "the move is finished, and the old store is retired; manifest verify checks both stores")
+		a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
 	}
 	a.Refuse(err)
 	if e.asSubcommand == nil && planOf(a).Command != "" && canResolveInteractively(holdsOf(a)) {
@@ -30,6 +39,33 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 	}
 	e.commandFormatter().After(a)
 	return a
+}
+
+// comparesRetiredStore reports whether compare failed because a promotion or rollback has retired one of the Goal's
+// two stores.
+func (e *env) comparesRetiredStore(command string, err error) bool {
+	if command != cutover.CommandCompare || e.goal == nil {
+		return false
+	}
+	flow := e.goal.Flow
+	snapshot, unread := flow.Folder.Load()
+	if unread != nil {
+		return false
+	}
+	var retired authority.Kind
+	switch snapshot.Phase() {
+	case manifest.PhasePromoted:
+		retired = snapshot.Manifest.Source.Kind
+	case manifest.PhaseRolledBack:
+		retired = snapshot.Manifest.Target.Kind
+	default:
+		return false
+	}
+	if missing, is := errors.AsType[*fs.PathError](err); is && errors.Is(missing, fs.ErrNotExist) {
+		return retired == authority.KindFile && missing.Path == flow.Place.Journal() ||
+			retired == authority.KindSQLite && missing.Path == flow.Place.Database()
+	}
+	return hold.AsRefusal(err).Reason == "wrong_phase"
 }
 
 // findCommandName returns the first argument that names a command, for a command line that could not be run.

@@ -99,7 +99,7 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 	}
 	row.command.parent.progress.Done() // a later move may be displaying its progress
 	if a.Refusal == nil {
-		b.printLine(m.label + " " + a.Sentence + " " + view.Sentence(healthOf(a).Summary))
+		b.printLine(m.label + " " + describeFinishedMove(a))
 		return open[1:]
 	}
 	// The batch returns only the most urgent error. Any other is printed here.
@@ -110,6 +110,16 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 		b.printLine(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
 	}
 	return open[1:]
+}
+
+// describeFinishedMove says what a move did, and whether agents can work. That LoopX is missing is left to the notes
+// below the list, which say it once for all Goals.
+func describeFinishedMove(a *answer.Answer) string {
+	health := healthOf(a)
+	if health.Reason == "loopx_unreachable" && a.Facts["loopx"] != nil {
+		return a.Sentence
+	}
+	return a.Sentence + " " + view.Sentence(health.Summary)
 }
 
 // newStoreIsLive reports whether the store that a Goal's plan moves it to is the authority and takes writes.
