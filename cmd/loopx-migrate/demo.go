@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
@@ -27,9 +25,9 @@ import (
 func (e *env) demoCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "demo",
-		Usage: "show a migration and its rollback on a disposable Goal",
+		Usage: "migrate, roll back and rehearse disposable Goals",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "keep", Usage: "keep the folder and say where it is"},
+			&cli.BoolFlag{Name: "keep", Usage: "keep the Goals, and print commands to try on them"},
 			&cli.StringFlag{Name: "to", Value: "sqlite", Usage: "sqlite, or postgres: on a private server that is gone afterwards"},
 		},
 		Action: e.newAction(e.demo),
@@ -69,9 +67,12 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 		err = errors.Join(err, server.Remove())
 	}
 	a.Fact("steps", t.Steps, "seconds", e.now().Sub(began).Round(10*time.Millisecond).Seconds())
+	if c.Bool("keep") && err == nil && !t.Quiet {
+		return a, e.keepDemoGoals(ctx, t, dir)
+	}
 	if c.Bool("keep") || err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		// The folder is named on the terminal only: facts carry no path.
-		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n  "+screen.Shell(slices.Concat(e.program, []string{"--registry", demoRegistryPath(dir), "status"}))+"\n"))
+		return a, errors.Join(err, t.Say("The folder stays: "+dir+"\n"+e.formatDemoCommands(dir, "status")))
 	}
 	return a, errors.Join(err, faultio.RemoveAll(dir))
 }

@@ -24,6 +24,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
+const (
+	demoRehearsal = "rehearse --arms legacy,file,sqlite --operations 24"
+	// demoMarkdownFolder is the folder of the Goal in Markdown files, inside the demo's.
+	demoMarkdownFolder = "markdown"
+)
+
 func demoRegistryPath(dir string) string {
 	return filepath.Join(dir, "project", ".loopx", "registry.json")
 }
@@ -49,6 +55,9 @@ func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, 
 	if err := tour.openGoal(dir, demo.Goal); err != nil {
 		return err
 	}
+	if err := demogoal.LabelPriorities(ctx, e.stores, tour.story.Flow.Goal().Ref(authority.KindFile, side.AccessWrite)); err != nil {
+		return err
+	}
 	freeze, promote := "freeze --to sqlite", "promote --yes"
 	if server != nil {
 		tour.story.ToServer(server)
@@ -62,14 +71,14 @@ func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, 
 		{heading: "2. Freeze the journal under a writer fence. Further previews are left out.", command: freeze + " --yes"},
 		{act: tour.tryToWrite},
 		{heading: "3. Import the whole history.", command: "import --yes"},
-		{heading: "4. Ask both stores the same questions.", command: "compare --yes"},
+		{heading: "4. Check parity: ask both stores the same questions.", command: "compare --yes"},
 		{heading: "5. Promote the copy. The command cutover does steps 2 to 5 at once.", command: promote},
 		{heading: "6. Work goes on.", act: tour.retryOldOperation},
 		{act: tour.addTodo},
-		{heading: "7. Roll back. The new work is kept.", command: "rollback --yes"},
+		{heading: "7. Roll back by a fenced export, which keeps the new work.", command: "rollback --yes"},
 		{act: tour.findTodoInJournal},
-		{heading: "8. A Goal in Markdown moves in the same way.", act: tour.openMarkdownGoal},
-		{command: "cutover --to sqlite --writers-stopped --handoff-mode auto \\\n    --max-stall 1m --yes"},
+		{heading: "8. Rehearse. Three copies, called arms, get the same work and are compared.", act: tour.openMarkdownGoal},
+		{command: demoRehearsal},
 	} {
 		if err := tour.showStep(ctx, step); err != nil {
 			return err
@@ -101,7 +110,7 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 	}
 	if step.act == nil {
 		out.WriteString("$ loopx-migrate " + step.command + "\n")
-		return d.runCommand(ctx, strings.Fields(strings.ReplaceAll(step.command, "\\\n", "")), &out)
+		return d.runCommand(ctx, strings.Fields(step.command), &out)
 	}
 	happened, err := step.act(ctx)
 	if err == nil {
@@ -109,6 +118,9 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 	}
 	return err
 }
+
+// rowsAboutLoopX are the labels of the rows that matter only for a Goal that LoopX works on.
+var rowsAboutLoopX = []string{"LoopX", "Holds", "Not checked"}
 
 // runCommand prints a command's result without its advice. Of a preview that --yes executes, only a comparison is shown.
 func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Buffer) error {
@@ -127,7 +139,7 @@ func (d *demoTour) runCommand(ctx context.Context, words []string, out *bytes.Bu
 	}
 	a.Next, a.Facts = nil, nil
 	for i, table := range a.Tables {
-		a.Tables[i].Rows = slices.DeleteFunc(table.Rows, func(row screen.Row) bool { return row.Cells[0] == "LoopX" })
+		a.Tables[i].Rows = slices.DeleteFunc(table.Rows, func(row screen.Row) bool { return slices.Contains(rowsAboutLoopX, row.Cells[0]) })
 	}
 	return answer.Printer{Stdout: out, Now: d.now}.Text(a)
 }
@@ -138,7 +150,7 @@ func (d *demoTour) journal() side.Ref {
 
 func (d *demoTour) introduce(ctx context.Context) (_ string, err error) {
 	d.old, err = demogoal.ReadOldCommit(ctx, d.stores, d.journal())
-	return "This is a disposable copy of " + demo.Goal + ", a Goal in a JSON journal. Every command is really executed. " +
+	return "This is a disposable copy of " + demo.Goal + ", a Goal in a JSON journal (file-v0). Every command is really executed. " +
 		"LoopX is not needed: its agents are simulated.", err
 }
 
@@ -174,7 +186,7 @@ func (d *demoTour) findTodoInJournal(ctx context.Context) (string, error) {
 }
 
 func (d *demoTour) openMarkdownGoal(context.Context) (string, error) {
-	dir := filepath.Join(d.dir, "markdown")
+	dir := filepath.Join(d.dir, demoMarkdownFolder)
 	if err := errors.Join(demogoal.Unpack(demogoal.Markdown, dir), faultio.MkdirAll(filepath.Join(dir, "runtime"), 0o700)); err != nil {
 		return "", err
 	}

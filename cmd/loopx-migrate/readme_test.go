@@ -42,13 +42,13 @@ func TestREADMECommands(t *testing.T) {
 		t.Fatalf("README lacks %q or %q", demo, test)
 	}
 	out := clitest.Local(t).In(root).Run("sh", "-c", demo).OK(t).Stdout
-	story := regexp.MustCompile(`(?s)231 commits.*is refused.*Receipts .*identical.*original\s+receipt.*Rolled harbour-crane back.*in commit 232.*Migrated shop.*cutover --all`)
+	story := regexp.MustCompile(`(?s)232 commits.*is refused.*Receipts .*identical.*original\s+receipt.*Rolled harbour-crane back.*in commit 233.*rehearsal passed.*cutover --all`)
 	if !story.MatchString(out) {
 		t.Errorf("want the demo to match %q:\n%s", story, out)
 	}
 	fits(t, "the demo", out)
-	if lines := strings.Count(out, "\n"); lines > 75 {
-		t.Errorf("the demo has %d lines, want about 70", lines)
+	if lines := strings.Count(out, "\n"); lines > 90 {
+		t.Errorf("the demo has %d lines, want at most 90", lines)
 	}
 	ci, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
 	if err != nil || !strings.Contains(string(ci), "\n"+test+"\n") {
@@ -109,6 +109,20 @@ func TestPrintedCommandsBeginWithGoRunAfterGoRun(t *testing.T) {
 	} {
 		if got := invocationPrefix(path); got[0] != want {
 			t.Errorf("%s prints %q, want it to begin with %s", path, got, want)
+		}
+	}
+}
+
+func TestArchitectureNamesEveryTopLevelPackage(t *testing.T) {
+	t.Parallel()
+	root := os.DirFS(fixture.Root(t))
+	page, err := fs.ReadFile(root, "docs/architecture.md")
+	clitest.Must(t, err)
+	sources, err := fs.Glob(root, "[a-z]*/*.go")
+	clitest.Must(t, err)
+	for _, source := range sources {
+		if folder := filepath.Dir(source); !strings.Contains(string(page), "`"+folder+"`") {
+			t.Fatalf("docs/architecture.md does not name the folder %s", folder)
 		}
 	}
 }
