@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
 // The state file is all that is left of a Todo. The rollback is killed before it saves the file, and before each
@@ -37,7 +39,7 @@ func TestUpdateOfTheStateFileAfterALossBroken(t *testing.T) {
 		}
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			w, line := preview(t)
-			if w.exec([]string{fmt.Sprint("LM_FAULT=kill:", i+1)}, line).Exit == 0 {
+			if startWithFaults(clitest.Local(t).With(fmt.Sprint("LM_FAULT=kill:", i+1)), line[1:]...).Wait().Exit == 0 {
 				t.Fatal("the command was not killed")
 			}
 			if strings.Contains(w.tool("status").Sentence, "loopx-migrate project") {
