@@ -1,78 +1,98 @@
 package fence
 
 import (
-	"errors"
-	"os"
 	"path/filepath"
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// writeFiles makes files below a folder, each with what stands behind its name.
-func writeFiles(t *testing.T, dir string, files map[string]string) {
+// surroundingsIn creates files under dir, whose subfolders "work" and "home"
+// serve as the working directory and the home.
+func surroundingsIn(t *testing.T, dir string, files ...string) Surroundings {
 	t.Helper()
-	for name, text := range files {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	for _, name := range files {
+		writeFile(t, filepath.Join(dir, name), "{}")
 	}
+	return Surroundings{Folder: filepath.Join(dir, "work"), Home: filepath.Join(dir, "home")}
 }
 
 // The order is that of LoopX 2.1.1 (loopx/paths.py and cli_runtime.py).
-func TestDefaultRegistry(t *testing.T) {
-	const project, current, earlier = "work/.loopx/registry.json", "home/.loopx/registry.global.json", "home/.codex/loopx/registry.global.json"
-	for _, c := range []struct {
-		name, variable string
-		there          []string
-		want           string
+func TestDefaultRegistryFollowsLoopXSearchOrder(t *testing.T) {
+	const (
+		project   = "work/.loopx/registry.json"
+		global    = "home/.loopx/registry.global.json"
+		oldGlobal = "home/.codex/loopx/registry.global.json"
+	)
+	for name, test := range map[string]struct {
+		variable string // LOOPX_REGISTRY
+		files    []string
+		want     string
 	}{
-		{"nothing", "", nil, ""},
-		{"the project's", "", []string{project, current}, project},
-		{"the variable's", "../other.json", []string{project}, "other.json"},
-		{"the machine's", "", []string{current}, current},
-		{"that of earlier releases", "", []string{earlier}, earlier},
-		{"a home that is a project", "", []string{"home/.loopx/registry.json", "home/.loopx/goals/a/ACTIVE_GOAL_STATE.md", earlier}, earlier},
-		{"two roots", "", []string{"home/.loopx/authority/provider-0.json", earlier}, "two_runtime_roots"},
+		"variable before project": {
+			variable: "../other.json",
+			files:    []string{project},
+			want:     "other.json",
+		},
+		"project before global":    {files: []string{project, global}, want: project},
+		"global":                   {files: []string{global}, want: global},
+		"global of older releases": {files: []string{oldGlobal}, want: oldGlobal},
+		"home is itself a project": {
+			files: []string{
+				"home/.loopx/registry.json", "home/.loopx/goals/a/ACTIVE_GOAL_STATE.md", oldGlobal,
+			},
+			want: oldGlobal,
+		},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			dir := clitest.TempDir(t)
-			for _, name := range c.there {
-				writeFiles(t, dir, map[string]string{name: "{}"})
-			}
-			got, err := DefaultRegistry(Surroundings{Registry: c.variable, Folder: filepath.Join(dir, "work"), Home: filepath.Join(dir, "home")})
-			if refused, is := errors.AsType[*RegistryError](err); is {
-				got = filepath.Join(dir, refused.Reason)
-			} else if err != nil {
-				t.Fatal(err)
-			}
-			if c.want != "" {
-				c.want = filepath.Join(dir, c.want)
-			}
-			if got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
-			}
+			surroundings := surroundingsIn(t, dir, test.files...)
+			surroundings.Registry = test.variable
+
+			got, err := DefaultRegistry(surroundings)
+
+			require.NoError(t, err)
+			assert.Equal(t, filepath.Join(dir, test.want), got, "the wrong registry was chosen")
 		})
 	}
 }
 
-func TestGoalsUnder(t *testing.T) {
+func TestDefaultRegistryIsEmptyIfNoneExists(t *testing.T) {
+	got, err := DefaultRegistry(surroundingsIn(t, clitest.TempDir(t)))
+
+	require.NoError(t, err)
+	assert.Empty(t, got, "a nonexistent registry was chosen")
+}
+
+func TestDefaultRegistryRefusesAHomeWithTwoRuntimeRoots(t *testing.T) {
+	surroundings := surroundingsIn(t, clitest.TempDir(t),
+		"home/.loopx/authority/provider-0.json", "home/.codex/loopx/registry.global.json")
+
+	_, err := DefaultRegistry(surroundings)
+
+	requireRegistryError(t, err, "two_runtime_roots")
+}
+
+func TestGoalsUnderListsEachValidGoalOnce(t *testing.T) {
+	const writerFence = "authority-transition/file-v0/legacy-writer-fence-1.json"
 	root := t.TempDir()
-	writeFiles(t, root, map[string]string{
-		"registry.global.json":                                    `{"goals": [{"id": "registered"}, {"id": "../out"}]}`,
-		"authority/provider-1.json":                               `{"goal_id": "selected"}`,
-		"authority/provider-2.json":                               `{"goal_`,
-		"authority-transition/file-v0/legacy-writer-fence-1.json": `{"goal_id": "fenced"}`,
-		"goals/in-files/task-leases/todo_1.json":                  "{}",
-		"goals/registered/task-leases/todo_1.json":                "{}",
-	})
-	got, err := GoalsUnder(root)
-	if want := []string{"fenced", "in-files", "registered", "selected"}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("%q, %v, want %q", got, err, want)
+	for name, text := range map[string]string{
+		"registry.global.json":      `{"goals": [{"id": "registered"}, {"id": "../out"}]}`,
+		"authority/provider-1.json": `{"goal_id": "selected"}`,
+		"authority/provider-2.json": `{"goal_`,
+		writerFence:                 `{"goal_id": "fenced"}`,
+
+		"goals/in-files/task-leases/todo_1.json":   "{}",
+		"goals/registered/task-leases/todo_1.json": "{}",
+	} {
+		writeFile(t, filepath.Join(root, name), text)
 	}
+
+	got, err := GoalsUnder(root)
+
+	require.NoError(t, err)
+	assert.Equal(t, []string{"fenced", "in-files", "registered", "selected"}, got, "wrong Goals")
 }

@@ -1,54 +1,82 @@
 package fence_test
 
 import (
-	"errors"
 	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
-// Two Markdown Goals of one registry are migrated at the same time, as by the slots of a fleet agent.
+func placeIn(t *testing.T, root, goal string) authority.Place {
+	t.Helper()
+	place, err := authority.NewPlace(root, goal)
+	require.NoError(t, err)
+	return place
+}
+
+// lockForMarkdown takes the locks for migrating a Goal in Markdown files. They
+// include that of the registry, which all Goals of the runtime root share.
+func lockForMarkdown(t *testing.T, place authority.Place, wait time.Duration) (*fence.Held, error) {
+	return fence.Lock(t.Context(), place, fence.LockRequest{
+		Wait:      wait,
+		Operation: "test",
+		Legacy:    &fence.LegacyLocks{Registry: filepath.Join(place.Root(), "registry.json")},
+	})
+}
+
+func assertUnlocked(t *testing.T, place authority.Place) {
+	t.Helper()
+	held, err := fence.Lock(t.Context(), place, fence.LockRequest{Operation: "test"})
+	if assert.NoError(t, err, "the writers of %s are blocked", place.GoalID()) {
+		assert.NoError(t, held.Release())
+	}
+}
+
+func TestLockTimesOutWhileAnotherGoalHoldsTheRegistry(t *testing.T) {
+	root := t.TempDir()
+	shop, blog := placeIn(t, root, "shop"), placeIn(t, root, "blog")
+	synctest.Test(t, func(t *testing.T) {
+		held, err := lockForMarkdown(t, shop, 0)
+		require.NoError(t, err)
+		defer func() { assert.NoError(t, held.Release()) }()
+
+		_, err = lockForMarkdown(t, blog, time.Second)
+
+		var busy *lockfile.BusyError
+		require.ErrorAs(t, err, &busy)
+		assert.Equal(t, "registry.json", busy.Target, "the wrong lock is named")
+		assert.Equal(t, time.Second, busy.Waited, "wrong waiting time")
+		assertUnlocked(t, blog)
+	})
+}
+
+// A fleet agent migrates several Goals of one registry at the same time.
 func TestLockWaitsForTheRegistryWithoutBlockingWriters(t *testing.T) {
 	root := t.TempDir()
+	shop, blog := placeIn(t, root, "shop"), placeIn(t, root, "blog")
 	synctest.Test(t, func(t *testing.T) {
-		lock := func(goal string, wait time.Duration, legacy *fence.LegacyLocks) (*fence.Held, error) {
-			place, err := authority.NewPlace(root, goal)
-			if err != nil {
-				return nil, err
+		first, err := lockForMarkdown(t, shop, 0)
+		require.NoError(t, err)
+		var waiting sync.WaitGroup
+		waiting.Go(func() {
+			second, err := lockForMarkdown(t, blog, time.Minute)
+			if assert.NoError(t, err, "the second Goal never got the registry") {
+				assert.NoError(t, second.Release())
 			}
-			return fence.Lock(t.Context(), place, fence.LockRequest{Wait: wait, Operation: "test", Legacy: legacy})
-		}
-		legacy := &fence.LegacyLocks{Registry: filepath.Join(root, "registry.json")}
-		first, err := lock("shop", 0, legacy)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = lock("blog", time.Second, legacy)
-		if busy, is := errors.AsType[*lockfile.BusyError](err); !is || busy.Target != "registry.json" || busy.Waited != time.Second {
-			t.Errorf("a registry that stays locked: %v", err)
-		}
-
-		second := make(chan error)
-		go func() {
-			held, err := lock("blog", time.Minute, legacy)
-			if err == nil {
-				err = held.Release()
-			}
-			second <- err
-		}()
+		})
 		synctest.Wait()
-		writer, err := lock("blog", 0, nil)
-		if err != nil {
-			t.Errorf("a writer of the waiting Goal: %v", err)
-			writer = &fence.Held{}
-		}
-		if err := errors.Join(writer.Release(), first.Release(), <-second); err != nil {
-			t.Error(err)
-		}
+
+		assertUnlocked(t, blog)
+
+		assert.NoError(t, first.Release())
+		waiting.Wait()
 	})
 }

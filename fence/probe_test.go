@@ -2,43 +2,95 @@ package fence
 
 import (
 	"context"
-	"os"
+	"errors"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// waiting is a writer that writes a file, once it is told to.
-func waiting(file string) CommandProbe {
-	const script = `echo; read -r told || exit 1; echo written > "$0"; echo '{"reason_code": "migration_frozen"}'; exit 3`
-	return CommandProbe{By: "model", Arm: "file", Clock: time.Now, Wait: "wait", Command: []string{"/bin/sh", "-c", script, file}}
+const frozenAnswer = `{"reason_code": "migration_frozen"}`
+
+var errExit = errors.New("exit status 1")
+
+// cannedProbe returns a probe whose command has the given output and error.
+func cannedProbe(output string, err error) CommandProbe {
+	run := func(context.Context, []string) ([]byte, error) { return []byte(output), err }
+	return CommandProbe{By: "model", Clock: time.Now, Run: run}
 }
 
-func TestAProcessThatIsReadyWritesOnlyWhenItIsAsked(t *testing.T) {
+// shellProbe returns a probe that runs a script, and then reports a frozen Goal.
+func shellProbe(script string, args ...string) CommandProbe {
+	script += "; echo '" + frozenAnswer + "'; exit 3"
+	command := append([]string{"/bin/sh", "-c", script}, args...)
+	return CommandProbe{By: "model", Arm: "file", Clock: time.Now, Wait: "wait", Command: command}
+}
+
+// waitingProbe returns a probe that waits for its input, and then creates a file.
+func waitingProbe(file string) CommandProbe {
+	return shellProbe(`echo; read -r line || exit 1; echo written > "$0"`, file)
+}
+
+// assertInconclusive checks that a probe's result says nothing about the fence.
+func assertInconclusive(t *testing.T, result manifest.Probe, err error) {
+	t.Helper()
+	assert.ErrorAs(t, err, new(*ProbeError))
+	assert.False(t, result.Refused, "the write counts as refused by the fence")
+}
+
+func TestReadyProcessWritesOnlyWhenProbed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
-	ready := Ready(t.Context(), waiting(file))
-	if _, err := os.Stat(file); err == nil {
-		t.Fatal("it wrote before it was asked")
-	}
-	got, err := ready.Probe(t.Context())
-	if err != nil || !got.Refused || got.Answer != "migration_frozen" {
-		t.Errorf("probe %+v, %v", got, err)
-	}
-	if _, err := os.Stat(file); err != nil {
-		t.Error(err)
-	}
+	ready := Ready(t.Context(), waitingProbe(file))
+	require.NoFileExists(t, file, "the process wrote before Probe was called")
+
+	result, err := ready.Probe(t.Context())
+
+	require.NoError(t, err)
+	assert.True(t, result.Refused, "the refusal was not recognized")
+	assert.Equal(t, "migration_frozen", result.Answer, "wrong reason code")
+	assert.FileExists(t, file, "the process did not attempt its write")
 }
 
-func TestAProcessThatIsNotAskedEndsWithItsContext(t *testing.T) {
+func TestReadyProcessEndsWithItsContext(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	ctx, cancel := context.WithCancel(t.Context())
-	ready := Ready(ctx, waiting(file))
+	ready := Ready(ctx, waitingProbe(file))
+
 	cancel()
 	<-ready.(*runningProbe).ended
-	if _, err := ready.Probe(t.Context()); err == nil {
-		t.Error("a process that is gone gave an answer")
-	}
-	if _, err := os.Stat(file); err == nil {
-		t.Error("it wrote")
+
+	result, err := ready.Probe(t.Context())
+	assertInconclusive(t, result, err)
+	assert.NoFileExists(t, file, "the cancelled process wrote")
+}
+
+func TestWriterThatSucceedsIsNotRefused(t *testing.T) {
+	result, err := cannedProbe(frozenAnswer, nil).Probe(t.Context())
+
+	require.NoError(t, err)
+	assert.False(t, result.Refused, "a successful write counts as refused")
+}
+
+func TestFailureWithoutAReasonCodeIsInconclusive(t *testing.T) {
+	result, err := cannedProbe(`{"error": "out of memory"}`, errExit).Probe(t.Context())
+
+	assertInconclusive(t, result, err)
+}
+
+func TestRefusalAfterTheContextEndedIsInconclusive(t *testing.T) {
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, prober := range map[string]Prober{
+		"function": cannedProbe(frozenAnswer, errExit),
+		"process":  Ready(t.Context(), shellProbe("true")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			result, err := prober.Probe(cancelled)
+			assertInconclusive(t, result, err)
+		})
 	}
 }
