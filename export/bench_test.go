@@ -5,42 +5,43 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// long is a history of a Goal with 100 Todos, as a SQLite store would number it.
-func long(transactions int) *source {
+// generatedSource returns a SQLite store's history of a Goal with 100 Todos.
+func generatedSource(commits int) *fakeSource {
 	const identity = "sqlite:00112233445566778899aabbccddeeff"
-	s := &source{goal: fixture.HistoryGoal, kind: authority.KindSQLite, identity: identity}
-	for step := range fixture.History(1, transactions, 100, 200) {
-		cursor := authority.Cursor(len(s.rows) + 1)
-		s.rows = append(s.rows, rowOf(authority.Transaction{
-			Cursor: cursor, Revision: authority.Revision(identity + ":" + cursor.String()), OperationID: step.OperationID,
-			Events: step.Events, Receipts: step.Receipts, Projection: step.Projection,
-		}))
+	s := &fakeSource{goal: fixture.HistoryGoal, kind: authority.KindSQLite, identity: identity}
+	for step := range fixture.History(1, commits, 100, 200) {
+		s.add(authority.Transaction{
+			Revision:    authority.Revision(fmt.Sprintf("%s:%d", identity, step.Cursor)),
+			OperationID: step.OperationID,
+			Events:      step.Events,
+			Receipts:    step.Receipts,
+			Projection:  step.Projection,
+		})
 	}
 	return s
 }
 
 func BenchmarkWriteArchive(b *testing.B) {
-	s, dir := long(1000), b.TempDir()
+	source, dir := generatedSource(1000), b.TempDir()
 	for i := 0; b.Loop(); i++ {
-		if _, err := export.WriteArchive(b.Context(), filepath.Join(dir, fmt.Sprint(i)), s); err != nil {
-			b.Fatal(err)
-		}
+		_, err := export.WriteArchive(b.Context(), filepath.Join(dir, fmt.Sprint(i)), source)
+		require.NoError(b, err)
 	}
 }
 
 func BenchmarkProveArchive(b *testing.B) {
-	path := filepath.Join(b.TempDir(), "a")
-	if _, err := export.WriteArchive(b.Context(), path, long(1000)); err != nil {
-		b.Fatal(err)
-	}
+	path := newArchivePath(b)
+	_, err := export.WriteArchive(b.Context(), path, generatedSource(1000))
+	require.NoError(b, err)
 	for b.Loop() {
-		if _, err := export.ProveArchive(b.Context(), path); err != nil {
-			b.Fatal(err)
-		}
+		_, err := export.ProveArchive(b.Context(), path)
+		require.NoError(b, err)
 	}
 }

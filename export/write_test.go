@@ -2,12 +2,16 @@ package export_test
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -15,191 +19,241 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
-// refused writes to a fresh folder and fails unless that is refused and leaves nothing.
-func refused(t *testing.T, s *source, reason authority.Reason, cursor authority.Cursor, field string) {
+func TestWriteArchiveWritesTheSameBytesAsLoopX(t *testing.T) {
+	for name, newSource := range sourcesOfFixtures {
+		t.Run(name, func(t *testing.T) {
+			want := fixture.Read(t, name, archiveName)
+			path := newArchivePath(t)
+
+			seal, err := export.WriteArchive(t.Context(), path, newSource(t))
+
+			require.NoError(t, err)
+			requireContent(t, path, want)
+			ending := `,"sha256":"` + seal.SHA256.String() + "\"}\n"
+			assert.Equal(t, string(want[len(want)-len(ending):]), ending,
+				"the returned digest is not that of the last line")
+			info, err := os.Stat(path)
+			require.NoError(t, err)
+			assert.Equal(t, fs.FileMode(0o600), info.Mode(), "wrong file mode")
+			assertFiles(t, filepath.Dir(path), archiveName)
+		})
+	}
+}
+
+func TestWriteArchiveOmitsCommitsMadeAfterItBegan(t *testing.T) {
+	source := sqliteSource(t)
+	all := source.rows
+	source.rows = all[:40]
+	source.afterLoad = func() { source.rows = all }
+
+	seal, err := export.WriteArchive(t.Context(), newArchivePath(t), source)
+
+	require.NoError(t, err)
+	assert.EqualValues(t, 40, seal.Cursor, "the archive ends at the wrong cursor")
+	assert.Equal(t, source.row(40).Revision, seal.Revision, "the archive ends at the wrong revision")
+	assert.EqualValues(t, 40, seal.Lineage.Transactions, "wrong number of commits")
+}
+
+// JavaScript strings may contain them. In Go they are encoded as WTF-8.
+func TestWriteArchivePreservesLoneSurrogates(t *testing.T) {
+	const (
+		goal     = "g\xed\xa0\x80"
+		identity = "file:00112233445566778899aabbccddeeff"
+		state    = `{"goal_id":"g\ud800"}`
+	)
+	require.NoError(t, canonical.Check([]byte(state)))
+	revision := fixture.SHA256([]byte(`{"goal_id":"g\ud800","previous_provider_revision":null,` +
+		`"store_identity":"` + identity + `","transaction":{"cursor":"1","events":[],` +
+		`"operation_id":"\udfff","projection":` + state + `,"receipts":[]}}`))
+	source := &fakeSource{goal: goal, kind: authority.KindFile, identity: identity}
+	source.add(authority.Transaction{
+		Revision:    authority.Revision("file:1:" + revision[:24]),
+		OperationID: "\xed\xbf\xbf",
+		Events:      []byte("[]"),
+		Receipts:    []byte("[]"),
+		Projection:  []byte(state),
+	})
+
+	seal, err := export.WriteArchive(t.Context(), newArchivePath(t), source)
+
+	require.NoError(t, err)
+	assert.Equal(t, goal, seal.Goal, "the Goal's id changed")
+}
+
+func assertArchiveExistsError(t *testing.T, err error) {
 	t.Helper()
-	dir := t.TempDir()
-	_, err := export.WriteArchive(t.Context(), filepath.Join(dir, "archive.jsonl"), s)
-	var refusal *authority.Error
-	if !errors.As(err, &refusal) {
-		t.Fatalf("got %v", err)
-	}
-	if refusal.Reason != reason || refusal.Cursor != cursor || refusal.Field != field {
-		t.Errorf("%q at cursor %s field %q: %v", refusal.Reason, refusal.Cursor, refusal.Field, err)
-	}
-	if names, err := os.ReadDir(dir); err != nil || len(names) != 0 {
-		t.Errorf("left behind: %v, %v", names, err)
-	}
+	assertReason(t, err, export.ReasonExists)
+	assert.ErrorIs(t, err, authority.ErrConflict)
+	assert.ErrorIs(t, err, fs.ErrExist)
 }
 
-func TestWriteNeverOverwrites(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "archive.jsonl")
-	for name, put := range map[string]func() error{
-		"a file":        func() error { return os.WriteFile(path, []byte("mine"), 0o600) },
-		"a broken link": func() error { return os.Symlink("nowhere", path) },
-		"a folder":      func() error { return os.Mkdir(path, 0o700) },
+func TestWriteArchiveNeverOverwrites(t *testing.T) {
+	for name, create := range map[string]func(path string) error{
+		"file":          func(path string) error { return os.WriteFile(path, []byte("mine"), 0o600) },
+		"dangling link": func(path string) error { return os.Symlink("nowhere", path) },
+		"folder":        func(path string) error { return os.Mkdir(path, 0o700) },
 	} {
-		if err := put(); err != nil {
-			t.Fatal(err)
-		}
-		before := fixture.TreeHash(t, filepath.Dir(path))
-		_, err := export.WriteArchive(t.Context(), path, tinySource(t))
-		if _, reason := authority.ReasonOf(err); reason != export.ReasonExists || !errors.Is(err, fs.ErrExist) {
-			t.Errorf("over %s: %v", name, err)
-		}
-		fixture.Unchanged(t, filepath.Dir(path), before)
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		t.Run(name, func(t *testing.T) {
+			path := newArchivePath(t)
+			require.NoError(t, create(path))
+			before := fixture.TreeHash(t, filepath.Dir(path))
+
+			_, err := export.WriteArchive(t.Context(), path, tinySource(t))
+
+			assertArchiveExistsError(t, err)
+			fixture.Unchanged(t, filepath.Dir(path), before)
+		})
 	}
 }
 
-// TestWriteNeverOverwritesALateComer: the place is taken while the archive is written.
-func TestWriteNeverOverwritesALateComer(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "archive.jsonl")
-	s := tinySource(t)
-	s.loaded = func() {
-		if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	_, err := export.WriteArchive(t.Context(), path, s)
-	if class, reason := authority.ReasonOf(err); class != authority.ClassConflict || reason != export.ReasonExists || !errors.Is(err, fs.ErrExist) {
-		t.Errorf("got %v", err)
-	}
-	if text, err := os.ReadFile(path); err != nil || string(text) != "mine" {
-		t.Errorf("%q, %v", text, err)
-	}
-	alone(t, path)
+func TestWriteArchiveKeepsAFileThatAppearsMeanwhile(t *testing.T) {
+	path := newArchivePath(t)
+	source := tinySource(t)
+	source.afterLoad = func() { require.NoError(t, os.WriteFile(path, []byte("mine"), 0o600)) }
+
+	_, err := export.WriteArchive(t.Context(), path, source)
+
+	assertArchiveExistsError(t, err)
+	requireContent(t, path, []byte("mine"))
+	assertFiles(t, filepath.Dir(path), archiveName)
 }
 
-func TestWriteIntoNoFolder(t *testing.T) {
-	_, err := export.WriteArchive(t.Context(), filepath.Join(t.TempDir(), "none", "archive.jsonl"), tinySource(t))
-	if _, reason := authority.ReasonOf(err); reason != authority.ReasonWriteUnavailable || !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("got %v", err)
-	}
+func TestWriteArchiveRefusesAMissingFolder(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "missing", archiveName)
+
+	_, err := export.WriteArchive(t.Context(), path, tinySource(t))
+
+	assertReason(t, err, authority.ReasonWriteUnavailable)
+	assert.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-// TestLaterCommitsAreLeftOut: the head at the beginning is where the archive ends.
-func TestLaterCommitsAreLeftOut(t *testing.T) {
-	s := trapsSQLite(t)
-	all := s.rows
-	s.rows = all[:40]
-	s.loaded = func() { s.rows = all }
-	path := filepath.Join(t.TempDir(), "archive.jsonl")
-	seal, err := export.WriteArchive(t.Context(), path, s)
-	if err != nil || seal.Cursor != 40 || seal.Lineage.Transactions != 40 || seal.Revision != all[39].Revision {
-		t.Errorf("%+v, %v", seal.Header, err)
-	}
-}
-
-// TestHistoriesThatNoArchiveHolds: nothing is written, and the row at fault is named.
-func TestHistoriesThatNoArchiveHolds(t *testing.T) {
-	t.Run("empty", func(t *testing.T) {
-		refused(t, &source{goal: "g", kind: authority.KindFile}, authority.ReasonNone, 0, "")
-	})
-	t.Run("state of another goal", func(t *testing.T) {
-		s := tinySource(t)
-		s.rows[1] = rowOf(changed(s.rows[1], `{"goal_id":"other"}`))
-		refused(t, s, authority.ReasonProtocolViolation, 2, "projection.goal_id")
-	})
-	t.Run("state of no goal", func(t *testing.T) {
-		s := tinySource(t)
-		s.rows[2] = rowOf(changed(s.rows[2], `{}`))
-		refused(t, s, authority.ReasonProtocolViolation, 3, "projection.goal_id")
-	})
-	t.Run("gap", func(t *testing.T) {
-		s := tinySource(t)
-		s.rows = slices.Delete(s.rows, 1, 2)
-		refused(t, s, authority.ReasonProtocolViolation, 3, "cursor")
-	})
-	t.Run("rewritten on the way", func(t *testing.T) {
-		s := tinySource(t)
-		s.loaded = func() { s.rows[3] = rowOf(changed(s.rows[3], `{"goal_id":"goal-tiny"}`)) }
-		refused(t, s, authority.ReasonRewritten, 4, "")
-	})
-	t.Run("another store on the way", func(t *testing.T) {
-		s := tinySource(t)
-		s.loaded = func() { s.rows = s.rows[:3] }
-		refused(t, s, authority.ReasonRewritten, 4, "")
-	})
-	t.Run("line over the limit", func(t *testing.T) {
-		s := tinySource(t)
-		long := append([]byte(`{"goal_id":"goal-tiny","text":"`), make([]byte, 64<<20)...)
-		for i := range long {
-			if long[i] == 0 {
-				long[i] = 'x'
-			}
-		}
-		s.rows[3] = rowOf(changed(s.rows[3], string(long)+`"}`))
-		refused(t, s, authority.ReasonCapacity, 4, "")
-	})
-	t.Run("revision of another row", func(t *testing.T) {
-		s := tinySource(t)
-		s.rows[1].Revision = s.rows[2].Revision
-		refused(t, s, authority.ReasonProtocolViolation, 2, "provider_revision")
-	})
-	t.Run("operation twice", func(t *testing.T) {
-		s := trapsSQLite(t)
-		s.rows[5].OperationID = s.rows[4].OperationID
-		refused(t, s, authority.ReasonProtocolViolation, 6, "operation_id")
-	})
-}
-
-func changed(row authority.Row, projection string) authority.Transaction {
-	row.Projection = authority.Canonical(projection)
-	return row.Transaction
-}
-
-// TestPostgreSQLRevisions: their count is a column of its own.
-func TestPostgreSQLRevisions(t *testing.T) {
-	const identity = "postgresql:00112233445566778899aabbccddeeff"
-	s := tinySource(t)
-	s.kind, s.identity = authority.KindPostgreSQL, identity
-	for i := range s.rows {
-		s.rows[i].Revision = authority.Revision(identity + ":" + authority.Cursor(i+7).String())
-	}
-	if _, err := export.WriteArchive(t.Context(), filepath.Join(t.TempDir(), "a"), s); err != nil {
-		t.Fatal(err)
-	}
-	s.rows[2].Revision = identity + ":0"
-	refused(t, s, authority.ReasonProtocolViolation, 3, "provider_revision")
-	s.rows[2].Revision = "postgresql:ff112233445566778899aabbccddeeff:9"
-	refused(t, s, authority.ReasonProtocolViolation, 3, "provider_revision")
-}
-
-// TestWriteCancelled leaves nothing.
-func TestWriteCancelled(t *testing.T) {
+func TestCancelledWriteArchiveLeavesNoFile(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s := tinySource(t)
-	s.loaded = cancel
-	dir := t.TempDir()
-	if _, err := export.WriteArchive(ctx, filepath.Join(dir, "a"), s); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-	if names, err := os.ReadDir(dir); err != nil || len(names) != 0 {
-		t.Errorf("left behind: %v, %v", names, err)
+	source := tinySource(t)
+	source.afterLoad = cancel
+	path := newArchivePath(t)
+
+	_, err := export.WriteArchive(ctx, path, source)
+
+	assert.ErrorIs(t, err, context.Canceled)
+	assertFiles(t, filepath.Dir(path))
+}
+
+// refusal is the part of an authority.Error that says what is wrong, and where.
+type refusal struct {
+	reason authority.Reason
+	cursor authority.Cursor
+	field  string
+}
+
+func violationAt(cursor authority.Cursor, field string) refusal {
+	return refusal{authority.ReasonProtocolViolation, cursor, field}
+}
+
+// requireWriteRefused checks that WriteArchive refuses a source and leaves no file.
+func requireWriteRefused(t *testing.T, source *fakeSource, want refusal) {
+	t.Helper()
+	path := newArchivePath(t)
+	_, err := export.WriteArchive(t.Context(), path, source)
+	var got *authority.Error
+	require.ErrorAs(t, err, &got, "the history was not refused")
+	assert.Equal(t, want, refusal{got.Reason, got.Cursor, got.Field}, "wrong refusal %q", err)
+	assertFiles(t, filepath.Dir(path))
+}
+
+func TestWriteArchiveRefusesAnEmptyStore(t *testing.T) {
+	source := &fakeSource{goal: "g", kind: authority.KindFile}
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonNone})
+}
+
+func TestWriteArchiveRefusesAStateOfAnotherGoal(t *testing.T) {
+	source := tinySource(t)
+	source.setState(2, `{"goal_id":"other"}`)
+	requireWriteRefused(t, source, violationAt(2, "projection.goal_id"))
+}
+
+func TestWriteArchiveRefusesAStateWithoutAGoalID(t *testing.T) {
+	source := tinySource(t)
+	source.setState(3, `{}`)
+	requireWriteRefused(t, source, violationAt(3, "projection.goal_id"))
+}
+
+func TestWriteArchiveRefusesAGapInTheCursors(t *testing.T) {
+	source := tinySource(t)
+	source.rows = slices.Delete(source.rows, 1, 2)
+	requireWriteRefused(t, source, violationAt(3, "cursor"))
+}
+
+func TestWriteArchiveRefusesARepeatedOperationID(t *testing.T) {
+	source := sqliteSource(t)
+	source.row(6).OperationID = source.row(5).OperationID
+	requireWriteRefused(t, source, violationAt(6, "operation_id"))
+}
+
+func TestWriteArchiveRefusesASourceThatIsRewrittenMeanwhile(t *testing.T) {
+	source := tinySource(t)
+	source.afterLoad = func() { source.setState(4, `{"goal_id":"goal-tiny"}`) }
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonRewritten, cursor: 4})
+}
+
+func TestWriteArchiveRefusesASourceThatIsTruncatedMeanwhile(t *testing.T) {
+	source := tinySource(t)
+	source.afterLoad = func() { source.rows = source.rows[:3] }
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonRewritten, cursor: 4})
+}
+
+func TestWriteArchiveRefusesALineOverTheLimit(t *testing.T) {
+	source := tinySource(t)
+	source.setState(4, `{"goal_id":"goal-tiny","text":"`+strings.Repeat("x", lineLimit)+`"}`)
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonCapacity, cursor: 4})
+}
+
+// The state is within the limit, but the archive's line around it is not.
+func TestWriteArchiveRefusesAStateThatIsNestedTooDeeply(t *testing.T) {
+	const depth = canonical.MaxDepth - 1
+	nested := strings.Repeat("[", depth) + strings.Repeat("]", depth)
+	source := sqliteSource(t)
+	source.setState(2, `{"deep":`+nested+`,"goal_id":"`+source.goal+`"}`)
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonDepth, cursor: 2})
+}
+
+func TestWriteArchiveRefusesTheRevisionOfAnotherRow(t *testing.T) {
+	for _, source := range []*fakeSource{tinySource(t), sqliteSource(t)} {
+		t.Run(string(source.kind), func(t *testing.T) {
+			source.row(2).Revision = source.row(3).Revision
+			requireWriteRefused(t, source, violationAt(2, "provider_revision"))
+		})
 	}
 }
 
-// TestLoneSurrogates: Goal, operation and state may hold them; the revision of such a
-// history is worked out here by concatenation.
-func TestLoneSurrogates(t *testing.T) {
-	const goal, literal = "g\xed\xa0\x80", `"g\ud800"`
-	const identity = "file:00112233445566778899aabbccddeeff"
-	projection := `{"goal_id":` + literal + `}`
-	digest := fixture.SHA256([]byte(`{"goal_id":` + literal + `,"previous_provider_revision":null,"store_identity":"` + identity +
-		`","transaction":{"cursor":"1","events":[],"operation_id":"\udfff","projection":` + projection + `,"receipts":[]}}`))
-	s := &source{goal: goal, kind: authority.KindFile, identity: identity}
-	s.rows = append(s.rows, rowOf(authority.Transaction{
-		Cursor: 1, Revision: authority.Revision("file:1:" + digest[:24]), OperationID: "\xed\xbf\xbf",
-		Events: authority.Canonical("[]"), Receipts: authority.Canonical("[]"), Projection: authority.Canonical(projection),
-	}))
-	if err := canonical.Check(s.rows[0].Projection); err != nil {
-		t.Fatal(err)
+const postgresIdentity = "postgresql:00112233445566778899aabbccddeeff"
+
+// postgresSource returns a history whose revisions start at 7. PostgreSQL counts
+// them independently of the cursors.
+func postgresSource(t *testing.T) *fakeSource {
+	source := tinySource(t)
+	source.kind = authority.KindPostgreSQL
+	source.identity = postgresIdentity
+	for i := range source.rows {
+		source.rows[i].Revision = authority.Revision(fmt.Sprintf("%s:%d", postgresIdentity, i+7))
 	}
-	seal, err := export.WriteArchive(t.Context(), filepath.Join(t.TempDir(), "a"), s)
-	if err != nil || seal.Goal != goal {
-		t.Errorf("%q, %v", seal.Goal, err)
+	return source
+}
+
+func TestPostgreSQLRevisionsNeedNotMatchTheCursors(t *testing.T) {
+	_, err := export.WriteArchive(t.Context(), newArchivePath(t), postgresSource(t))
+	assert.NoError(t, err)
+}
+
+func TestWriteArchiveRefusesAnInvalidPostgreSQLRevision(t *testing.T) {
+	for name, revision := range map[string]authority.Revision{
+		"zero":          postgresIdentity + ":0",
+		"another store": "postgresql:ff112233445566778899aabbccddeeff:9",
+	} {
+		t.Run(name, func(t *testing.T) {
+			source := postgresSource(t)
+			source.row(3).Revision = revision
+			requireWriteRefused(t, source, violationAt(3, "provider_revision"))
+		})
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// ProveBytes proves an archive in memory, for tests that prove very many.
+// ProveBytes is ProveArchive without a file, for tests that verify thousands of archives.
 func ProveBytes(ctx context.Context, content []byte) (Seal, error) {
 	a := &Archive{content: bytes.NewReader(content)}
 	if err := a.verifyHeader(); err != nil {
