@@ -3,27 +3,24 @@
 package manifest
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
 
-// A step that is not on record must not go on to change a store.
+// A command must not go on to change a store if its step was not recorded.
 func TestSaveFailsWhenTheDiskLosesTheNewManifest(t *testing.T) {
 	f := newFolder(t)
-	old := save(t, f, Snapshot{}, sampleManifest())
+	old := save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePlanned))
 	faultio.Interpose(func(e faultio.Effect) error {
 		if e.Kind == "rename" {
-			return nil
+			return nil // report success, but do nothing
 		}
 		return e.Do()
 	})
 	defer faultio.Interpose(nil)
-	frozen := sampleManifest()
-	frozen.Phase = PhaseFrozen
-	_, err := f.Save(old, frozen)
-	if _, is := errors.AsType[*TamperedError](err); !is {
-		t.Errorf("got %v, want a failed read-back", err)
-	}
+
+	_, err := f.Save(old, newManifest(t, "mig-1", PhaseFrozen))
+
+	requireTampered(t, err, "manifest.json")
 }
