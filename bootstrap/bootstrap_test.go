@@ -2,6 +2,8 @@ package bootstrap_test
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -61,4 +63,92 @@ func TestInterruptedCopyKeepsItsRowsAndIsNotSealed(t *testing.T) {
 	assert.Equal(t, []string{"a", "b"}, candidate.states, "the candidate has the wrong rows")
 	assert.True(t, candidate.flushed, "the copied rows were not made durable")
 	assert.False(t, candidate.sealed, "an incomplete candidate was sealed")
+}
+
+func TestCopyAppendsExactlyTheMissingRows(t *testing.T) {
+	source := fakeSource{"a", "b", "c"}
+	for name, test := range map[string]struct {
+		copied   int // rows that the candidate already has
+		from     *authority.Bookmark
+		wantRead string
+	}{
+		"empty candidate":              {0, nil, "abc"},
+		"partial candidate":            {2, nil, "abc"},
+		"complete candidate":           {3, nil, "abc"},
+		"bookmark before its head":     {2, source.bookmark(1), "bc"},
+		"bookmark at its head":         {2, source.bookmark(2), "c"},
+		"bookmark at the end":          {3, source.bookmark(3), ""},
+		"bookmark beyond its head":     {1, source.bookmark(2), "abc"},
+		"bookmark of a lost candidate": {0, source.bookmark(2), "abc"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			candidate := newCandidate(slices.Clone(source[:test.copied])...)
+			read := ""
+			watch := func(row authority.Row) { read += string(row.Projection) }
+
+			lineage, err := bootstrap.Copy(t.Context(), source, test.from, candidate, watch)
+
+			require.NoError(t, err)
+			assert.Equal(t, []string{"a", "b", "c"}, candidate.states, "the copy has the wrong rows")
+			assert.True(t, candidate.sealed, "the candidate was not sealed")
+			assert.Equal(t, test.wantRead, read, "the wrong rows of the source were read")
+			assert.Equal(t, *source.bookmark(3), lineage.End, "wrong bookmark for the next copy")
+		})
+	}
+}
+
+var errDisk = errors.New("disk error")
+
+func TestCopyReturnsErrorsOfTheCandidate(t *testing.T) {
+	for method, candidate := range map[string]*fakeCandidate{
+		"Head":   {headErr: errDisk},
+		"Append": {appendErr: errDisk},
+		"Seal":   {sealErr: errDisk},
+	} {
+		t.Run(method, func(t *testing.T) {
+			_, err := bootstrap.Copy(t.Context(), fakeSource{"a"}, nil, candidate, nil)
+
+			assert.ErrorIs(t, err, errDisk)
+			assert.False(t, candidate.sealed, "the candidate was sealed after an error")
+		})
+	}
+}
+
+func TestInterruptedCopyAlsoReportsAFailedFlush(t *testing.T) {
+	ctx, watch := interruptAt(t, 2)
+	candidate := &fakeCandidate{flushErr: errDisk}
+
+	_, err := bootstrap.Copy(ctx, fakeSource{"a", "b"}, nil, candidate, watch)
+
+	assert.ErrorIs(t, err, context.Canceled)
+	assert.ErrorIs(t, err, errDisk)
+}
+
+// lineageOf returns the lineage of a history that has one row for each letter.
+func lineageOf(rows string) authority.Lineage {
+	return authority.Lineage{
+		End:     authority.Bookmark{Cursor: authority.Cursor(len(rows))},
+		Logical: digestOf(rows),
+	}
+}
+
+func TestDoneAcceptsTheSameHistory(t *testing.T) {
+	assert.NoError(t, bootstrap.Done(lineageOf("abc"), lineageOf("abc")))
+}
+
+func TestDoneRefusesAnotherHistory(t *testing.T) {
+	for name, test := range map[string]struct{ rows, message string }{
+		"shorter": {"ab", "at cursor 2: it ends there, the source at 3"},
+		"longer":  {"abcd", "at cursor 4: it ends there, the source at 3"},
+		"edited":  {"aXc", "at cursor 3: the logical digests differ"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			candidate := lineageOf(test.rows)
+
+			err := bootstrap.Done(lineageOf("abc"), candidate)
+
+			requireDivergedAt(t, err, candidate.End.Cursor)
+			assert.ErrorContains(t, err, test.message)
+		})
+	}
 }

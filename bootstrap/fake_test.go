@@ -1,6 +1,7 @@
 package bootstrap_test
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -42,16 +43,21 @@ func (s fakeSource) Audit(
 type fakeCandidate struct {
 	states          []string
 	flushed, sealed bool
+
+	headErr, appendErr, flushErr, sealErr error
 }
 
 func newCandidate(states ...string) *fakeCandidate { return &fakeCandidate{states: states} }
 
 func (c *fakeCandidate) Head(context.Context) (authority.Cursor, authority.Digest, error) {
+	if c.headErr != nil || len(c.states) == 0 {
+		return 0, authority.Digest{}, c.headErr
+	}
 	return authority.Cursor(len(c.states)), digestOf(c.states[len(c.states)-1]), nil
 }
 
 func (c *fakeCandidate) Append(ctx context.Context, row authority.Row) error {
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(ctx.Err(), c.appendErr); err != nil {
 		return err
 	}
 	c.states = append(c.states, string(row.Projection))
@@ -59,7 +65,7 @@ func (c *fakeCandidate) Append(ctx context.Context, row authority.Row) error {
 }
 
 func (c *fakeCandidate) Flush(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(ctx.Err(), c.flushErr); err != nil {
 		return err
 	}
 	c.flushed = true
@@ -67,8 +73,8 @@ func (c *fakeCandidate) Flush(ctx context.Context) error {
 }
 
 func (c *fakeCandidate) Seal(context.Context) error {
-	c.sealed = true
-	return nil
+	c.sealed = c.sealErr == nil
+	return c.sealErr
 }
 
 func (c *fakeCandidate) Close() error { return nil }
