@@ -1,7 +1,10 @@
 package fence_test
 
 import (
+	"encoding/json"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 )
 
@@ -79,4 +83,57 @@ func TestLockWaitsForTheRegistryWithoutBlockingWriters(t *testing.T) {
 		assert.NoError(t, first.Release())
 		waiting.Wait()
 	})
+}
+
+const markerSuffix = ".ts-effect.lock"
+
+// Another order could deadlock with LoopX. The fixture has a trace of LoopX
+// engaging its own writer fence.
+func TestLocksAreTakenInTheSameOrderAsLoopX(t *testing.T) {
+	var trace struct {
+		Calls [][]string `json:"lock_order"`
+	}
+	require.NoError(t, json.Unmarshal(fixture.Read(t, "fence", "expected.json"), &trace))
+	place := placeIn(t, t.TempDir(), "goal-small")
+	var want []string
+	for _, call := range trace.Calls {
+		if call[0] == "acquire" {
+			marker := filepath.Join(place.Root(), strings.TrimPrefix(call[1], "<root>"))
+			want = append(want, strings.TrimSuffix(marker, markerSuffix))
+		}
+	}
+	want = append(want, place.Journal()) // LoopX takes this one for a commit
+
+	got := fence.LockTargets(place, filepath.Join(place.Root(), "ACTIVE_GOAL_STATE.md"))
+
+	assert.Equal(t, want, got, "wrong locks, or the wrong order")
+}
+
+func TestLockIsRefusedWhileAWriterHoldsAnyOfTheLocks(t *testing.T) {
+	place := placeIn(t, t.TempDir(), "shop")
+	for _, target := range fence.LockTargets(place, "") {
+		t.Run(filepath.Base(target), func(t *testing.T) {
+			require.NoError(t, os.MkdirAll(filepath.Dir(target), 0o700))
+			writer, err := lockfile.AcquireMarker(t.Context(), target, 0)
+			require.NoError(t, err)
+
+			_, err = lockForMarkdown(t, place, 0)
+
+			assert.ErrorAs(t, err, new(*lockfile.BusyError))
+			require.NoError(t, writer.Release())
+			assertUnlocked(t, place)
+		})
+	}
+}
+
+func TestCheckFailsAfterALockFileIsRemoved(t *testing.T) {
+	place := placeIn(t, t.TempDir(), "shop")
+	held, err := lockForMarkdown(t, place, 0)
+	require.NoError(t, err)
+	defer func() { _ = held.Release() }() // may report the lost lock again
+	require.NoError(t, held.Check(), "intact locks count as lost")
+
+	require.NoError(t, os.Remove(place.Journal()+markerSuffix))
+
+	assert.Error(t, held.Check(), "the lost lock was not noticed")
 }

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -139,4 +140,40 @@ func TestRemoteAuthorityIsABlocker(t *testing.T) {
 	registration.Remote = true
 
 	requireBlockers(t, place, registration, "remote_authority")
+}
+
+func TestStateFileSharedWithAnotherGoalIsABlocker(t *testing.T) {
+	path := writeProjectRegistry(t, t.TempDir(), `{"goals": [
+		{"id": "harbour-crane", "repo": ".", "state_file": "STATE.md"},
+		{"id": "twin", "repo": ".", "state_file": "./STATE.md"}]}`)
+	registration, err := ReadRegistry(path, goal)
+	require.NoError(t, err)
+
+	remarks := requireBlockers(t, newPlace(t), registration, "state_file_shared")
+
+	assert.Equal(t, "twin", remarks[0].Record, "the other Goal is not named")
+}
+
+// Both projects would get the same fence and the same store.
+func TestGoalIDSharedWithAnotherProjectIsABlocker(t *testing.T) {
+	place := newUnfencedPlace(t)
+	ours, theirs := filepath.Join(t.TempDir(), "STATE.md"), filepath.Join(t.TempDir(), "STATE.md")
+	writeFile(t, ours, fixture.BakeryState)
+	writeFile(t, theirs, fixture.BakeryState)
+	writeFile(t, filepath.Join(place.Root(), "registry.global.json"),
+		fmt.Sprintf(`{"goals": [{"id": %q, "state_file": %q}]}`, goal, theirs))
+
+	requireBlockers(t, place, Registration{StateFile: ours}, "goal_id_shared")
+	requireBlockers(t, place, Registration{StateFile: theirs})
+}
+
+// In a clone of a migrated project, an import would start a second history.
+func TestRenderedStateFileIsABlockerOnlyWithoutItsStore(t *testing.T) {
+	rendered := fixture.Path(t, "legacy-2.1.1", "01-wrapped-todo-and-metadata", "display.md")
+	registration := Registration{StateFile: rendered}
+	empty, err := authority.NewPlace(t.TempDir(), goal)
+	require.NoError(t, err)
+
+	requireBlockers(t, empty, registration, "state_file_shows_store")
+	requireBlockers(t, newPlace(t), registration)
 }

@@ -94,3 +94,21 @@ func TestRefusalAfterTheContextEndedIsInconclusive(t *testing.T) {
 		})
 	}
 }
+
+func TestProgramThatCannotStartIsInconclusive(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "loopx")
+	probe := CommandProbe{By: "loopx", Clock: time.Now, Command: []string{missing}}
+
+	result, err := probe.Probe(t.Context())
+
+	assertInconclusive(t, result, err)
+	assert.ErrorContains(t, err, "probe by loopx")
+}
+
+func TestErrorCodeCountsAsAReasonCode(t *testing.T) {
+	result, err := cannedProbe(`{"error_code": "fenced"}`, errExit).Probe(t.Context())
+
+	require.NoError(t, err)
+	assert.True(t, result.Refused, "the refusal was not recognized")
+	assert.Equal(t, "fenced", result.Answer, "wrong reason code")
+}

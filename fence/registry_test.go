@@ -2,6 +2,7 @@ package fence
 
 import (
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"testing"
 
@@ -105,4 +106,38 @@ func TestRelativeRepoWithTwoStateFilesIsRefused(t *testing.T) {
 	_, err := ReadRegistry(path, "g")
 
 	requireRegistryError(t, err, "registry_ambiguous")
+}
+
+func TestGoalWithTwoConflictingEntriesIsRefused(t *testing.T) {
+	path := writeProjectRegistry(t, t.TempDir(), `{"goals": [
+		{"id": "g", "repo": ".", "state_file": "STATE.md"},
+		{"id": "g", "repo": ".", "state_file": "OLD.md"}]}`)
+
+	_, err := ReadRegistry(path, "g")
+
+	requireRegistryError(t, err, "registry_ambiguous")
+}
+
+func TestMissingRegistryIsUnreadable(t *testing.T) {
+	_, err := ReadRegistry(filepath.Join(t.TempDir(), "registry.json"), goal)
+
+	requireRegistryError(t, err, "registry_unreadable")
+	assert.ErrorIs(t, err, fs.ErrNotExist)
+}
+
+func TestBadlySavedRegistryIsRefusedWithTheCause(t *testing.T) {
+	for name, test := range map[string]struct{ text, cause string }{
+		"empty":           {"\n", "it is empty"},
+		"byte order mark": {"\ufeff{}", "byte order mark"},
+		"UTF-16":          {"{\x00}\x00", "not UTF-8"},
+		"Latin-1":         {"{\"name\": \"caf\xe9\"}", "not UTF-8"},
+		"trailing comma":  {"{\n\"goals\": [],\n}", "line 3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := ReadRegistry(writeProjectRegistry(t, t.TempDir(), test.text), goal)
+
+			requireRegistryError(t, err, "registry_unreadable")
+			assert.ErrorContains(t, err, test.cause)
+		})
+	}
 }

@@ -1,6 +1,8 @@
 package fence
 
 import (
+	"context"
+	"os"
 	"strings"
 	"testing"
 
@@ -85,4 +87,42 @@ func TestRestoreUndoesFreezeByteForByte(t *testing.T) {
 			fixture.Unchanged(t, place.Root(), before)
 		})
 	}
+}
+
+func TestSelectMakesAStoreTheAuthorityOfAFrozenGoal(t *testing.T) {
+	place := newPlace(t)
+	require.NoError(t, Freeze(place, Frozen{MigrationID: "mig-1", FenceID: "fence-1"}))
+	writeFile(t, place.Database(), "")
+
+	require.NoError(t, Select(place, selectionOf(authority.KindSQLite, sqliteIdentity)))
+
+	identify := func(context.Context, Selection) (authority.Identity, error) {
+		return sqliteIdentity, nil
+	}
+	observed, err := Observe(t.Context(), place, identify)
+	require.NoError(t, err)
+	assert.Equal(t, loopxSelector, string(observed.Selector.Text), "the selector differs from LoopX's")
+	assert.Equal(t, authority.KindSQLite, observed.Authority().Kind, "wrong authority")
+	assert.Equal(t, []authority.Kind{authority.KindFile, authority.KindSQLite}, observed.Stores(),
+		"the wrong stores were found")
+}
+
+// An absent selector would make the journal the authority.
+func TestFolderInPlaceOfTheSelectorIsUnreadable(t *testing.T) {
+	place := newPlace(t)
+	require.NoError(t, os.Mkdir(place.Selector(), 0o700))
+
+	selector := ReadSelector(place)
+
+	assert.Equal(t, SelectorUnreadable, selector.State, "wrong state of the selector")
+	assert.NotContains(t, selector.Problem, place.Root(), "the cause reveals a path")
+}
+
+func TestFreezeFailsIfTheSelectorCannotBeReplaced(t *testing.T) {
+	place := newPlace(t)
+	require.NoError(t, os.Mkdir(place.Selector(), 0o700))
+
+	err := Freeze(place, Frozen{MigrationID: "mig-1", FenceID: "fence-1"})
+
+	assert.ErrorContains(t, err, "publish selector")
 }

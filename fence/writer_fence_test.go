@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 const (
@@ -72,4 +73,60 @@ func TestFolderInPlaceOfTheWriterFenceIsUnreadable(t *testing.T) {
 	place := newUnfencedPlace(t)
 	require.NoError(t, os.Mkdir(place.WriterFence(), 0o700))
 	assertWriterFence(t, place, WriterFenceUnreadable)
+}
+
+var ourImport = ColdImport{OperationID: "op-1", Plan: authority.DigestOf([]byte("plan"))}
+
+func TestLiftUndoesEngageInEitherSchema(t *testing.T) {
+	for schema, engage := range map[string]func(authority.Place) error{
+		"loopx_cold_source_import_writer_fence_v0":  ourImport.Engage,
+		"loopx_legacy_coordination_writer_fence_v0": ourImport.EngageOldest,
+	} {
+		t.Run(schema, func(t *testing.T) {
+			place := newUnfencedPlace(t)
+			before := fixture.TreeHash(t, place.Root())
+
+			require.NoError(t, engage(place))
+			require.NoError(t, engage(place), "engaging cannot be repeated")
+
+			want := WriterFence{State: WriterFenceEngaged, ID: "cold-import:op-1", Schema: schema}
+			assert.Equal(t, want, ReadWriterFence(place), "the wrong fence was written")
+			found, ok := StandingImport(place)
+			assert.True(t, ok, "the fence is not recognized as that of an import")
+			assert.Equal(t, ourImport, found, "the fence names another import")
+
+			require.NoError(t, ourImport.Lift(place))
+			require.NoError(t, ourImport.Lift(place), "Lift cannot be repeated")
+
+			fixture.Unchanged(t, place.Root(), before)
+		})
+	}
+}
+
+// Lifting it would let agents write to Markdown files beside a live store.
+func TestForeignWriterFenceIsNeitherReplacedNorLifted(t *testing.T) {
+	fencedBy := func(other ColdImport) authority.Place {
+		place := newUnfencedPlace(t)
+		require.NoError(t, other.Engage(place))
+		return place
+	}
+	for name, place := range map[string]authority.Place{
+		"promotion by LoopX": newPlace(t),
+		"another operation":  fencedBy(ColdImport{OperationID: "op-2", Plan: ourImport.Plan}),
+		"another plan":       fencedBy(ColdImport{OperationID: "op-1", Plan: authority.Digest{1}}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := fixture.TreeHash(t, place.Root())
+
+			assert.ErrorIs(t, ourImport.Engage(place), ErrForeignFence)
+			assert.ErrorIs(t, ourImport.Lift(place), ErrForeignFence)
+
+			fixture.Unchanged(t, place.Root(), before)
+		})
+	}
+}
+
+func TestFenceOfAPromotionIsNotThatOfAnImport(t *testing.T) {
+	found, ok := StandingImport(newPlace(t))
+	assert.False(t, ok, "the fence was taken for that of the import %+v", found)
 }
