@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
 )
 
 func TestLoadRefusesTheManifestOfAnotherGoal(t *testing.T) {
@@ -94,4 +96,123 @@ func TestReinstateKeepsALaterMigration(t *testing.T) {
 
 	require.NoError(t, err)
 	assertCurrent(t, f, current)
+}
+
+func TestReinstateMakesThePromotedMigrationCurrentAgain(t *testing.T) {
+	f := newFolder(t)
+	promoted := save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePromoted))
+	aborted := newManifest(t, "mig-2", PhaseAborted)
+	aborted.Previous = "mig-1"
+	aborted.Lead = &Lead{Epoch: 7, Step: "next"}
+	save(t, f, promoted, aborted)
+
+	require.NoError(t, f.Reinstate(aborted))
+
+	current, err := f.Load()
+	require.NoError(t, err)
+	assert.Equal(t, "mig-1", current.Manifest.MigrationID, "the wrong migration is current")
+	assert.Equal(t, PhasePromoted, current.Phase(), "wrong phase")
+	assert.Equal(t, aborted.Lead, current.Lead(), "the server's latest epoch was forgotten")
+}
+
+func TestCloseArchivesTheManifestAsAborted(t *testing.T) {
+	f := newFolder(t)
+	m := newManifest(t, "mig-1", PhasePlanned)
+	m.Begin(Intent{Command: "import", OperationID: "op-3"})
+	saved := save(t, f, Snapshot{}, m)
+
+	require.NoError(t, f.Close(saved))
+	require.NoError(t, f.Close(saved), "Close cannot be repeated")
+
+	assertCurrent(t, f, Snapshot{})
+	closed, err := f.LoadClosed("mig-1")
+	require.NoError(t, err)
+	require.Equal(t, PhaseAborted, closed.Phase(), "wrong phase of the closed manifest")
+	assert.Nil(t, closed.Manifest.Intent, "the closed manifest has an unfinished command")
+	assert.Equal(t, m.Steps, closed.Manifest.Steps, "the steps changed")
+}
+
+func TestLoadOfANewGoalCreatesNothing(t *testing.T) {
+	f := newFolder(t)
+
+	loaded, err := f.Load()
+
+	require.NoError(t, err)
+	assert.Equal(t, PhaseNone, loaded.Phase(), "wrong phase")
+	assert.NoDirExists(t, f.Dir(), "reading created the migration folder")
+}
+
+func TestEditedStepIsRefusedDespiteAValidChecksum(t *testing.T) {
+	f := newFolder(t)
+	m := newManifest(t, "mig-1", PhasePlanned)
+	m.Steps[0].Principal = "os:other"
+	require.NoError(t, manifestFormat.write(filepath.Join(f.Dir(), "manifest.json"), m))
+
+	_, err := f.Load()
+
+	requireTampered(t, err, "manifest.json")
+}
+
+func TestSaveDoesNotOverwriteADamagedManifest(t *testing.T) {
+	f := newFolder(t)
+	save(t, f, Snapshot{}, newManifest(t, "mig-1", PhasePromoted))
+	require.NoError(t, os.Truncate(filepath.Join(f.Dir(), "manifest.json"), 100))
+	before := fixture.TreeHash(t, f.Dir())
+
+	_, err := f.Save(Snapshot{}, newManifest(t, "mig-2", PhasePlanned))
+
+	requireTampered(t, err, "manifest.json")
+	fixture.Unchanged(t, f.Dir(), before)
+}
+
+func TestVerifyNamesEveryDamagedDocument(t *testing.T) {
+	f := newFolder(t)
+	storeEachDocument(t, f)
+	current, err := f.Load()
+	require.NoError(t, err)
+	save(t, f, current, newManifest(t, "mig-2", PhasePlanned))
+	count, err := f.Verify()
+	require.NoError(t, err, "an intact folder was refused")
+	assert.Equal(t, 5, count, "wrong number of documents")
+
+	damaged := []string{"closed/mig-1.json", "grants.json", "host.json", "seen.json"}
+	for _, name := range damaged {
+		require.NoError(t, os.Truncate(filepath.Join(f.Dir(), name), 10))
+	}
+	_, err = f.Verify()
+
+	for _, name := range damaged {
+		assert.ErrorContains(t, err, filepath.Base(name))
+	}
+}
+
+// Otherwise import --follow would invalidate every preview.
+func TestPlanDigestIgnoresTheProgressOfAFollowingImport(t *testing.T) {
+	boundDigest := func(target authority.Identity, cursor authority.Cursor) authority.Digest {
+		m := newManifest(t, "mig-1", PhasePlanned)
+		m.Following = &Following{Since: 1}
+		m.Copied = &Copied{Bookmark: authority.Bookmark{Cursor: cursor}}
+		m.Target = Binding{Kind: authority.KindSQLite, Identity: target, Cursor: cursor}
+		return save(t, newFolder(t), Snapshot{}, m).Bound().Digest
+	}
+	original := boundDigest("sqlite:1", 5)
+
+	assert.Equal(t, original, boundDigest("sqlite:1", 9), "progress changed the digest")
+	assert.NotEqual(t, original, boundDigest("sqlite:2", 5), "another target has the same digest")
+}
+
+// Later releases must find the stores that this one has set aside.
+func TestFolderLayoutIsStable(t *testing.T) {
+	f := newFolder(t)
+	for want, got := range map[string]string{
+		"operator":                        f.OperatorLock(),
+		"staging/mig-1":                   f.Staging("mig-1"),
+		"retired/mig-1":                   f.Retired("mig-1"),
+		"frozen/mig-1":                    f.Frozen("mig-1"),
+		"quarantine/mig-1":                f.Quarantine("mig-1"),
+		"retained/mig-1/42.archive.jsonl": f.Retained("mig-1", 42),
+		"translation/mig-1.jsonl":         f.TranslationFile("mig-1"),
+	} {
+		assert.Equal(t, filepath.Join(f.Dir(), want), got, "%s has moved", want)
+	}
 }

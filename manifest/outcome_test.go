@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -134,4 +135,22 @@ func TestFingerprintCoversWhatACommandDoes(t *testing.T) {
 		change(&changed)
 		assert.NotEqual(t, original, fingerprintOf(t, changed), "the fingerprint omits the %s", field)
 	}
+}
+
+func TestOutcomesAreListedOldestFirst(t *testing.T) {
+	f := newFolder(t)
+	var want []Outcome
+	for i := range 5 {
+		command := freezeCommand
+		command.OperationID = fmt.Sprint("op-", i)
+		outcome := successOf(command)
+		outcome.At = at(i)
+		require.NoError(t, f.StoreOutcome(command, outcome))
+		want = append(want, outcome)
+	}
+
+	got, err := f.Outcomes()
+
+	require.NoError(t, err)
+	assert.Equal(t, want, got, "wrong outcomes, or the wrong order")
 }

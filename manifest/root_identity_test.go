@@ -71,3 +71,47 @@ func TestHostIDsMatchIfEqualUnknownOrOutdated(t *testing.T) {
 		assert.Equal(t, test.want, got, "wrong result of sameHost(%q, %q)", test.recorded, test.now)
 	}
 }
+
+// A restored backup must not pass for the runtime root that owns the Goal.
+func TestCopiedFolderIsRecognizedAsACopy(t *testing.T) {
+	original, copied := newFolder(t), newFolder(t)
+	host := bind(t, original)
+	require.NoError(t, original.SaveHost(host))
+
+	require.NoError(t, os.CopyFS(copied.Dir(), os.DirFS(original.Dir())))
+
+	assert.Equal(t, Known{Root: *host.Place}, knownOf(t, original), "the original is misjudged")
+	assert.Equal(t, Known{Root: *host.Place, Copied: true}, knownOf(t, copied), "the copy is misjudged")
+}
+
+func TestBindKeepsAnExistingIdentity(t *testing.T) {
+	f := newFolder(t)
+	host := bind(t, f)
+	want := *host.Place
+
+	require.NoError(t, f.Bind(&host, at(1)))
+
+	assert.Equal(t, want, *host.Place, "the identity changed")
+}
+
+func TestLeadTellsAnInterruptedStepFromAnOutdatedManifest(t *testing.T) {
+	lead := &Lead{Epoch: 3, Step: "next"}
+
+	assert.True(t, lead.Knows(3, "previous"), "the recorded change is unknown")
+	assert.True(t, lead.Knows(4, "next"), "the interrupted change is unknown")
+	assert.True(t, lead.Knows(4, ""), "a claim of ownership is unknown")
+	assert.False(t, lead.Knows(4, "other"), "a change that was never recorded is known")
+}
+
+func TestRenamedReplacesTheIdentityExceptInFinishedSteps(t *testing.T) {
+	m := &Manifest{Target: Binding{Identity: "postgresql:aa", Revision: "postgresql:aa:7"}}
+	require.NoError(t, m.AddStep(Step{Facts: map[string]string{"target": "postgresql:aa"}}))
+
+	renamed, err := m.Renamed("postgresql:aa", "postgresql:bb")
+
+	require.NoError(t, err)
+	want := Binding{Identity: "postgresql:bb", Revision: "postgresql:bb:7"}
+	assert.Equal(t, want, renamed.Target, "the target was not renamed")
+	assert.Equal(t, m.Steps, renamed.Steps, "the finished steps changed")
+	assert.EqualValues(t, "postgresql:aa", m.Target.Identity, "the original manifest changed")
+}

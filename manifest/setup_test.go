@@ -112,3 +112,10 @@ func storeEachDocument(t *testing.T, f *Folder) []storedDocument {
 		}},
 	}
 }
+
+func knownOf(t *testing.T, f *Folder) Known {
+	t.Helper()
+	known, err := f.Known()
+	require.NoError(t, err)
+	return known
+}

@@ -29,3 +29,19 @@ func TestEachUndoneCommandIsRecordedOnceWithItsDowntime(t *testing.T) {
 	}
 	assert.Equal(t, want, m.Undone, "wrong record of undone commands")
 }
+
+func TestUndoneCutoverReturnsToThePlannedPhase(t *testing.T) {
+	m := &Manifest{
+		Phase:    PhaseVerified,
+		Fence:    &Fence{FrozenAt: at(1)},
+		Selector: Selector{Present: true},
+	}
+
+	m.TurnBack(false, Undone{Command: "cutover", At: at(2)})
+
+	want := &Manifest{
+		Phase:  PhasePlanned,
+		Undone: []Undone{{Command: "cutover", FrozenAt: at(1), At: at(2)}},
+	}
+	assert.Equal(t, want, m, "wrong manifest after the undo")
+}
