@@ -164,3 +164,19 @@ func TestProveRefusesAnArchiveOverwrittenAfterOpening(t *testing.T) {
 
 	assertReason(t, err, authority.ReasonRewritten)
 }
+
+func TestHeaderDescribesTheExportedStore(t *testing.T) {
+	source := tinySource(t)
+	want := export.Header{
+		Goal:       "goal-tiny",
+		Kind:       authority.KindFile,
+		Identity:   source.identity,
+		Cursor:     4,
+		Revision:   source.row(4).Revision,
+		Projection: source.row(4).StateDigest,
+	}
+
+	archive := openArchive(t, fixture.Path(t, "archive-tampered", archiveName))
+
+	assert.Equal(t, want, archive.Header(), "wrong header")
+}

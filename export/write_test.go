@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
 func TestWriteArchiveWritesTheSameBytesAsLoopX(t *testing.T) {
@@ -151,7 +152,7 @@ func violationAt(cursor authority.Cursor, field string) refusal {
 }
 
 // requireWriteRefused checks that WriteArchive refuses a source and leaves no file.
-func requireWriteRefused(t *testing.T, source *fakeSource, want refusal) {
+func requireWriteRefused(t *testing.T, source export.Source, want refusal) {
 	t.Helper()
 	path := newArchivePath(t)
 	_, err := export.WriteArchive(t.Context(), path, source)
@@ -256,4 +257,34 @@ func TestWriteArchiveRefusesAnInvalidPostgreSQLRevision(t *testing.T) {
 			requireWriteRefused(t, source, violationAt(3, "provider_revision"))
 		})
 	}
+}
+
+func TestExportOfARealJournalMatchesLoopXAndChangesNothing(t *testing.T) {
+	dir := filepath.Join(fixture.Copy(t, "goal-file-v1"), "runtime", "authority", "file-v0")
+	before := fixture.TreeHash(t, dir)
+	journal, err := filestore.Open(filestore.Options{Dir: dir, GoalID: "harbour-crane"})
+	require.NoError(t, err)
+	defer journal.Close()
+	path := newArchivePath(t)
+
+	_, err = export.WriteArchive(t.Context(), path, journal)
+
+	require.NoError(t, err)
+	requireContent(t, path, fixture.Read(t, "archive-goal-file-v1", archiveName))
+	fixture.Unchanged(t, dir, before)
+}
+
+// replacedSource takes another identity when its rows are read.
+type replacedSource struct{ *fakeSource }
+
+func (s replacedSource) Audit(
+	ctx context.Context, from *authority.Bookmark, visit func(authority.Row) error,
+) (authority.Lineage, error) {
+	s.identity = "file:ffffffffffffffffffffffffffffffff"
+	return s.fakeSource.Audit(ctx, from, visit)
+}
+
+func TestWriteArchiveRefusesASourceThatIsReplacedMeanwhile(t *testing.T) {
+	source := replacedSource{tinySource(t)}
+	requireWriteRefused(t, source, refusal{reason: authority.ReasonRewritten, cursor: 4})
 }

@@ -107,3 +107,13 @@ func TestOrderOfTodosMattersToTheHeadButNotToConsumers(t *testing.T) {
 		Difference{Code: "order_differs", Field: "todos[0].todo_id"})
 	assertOutcome(t, report, CheckConsumers, Equal)
 }
+
+func TestTodoThatOnlyTheSecondArmHasIsFound(t *testing.T) {
+	a := history(authority.KindFile, rows)
+	dropFirstInHead("todos")(a)
+	a.computeLineage()
+
+	report := compare(t, Options{}, a, history(authority.KindSQLite, rows))
+
+	requireDifference(t, report, CheckHead, Difference{Code: "record_missing", TodoID: "todo_0001"})
+}

@@ -122,3 +122,11 @@ func TestCompareRefusesInvalidArms(t *testing.T) {
 		})
 	}
 }
+
+func TestArmThatEndsBeforeThroughFails(t *testing.T) {
+	a, b := history(authority.KindFile, 10), history(authority.KindSQLite, 9)
+
+	report := compare(t, Options{Through: 10}, a, b)
+
+	requireFailure(t, report, CheckHead, "arm_unreadable")
+}

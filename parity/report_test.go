@@ -25,3 +25,28 @@ func TestReportJSONOmitsTodoTextAndPaths(t *testing.T) {
 	assert.NotContains(t, string(text), "/a/path", "the JSON reveals a path")
 	assert.Contains(t, report.Readable, "SECRET", "the diff for the terminal omits the edit")
 }
+
+func TestReportJSONOmitsTheMessageOfAStoreError(t *testing.T) {
+	b := history(authority.KindSQLite, 9)
+	b.loadErr = b.refuse(authority.ClassFailed, authority.ReasonReadUnavailable)
+
+	report := compare(t, Options{}, history(authority.KindFile, 9), b)
+
+	text, err := json.Marshal(report)
+	require.NoError(t, err)
+	assert.Contains(t, string(text), string(authority.ReasonReadUnavailable), "the cause is missing")
+	assert.NotContains(t, string(text), "/a/path", "the JSON reveals a path")
+}
+
+func TestReportListsTwentyDifferencesAndCountsAll(t *testing.T) {
+	b := history(authority.KindSQLite, 30)
+	for cursor := 2; cursor <= 30; cursor++ {
+		b.edit(cursor, events, "mutation_event_v0", "mutation_event_v1")
+	}
+	b.computeLineage()
+
+	scans := compare(t, Options{}, history(authority.KindFile, 30), b).Check(CheckScans)
+
+	assert.Len(t, scans.Differences, 20, "wrong number of listed differences")
+	assert.EqualValues(t, 29, scans.Total, "wrong total")
+}
