@@ -12,9 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -246,4 +249,55 @@ func TestRunRefusesTheProductionServer(t *testing.T) {
 	_, err := s.run(t.Context())
 
 	requireReason(t, err, "rehearsal_on_production")
+}
+
+func TestRunRefusesAnOutputFileInsideTheSource(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Output = filepath.Join(s.root, "result.json")
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "rehearsal_on_production")
+}
+
+func TestRunRefusesAFrozenGoal(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.executeToSQLite(cutover.CommandFreeze)
+
+	_, err := s.run(t.Context())
+
+	requireReason(t, err, "migration_frozen")
+}
+
+func TestRunRefusesADamagedSource(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	require.NoError(t, os.Truncate(s.config.Place.Journal(), 1000))
+
+	report, err := s.run(t.Context())
+
+	assert.ErrorIs(t, err, authority.ErrFailed)
+	assert.Nil(t, report, "a damaged source was rehearsed")
+}
+
+// acceptedProbe reports that a write got through the fence.
+type acceptedProbe struct{}
+
+func (acceptedProbe) Probe(context.Context) (manifest.Probe, error) {
+	return manifest.Probe{By: "model", Refused: false}, nil
+}
+
+func TestFenceThatLetsAWriteThroughStopsItsArm(t *testing.T) {
+	s := newTestSetup(t, authority.KindSQLite)
+	s.config.Flow = func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
+		flow, err := s.newFlow(place, r)
+		flow.Probes = func(authority.Kind) fence.Prober { return acceptedProbe{} }
+		return flow, err
+	}
+
+	report, err := s.run(t.Context())
+
+	require.NoError(t, err)
+	requireResult(t, report, evidence.Incomplete)
+	assert.Contains(t, report.Reasons, "phase cutover of arm sqlite failed", "the step is not named")
+	assertNotChecked(t, report, "arm sqlite from cutover on", "fence_does_not_hold")
 }

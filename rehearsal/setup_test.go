@@ -158,7 +158,7 @@ func (s *testSetup) onSQLite() {
 	s.source = authority.KindSQLite
 }
 
-// executeToSQLite previews and executes an import or a cutover of the source.
+// executeToSQLite previews and executes a command on the source, with SQLite as its target.
 func (s *testSetup) executeToSQLite(command string) cutover.Result {
 	s.Helper()
 	preview, err := s.flow().Run(s.Context(), cutover.Request{
@@ -266,4 +266,12 @@ func requireReason(t *testing.T, err error, want string) {
 	t.Helper()
 	require.Error(t, err, "no refusal, want %s", want)
 	require.Equal(t, want, hold.AsRefusal(err).Reason, "wrong reason code for %q", err)
+}
+
+// writeTempFile writes a file in a new folder, and returns its path.
+func writeTempFile(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
 }

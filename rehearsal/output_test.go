@@ -1,0 +1,31 @@
+package rehearsal_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+)
+
+func TestVacantAcceptsOnlyANewFileInAnExistingFolder(t *testing.T) {
+	dir, file := t.TempDir(), writeTempFile(t, "an earlier result")
+
+	assert.NoError(t, rehearsal.Vacant(filepath.Join(dir, "result.json")), "a new file was refused")
+	requireReason(t, rehearsal.Vacant(file), "place_taken")
+	requireReason(t, rehearsal.Vacant(filepath.Join(dir, "missing", "result.json")), "folder_missing")
+	requireReason(t, rehearsal.Vacant(filepath.Join(file, "result.json")), "folder_missing")
+}
+
+func TestSaveNeverOverwrites(t *testing.T) {
+	path := writeTempFile(t, "an earlier result")
+	before := fixture.TreeHash(t, filepath.Dir(path))
+
+	err := rehearsal.Save(&evidence.Rehearsal{}, path)
+
+	requireReason(t, err, "place_taken")
+	fixture.Unchanged(t, filepath.Dir(path), before)
+}

@@ -1,0 +1,58 @@
+package rehearsal_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
+	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/store"
+)
+
+var independentReaders = rehearsal.Readers{Stores: store.Opener{}, History: store.Opener{}.Witness}
+
+func (s *testSetup) journalRef() side.Ref {
+	return (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessUntouched)
+}
+
+func TestWitnessAcceptsEqualStores(t *testing.T) {
+	left, right := newTestSetup(t), newTestSetup(t)
+
+	testimony, err := independentReaders.Compare(t.Context(), left.journalRef(), right.journalRef())
+
+	require.NoError(t, err)
+	assert.NoError(t, testimony.Refusal())
+	assert.NotEmpty(t, testimony.Verdicts, "nothing was compared")
+	assert.NotEmpty(t, testimony.Planted, "the witness did not test itself")
+}
+
+func TestWitnessFindsAnExtraCommit(t *testing.T) {
+	left, right := newTestSetup(t), newTestSetup(t)
+	right.commit("agents-1")
+
+	testimony, err := independentReaders.Compare(t.Context(), left.journalRef(), right.journalRef())
+
+	require.NoError(t, err)
+	requireReason(t, testimony.Refusal(), "parity_differs")
+}
+
+func TestWitnessRefusesADamagedStore(t *testing.T) {
+	left, right := newTestSetup(t), newTestSetup(t)
+	require.NoError(t, os.Truncate(left.config.Place.Journal(), 1000))
+
+	_, err := independentReaders.Compare(t.Context(), left.journalRef(), right.journalRef())
+
+	requireReason(t, err, "witness_defect")
+}
+
+func TestWitnessThatMissesAPlantedDifferenceProvesNothing(t *testing.T) {
+	missed := evidence.Planted{Name: "dropped_transaction", Arm: "file", Found: false}
+	testimony := rehearsal.Testimony{Planted: []evidence.Planted{missed}}
+
+	requireReason(t, testimony.Refusal(), "witness_unproved")
+}
