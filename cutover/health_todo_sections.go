@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -37,7 +38,7 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		h.warn(hold.AsRefusal(err).Reason, "the state file could not be checked for edits: "+hold.AsRefusal(err).Sentence)
 	}
 	found, err := legacy.CheckDisplay(state, shown)
-	if x.checkStateFileSyntax(ctx, state, found, err) {
+	if x.checkStateFileSyntax(ctx, state, head, found, err) {
 		return
 	}
 	_, copies := legacy.RemoveCopies(state, head.Projection)
@@ -57,6 +58,8 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		x.warnOfStateFile(validationMissing, cannotUpdate+"a validation command is only in the Markdown files that the migration saved", "")
 	case rendered.rebuilt:
 		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
+	case found.Edited != 0 && !hasStrayWork && isOnlyFormatted(state, shown):
+		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
 	case found.Edited != 0 && !hasStrayWork:
 		x.warnOfStateFile("state_file_edited", "the Todos in the state file were edited near line "+strconv.Itoa(found.Edited)+", and LoopX's next write erases the edit",
 			"repeat the edit with `loopx todo`, if you want to keep it")
@@ -64,6 +67,12 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
 			". `loopx-migrate project --confirm` updates the file")
 	}
+}
+
+// isOnlyFormatted reports whether a formatter made all the changes to a state file that showed a commit.
+func isOnlyFormatted(state []byte, shown authority.Head) bool {
+	found, err := legacy.CheckDisplay(legacy.UndoFormatting(state, shown.Projection), shown)
+	return err == nil && found.Edited == 0
 }
 
 // loadShownCommit returns the commit that the state file would show if nobody had edited it. It is zero if that is
@@ -100,18 +109,21 @@ func loadCommit(ctx context.Context, g *side.Goal, seen Seen, head authority.Hea
 
 // checkStateFileSyntax reports a file that LoopX 2.1.1 cannot parse, and returns whether it did. Our parser speaks
 // only for tested releases: another one may have written what it does not know.
-func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, found legacy.DisplayCheck, broken error) (reported bool) {
+func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, head authority.Head, found legacy.DisplayCheck, broken error) (reported bool) {
 	if broken == nil && found.Foreign == 0 {
 		return false
 	}
 	release := x.findLoopXRelease(ctx)
 	untested := release != "" && !release.Known()
-	_, unparsed := legacy.Parse(state).Read(legacy.Later)
+	unformatted := legacy.UndoFormatting(state, head.Projection)
+	_, unparsed := legacy.Parse(unformatted).Read(legacy.Later)
 	var why string
 	code, need := legacy.CodeStateUnreadable, "correct that in the state file"
 	switch conflict := findMergeConflict(state); {
 	case conflict != nil:
 		code, why, need = legacy.CodeStateConflict, hold.AsRefusal(conflict).Sentence, "take either side of the conflict"
+	case unparsed == nil && !bytes.Equal(unformatted, state):
+		why, need = "a formatter has changed its Todo sections", ""
 	case broken == nil && untested, unparsed == nil && release == "":
 		return false
 	case unparsed == nil:
@@ -128,7 +140,7 @@ func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, fou
 	default:
 		x.warnOfStateFile(code, cannotUpdate+why, need)
 	}
-	if broken != nil {
+	if broken != nil && unparsed != nil {
 		x.Health.warn(code, "until it can be parsed, the state file may hold unnoticed work that the store lacks")
 	}
 	return true
@@ -148,8 +160,12 @@ func (x examination) reportRenderError(err error) {
 	case malformed:
 		x.warnOfStateFile(r.Reason, "the state file differs from the store, and loopx-migrate cannot update it: "+syntax.Error(), "move that line out of the section")
 	case slices.Contains([]string{"file_too_large", hold.StateOutside, "two_state_files", "no_permission"}, r.Reason): // these stop only the project command, not LoopX
-	case r.Kind == hold.KindRefused:
-		stale("repair the state file, or restore it from version control")
+	case r.Reason == legacy.CodeSectionRepeated:
+		stale("move any prose out of the second section, and delete that section")
+	case r.Reason == "section_missing":
+		stale("rename the heading above the Todos to `## " + legacy.HeadingAgent + "`")
+	case r.Kind == hold.KindRefused: // the cause is in the store, so no edit of the file helps
+		stale("follow the advice of `loopx-migrate explain " + r.Reason + "`")
 	default:
 		h.warn(r.Reason, "the state file could not be compared with the store: "+r.Sentence)
 	}

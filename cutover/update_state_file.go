@@ -40,6 +40,8 @@ type rendering struct {
 	// rebuilt is set if the Todo sections had to be added, because the file was missing, empty or
 	// truncated.
 	rebuilt bool
+	// formatted is set if a formatter has changed the Todo sections.
+	formatted bool
 	// copies are the rows outside the sections that are removed.
 	copies []legacy.Copy
 	// recovered are validation commands from the saved originals, which are installed first.
@@ -190,8 +192,10 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 	if err := findMergeConflict(d.before.State); err != nil {
 		return err
 	}
+	state := legacy.UndoFormatting(d.before.State, d.head.Projection)
+	d.formatted = !bytes.Equal(state, d.before.State)
 	var base []byte
-	base, d.copies = legacy.RemoveCopies(d.before.State, d.head.Projection)
+	base, d.copies = legacy.RemoveCopies(state, d.head.Projection)
 	known := d.before.Declarations()
 	for _, c := range d.copies { // a copy may be all that has its validation command
 		known = append(known, c.Validation())
@@ -200,7 +204,7 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 		return legacy.Display(base, d.head.Projection, d.head.Revision, known)
 	}
 	// The file is first rendered with its copies, so that errors and vanished rows have the lines that the user sees.
-	d.after, err = show(d.before.State)
+	d.after, err = show(state)
 	missing, is := errors.AsType[*legacy.RenderError](err)
 	switch {
 	case is && missing.Reason == "section_missing" && !hasActiveRows(base):
@@ -210,8 +214,9 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 	case err == nil && len(d.copies) > 0:
 		vanished := d.after.Vanished
 		d.after, err = show(base)
-		d.after.Vanished, d.after.Changed = vanished, true
+		d.after.Vanished = vanished
 	}
+	d.after.Changed = err == nil && !bytes.Equal(d.after.State, d.before.State)
 	if err != nil || !d.after.Changed {
 		return classifyRenderError(err)
 	}
@@ -322,7 +327,7 @@ func classifyRenderError(err error) error {
 	case errors.As(err, &render) && render.Reason == validationMissing:
 		return hold.Refuse(hold.KindRefused, render.Reason, "this host lacks the validation command of %s", render.TodoID)
 	case errors.As(err, &render):
-		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: "the store's Todos cannot be written to this state file", Err: err}
+		return &hold.Refusal{Kind: hold.KindRefused, Reason: render.Reason, Sentence: cmp.Or(render.TodoID, "the store's Todos") + " cannot be written to this state file", Err: err}
 	case errors.As(err, &syntax):
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: legacy.CodeStateUnreadable, Sentence: "the state file cannot be read", Err: err}
 	}
@@ -345,6 +350,9 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 		Limits: map[string]string{"state_file": authority.DigestOf(d.before.State).String(), "shown": authority.DigestOf(d.after.State).String(),
 			lostContentKey: d.digestContentToBeLost()}}
 	p.Effects = []string{"render the Todo sections of the state file at cursor " + d.head.Cursor.String() + "; the sections are " + classifyStateFile(d)}
+	if d.formatted {
+		p.Effects = append(p.Effects, "undo a formatter's changes to the sections; exclude the file from that formatter")
+	}
 	if d.rebuilt && len(d.copies) == 0 {
 		p.Effects = append(p.Effects, "add the Todo sections, which the file lacks; the store has no prose, so restore lost prose from version control")
 	}
@@ -357,7 +365,7 @@ func planStateFileUpdate(f *Flow, r Request, d rendering) Plan {
 	stays := "every byte outside the sections stays"
 	if len(d.copies) > 0 {
 		planRemovalOfCopies(&p, d.copies)
-		stays = "all prose stays"
+		stays = "every other line outside the sections stays, so a heading may be left without rows"
 	}
 	p.Effects = append(p.Effects, "keep the state file as it is now in "+f.Place.Rel(d.backupPath))
 	p.Effects = append(p.Effects, stays+"; the store is not touched")
@@ -378,6 +386,8 @@ func describeTodoDroppedFromStateFile(row *legacy.Row) string {
 func classifyStateFile(d rendering) string {
 	marks, err := legacy.Watermarks(d.before.State)
 	switch {
+	case d.formatted && d.after.Changed:
+		return "edited by hand"
 	case err != nil || len(marks) == 0:
 		return "missing"
 	case !d.after.Changed:

@@ -63,8 +63,9 @@ func (d *Document) findEditSinceImport(imported map[Role][]canonical.Map) (line 
 	for _, s := range listing.sections {
 		stored := indexTodos(imported[s.role])
 		rows := slices.DeleteFunc(slices.Clone(listing.Rows), func(r *Row) bool {
-			return listing.sections[r.section].role != s.role || r.Archived && stored.byID[r.TodoID] == nil
+			return listing.sections[r.section].role != s.role || r.Archived && stored.byID[r.TodoID] == nil || r.idReused
 		})
+		rows = d.rowsWithoutTypedLines(rows, stored)
 		if i := slices.IndexFunc(rows, func(r *Row) bool { return d.isTicked(r) != (r.Status == "done") }); i >= 0 {
 			return rows[i].Line, nil
 		}

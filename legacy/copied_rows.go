@@ -2,6 +2,7 @@ package legacy
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -17,8 +18,8 @@ type Copy struct {
 	Differences []string
 }
 
-// RemoveCopies returns a state file without the copies of a head's Todos, and those copies. Prose, and rows whose
-// id the head lacks, are unchanged. So is a file with broken markers.
+// RemoveCopies returns a state file without the copies of a head's Todos, and those copies. Prose, indented lines
+// that the stored text lacks, and rows whose id the head lacks are unchanged. So is a file with broken markers.
 func RemoveCopies(state []byte, head authority.Canonical) (rest []byte, copies []Copy) {
 	d := Parse(state)
 	rows := d.findUnrenderedRows()
@@ -28,7 +29,8 @@ func RemoveCopies(state []byte, head authority.Canonical) (rest []byte, copies [
 	stored := indexTodos(todosOf(head))
 	var removed []*Row
 	for _, row := range rows {
-		if todo := stored.find(row); todo != nil {
+		if todo := stored.findDespiteTypedLines(d, row); todo != nil {
+			row = d.withoutTypedLines(row, todo.Text("text"), nil)
 			row.TodoID = todo.Text("todo_id")
 			copies = append(copies, Copy{row, d.describeDifferences(row, todo)})
 			removed = append(removed, row)
@@ -86,8 +88,8 @@ func (d *Document) restoreCopies(state []byte) []byte {
 	if err != nil {
 		return state
 	}
-	imported := lineSetOf(listing.importableRows())
-	copies = slices.DeleteFunc(copies, func(row *Row) bool { return !imported[row.Line-1] })
+	removed := lineSetOf(listing.rowsOfImportableTodos())
+	copies = slices.DeleteFunc(copies, func(row *Row) bool { return !removed[row.Line-1] })
 	originals := map[string][]byte{}
 	for _, s := range listing.sections {
 		originals[string(d.textWithoutRows(s, copies))] = d.textWithoutRows(s, nil)
@@ -135,6 +137,24 @@ func (x todoIndex) find(row *Row) canonical.Map {
 			if imported && todo.Text("todo_id") == deriveTodoID(Role(todo.Text("role")), todo.Text("source_section"), int(index), text) {
 				return todo
 			}
+		}
+	}
+	return nil
+}
+
+// findDespiteTypedLines is find, and also finds a row without an id whose text has grown by indented lines.
+func (x todoIndex) findDespiteTypedLines(d *Document, row *Row) canonical.Map {
+	if todo := x.find(row); todo != nil || row.Fields["todo_id"] != nil {
+		return todo
+	}
+	shorter := *row
+	for _, p := range slices.Backward(row.parts) {
+		if p.kind != kindContinuation {
+			continue
+		}
+		shorter.Text = strings.TrimSuffix(shorter.Text, " "+collapseSpaces(d.lineText(p.line)))
+		if x.byText[shorter.Text] != nil {
+			return x.find(&shorter)
 		}
 	}
 	return nil

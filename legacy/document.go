@@ -2,6 +2,7 @@ package legacy
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -41,6 +42,18 @@ func Parse(src []byte) *Document {
 
 func (d *Document) lineText(i int) string { return string(d.src[d.lines[i].start:d.lines[i].end]) }
 
+// withLines returns the file with other texts in some lines. Line endings stay.
+func (d *Document) withLines(texts map[int]string) []byte {
+	out, at := make([]byte, 0, len(d.src)), 0
+	for i, l := range d.lines {
+		if text, changed := texts[i]; changed {
+			out = append(append(out, d.src[at:l.start]...), text...)
+			at = l.end
+		}
+	}
+	return append(out, d.src[at:]...)
+}
+
 // isVisible reports whether the given grammar looks for Todos in line i.
 func (d *Document) isVisible(reading Reading, i int) bool {
 	return reading == Release051 || d.kinds[i] == kindProse
@@ -57,7 +70,8 @@ func (d *Document) newline() string {
 // checkReadable refuses text that is not UTF-8 and, in the Later grammar, unterminated front matter.
 func (d *Document) checkReadable(reading Reading) error {
 	if !utf8.Valid(d.src) {
-		return &SyntaxError{Reason: "not_utf8"}
+		first := slices.IndexFunc(d.lines, func(l line) bool { return !utf8.Valid(d.src[l.start:l.next]) })
+		return &SyntaxError{Reason: "not_utf8", Line: first + 1}
 	}
 	if reading == Later && d.frontErr != nil {
 		return d.frontErr

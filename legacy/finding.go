@@ -47,10 +47,10 @@ const (
 	CodeModeInvalid        = "invalid_handoff_mode"      // LoopX refuses the value
 	CodeModeDiffers        = "handoff_mode_ambiguous"    // the two grammars read different modes
 	CodeCarriageReturns    = "crlf_line_ends"            // 0.5.1 rewrites the file to LF
-	CodeTodoIDTwice        = "todo_id_twice"             //
+	CodeTodoIDTwice        = "todo_id_twice"             // acceptable for an archived row, as CodeArchivedRole is
 	CodeTodoIDMissing      = "todo_id_missing"           // an active Todo has only a derived id
 	CodeArchivedIdentity   = "archived_without_identity" // the row is not imported
-	CodeArchivedRole       = "archived_without_role"     // the row is not imported
+	CodeArchivedRole       = "archived_without_role"     // the row is not imported; Value names the Todos that wait for it
 	CodeArchivedDecision   = "archived_decision_without_role"
 	CodeRoleContradicts    = "role_contradicts_section"
 	CodeTextEmpty          = "todo_text_empty"

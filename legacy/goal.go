@@ -44,7 +44,7 @@ func (g *Goal) claimants() map[string]string {
 		return claimants
 	}
 	for _, row := range g.Listing.Rows {
-		if claimant := row.Fields.Text("claimed_by"); claimant != "" {
+		if claimant := row.Fields.Text("claimed_by"); claimant != "" && !row.Archived {
 			claimants[row.TodoID] = claimant
 		}
 	}
@@ -103,7 +103,7 @@ func (g *Goal) Holds() []Finding {
 type Counts struct {
 	Active   map[Role]map[string]int // by role and status
 	Archived map[string]int          // by status
-	Outside  int                     // rows that are not imported: archived without id or role, or outside the sections
+	Outside  int                     // rows that are not imported: archived without a role or an id of their own, or outside the sections
 	Leases   map[string]int          // by status
 }
 
@@ -130,10 +130,10 @@ func (g *Goal) Counts() Counts {
 	return c
 }
 
-// isImportable reports whether a row can be in a head. An archived row may lack the required id or role.
+// isImportable reports whether a row can be in a head. An archived row may lack a role, or an id of its own.
 func (r *Row) isImportable() bool {
 	_, known := r.RoleKnown()
-	return known && r.TodoID != ""
+	return known && r.TodoID != "" && !r.idReused
 }
 
 // HoldError is returned when blocking findings prevent a conversion between Markdown files and a head.
@@ -155,8 +155,8 @@ func (e *HoldError) Error() string {
 	return text
 }
 
-// Projection returns the head that a store imports. It has every active Todo, every archived one with an
-// id and a role, and the leases of the active Todos. Each list is sorted by id, in code point order.
+// Projection returns the head that a store imports. It has every active Todo, every archived one with its
+// own id and a role, and the leases of the active Todos. Each list is sorted by id, in code point order.
 // Records follow [head.LegacyContract], and leases are unchanged.
 //
 // A blocking finding gives a *HoldError, unless it is an active lease or a merge conflict. Those, and the

@@ -127,7 +127,7 @@ func TestInspectOfFixtures(t *testing.T) {
 		t.Errorf("%v, outside %d", got, len(complex.Outside()))
 	}
 	recreate := fixtureGoal(t, "recreate", "demo-recreate")
-	expect(t, findingsWithCodes(recreate, CodeTodoIDTwice), "todo_id_twice todo_6463dd6e56dc:19", "todo_id_twice todo_6463dd6e56dc:34")
+	expect(t, findingsWithCodes(recreate, CodeTodoIDTwice), "todo_id_twice todo_6463dd6e56dc:34")
 }
 
 // TestHostileFiles: what a crash or an editor leaves is named, and never read as little.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"unicode/utf8"
 
@@ -123,46 +122,6 @@ func (g *Goal) inspectEncodingAndHandoffMode() {
 	}
 }
 
-// inspectTodoIDs checks that ids are present and unique, that archived rows have a role, and that
-// awaited Todos exist.
-func (g *Goal) inspectTodoIDs() {
-	places := map[string][]string{}
-	regions := sync.OnceValues(g.Document.findRegions)
-	describeFate := func(row *Row) string {
-		if replaced, err := regions(); err == nil && !(&Listing{sections: replaced}).hasLine(row.Line-1) {
-			return "stays in the state file as text"
-		}
-		return "LoopX's next write erases it from the state file; only the saved copy keeps it"
-	}
-	for _, row := range g.Listing.Rows {
-		if len(places[row.TodoID]) < 10 { // limit the list, because each duplicate's finding repeats it
-			places[row.TodoID] = append(places[row.TodoID], decimal(row.Line))
-		}
-	}
-	for _, row := range g.Listing.Rows {
-		if awaited, is := strings.CutPrefix(row.Fields.Text("resume_when"), "todo_done:"); is && len(places[awaited]) == 0 {
-			g.addFinding(Finding{Code: CodeResumeUnknown, TodoID: row.TodoID, Line: row.Line, Detail: "it waits for a Todo that does not exist, and would wait forever"})
-		}
-		f := Finding{TodoID: row.TodoID, Line: row.Line}
-		_, known := row.RoleKnown()
-		switch {
-		case row.TodoID != "" && len(places[row.TodoID]) > 1:
-			f.Code, f.Weight, f.Detail = CodeTodoIDTwice, Blocking, "one id stands in lines "+strings.Join(places[row.TodoID], " and ")+": remove all but one of these Todos, or give them other ids"
-		case row.Derived:
-			f.Code, f.Detail = CodeTodoIDMissing, "this Todo has no written id, and keeps the one that LoopX derives from its place and text"
-		case row.TodoID == "":
-			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and "+describeFate(row)
-		case !known && row.Fields["decision_outcome"] != nil:
-			f.Code, f.Weight, f.Detail = CodeArchivedDecision, Acceptable, "this decision would not be copied, and what it revokes would be valid again; add role= to the line"
-		case !known:
-			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and "+describeFate(row)+"; add role= to the line"
-		default:
-			continue
-		}
-		g.addFinding(f)
-	}
-}
-
 // inspectRow checks the text and metadata of one Todo.
 func (g *Goal) inspectRow(row *Row) {
 	add := func(code string, weight Weight, detail string) {
@@ -255,7 +214,7 @@ func (g *Goal) inspectSections() {
 				continue // a marker or watermark of a displayed section
 			}
 			if _, is := metadataBody(line); is && d.isVisible(Later, i) && !isIndented(line) {
-				g.addFinding(Finding{Code: CodeMetadataUnindented, Weight: Acceptable, Line: i + 1, Detail: "LoopX does not read metadata at the start of a line"})
+				g.addFinding(Finding{Code: CodeMetadataUnindented, Weight: Acceptable, Line: i + 1, Detail: "LoopX does not read metadata at the start of a line, where Prettier puts it; indent it by two spaces"})
 			}
 		}
 	}

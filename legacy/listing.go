@@ -38,6 +38,7 @@ type Row struct {
 	parts              []rowLine
 	section            int  // index into Listing.sections
 	roleFromID         Role // for an archived row, the role from which its id was derived
+	idReused           bool // the row is archived, and another one has its id now
 	metadataReadAsText []int
 
 	continued  []string // continuation lines that are not yet joined to Text
@@ -73,6 +74,7 @@ func (d *Document) Read(reading Reading) (*Listing, error) {
 		}
 	}
 	l.inferRolesFromIDs(firstHeading)
+	l.markReusedIDs()
 	return l, nil
 }
 

@@ -5,8 +5,8 @@ import "github.com/loopx-project/loopx-migrate/authority"
 // Undisplayed removes the displayed sections from the state file shown. Each section that LoopX or
 // Display rendered gets back its text from before, the file as it was when it was first displayed.
 // The rows that RemoveCopies took return to their places, unless the prose of their section was edited.
-// Everything else is unchanged. It returns shown as it is if that has no displayed section, or if the
-// sections of the two files cannot be matched.
+// A comment keeps indented prose from becoming the text of the Todo above it. Everything else is unchanged.
+// It returns shown as it is if the sections of the two files cannot be matched.
 func Undisplayed(before, shown []byte) []byte {
 	old, now := Parse(before), Parse(shown)
 	was, errWas := old.findRegions()
@@ -30,7 +30,8 @@ func Undisplayed(before, shown []byte) []byte {
 			at = s.end
 		}
 	}
-	return old.restoreCopies(append(out, now.src[at:]...))
+	out = old.restoreCopies(append(out, now.src[at:]...))
+	return old.separateTypedLines(out, now.linesOutside(is))
 }
 
 // Unmarked returns a state file without the generated comments of its displayed sections. Otherwise

@@ -37,7 +37,8 @@ const (
 // Return builds the Markdown files for a rollback, from a head and the files saved at the freeze. An
 // unchanged Todo keeps its bytes, a changed one gets new Todo and metadata lines, and a new one goes to
 // the end of its section. Rows that were never imported, prose, code fences and comments keep their
-// bytes. Metadata tokens that LoopX does not know stay on their line. Display markers are removed, since
+// bytes, except that only the newest of several archived rows with one id stays.
+// Metadata tokens that LoopX does not know stay on their line. Display markers are removed, since
 // the file no longer displays a store. known lists this host's validation commands, in addition to those
 // in kept. Lease expiry is checked against now.
 //

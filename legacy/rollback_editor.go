@@ -43,12 +43,31 @@ func (e *editor) planEdits() error {
 			e.out.Rewritten = append(e.out.Rewritten, id)
 		}
 	}
+	e.deleteArchivedDuplicates()
 	for _, role := range []Role{RoleUser, RoleAgent, RoleArchive} {
 		if len(e.newLines[role]) > 0 {
 			e.appendToSection(role, e.newLines[role])
 		}
 	}
 	return nil
+}
+
+// deleteArchivedDuplicates leaves a recurring Todo only its newest archived row, because LoopX lists no Todos while
+// two archived rows have one id. The saved original keeps the others.
+func (e *editor) deleteArchivedDuplicates() {
+	inArchive := map[string]bool{}
+	for _, m := range e.records {
+		inArchive[m.Text("todo_id")] = sectionRole(m) == RoleArchive
+	}
+	for _, row := range slices.Backward(e.listing.Rows) {
+		if !row.idReused {
+			continue
+		}
+		if inArchive[row.TodoID] {
+			e.deleteRow(row)
+		}
+		inArchive[row.TodoID] = true
+	}
 }
 
 // sectionRole returns the role of the section that a record belongs in.

@@ -85,7 +85,7 @@ type proseLine struct{ text, end string }
 func (d *Document) proseLines() []proseLine {
 	var machine map[int]bool
 	if listing, err := d.Read(Later); err == nil {
-		machine = lineSetOf(listing.importableRows())
+		machine = lineSetOf(listing.rowsOfImportableTodos())
 	}
 	var lines []proseLine
 	for i, l := range d.lines {

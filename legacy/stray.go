@@ -25,27 +25,27 @@ var workFields = []string{"status", "text", "claimed_by", "evidence", "note", "r
 
 // StrayWork finds the changes that are in the files but in none of the heads. Pass the newest head and
 // those that the files were imported as or rendered from, so that an outdated display does not count as
-// stray work.
+// stray work. Neither do a formatter's changes, or indented prose below the Todos.
 func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stray) {
-	todos, texts, leases := map[string][]canonical.Map{}, map[string]bool{}, map[[3]string]bool{}
+	todos, leases := map[string][]canonical.Map{}, map[[3]string]bool{}
+	var versions []todoIndex
 	for _, projection := range heads {
-		h := head.Of(projection)
-		for _, todo := range h.Todos {
-			m := canonical.MapOf(todo.Text)
-			todos[todo.TodoID], texts[collapseSpaces(m.Text("text"))] = append(todos[todo.TodoID], m), true
+		records := todosOf(projection)
+		versions = append(versions, indexTodos(records))
+		for _, todo := range records {
+			id := todo.Text("todo_id")
+			todos[id] = append(todos[id], todo)
 		}
-		for _, lease := range h.Leases {
+		for _, lease := range head.Of(projection).Leases {
 			leases[Lease{TodoID: lease.TodoID, Record: lease.Text}.acquisitionKey()] = true
 		}
 	}
+	if s = Parse(files.State).findStrayRows(todos, versions); !s.None() { // most files need no second reading
+		s = Parse(UndoFormatting(files.State, heads...)).findStrayRows(todos, versions)
+	}
 	stray := map[string]bool{}
-	for _, row := range Parse(files.State).todoRowsOfAnyRelease() {
-		switch stored := todos[row.TodoID]; {
-		case stored == nil && !row.Archived && (!row.Derived || !texts[row.Text]):
-			s.Added, stray[row.TodoID] = append(s.Added, row.TodoID), true
-		case stored != nil && row.differsFrom(stored):
-			s.Changed, stray[row.TodoID] = append(s.Changed, row.TodoID), true
-		}
+	for _, id := range slices.Concat(s.Added, s.Changed) {
+		stray[id] = true
 	}
 	written, _ := parseLeases(files.Goal, files.Leases)
 	for _, lease := range written {
@@ -54,6 +54,39 @@ func StrayWork(files Files, now time.Time, heads ...authority.Canonical) (s Stra
 		isForActiveTodo := len(stored) > 0 && stored[0].Text("archive_state") != "archive" // other leases are not imported
 		if !leases[lease.acquisitionKey()] && (stray[lease.TodoID] || isForActiveTodo && lease.Status() == "active" && ends.After(now)) {
 			s.Leased = append(s.Leased, lease.TodoID)
+		}
+	}
+	return s
+}
+
+// findStrayRows returns the added and changed rows. versions has the Todos of each head, and todos all of them by id.
+func (d *Document) findStrayRows(todos map[string][]canonical.Map, versions []todoIndex) (s Stray) {
+	texts := map[string]bool{}
+	for _, version := range versions {
+		for text := range version.byText {
+			texts[collapseSpaces(text)] = true
+		}
+	}
+	isStored := func(row *Row) bool {
+		if stored := todos[row.TodoID]; stored != nil {
+			return row.idReused || !row.differsFrom(stored)
+		}
+		return row.Archived || row.Derived && texts[row.Text]
+	}
+	rows := slices.DeleteFunc(d.todoRowsOfAnyRelease(), isStored)
+	hasOnlyTypedLines := map[int]bool{}
+	for _, version := range versions {
+		for _, row := range d.rowsWithoutTypedLines(rows, version) {
+			hasOnlyTypedLines[row.Line] = hasOnlyTypedLines[row.Line] || isStored(row)
+		}
+	}
+	for _, row := range rows {
+		switch {
+		case hasOnlyTypedLines[row.Line]:
+		case todos[row.TodoID] == nil:
+			s.Added = append(s.Added, row.TodoID)
+		default:
+			s.Changed = append(s.Changed, row.TodoID)
 		}
 	}
 	return s

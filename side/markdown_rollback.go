@@ -80,13 +80,21 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 	if !bytes.Equal(r.result.State, r.live.State) {
 		r.holds = append(r.holds, Irreplaceable(s.g)...)
 	}
-	if strays := legacy.Strays(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
+	if strays := findTodosAddedToStateFile(r.live.State, r.result.State, head); len(strays) > 0 && !slices.ContainsFunc(r.holds, holdCoversEditedStateFile) {
 		r.holds = append(r.holds, hold.Hold{Code: stateFileEdited, Record: "state_file", Acceptable: true,
 			Detail: fmt.Sprintf("%d Todo(s) in the state file are not in the store (first at line %d); "+
 				"if accepted, they are left out, and the current file is saved in the migration folder", len(strays), strays[0])})
 	}
 	r.result.Mode = canonical.Text(canonical.Member(head, "handoff_mode")) // files and store are compared in the head's mode
 	return r, nil
+}
+
+// findTodosAddedToStateFile returns the lines of the Todos that only the live state file has.
+func findTodosAddedToStateFile(live, result []byte, head authority.Canonical) []int {
+	if legacy.Strays(live, result, head) == nil {
+		return nil
+	}
+	return legacy.Strays(legacy.UndoFormatting(live, head), result, head)
 }
 
 const stateFileEdited = "state_file_edited"
@@ -107,7 +115,7 @@ func (s markdownStore) chooseStateFileToRenderInto(kept, live legacy.Files, head
 	if string(live.State) == string(kept.State) {
 		return live.State, live.StateMissing, nil
 	}
-	shown := live.State
+	shown := legacy.UndoFormatting(live.State, head)
 	live.State = legacy.Undisplayed(kept.State, shown)
 	live.Mode = kept.Mode
 	if legacy.KeepsOutside(kept.State, live.State) {

@@ -24,7 +24,6 @@ import (
 // mended are the Goals that must not pass as they are: what is said against them, and what a person then
 // does. In each of them LoopX itself would lose a Todo.
 var mended = map[string]struct{ hold, from, to string }{
-	"recreate": {"todo_id_twice", "todo_id=todo_6463dd6e56dc status=done", "todo_id=todo_first_time status=done"},
 	"edited-dup": {"todo_id_twice", "- [ ] DUP same explicit id as the importer\n  <!-- loopx:todo todo_id=todo_f8aa14168fa8 status=blocked -->\n" +
 		"- [ ] DUP same id in another case\n  <!-- loopx:todo todo_id=todo_F5D18422761B status=open -->\n", ""},
 	"fencetrap": {"todo_hidden", "- [ ] EXAMPLE-B a checkbox in a narrative section (no todo heading)\n", "## Agent Todo\n\n"},
