@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/registry"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // planted is in everything that a host must not install.
@@ -117,7 +118,7 @@ func FuzzProse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, row := range todoRows(merged) {
+		for _, row := range todoRows(merged, legacy.Later) {
 			if row.Text != "[P1] Work on laptop" || row.Validation().Command != "check laptop" {
 				t.Errorf("the state file has the Todo %q with %+v:\n%s", row.Text, row.Validation(), merged)
 			}

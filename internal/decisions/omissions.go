@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -66,7 +68,7 @@ func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 	}
 	kept, droppedByHost, err := separateSharedLines(kept, false)
 	if err == nil {
-		err = checkProseInstallable(joinLines(kept), joinLines(all))
+		err = checkProseInstallable(kept)
 	}
 	if err != nil {
 		return nil, err
@@ -94,44 +96,46 @@ func findOmittedLines(state string) (ranges []OmittedLines, err error) {
 	return ranges, nil
 }
 
-// checkProseInstallable fails if a joined host, which has the Todos of the owner's state file, would refuse the prose.
-func checkProseInstallable(prose, state string) error {
-	owners, err := splitStateFile(prose)
+// checkProseInstallable fails if a joined host would refuse the prose, and names the line that causes it.
+func checkProseInstallable(lines []proseLine) error {
+	prose := joinLines(lines)
+	blocks, err := legacy.Parse([]byte(prose)).Blocks()
 	if err != nil {
 		return fmt.Errorf("the state file is malformed without the lines that are withheld: %w", err)
 	}
-	hosts := modelHostStateFile(findStoredRows(state))
-	local, _ := splitStateFile(hosts) // the model is well-formed
-	_, err = withProse(hosts, owners, local, []pieceKind{ownersText})
-	return err
-}
-
-// findStoredRows returns the rows that the store presumably has: those with an id, and those in a Todo section.
-func findStoredRows(state string) []*legacy.Row {
-	pieces, _ := splitStateFile(state) // separateSharedLines has already parsed it
-	sections := slices.DeleteFunc(pieces, func(p piece) bool { return p.kind != todoSection })
-	withID := slices.DeleteFunc(todoRows(state), func(row *legacy.Row) bool { return row.Derived || row.TodoID == "" })
-	return append(withID, todoRows(joinPieces(sections))...)
-}
-
-// modelHostStateFile returns the sections of a joined host, with one Todo in each where the owner has any. A host renders
-// them from the store, so they lack whatever the owner has typed between the rows.
-func modelHostStateFile(ownersRows []*legacy.Row) string {
-	rows := map[legacy.Role]string{}
-	for _, row := range ownersRows {
-		if row.Archived {
-			rows[legacy.RoleArchive] = "- [x] A Todo\n"
-		} else {
-			rows[row.Role] = "- [ ] A Todo\n"
+	if !isRefusedByHost(prose) {
+		return nil
+	}
+	for _, f := range legacy.Inspect(legacy.Files{State: []byte(prose)}, time.Time{}).Findings {
+		if f.Code == legacy.CodeOpenFence {
+			return fmt.Errorf("line %d of the state file begins an open code fence or comment", lines[f.Line-1].number)
 		}
+	}
+	starts := []int{0}
+	for i, block := range blocks {
+		starts = append(starts, starts[i]+len(block.Text))
+	}
+	refused := sort.Search(len(blocks)-1, func(i int) bool { return isRefusedByHost(prose[:starts[i+1]]) })
+	first := lines[strings.Count(prose[:starts[refused]], "\n")]
+	return fmt.Errorf("a host would read the text from line %d of the state file as part of another section; give it a `## ` heading of its own", first.number)
+}
+
+// isRefusedByHost tries the prose on a model of a joined host's state file.
+func isRefusedByHost(prose string) bool {
+	owners, err := splitStateFile(prose)
+	if err != nil {
+		return true
 	}
 	section := func(heading string, role legacy.Role) string {
 		marker := "<!-- loopx:todo-region-v0 role=" + string(role)
-		return "## " + heading + "\n" + marker + " begin -->\n" + rows[role] + marker + " end -->\n"
+		return "## " + heading + "\n" + marker + " begin -->\n" + marker + " end -->\n"
 	}
 	state := section(legacy.HeadingUser, legacy.RoleUser) + section(legacy.HeadingAgent, legacy.RoleAgent)
-	if rows[legacy.RoleArchive] != "" {
+	if slices.ContainsFunc(owners, piece{kind: todoSection, name: string(legacy.RoleArchive)}.hasSameKindAndName) {
 		state += section(legacy.HeadingArchive, legacy.RoleArchive)
 	}
-	return state + "## Next Action\n\n## Progress Ledger\n"
+	state += "## Next Action\n\n## Progress Ledger\n"
+	local, _ := splitStateFile(state) // the model is well-formed
+	_, err = withProse(state, owners, local, []pieceKind{ownersText})
+	return err != nil
 }

@@ -109,7 +109,7 @@ func TestEachLineOfProseArrivesOrIsNamed(t *testing.T) {
 }
 
 func TestTheOwnerIsToldWhyNoProseFollows(t *testing.T) {
-	for typed, want := range map[string]string{"<<<<<<< HEAD\n": "merge conflict in line 11", "```\n": "open code fence", "caf\xe9\n": "not_utf8",
+	for typed, want := range map[string]string{"<<<<<<< HEAD\n": "merge conflict in line 11", "```\n": "line 11 of the state file begins an open code fence", "caf\xe9\n": "line 11: the state file is not UTF-8",
 		strings.Repeat("x", maxProse): "larger than 1 MiB", "- Tests first.\n": ""} {
 		desk := newHost(t, "desk")
 		desk.editState("## Non-Goals\n", "## Non-Goals\n"+typed)
@@ -119,31 +119,41 @@ func TestTheOwnerIsToldWhyNoProseFollows(t *testing.T) {
 	}
 }
 
-// A host renders its own Todo sections, so an indented line can continue a Todo there although it does not in the owner's file.
-func TestTheOwnerIsToldOfProseThatOnlyAHostReadsAsATodo(t *testing.T) {
+func TestIndentedProseBelowTheTodosReachesAHost(t *testing.T) {
 	const (
 		begin    = "<!-- loopx:todo-region-v0 role=agent begin -->\n"
 		end      = "<!-- loopx:todo-region-v0 role=agent end -->\n"
 		usersEnd = "<!-- loopx:todo-region-v0 role=user end -->\n"
-		indented = "  - Tests first.\n"
+		indented = "  - Never deploy on Friday.\n"
 	)
-	for name, c := range map[string]struct {
-		edits   []string
-		refused bool
-	}{
-		"behind a comment":              {[]string{end, "<!--\n## Old\n-->\n" + end + indented}, true},
-		"above unmarked Todos":          {[]string{begin, indented, end, ""}, true},
-		"below a section with no Todos": {[]string{usersEnd, usersEnd + indented}, false},
-		"below a typed checklist":       {[]string{usersEnd, usersEnd + "Later:\n- [ ] An idea\n" + indented}, false},
+	for name, edits := range map[string][]string{
+		"in a nested list":              {end, end + "### Notes\n- Rules\n" + indented},
+		"behind a comment":              {end, "<!--\n## Old\n-->\n" + end + indented},
+		"above unmarked Todos":          {begin, indented, end, ""},
+		"below a section with no Todos": {usersEnd, usersEnd + indented},
+		"below a typed checklist":       {usersEnd, usersEnd + "Later:\n- [ ] An idea\n" + indented},
 	} {
 		desk, laptop := newTeam(t)
-		desk.write(desk.state, strings.NewReplacer(c.edits...).Replace(desk.read(desk.state)))
-		if err := laptop.Install(t.Context(), laptop.updateWith(desk.decisions())); (err != nil) != c.refused {
-			t.Errorf("%s: want the host to refuse the prose: %t, got %v", name, c.refused, err)
+		desk.write(desk.state, strings.NewReplacer(edits...).Replace(desk.read(desk.state)))
+		laptop.follow(desk)
+		if got := laptop.read(laptop.state); !strings.Contains(got, indented) {
+			t.Errorf("%s: the host lacks the line:\n%s", name, got)
 		}
-		if got := desk.omissions().Prose; strings.Contains(got, "indented lines") != c.refused {
-			t.Errorf("%s: want the owner to be warned: %t, got %q", name, c.refused, got)
+		if got := desk.omissions().Prose; got != "" {
+			t.Errorf("%s: the owner is warned that %s", name, got)
 		}
+	}
+}
+
+func TestTheOwnerIsToldTheLineBelowARepeatedHeading(t *testing.T) {
+	desk, laptop := newTeam(t)
+	state := desk.read(desk.state) + "## Next Action\n## Agent Todo\n"
+	desk.write(desk.state, state+"Tests first.\n## Rules\nNo neon.\n")
+	if laptop.Install(t.Context(), laptop.updateWith(desk.decisions())) == nil {
+		t.Fatal("the host took the prose")
+	}
+	if got, want := desk.omissions().Prose, fmt.Sprintf("from line %d ", strings.Count(state, "\n")+1); !strings.Contains(got, want) {
+		t.Errorf("want %q in %q", want, got)
 	}
 }
 

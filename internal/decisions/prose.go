@@ -207,7 +207,7 @@ func withoutTodos(lines []proseLine) (kept []proseLine, dropped []droppedLine) {
 			kept = append(kept, line)
 		}
 	}
-	for _, row := range todoRows(joinLines(kept)) {
+	for _, row := range todoRows(joinLines(kept), legacy.Release051, legacy.Later) {
 		if line := &kept[row.Line-1]; line.text != "" {
 			drop(*line)
 			line.text = ""
@@ -216,10 +216,10 @@ func withoutTodos(lines []proseLine) (kept []proseLine, dropped []droppedLine) {
 	return slices.DeleteFunc(kept, func(l proseLine) bool { return l.text == "" }), dropped
 }
 
-// todoRows are the Todos that any release of LoopX finds in a text.
-func todoRows(state string) (rows []*legacy.Row) {
+// todoRows returns the Todos that the grammars find in a text.
+func todoRows(state string, readings ...legacy.Reading) (rows []*legacy.Row) {
 	document := legacy.Parse([]byte(state))
-	for _, reading := range []legacy.Reading{legacy.Release051, legacy.Later} {
+	for _, reading := range readings {
 		if listing, err := document.Read(reading); err == nil {
 			rows = append(rows, listing.Rows...)
 		}
@@ -291,7 +291,7 @@ func joinPieces(pieces []piece) string {
 }
 
 // withProse returns a state file with the owner's prose. It reads the result back, and refuses
-// prose that would add, change or hide a Todo, as an open code fence does.
+// prose that would add, change or hide a Todo, as an open code fence does. LoopX 0.5 cannot join, so its grammar does not count.
 func withProse(state string, owners, local []piece, replaced []pieceKind) (string, error) {
 	owners = slices.Clone(owners)
 	for i, p := range owners {
@@ -308,14 +308,14 @@ func withProse(state string, owners, local []piece, replaced []pieceKind) (strin
 		return slices.Sorted(slices.Values(texts))
 	}
 	known := map[string]bool{}
-	for _, row := range todoRows(state) {
+	for _, row := range todoRows(state, legacy.Later) {
 		known[row.Text] = true
 	}
 	reread, err := splitStateFile(merged)
 	if err != nil || textDigest(reread, ownersText) != textDigest(owners, ownersText) || !slices.Equal(todoSections(reread), todoSections(local)) ||
-		slices.ContainsFunc(todoRows(merged), func(row *legacy.Row) bool { return !known[row.Text] }) {
-		return "", errors.New("it would change how the state file's Todo sections are read; " +
-			"on the serving host, look for an open code fence or comment, a repeated Todo heading, or indented lines below the Todos")
+		slices.ContainsFunc(todoRows(merged, legacy.Later), func(row *legacy.Row) bool { return !known[row.Text] }) {
+		return "", errors.New("it would change how the state file's Todo sections are read, as an open code fence does. " +
+			"`status` on the serving host names the line; if it names none, run `loopx-migrate project --confirm` here")
 	}
 	return merged, nil
 }

@@ -143,9 +143,19 @@ func (p *project) otherProject(root, goal string) string {
 	return other.Project
 }
 
+// defaultStateFile returns the path that LoopX gives a new state file, or that of earlier releases if only it exists.
+func (p *project) defaultStateFile() string {
+	name := "/goals/" + p.Place.GoalID() + "/ACTIVE_GOAL_STATE.md"
+	current, earlier := ".loopx"+name, ".codex"+name
+	if dir := p.Registration.Project; !pathname.Exists(filepath.Join(dir, current)) && pathname.Exists(filepath.Join(dir, earlier)) {
+		return earlier
+	}
+	return current
+}
+
 func (p *project) readStateFile(entry registry.Object) (err error) {
 	at := &p.Registration
-	named := cmp.Or(entry.Text("state_file"), ".loopx/goals/"+p.Place.GoalID()+"/ACTIVE_GOAL_STATE.md")
+	named := cmp.Or(entry.Text("state_file"), p.defaultStateFile())
 	if repo := entry.Text("repo"); repo != "" && !p.ownsEntry(entry) {
 		named = strings.TrimPrefix(filepath.ToSlash(named), filepath.ToSlash(repo)+"/")
 	}

@@ -41,6 +41,7 @@ func reasonOf(err error) string {
 
 func TestAClonesPathsAreNotTrusted(t *testing.T) {
 	const usual = "home/shop/.loopx/goals/shop/ACTIVE_GOAL_STATE.md"
+	const earlier = "home/shop/.codex/goals/shop/ACTIVE_GOAL_STATE.md"
 	registry := func(root, repo, state string) string {
 		return `{"common_runtime_root": "@/` + root + `", "goals": [{"id": "shop", "repo": "@/` + repo + `", "state_file": "` + state + `"}]}`
 	}
@@ -55,6 +56,8 @@ func TestAClonesPathsAreNotTrusted(t *testing.T) {
 		root, state, reason string
 	}{
 		"no registry":                       {root: "home/.loopx", state: usual},
+		"a state file of LoopX 1.2":         {files: map[string]string{earlier: ""}, root: "home/.loopx", state: earlier},
+		"a state file in both folders":      {files: map[string]string{earlier: "", usual: ""}, root: "home/.loopx", state: usual},
 		"another machine":                   {files: map[string]string{"": registry("ana/.loopx", "ana/shop", "@/ana/shop/docs/goal.md")}, root: "home/.loopx", state: "home/shop/docs/goal.md"},
 		"the same project path":             {files: map[string]string{"": registry("ana/.loopx", "home/shop", "goal.md")}, root: "home/.loopx", state: "home/shop/goal.md"},
 		"a root not made yet":               {files: map[string]string{"": registry("home/root", "home/shop", "goal.md")}, root: "home/root", state: "home/shop/goal.md"},
