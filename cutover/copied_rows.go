@@ -29,7 +29,8 @@ func previewNotesOnCopies(goal *legacy.Goal) []Note {
 		return nil
 	}
 	return []Note{{stateFileLabel, "LoopX would not update " + describeCopies(copies) +
-		", below prose or an altered heading. The migration moves such rows into LoopX's sections, and keeps all prose"}}
+		", below prose or an altered heading. The migration moves such rows into LoopX's sections. Headings and sentences stay where they are, " +
+		"without those rows. Indented lines below a row are part of its text, and lose their layout"}}
 }
 
 func describeCopies(copies []legacy.Copy) string {
@@ -84,10 +85,10 @@ func (f *Flow) removeImportedCopies(ctx context.Context, r Request, result Resul
 // planRemovalOfCopies adds the copies to a plan of project. Their values are in notes, because a plan must not contain
 // Todo text.
 func planRemovalOfCopies(p *Plan, copies []legacy.Copy) {
-	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; the sections show these Todos")
+	p.Effects = append(p.Effects, "remove "+describeCopies(copies)+", which LoopX does not update; the sections show these Todos, each on one line")
 	for _, c := range copies {
 		if len(c.Differences) > 0 {
-			p.Notes = append(p.Notes, Note{"Line " + strconv.Itoa(c.Line), c.TodoID + ": " + strings.Join(c.Differences, "; ")})
+			p.Notes = append(p.Notes, Note{screen.DiffersLabel, c.TodoID + " in line " + strconv.Itoa(c.Line) + ": " + strings.Join(c.Differences, "; ")})
 		}
 	}
 }

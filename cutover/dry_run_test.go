@@ -142,7 +142,7 @@ func TestStatusAsksForATurn(t *testing.T) {
 	t.Parallel()
 	const unhealthy = `echo '{"ok":false,"groups":{}}'; exit 1`
 	for _, c := range []struct{ plan, status, answer, says string }{
-		{`echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'`, "", "yes", "would give a turn"},
+		{`echo '{"ok":true,"groups":{"eligible":[{"goal_id":"GOAL"}]}}'`, "", "yes", "finds the Goal healthy"},
 		{`echo '{"ok":true,"groups":{"paused":[{"goal_id":"GOAL","quota":{"reason":"stopped"}}],"blocked_health":[{"goal_id":"other"}]}}'`, "", "yes", "(stopped)"},
 		{`echo '{"ok":true,"groups":{"blocked_health":[{"goal_id":"GOAL","recommended_action":"mend it"}]}}'`, "", "no", "mend it"},
 		{unhealthy, `echo '{"ok":false,"contract":{"errors":["a secret is public"]}}'; exit 1`, "no", "a secret is public"},

@@ -202,6 +202,7 @@ func (f *Flow) examineHealth(ctx context.Context, s *Status, seen Seen, freshRep
 	}
 	x.checkLoopXCanUseGoal(ctx, head, freshReport)
 	x.checkTodosFitLoopXRequest(ctx, head)
+	x.checkGoalIsRegistered()
 	if h.Answer == yes && seen.Authority().Tenant != "" && !h.Shared.Reach.ByHook() {
 		h.needsExec = true
 		h.Summary = "agents can work on " + h.describeGoal()

@@ -90,6 +90,13 @@ func (x examination) suggestLoopXFix(report *loopx.Report, recheck Request) {
 		x.Next = steps // suggest the usual migration, which solves these problems
 		return
 	}
+	if report.Reason == loopx.ShadowMoved { // every installation refuses this Goal, in any store
+		if h := &x.Health; h.err == nil && x.runsLoopXDryRun() {
+			h.err = hold.Refuse(hold.KindUnproved, loopx.ShadowMoved, "%s", report.Summary)
+		}
+		x.suggestNextStep("move that state.json out of the runtime root", Request{Command: "status"})
+		return
+	}
 	if report.Remedy != "" { // suggest only the remedy: a rollback would not help
 		x.suggestNextStep(report.Remedy, Request{Command: "status"})
 		return

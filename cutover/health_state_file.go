@@ -32,7 +32,7 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 	case project != "" && errors.Is(statErr, fs.ErrNotExist) && (d.Missing || inStore && errors.Is(err, fs.ErrNotExist)):
 		x.reportMissingProject(ctx, inStore)
 	case d.Missing:
-		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "put the state file back"})
+		x.markWritesBlocked(writable.Finding{Code: legacy.CodeStateMissing, Cause: legacy.Moved, Remedy: "restore the state file from version control or a backup" + x.nameSavedStateFile()})
 	case d.Elsewhere != "":
 		x.reportMissingStore()
 	case x.f.Registration.StateFile == "":
@@ -60,6 +60,15 @@ func (x examination) checkStateFile(ctx context.Context, head authority.Head) {
 		x.suggestNextStep("get an invitation from the machine whose Goal is to continue", Request{Command: commandJoin})
 		x.Next[len(x.Next)-1].Ends = ""
 	}
+}
+
+// nameSavedStateFile returns a clause that says where the last migration saved the state file, or "" if it did not.
+func (x examination) nameSavedStateFile() string {
+	m := x.seen.Snapshot.Manifest
+	if m == nil || m.Kept == nil {
+		return ""
+	}
+	return "; the original from before the migration is the state_base64 of " + m.Kept.Where + " in the runtime root"
 }
 
 // reportMissingStore handles a Goal that only seems to be in Markdown files. Its state file was rendered from
@@ -107,7 +116,7 @@ func (x examination) reportMissingProject(ctx context.Context, inStore bool) {
 func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority.Head, readErr error) {
 	h := &x.Health
 	if errors.Is(readErr, fs.ErrNotExist) && x.findLoopXRelease(ctx).NeedsStateFile() {
-		need, then := "restore the state file; or have LoopX create one without its prose, by any write such as `loopx todo add`", "status"
+		need, then := "if you need its prose, restore the state file from version control or a backup"+x.nameSavedStateFile(), CommandProject
 		if h.Joined {
 			need, then = "", commandJoin
 		}
@@ -115,7 +124,7 @@ func (x examination) checkStateFileIsCurrent(ctx context.Context, head authority
 		return
 	}
 	if errors.Is(readErr, fs.ErrNotExist) {
-		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose")
+		h.warn(legacy.CodeStateMissing, "the state file is missing. Restore it, or LoopX's next write creates one without its prose"+x.nameSavedStateFile())
 		x.Idle = false
 		return
 	}

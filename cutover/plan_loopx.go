@@ -62,7 +62,7 @@ func (pl planner) planWithLoopXCheck(ctx context.Context) (Plan, error) {
 		p.Effects = []string{"write the writer fence and the list of Todo fields in the formats that LoopX before 1.4 reads"}
 	}
 	if !files && projection != nil && !hold.TakesMode(canonical.Text(canonical.Member(projection, "handoff_mode"))) {
-		p.Notes = append(p.Notes, retiredModeNote(p.GoalID, findUnregisteredClaimants(projection, pl.f.Registration.Agents)))
+		p.Notes = append(p.Notes, Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, " + c.AdviseOnRetiredMode(projection)})
 	}
 	problem, err := findLoopXProblem(ctx, c, &p, layout, projection, files)
 	pl.addLoopXProblemHold(&p, c.Release, problem)

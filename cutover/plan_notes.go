@@ -1,11 +1,10 @@
 package cutover
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
-	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -20,6 +19,8 @@ var findingNotes = map[string]Note{
 	legacy.CodeLeaseExpired:  {"Leases", "some expired without release; stop their agents too"},
 }
 
+var codesOfRowsLeftBehind = []string{legacy.CodeArchivedRole, legacy.CodeArchivedDecision, legacy.CodeTodoIDTwice}
+
 // clonesNote is shown if git tracks the state file. If several clones of the repository each migrated the
 // Goal, each would get a separate Goal.
 var clonesNote = Note{"git", "clones stop sharing the Goal: migrate one; invite and join the rest"}
@@ -32,7 +33,10 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 			notes = append(notes, Note{"Not migrated", f.Detail})
 		}
 		if f.Code == "box_contradicts_status" {
-			notes = append(notes, Note{"Box", f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail})
+			notes = append(notes, Note{screen.BoxLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": " + f.Detail})
+		}
+		if slices.Contains(codesOfRowsLeftBehind, f.Code) && f.Value != "" { // a screen shows only one hold of each kind
+			notes = append(notes, Note{screen.AwaitedLabel, f.TodoID + " in line " + strconv.Itoa(f.Line) + ": this row does not move, and is awaited by " + f.Value})
 		}
 		if note, worth := findingNotes[f.Code]; worth && !slices.Contains(notes, note) {
 			notes = append(notes, note)
@@ -41,30 +45,24 @@ func previewNotesOnMarkdown(g *side.Goal, goal *legacy.Goal) (notes []Note) {
 	for _, h := range side.Irreplaceable(g) {
 		notes = append(notes, Note{"Warning", h.Detail + ", so LoopX will not update it and a rollback may be refused. " + reason.Of(h.Code).Remedy})
 	}
-	return append(notes, previewNotesOnCopies(goal)...)
+	return slices.Concat(notes, previewNotesOnOldLeases(goal), previewNotesOnCopies(goal))
 }
 
-// retiredModeNote is for a store in the handoff mode legacy, which LoopX's own promotion can preserve.
-func retiredModeNote(goal string, unregistered []string) Note {
-	command := func(verb string, flags ...string) string {
-		return "`" + screen.Shell(append([]string{"loopx", "handoff-mode", verb, "--goal-id=" + goal, "--plan=mode.json"}, flags...)) + "`"
+// previewNotesOnOldLeases names the unfinished Todos that have had a lease, if the store will be in the mode soft_claim.
+// LoopX demands a lease for most changes to such a Todo, and grants none in that mode.
+func previewNotesOnOldLeases(goal *legacy.Goal) (notes []Note) {
+	if current, _ := goal.Document.HandoffMode(legacy.Later); cmp.Or(goal.Files.Mode, current) != "soft_claim" || goal.Listing == nil {
+		return nil
 	}
-	registrations := ""
-	for _, agent := range unregistered { // LoopX keeps the mode while such an agent has a claim
-		registrations += "`" + screen.Shell([]string{"loopx", "register-agent", "--goal-id=" + goal, "--agent-id=" + agent, "--execute"}) + "`, "
+	hadLease := map[string]bool{}
+	for _, lease := range goal.Leases {
+		hadLease[lease.TodoID] = true
 	}
-	return Note{"Handoff", "the mode stays legacy, in which LoopX 2 refuses claims. To change it, run " + registrations + command("plan-migration", "--mode=hard_lease") +
-		", and then " + command("migrate", "--plan-sha256=DIGEST", "--execute") + " with the digest that it prints"}
-}
-
-// findUnregisteredClaimants returns the agents that have claimed an open Todo, but are not registered.
-func findUnregisteredClaimants(projection authority.Canonical, registered []string) (agents []string) {
-	for text := range canonical.Elements(canonical.Member(projection, "todos")) {
-		todo := canonical.MapOf(text)
-		if agent := todo.Text("claimed_by"); agent != "" && string(todo["done"]) != "true" && !slices.Contains(registered, agent) {
-			agents = append(agents, agent)
+	for _, row := range goal.Listing.Rows {
+		if hadLease[row.TodoID] && !row.Archived && row.Status != "done" {
+			notes = append(notes, Note{screen.OldLeaseLabel, row.TodoID + ": it has had a lease, so in soft_claim LoopX refuses to set it to blocked or to reassign it. " +
+				"It can still be completed; hard_lease lets its agent block it"})
 		}
 	}
-	slices.Sort(agents)
-	return slices.Compact(agents)
+	return notes
 }

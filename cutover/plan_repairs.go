@@ -29,14 +29,15 @@ func (pl planner) addRepairCommands(p *Plan, goal *legacy.Goal) {
 	if has(legacy.CodeStateMissing) && filepath.Base(at.Path) == registry.Global && !pathname.Exists(at.Project) {
 		add("retire-global-goal", onGoal, "--execute")
 	}
-	if has("shadow_outbox_pending") {
-		add("authority-shadow", "drain", onGoal) // it changes the revision that the rollback has to name
-	} else if has("shadow_capture_active") {
+	if isPending := has("shadow_outbox_pending"); isPending || has("shadow_capture_active") {
 		journal := pl.readShadowJournal()
-		if strings.HasSuffix(journal.Text("schema_version"), "_v0") {
+		isOld := strings.HasSuffix(journal.Text("schema_version"), "_v0") // later releases cannot drain into it either
+		if isOld {
 			p.Notes = append(p.Notes, Note{"Shadow", "releases after LoopX 1.2.0 cannot end this capture: install 1.2.0 for the command below"})
 		}
-		if revision := journal.Text("provider_revision"); revision != "" {
+		if isPending && !isOld {
+			add("authority-shadow", "drain", onGoal) // it changes the revision that the rollback has to name
+		} else if revision := journal.Text("provider_revision"); revision != "" {
 			add("coordination-shadow", "rollback", onGoal, "--provider-revision="+revision, "--execute")
 		}
 	}

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
 type noForecastKey struct{}
@@ -37,13 +37,14 @@ func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, la
 		p.Notes = append(p.Notes, Note{"Turns", "not checked, since no copy could be made: " + hold.AsRefusal(err).Sentence})
 		return ctx.Err()
 	}
+	findLines := sync.OnceValue(c.FindTodoLines)
 	for _, fault := range forecast.Faults {
 		at := pl.f.Registration
 		where, path := "the state file", at.StateFile
 		if inProject, err := filepath.Rel(at.Project, path); err == nil && filepath.IsLocal(inProject) {
 			where = inProject
 		}
-		if line := findLineOfTodo(path, fault.TodoID); line != "" {
+		if line := findLines()[fault.TodoID]; line != "" {
 			where, path = "line "+line+" of "+where+" or the metadata below it", path+":"+line
 		}
 		quote := strconv.Quote(fault.Message)
@@ -54,26 +55,11 @@ func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, la
 			if strings.Contains(fault.Message, "registered") {
 				quote += " (registered: " + cmp.Or(strings.Join(at.Agents, ", "), "none") + ")"
 			}
-			p.Notes = append(p.Notes, Note{"Warning", "LoopX gives no turn for ordinary work: " + quote + ". Mend " + where + " before you migrate, while it can be edited"})
+			p.Notes = append(p.Notes, Note{screen.NoTurnLabel, cmp.Or(fault.TodoID, p.GoalID) + ": LoopX gives no turn for ordinary work: " + quote +
+				". Mend " + where + " before you migrate, while it can be edited"})
 		}
 	}
 	p.Holds = hold.OncePerRecord(p.Holds)
 	hold.Sort(p.Holds)
 	return nil
-}
-
-// findLineOfTodo returns the number of the line in which a Todo begins, or "".
-func findLineOfTodo(stateFile, id string) string {
-	state, err := legacy.ReadState(stateFile)
-	if err != nil || id == "" {
-		return ""
-	}
-	listing, err := legacy.Parse(state).Read(legacy.Later)
-	if err != nil {
-		return ""
-	}
-	if i := slices.IndexFunc(listing.Rows, func(row *legacy.Row) bool { return row.TodoID == id }); i >= 0 {
-		return strconv.Itoa(listing.Rows[i].Line)
-	}
-	return ""
 }

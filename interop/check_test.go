@@ -194,6 +194,9 @@ func TestPromotedGoalInAMovedRoot(t *testing.T) {
 	d.rewrite(d.registry(), was, d.root)
 	d.addTodo().WantRefusal(t, 1, "shadow_management_state_invalid")
 	d.refuses(cutoverTo("sqlite:"), "shadow_state_moved", "state.json")
+	if a := d.migrate("status").Want(t, 6, "move that state.json"); strings.Contains(a.Text, "upgrade LoopX") {
+		t.Errorf("want only the advice to move the file\n%s", a)
+	}
 	clitest.Must(t, os.Remove(filepath.Join(filepath.Dir(d.maintenance()), "state.json")))
 	d.addTodo().OK(t)
 	d.migrate(cutoverTo("sqlite:")...).OK(t)

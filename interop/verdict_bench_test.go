@@ -14,7 +14,9 @@ func BenchmarkInteropStatus(b *testing.B) {
 	testHost(b).RunJSON(dryRun...).OK(b)
 	var ours, alone spent
 	for b.Loop() {
-		ours.on(b, func() { wantLoopXReport(b, testHost(b).RunJSON(status...).OK(b), "compatible", "would give a turn") })
+		ours.on(b, func() {
+			wantLoopXReport(b, testHost(b).RunJSON(status...).OK(b), "compatible", "finds the Goal healthy")
+		})
 		alone.on(b, func() {
 			beside := testHost(b).Start(plan...)
 			testHost(b).RunJSON(dryRun...).OK(b)

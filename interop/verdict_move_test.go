@@ -116,8 +116,8 @@ func TestVerdictAfterAMove(t *testing.T) {
 func TestAMoveNamesAGate(t *testing.T) {
 	t.Parallel()
 	m, move := turnCondition{inMarkdown: true, script: "$old" + addsUserTodo + "user_gate --global-gate"}.prepare(t)
-	m.Expect(move+" --all", 0, "Turns by the Goal's own rules it gives no ordinary turn now")
-	m.Expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "gives no ordinary turn now")
+	m.Expect(move+" --all", 0, "Turns a gate is open, so some agents may get no turn")
+	m.Expect("loopx-migrate cutover --to file --max-stall 5m --yes", 0, "a gate is open")
 	m.Expect("loopx --format json quota should-run --agent-id ana --runtime-profile generic_cli"+onShop, 0, `"should_run":false`)
 }
 

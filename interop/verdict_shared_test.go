@@ -58,7 +58,7 @@ const (
 )
 
 var sharedConditions = []sharedCondition{
-	{name: "healthy", short: true, answer: "yes", says: "would give a turn", cause: func(*pair) func() { return func() {} }},
+	{name: "healthy", short: true, answer: "yes", says: "finds the Goal healthy", cause: func(*pair) func() { return func() {} }},
 	{name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: ownerDoes(stops, resumes)},
 	{name: "rejected gate", answer: "yes", cause: ownerDoes("operator-gate --decision reject --reason-summary Windy", "operator-gate --decision approve --reason-summary Calm")},
 	{name: "tracked registry", answer: "no", hidden: true, code: checkFailed, says: "git tracks its registry", cause: func(p *pair) func() { return p.tracksRegistry() }},

@@ -24,6 +24,9 @@ func Facts(table screen.Table, facts map[string]string) screen.Table {
 // Plan shows a preview: first what the operator needs for the decision, then the holds. With
 // details it adds the steps, and the store identities and cursors that the plan depends on.
 func Plan(p cutover.Plan, digest string, details bool) []screen.Table {
+	if !details {
+		p.Notes = wording.GroupNotes(p.Notes)
+	}
 	tables := []screen.Table{planOverviewTable(p)}
 	// A hold about lost commits is shown in full even when it is accepted: it says what is lost.
 	holds := slices.DeleteFunc(slices.Clone(p.Holds), func(h hold.Hold) bool { return h.Accepted && !hold.ByRecord(h.Code) })

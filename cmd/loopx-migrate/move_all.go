@@ -53,6 +53,7 @@ type batch struct {
 	*dialog
 	request   cutover.Request
 	words     []string // the command as it was typed
+	details   bool
 	since     time.Time
 	rows      []*goalRow
 	stoppedAt *goalRow // the Goal whose error ended the batch
@@ -128,7 +129,7 @@ func (b *batch) previewAll(ctx context.Context) error {
 
 // newBatch checks every flag before the first Goal is read.
 func (e *env) newBatch(c *cli.Context, g globals) (b *batch, err error) {
-	b = &batch{words: e.words}
+	b = &batch{words: e.words, details: e.details}
 	if b.dialog, err = e.newDialog(c, g); err != nil {
 		return nil, err
 	}

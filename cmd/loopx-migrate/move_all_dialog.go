@@ -257,6 +257,9 @@ func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	notes, _ := row.Facts["notes"].([]cutover.Note)
 	notes = slices.DeleteFunc(slices.Clone(notes), wording.IsCommand)
+	if !b.details {
+		notes = wording.GroupNotes(notes)
+	}
 	if report, ok := row.Facts["loopx"].(*loopx.Report); ok {
 		notes = append([]cutover.Note{{Label: "LoopX", Text: report.Summary}}, notes...)
 		if row.Status == goalMoved && report.Turn.Withheld != "" {

@@ -35,8 +35,11 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 	if err == nil && g.LoopX && goal.Found.Registry == "" {
 		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
+	if isMissingRegistry(g.Choice, err) {
+		return nil, e.explainMissingRegistry(translateMissingGoalError(g.Choice, err))
+	}
 	if err != nil {
-		return nil, translateMissingGoalError(g.Choice, err)
+		return nil, err
 	}
 	e.printGoalLocation(g, goal.Found, goal.Flow.Registration.Project)
 	g.Choice, e.globals.Choice = goal.Found, goal.Found
@@ -51,7 +54,7 @@ func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 		set, err = goals.Open(project, e.readSurroundings)
 	}
 	if err != nil {
-		if g.Registry == "" && hold.AsRefusal(err).Reason == goals.RootOpen {
+		if isMissingRegistry(g.Choice, err) {
 			_, err = g.Registered()
 		}
 		return nil, err
@@ -60,10 +63,14 @@ func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 	return set, nil
 }
 
+func isMissingRegistry(c goals.Choice, err error) bool {
+	return err != nil && c.Registry == "" && hold.AsRefusal(err).Reason == goals.RootOpen
+}
+
 // translateMissingGoalError converts the API's error for a Goal that cannot be located to the reason code
 // that the command line has always reported for it.
 func translateMissingGoalError(c goals.Choice, err error) error {
-	if hold.AsRefusal(err).Reason == goals.RootOpen && c.Registry == "" && (c.GoalID == "" || c.LoopX) {
+	if c.GoalID == "" || c.LoopX {
 		_, err = c.Home()
 	}
 	return err

@@ -16,7 +16,11 @@ func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Fou
 	if err != nil {
 		return nil, nil, err
 	}
-	return discovery.SelectGoals(choice, around)
+	selected, others, err = discovery.SelectGoals(choice, around)
+	if isMissingRegistry(choice, err) {
+		err = e.explainMissingRegistry(err)
+	}
+	return selected, others, err
 }
 
 // otherGoal is a Goal that a command with --all has left alone.

@@ -131,7 +131,7 @@ func TestGoldenScreensFitAndExplainTheirCodes(t *testing.T) {
 
 var (
 	saysNo    = regexp.MustCompile(`^(BLOCKED|FROZEN)|gents (cannot work|can neither|can read \S+ and cannot)`)
-	saysWorks = regexp.MustCompile(`gents (can|may still) (work|write)( on [^0-9]|[^ ])|Plain loopx reaches|can use this Goal|would give a turn|Nothing has to be done`)
+	saysWorks = regexp.MustCompile(`gents (can|may still) (work|write)( on [^0-9]|[^ ])|Plain loopx reaches|can use this Goal|finds the Goal healthy|Nothing has to be done`)
 	toRun     = regexp.MustCompile(`loopx(-migrate)? (--\S+ )*[a-z-]+`)
 )
 

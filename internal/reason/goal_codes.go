@@ -16,7 +16,7 @@ func init() {
 			"Check the id with `goals`.").adviseNothing(),
 		failure("goal_not_registered", 3,
 			"The registry has no such Goal.",
-			"Check the id with `goals`.").adviseCommand("goals"),
+			"Check the id with `goals`. If only the project's registry has lost the entry, `status` outside the project prints the commands that restore it.").adviseCommand("goals"),
 		failure("two_runtime_roots two_state_files", 3,
 			"Two locations claim the Goal.",
 			"Give only `--registry`, naming the one that agents use.").adviseHelp(),

@@ -7,11 +7,11 @@ func init() {
 		acceptableHold("loopx_trial_failed", "A LoopX release that is not tested with this program failed on a disposable copy of the migrated Goal.",
 			"Repair what LoopX's message names, or use a newer loopx-migrate.").dependsOnHostOrRelease().causedByInstalledLoopX(),
 		acceptableHold("loopx_no_turn", "LoopX gives agents turns in the Markdown files, but none on a copy of the migrated Goal.",
-			"Mend the named row now: LoopX cannot update an archived Todo in a store.").dependsOnHostOrRelease(),
+			"Correct the named row now, while the file can still be edited.").dependsOnHostOrRelease(),
 		acceptableHold("journal_format_outdated", "LoopX 1.2.1 and later cannot open a journal in format v0.",
 			"Migrate the Goal to SQLite, or run `loopx authority-archive upgrade --execute`.").causedByInstalledLoopX(),
 		acceptableHold("shadow_state_moved", "LoopX promoted the Goal under another runtime root, and refuses writes in this one.",
-			"Move the named `state.json` out of the runtime root.").causedByInstalledLoopX(),
+			"Move the named `state.json` out of the runtime root.").alsoExits(6).causedByInstalledLoopX(),
 		failure("loopx_check_failed", 6, "The installed LoopX failed a dry run of a write, would give no turn, ran out of time, or did not list the Goal as it is stored. A migration before the check is complete and lost nothing.",
 			"Repair what the message names and run `status`, or roll back."),
 	)

@@ -16,13 +16,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Agents ask quota should-run before each turn. That command appends to LoopX's event log, so it is not run here.
-// quota plan is run instead: it writes nothing, and finds most of the same faults.
+// quota plan is run instead: it writes nothing, and finds most of the same faults. It judges the Goal as a whole, so a
+// healthy Goal may have no turn for some agent, and one behind a gate may have turns for others.
 
 // noTurnError says why LoopX would give no agent a turn.
 type noTurnError struct {
@@ -52,10 +52,15 @@ func (c Checker) checkAgentsGetTurn(ctx context.Context, run runner, live manife
 		return loopx.Turn{}, err
 	}
 	turn, err := askAboutTurn(ctx, c.withTimeLimit(run), goal)
-	if noTurn, is := errors.AsType[noTurnError](err); is && findTodoID(noTurn.cause) != "" && c.givesRepairTurn(ctx, live) {
+	noTurn, is := errors.AsType[noTurnError](err)
+	if !is || findTodoID(noTurn.cause) == "" {
+		return turn, err
+	}
+	if c.givesRepairTurn(ctx, live) {
 		return loopx.Turn{Given: true, Withheld: "LoopX would first have an agent repair a Todo (" + noTurn.cause + ")"}, nil
 	}
-	return turn, err
+	noTurn.remedy = c.adviseOnTodo(ctx, live, noTurn)
+	return turn, noTurn
 }
 
 // goalInProject returns the Goal with the registry that agents use in its project. With the machine's registry,
@@ -70,7 +75,10 @@ func (c Checker) goalInProject() (loopx.Goal, error) {
 		goal.Registry = source
 	}
 	if !pathname.Exists(goal.Registry) {
-		return goal, noTurnError{cause: "the project's registry is missing", remedy: "restore " + goal.Registry}
+		return goal, noTurnError{cause: "the project's registry is missing", remedy: c.adviseOnLostEntry()}
+	}
+	if own, err := registry.Read(goal.Registry); err == nil && own.Entry(goal.Place.GoalID()) == nil {
+		return goal, noTurnError{cause: "the project's registry no longer lists it", remedy: c.adviseOnLostEntry()}
 	}
 	return goal, nil
 }
@@ -95,8 +103,10 @@ func askAboutTurn(ctx context.Context, run runner, goal loopx.Goal) (loopx.Turn,
 				return loopx.Turn{Given: true}, nil
 			case group == "blocked_health":
 				return loopx.Turn{}, noTurnError{cause: cmp.Or(item.Action, item.Quota.Reason, group)}
+			case group == "operator_gate":
+				return loopx.Turn{Given: true, Withheld: "a gate is open, so some agents may get no turn"}, nil
 			default:
-				return loopx.Turn{Given: true, Withheld: "by the Goal's own rules it gives no ordinary turn now (" + cmp.Or(item.Quota.Reason, group) + ")"}, nil
+				return loopx.Turn{Given: true, Withheld: "the Goal is waiting, so agents may get no turn (" + cmp.Or(item.Quota.Reason, group) + ")"}, nil
 			}
 		}
 	}
@@ -109,7 +119,7 @@ func describeTurn(turn loopx.Turn) string {
 	case turn.Withheld != "":
 		return "; " + turn.Withheld
 	case turn.Given:
-		return ", and would give a turn"
+		return ", and finds the Goal healthy"
 	}
 	return ""
 }
@@ -154,23 +164,17 @@ func findHealthFault(ctx context.Context, run runner, goal loopx.Goal) error {
 	return noTurnError{cause: "its status fails: " + strings.TrimPrefix(reply.Refusal(), "refused: ")}
 }
 
-// explainContractFaults adds the repair to LoopX's messages, where it is known.
+// explainContractFaults turns LoopX's messages into an error, with the repair for a tracked registry.
 func explainContractFaults(goal loopx.Goal, faults []string) noTurnError {
 	id := goal.Place.GoalID()
 	for i := range faults {
 		faults[i] = strings.TrimPrefix(faults[i], id+": ")
 	}
 	e := noTurnError{cause: faults[0], further: faults[1:]}
-	switch todo := findTodoID(e.cause); {
-	case strings.Contains(e.cause, "registry_tracked_but_not_push_allowed"):
+	if strings.Contains(e.cause, "registry_tracked_but_not_push_allowed") {
 		e.cause = "git tracks its registry"
 		e.remedy = "run `git rm --cached` on " + goal.Registry + ", and add it to .gitignore. " +
 			"Pulling that commit deletes the file in other clones, so have their owners save it"
-	case todo != "" && strings.Contains(e.cause, "registered"):
-		e.remedy = "register the agent that " + todo + " names, with `" + screen.Shell([]string{"loopx", "register-agent", "--goal-id", id, "--agent-id", "AGENT", "--execute"}) + "`"
-	case todo != "":
-		e.remedy = "correct that with `" + screen.Shell([]string{"loopx", "todo", "update", "--goal-id", id, "--todo-id", todo}) +
-			"`; if LoopX demands a lease for that, first run `" + screen.Shell([]string{"loopx", "handoff-mode", "set", "--goal-id", id, "--mode", "soft_claim"}) + "`"
 	}
 	return e
 }

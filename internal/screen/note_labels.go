@@ -1,0 +1,13 @@
+package screen
+
+// The labels of the notes that a preview has once for each Todo. Their text is the Todo, a colon and the finding.
+const (
+	BoxLabel      = "Box"
+	NoTurnLabel   = "No turn"
+	OldLeaseLabel = "Old lease"
+	AwaitedLabel  = "Awaited"
+	DiffersLabel  = "Differs"
+)
+
+// TodoLabels lists those labels. A screen shows one row for each.
+var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel}
