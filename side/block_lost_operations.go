@@ -7,6 +7,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -20,9 +21,8 @@ import (
 const maxRememberedOperations = 100
 
 // Remember saves the newest commit that this host has seen in the authority, so that a later loss of
-// commits is noticed. For SQLite and PostgreSQL it also saves the lease epochs, which it reads from
-// the store if lastSeen.Epochs is nil. For PostgreSQL it saves the ids of the most recent operations
-// as well.
+// commits is noticed. It also saves the lease epochs, which it reads from the store if
+// lastSeen.Epochs is nil. For PostgreSQL it saves the ids of the most recent operations as well.
 func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	before, err := g.Folder.Seen()
 	if err == nil && before.Covers(lastSeen) {
@@ -32,7 +32,7 @@ func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 	if err == nil && before.Identity == lastSeen.Identity && !hasEpochs {
 		lastSeen.Epochs = before.Epochs // keep the known epochs in case the head cannot be read now
 	}
-	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile { // loading a journal reads all of it
+	if s := fence.ReadSelector(g.Place).Selection; s != nil && s.Provider != authority.KindFile {
 		live := Beside(g, manifest.Binding{Kind: s.Provider, Identity: s.StoreIdentity, Tenant: s.TenantID})
 		if !hasEpochs {
 			if now, err := Ask(ctx, g.Stores, live, History.Load); err == nil {
@@ -43,8 +43,23 @@ func Remember(ctx context.Context, g *Goal, lastSeen manifest.Seen) error {
 			lastSeen.Operations, err = t.Newest(ctx, maxRememberedOperations)
 			return err
 		})
+	} else if !hasEpochs {
+		if newest, err := peekAtJournal(ctx, g); err == nil && newest != nil {
+			lastSeen.Epochs = head.Of(newest).Epochs()
+		}
 	}
 	return g.Folder.Remember(lastSeen)
+}
+
+// peekAtJournal returns the journal's head without verifying it. Loading a journal would read all of it.
+func peekAtJournal(ctx context.Context, g *Goal) (newest authority.Canonical, err error) {
+	err = g.With(ctx, g.Ref(authority.KindFile, AccessUntouched), func(store History) (err error) {
+		if journal, is := store.(capability.Peeker); is {
+			_, newest, err = journal.Peek(ctx)
+		}
+		return err
+	})
+	return newest, err
 }
 
 // Reserve makes a server refuse the operations whose commits were lost. It returns how many were
