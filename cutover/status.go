@@ -192,6 +192,9 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 	}
 	for _, store := range []*position.Glance{&seen.A, &seen.B, &seen.Server} {
 		f.discountGivenUpRows(store, o)
+		if store.Superseded && store.Fence != "" && f.hasHandedOverSinceTakeover(store.Lead) {
+			store.Superseded = false
+		}
 	}
 	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)
 	seen.Begin = f.suggestedMigration(a)

@@ -223,6 +223,26 @@ func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
 	expectRefusal(t, desk.restore(sent, "handed_over:4"), hold.LedElsewhere)
 	must(t, desk.restore(back))
 	desk.expectHealthyWith(t, "on-the-laptop")
+
+	desk.options.Postgres = laptop.options.Postgres
+	previousOwner := d.Text(t, "SELECT lead FROM loopx_control_plane.loopx_migrate_fences")
+	must(t, desk.acceptingAll(takeLead))
+	d.Exec(t, setFence+"lead = '"+previousOwner+"'")
+	expectRefusal(t, desk.status().Health.Err(), hold.Outdated)
+	must(t, desk.acceptingAll(takeLead))
+	must(t, laptop.restore(desk.export(true)))
+	laptop.expectHealthyWith(t, "on-the-laptop")
+}
+
+func TestALostJournalsLeaseEpochsAreSkipped(t *testing.T) {
+	t.Parallel()
+	m := newMachineWithShop(t)
+	must(t, m.runRequest(toJournal))
+	commitLease(t, (&side.Goal{Place: m.place}).Ref(migrate.File, side.AccessWrite), 5)
+	m.status()
+	must(t, os.Remove(m.place.Journal()))
+	must(t, m.acceptingAll(rollback))
+	expectEpochAtLeast(t, m.database(side.AccessUntouched), 5)
 }
 
 func TestARollbackWithALossUpdatesTheStateFile(t *testing.T) {
