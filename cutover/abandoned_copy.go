@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -15,14 +16,7 @@ import (
 // findAbandonedCopy looks for an unpublished copy at the target's default location, and returns the manifest
 // of the migration that made it, or nil. currentManifest may be nil.
 func (f *Flow) findAbandonedCopy(ctx context.Context, currentManifest *manifest.Manifest, target manifest.Binding) *manifest.Manifest {
-	earlier := []*manifest.Manifest{currentManifest}
-	closed, _ := f.Folder.Closed() // if its manifest is unreadable, the copy keeps blocking the migration
-	for _, id := range closed {
-		if snap, err := f.Folder.LoadClosed(id); err == nil {
-			earlier = append(earlier, snap.Manifest)
-		}
-	}
-	for _, m := range earlier {
+	for _, m := range ownership.Manifests(f.Folder, currentManifest) { // if its manifest is unreadable, the copy keeps blocking the migration
 		if mayHaveAbandonedCopy(m) && m.Target.Kind == target.Kind && m.Target.Tenant == target.Tenant && f.isUnpublishedCopyOf(ctx, m) {
 			return m
 		}
@@ -51,11 +45,14 @@ func (f *Flow) isUnpublishedCopyOf(ctx context.Context, m *manifest.Manifest) bo
 	return err == nil && now.Identity == m.Target.Identity && now.Candidate == "loopx-migrate:"+m.MigrationID && now.Lead == root.ID
 }
 
-// setAbandonedCopyAside clears the target's location of a copy that an earlier attempt left there.
-// It runs before the freeze.
+// setAbandonedCopyAside clears the target's location of a copy that an earlier attempt left there, and of
+// retired rows. It runs before the freeze.
 func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 	if r.m.Phase != manifest.PhasePlanned || r.m.Fence != nil || r.m.Target.Elsewhere {
 		return nil
+	}
+	if err := r.quarantineRetiredRows(ctx); err != nil {
+		return err
 	}
 	if mayHaveAbandonedCopy(r.m) {
 		d, to := r.direction(), side.Staged
@@ -69,6 +66,7 @@ func (r *run) setAbandonedCopyAside(ctx context.Context) error {
 		return nil
 	}
 	old.Intent = r.m.Intent // so that the server logs the change under the running command
+	old.Lead = r.m.Lead     // the location may keep its owner, whose current manifest must then record the change
 	r.facts["abandoned_copy"] = old.MigrationID
 	return r.g.Store(old, side.Target).Leave(ctx, side.Quarantine)
 }

@@ -41,6 +41,9 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 			p.Notes = append(p.Notes, Note{"Old copy", "an earlier attempt left one in " + target.Kind.Called() + "; it goes to quarantine"})
 		}
 	}
+	if err := pl.planQuarantineOfRetiredRows(ctx, &p, target); err != nil {
+		return p, err
+	}
 	if traits.Files {
 		return pl.planFromMarkdownFiles(ctx, p)
 	}
@@ -119,13 +122,9 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 		holds = append(holds, side.Leaving(ctx, g, pair, side.Source, found.Newest())...)
 		holds = pl.addFolderAndLockHolds(holds, pair)
 	}
-	taken, err := g.Store(pair, side.Target).Taken(ctx)
+	occupied, err := pl.targetLocationHolds(ctx, p, pair)
 	if err != nil {
 		return nil, err
-	}
-	if taken != "" && !p.Target.Elsewhere && !p.clearsTarget {
-		holds = append(holds, hold.Hold{Code: "target_in_the_way", Record: taken,
-			Detail: "there is already a store at the target's location; nothing is ever overwritten"})
 	}
 	room, err := g.Room(target, found.Lineage)
 	if err != nil {
@@ -148,7 +147,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 	if err != nil {
 		return nil, err
 	}
-	holds = slices.Concat(holds, room, around, inServer)
+	holds = slices.Concat(holds, occupied, room, around, inServer)
 	if p.Command == CommandCutover {
 		inPlace.Access = side.AccessLive
 		rehearsal, err := pl.rehearsalHolds(ctx, p, inPlace)

@@ -119,6 +119,11 @@ func (d direction) setNewStoreAside(ctx context.Context, to side.Place) error {
 	err := d.to.Leave(ctx, to)
 	refusal := hold.AsRefusal(err)
 	foreign := refusal.Kind == hold.KindConflict && (d.rollback || d.run.m.Promotion == nil)
+	if foreign && !d.rollback {
+		if rows, _ := d.run.f.findRetiredRows(ctx, nil, d.run.m.Target); rows != nil { // after an error, the incident is recorded
+			return nil // the location was not cleared yet, so there is no copy
+		}
+	}
 	loopXWouldUse := d.to.Traits().Bare && !d.run.m.Target.Elsewhere && !d.run.m.Selector.Present // without a selector, LoopX uses any journal that it finds
 	unusable := refusal.Kind == hold.KindUnreachable || refusal.Reason == "loopx_migrate_not_installed" || d.to.Traits().Fixed && isOtherDatabase(err)
 	if err == nil || !foreign && (!unusable || loopXWouldUse || d.run.m.Promotion != nil) {

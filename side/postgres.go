@@ -240,7 +240,7 @@ func (s postgresStore) Leave(ctx context.Context, to Place) error {
 		if err != nil || engaged {
 			return err
 		}
-		return s.addQuarantinedGoalToManifest(ctx, kept) // List could not find this quarantine: it has no fence
+		return s.addQuarantinedGoalToManifest(ctx, kept) // List cannot find a quarantine that has no fence
 	})
 }
 

@@ -30,7 +30,7 @@ type walk struct {
 	live        string          // the same, or "" while it is deleted or does not answer
 	previous    string          // the authority before that
 	work        []string        // the Todos that agents added and the owner has kept
-	seen        []string        // those of them that the owner's status has seen
+	seen        []string        // those of them that the owner's commands have seen
 	hasReceipt  map[string]bool // the work that has never been in Markdown files, which keep no commits
 	canRollBack bool            // a rollback is certain to be possible
 
@@ -49,8 +49,8 @@ type walkAction struct {
 }
 
 type walkBackup struct {
-	path string
-	work []string
+	path, store string
+	work        []string
 }
 
 func newWalk(t *testing.T, origin string) *walk {
@@ -95,6 +95,9 @@ func (w *walk) play(actions string) {
 }
 
 func (w *walk) act(verb, object string) {
+	if verb == "delete" || object == w.live && (verb == "down" || verb == "deny") {
+		w.status(w.owner) // a host knows of a lost store only what its last status saw
+	}
 	switch verb {
 	case "write":
 		w.write()
@@ -189,7 +192,8 @@ func (w *walk) writeFromDirectHost(s *walkServer) {
 
 func (w *walk) cutoverArgs(target string) []string {
 	if strings.HasPrefix(target, "db") {
-		return []string{"cutover", "--max-stall=5m", "--tenant=harbour", "--to", w.server(target).url}
+		return []string{"cutover", "--max-stall=5m", "--tenant=harbour", "--to", w.server(target).url,
+			"--accept=needs_service_runtime", "--accept=rehearsal_missing", "--owner=ops", "--reason=test"}
 	}
 	return []string{"cutover", "--max-stall=5m", "--to", target}
 }
@@ -239,7 +243,7 @@ func (w *walk) newBackupPath() string { return filepath.Join(w.t.TempDir(), "bak
 func (w *walk) backUp() {
 	path := w.newBackupPath()
 	if w.require(w.perform(w.owner, "export", "--to", "backup:"+path)) {
-		w.backups = append(w.backups, walkBackup{path, w.work})
+		w.backups = append(w.backups, walkBackup{path, w.live, w.work})
 	}
 }
 
@@ -255,6 +259,9 @@ func (w *walk) revert(b walkBackup) {
 	var refusals []string
 	if w.servers[w.live] != nil {
 		refusals = append(refusals, "goal_in_server")
+	}
+	if w.live == "legacy" && b.store == "legacy" { // neither has a history
+		refusals = append(refusals, "flag_value")
 	}
 	if slices.Equal(b.work, w.work) {
 		refusals = append(refusals, "goal_exists")

@@ -26,12 +26,12 @@ type walkMachine struct {
 	*crashGoal
 	name string
 	host clitest.Host
-	// seenEpoch is the highest lease epoch that status has seen here.
+	// seenEpoch is the highest lease epoch that commands have seen here.
 	seenEpoch int
 }
 
 func (w *walk) newMachine(name string) *walkMachine {
-	host := clitest.New(w.t).With("LOOPX_MIGRATE_HOST_ID="+name, "LOOPX_MIGRATE_LOOPX=none")
+	host := clitest.New(w.t).With("LOOPX_MIGRATE_HOST_ID="+name, "LOOPX_MIGRATE_LOOPX=none", "GOGC=off")
 	host.Dir = filepath.Join(host.Home, "bakery")
 	clitest.Must(w.t, os.Mkdir(host.Dir, 0o700))
 	world := observer{t: w.t, root: filepath.Join(host.Home, ".loopx"), files: true}

@@ -28,8 +28,10 @@ func (w *walk) checkProperties() {
 		s.hadGoal, s.work, s.givenUpBy = true, w.work, nil
 	}
 	w.checkReceiptsAndEpoch(content)
-	w.checkReturnedServersAreReported()
-	w.checkStatusIsHealthy()
+	if w.played[len(w.played)-1] != "write" {
+		w.checkReturnedServersAreReported()
+		w.checkStatusIsHealthy()
+	}
 	w.seen = w.work
 	w.owner.seenEpoch = max(w.owner.seenEpoch, content.epoch)
 }

@@ -16,16 +16,27 @@ import (
 // quarantine id. The Goal must be fenced, or a candidate, under fenceID. A repeated call returns the same
 // id.
 //
-// A candidate's fence row is open afterwards. A fenced Goal stays fenced until a candidate is created for
-// it, so that remaining writers keep failing. SetAside fails with ClassMissing if there is nothing to
-// move and nothing was moved earlier.
+// A fenced Goal stays fenced until a candidate is created for it, so that remaining writers keep failing.
+// Setting that candidate aside fences the Goal again. After any other candidate, the fence row is open and
+// has no owner. SetAside fails with ClassMissing if there is nothing to move and nothing was moved earlier.
 func (s *Store) SetAside(ctx context.Context, fenceID string) (string, error) {
-	id, err := s.callQuarantineFunction(ctx, "set aside", fenceID, "loopx_migrate_set_aside", fenceID)
+	id, err := s.callQuarantineFunction(ctx, "set aside", fenceID, setAsideFunction, fenceID)
 	if sqlStateOf(err) == codeUndefinedFunction {
 		err = refuse(authority.ClassFailed, ReasonNotInstalled, "the database has the objects of an earlier release; run pg install").Because(err)
 	}
 	return id, s.wrapError("quarantine", err, defaultWriteError)
 }
+
+const setAsideFunction = "loopx_migrate_set_aside"
+
+// refenceCandidateSQL fences a candidate that took the place of a fenced Goal. Other hosts may still select that
+// Goal, and would start a second history if its fence row were opened.
+const refenceCandidateSQL = `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, 'fenced', $3, $4, $5, $6, $7)
+	FROM loopx_control_plane.loopx_migrate_lead($1, $2, $4, $6, $7) AS f
+	WHERE f.state = 'candidate' AND f.fence_id = $3
+		AND EXISTS (SELECT 1 FROM loopx_control_plane.authority_heads AS h WHERE h.tenant_id = $1 AND h.goal_id = $2)
+		AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
+			WHERE q.tenant_id = $1 AND q.goal_id = $2 AND q.state = 'fenced')`
 
 // BringBack moves a quarantined Goal back to LoopX's tables, where the Goal must be empty. It restores
 // the fence state and fence id from the time of SetAside, and returns that fence id. It does nothing if
@@ -49,6 +60,9 @@ func (s *Store) callQuarantineFunction(ctx context.Context, label, id, function,
 		err := s.runner.withWriteTx(ctx, longWriteTx, label, func(ctx context.Context, in *session) error {
 			if !in.installed {
 				in.requireTriggers()
+			}
+			if function == setAsideFunction {
+				in.queue(refenceCandidateSQL, in.tenant, in.goal, id, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)
 			}
 			in.queueScan([]any{&result}, "SELECT loopx_control_plane."+function+"($1, $2, $3, $4, $5, $6, $7)",
 				in.tenant, in.goal, argument, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)

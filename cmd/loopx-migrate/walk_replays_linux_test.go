@@ -1,0 +1,27 @@
+//go:build faultinject
+
+package main
+
+import "testing"
+
+// Each of these sequences once broke a property of the walk.
+func TestReplayedWalks(t *testing.T) {
+	t.Parallel()
+	for name, sequence := range map[string]string{
+		"the old machine closes a server that returns after a hand-over":        "file cutover:db1 down:db1 rollback hand-over up:db1 adopt",
+		"a second outage does not bring back abandoned work in silence":         "file cutover:db1 write down:db1 rollback write write up:db1 adopt:db1 down:db1 rollback",
+		"a Goal is handed back after it returned to an earlier backup":          "sqlite backup write hand-over revert:1 hand-over",
+		"the new owner enters the server that a hand-over fenced":               "file cutover:db1 hand-over cutover:db1",
+		"the new owner enters the server that the old one rolled back from":     "file cutover:db1 rollback hand-over cutover:db1",
+		"the owner enters a server that was down when the Goal was handed back": "file cutover:db1 hand-over down:db1 hand-over up:db1 cutover:db1",
+		"a restore after leaving a server raises no alarm":                      "file cutover:db1 backup write rollback revert:1 write cutover:db1",
+		"a backup from before a second migration replaces a lost store":         "legacy cutover:sqlite backup rollback cutover:sqlite prune delete restore:1",
+		"a restore over Markdown files skips their lease epochs":                "legacy cutover:sqlite backup rollback write revert:1",
+		"status names restore for a deleted store":                              "sqlite backup cutover:file rollback delete rollback",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			replayWalk(t, sequence)
+		})
+	}
+}

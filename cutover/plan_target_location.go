@@ -1,0 +1,54 @@
+package cutover
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// targetLocationHolds returns a hold if the location of m's target has a store that the plan does not clear, or
+// belongs to another runtime root.
+func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.Manifest) ([]hold.Hold, error) {
+	g := pl.f.Goal()
+	taken, err := g.Store(m, side.Target).Taken(ctx)
+	if err != nil || p.Target.Elsewhere || p.clearsTarget {
+		return nil, err
+	}
+	var server authority.Glance
+	if m.Target.Tenant != "" {
+		if server, err = g.Stores.Glance(ctx, g.Live(m.Target, side.AccessUntouched)); err != nil {
+			return nil, err
+		}
+	}
+	found := hold.Hold{Code: "target_in_the_way", Record: taken}
+	switch {
+	case server.Lead != "" && !pl.f.ownsGoalIn(server):
+		if taken == "" {
+			found = hold.Hold{Code: hold.LedElsewhere, Record: m.Target.Tenant}
+		}
+		found.Detail = describeOtherOwner(server)
+		found.Local = "owner: " + server.LeadName
+	case taken == "":
+		return nil, nil
+	case lostserver.HasIdentity(pl.f.Folder, server.Identity, m.Target.Tenant):
+		found.Detail = "this server was given up, and still has its copy of the Goal; run status to compare the two, and adopt to close that copy"
+	default:
+		found.Detail = "there is already a store at the target's location; nothing is ever overwritten"
+	}
+	return []hold.Hold{found}, nil
+}
+
+// describeOtherOwner says when ownership may be taken. Only the operator can know whether that is so, and the command
+// is therefore never printed as a next step.
+func describeOtherOwner(server authority.Glance) string {
+	if server.Open {
+		return "another runtime root owns the Goal in this server, and has it open. If that root gave the server up, run adopt there first. " +
+			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
+	}
+	return "another runtime root owns the Goal in this server. Only if that root has handed the Goal over or is gone for good, " +
+		"run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
+}
