@@ -162,12 +162,24 @@ func firstBlock(t testing.TB, page, language, containing string) string {
 	return ""
 }
 
+// isExcerpt reports whether shown is the screen, where a line of three dots stands for any lines.
+func isExcerpt(shown, screen string) bool {
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), "\n"+regexp.QuoteMeta("..."), "\n.*")
+	return regexp.MustCompile("(?s)^" + pattern + "$").MatchString(screen)
+}
+
 // Three projects of old releases meet the newest LoopX. README's error is LoopX's, its one command
 // repairs all three with two questions, and its screen is the terminal's. The manual's script does the same.
 func TestREADMEOpening(t *testing.T) {
 	t.Parallel()
 	o := workForAnAfternoon(t)
-	loopxError, shown := firstBlock(t, "README.md", "text", "Canonical"), firstBlock(t, "README.md", "console", "")
+	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
+	clitest.Must(t, err)
+	loopxError := regexp.MustCompile("Canonical [^`]+").FindString(string(readme))
+	if loopxError == "" {
+		t.Fatal("README does not quote LoopX's error")
+	}
+	shown := firstBlock(t, "README.md", "console", "cutover --all")
 	o.project("shop").Shell("loopx todo add --goal-id shop --role agent --task-class advancement_task --text 'Too early'").Want(t, 1).WantMatch(t, regexp.QuoteMeta(loopxError))
 	typed, _, _ := strings.Cut(strings.TrimPrefix(shown, "$ "), "\n")
 	restore := o.snapshot()
@@ -188,8 +200,12 @@ func TestREADMEOpening(t *testing.T) {
 
 	restore()
 	o.expireLease(time.Now().Add(-time.Minute))
-	if screen := o.answerTwice(typed, func(terminal) {}); screen != shown+"\n$" {
+	screen = o.answerTwice(typed, func(terminal) {})
+	if !isExcerpt(shown, screen) {
 		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, screen)
+	}
+	if whole := firstBlock(t, "docs/migrate.md", "text", "Handoff mode?"); screen != "$ "+typed+"\n"+whole+"\n$" {
+		t.Errorf("the manual shows\n%s\nand the terminal\n%s", whole, screen)
 	}
 	for project, kept := range map[string]string{"blog": "Write the outline", "shop": longText, "thesis": "Call the library"} {
 		o.loopx(installed.loopx, project, todoAddWords("Go on")...)

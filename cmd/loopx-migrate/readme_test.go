@@ -82,6 +82,9 @@ func TestDocumentationLinks(t *testing.T) {
 			if m[1] != "" {
 				to = filepath.Join(filepath.Dir(page), m[1])
 			}
+			if info, err := os.Stat(to); err == nil && info.IsDir() && m[2] == "" {
+				continue
+			}
 			linked, err := os.ReadFile(to)
 			if err != nil || m[2] != "" && !slices.Contains(anchors(string(linked)), m[2]) {
 				t.Errorf("%s links to %s, which is not there (%v)", strings.TrimPrefix(page, root), strings.Trim(m[0], "]()"), err)
