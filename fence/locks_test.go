@@ -137,3 +137,16 @@ func TestCheckFailsAfterALockFileIsRemoved(t *testing.T) {
 
 	assert.Error(t, held.Check(), "the lost lock was not noticed")
 }
+
+func TestLockIsRefusedWhileAWriterHoldsOnlyAKernelLock(t *testing.T) {
+	place := placeIn(t, t.TempDir(), "shop")
+	require.NoError(t, os.MkdirAll(filepath.Dir(place.TodoWriterLock()), 0o700))
+	writer, err := lockfile.AcquireKernel(t.Context(), place.TodoWriterLock(), 0, "test")
+	require.NoError(t, err)
+
+	_, err = lockForMarkdown(t, place, 0)
+
+	assert.ErrorAs(t, err, new(*lockfile.BusyError))
+	require.NoError(t, writer.Release())
+	assertUnlocked(t, place)
+}

@@ -131,3 +131,12 @@ func TestObserveReadsAGoalMadeByLoopX(t *testing.T) {
 		"wrong fence id")
 	fixture.Unchanged(t, place.Root(), before)
 }
+
+func TestStoresAndSelectorWithoutAFenceAreReportedAsUnused(t *testing.T) {
+	observed := Observation{
+		WriterFence: noFence, Selector: selectsSQLite, Journal: true, Database: true,
+	}
+
+	want := []string{"journal_not_authority", "database_not_authority", "provider_preselected"}
+	assert.Equal(t, want, observed.Authority().Findings, "wrong findings")
+}

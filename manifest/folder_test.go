@@ -216,3 +216,10 @@ func TestFolderLayoutIsStable(t *testing.T) {
 		assert.Equal(t, filepath.Join(f.Dir(), want), got, "%s has moved", want)
 	}
 }
+
+func TestVerifyAcceptsAGoalThatWasNeverMigrated(t *testing.T) {
+	count, err := newFolder(t).Verify()
+
+	require.NoError(t, err)
+	assert.Zero(t, count, "documents were found in a nonexistent folder")
+}
