@@ -115,6 +115,29 @@ func TestAServersCopyStillReplacesALostStore(t *testing.T) {
 	m.expectLiveInServer()
 }
 
+// Release 0.7.0 recorded no fence when it closed a server, and a command that is killed stores no outcome.
+func TestAServerThatWasClosedWithoutARecordIsNoDefault(t *testing.T) {
+	m, _, d := withReturnedServer(t)
+	must(t, m.runRequest(adopt))
+	must(t, os.RemoveAll(filepath.Join(m.place.Migration(), "outcomes")))
+	d.Exec(t, setFence+"epoch = 1, step = 'earlier'")
+	must(t, m.runRequest(adopt, "record_outdated:acme", "other_commits:6"))
+	m.expectHealthyWith(t, "!in-the-server")
+}
+
+// A restore that gives up the hand-over's server, and is then undone, leaves that server on the list.
+func TestAdoptLeavesTheRowsOfAnOpenHandOverInPlace(t *testing.T) {
+	m, _, _ := withReturnedServer(t)
+	list := filepath.Join(m.place.Migration(), "lost-servers.json")
+	listed := read(t, list)
+	must(t, m.runRequest(adoptTo))
+	m.export(true)
+	write(t, list, listed)
+	expectRefusal(t, m.runRequest(adopt), "handed_over")
+	must(t, m.acceptingAll(abort))
+	m.expectLiveInServer()
+}
+
 func TestEachDatabaseKeepsItsOwnEpoch(t *testing.T) {
 	m, first := changeServerStore(t, pgtest.New(t))
 	must(t, m.runRequest(rollback))
