@@ -124,3 +124,11 @@ func TestPreviewNamesWhatSoftClaimRefusesAfterALease_Slow(t *testing.T) {
 	m.Expect("loopx --format json todo update --clear-claim"+asAna, 1, "ownership_transition_unsupported")
 	m.Sh("loopx todo complete --evidence Done --no-follow-up" + asAna)
 }
+
+func TestPrintedCommandRegistersAClaimant_Slow(t *testing.T) {
+	t.Parallel()
+	m, move := turnCondition{inMarkdown: true, script: "$old" + registersBen + "$old " + addsTodo + "Sweep --claimed-by ben; $old" + registers}.prepare(t)
+	move += " --no-loopx-check"
+	m.Sh(regexp.MustCompile(`loopx configure-goal .*`).FindString(m.Expect(move, 3, "claim_owner_not_registered")))
+	m.Sh(move)
+}
