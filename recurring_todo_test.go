@@ -83,3 +83,12 @@ func TestAHoldNamesTheTodosThatWaitForItsRow(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEditedCopyBehindTheArchiveIsNoRecurringTodo(t *testing.T) {
+	t.Parallel()
+	b := newBakery(t, fixture.BakeryState+archiveHeading+archivedRow("todo_tests", "role=agent"))
+	b.run(leaveFiles)
+	b.run(project)
+	b.SetState(t, b.state()+strings.Replace(ovenRow, "timer", "door", 1))
+	b.warnsOf("changed todo_oven")
+}

@@ -74,7 +74,9 @@ func (d *Document) Read(reading Reading) (*Listing, error) {
 		}
 	}
 	l.inferRolesFromIDs(firstHeading)
-	l.markReusedIDs()
+	if reading == Later { // the other grammar takes any row behind the archive's end marker for an archived one
+		l.markReusedIDs()
+	}
 	return l, nil
 }
 
