@@ -35,7 +35,7 @@ func Server(ctx context.Context) (*pgserver.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = pgstore.Install(ctx, pgstore.Server{DSN: cluster.URL("postgres", pgserver.Admin)},
+	_, err = pgstore.Install(ctx, pgstore.Server{DSN: cluster.IsolatedURL("postgres", pgserver.Admin)},
 		pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
 	if err != nil {
 		return nil, errors.Join(err, cluster.Remove())

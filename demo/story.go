@@ -42,7 +42,7 @@ type Chapter struct {
 
 // ToServer makes a private server the target.
 func (s *Story) ToServer(cluster *pgserver.Cluster) {
-	s.Flow.Server = cluster.URL("postgres", pgserver.Admin)
+	s.Flow.Server = cluster.IsolatedURL("postgres", pgserver.Admin)
 	s.Target = cutover.Target{Kind: authority.KindPostgreSQL, Server: s.Flow.Server, Tenant: Tenant}
 	s.TargetName = "PostgreSQL"
 }

@@ -33,7 +33,7 @@ func (s *script) startServer(ts *testscript.TestScript, _ []string) {
 			s.state, s.why = Fail, "the server cannot be removed"
 		}
 	})
-	url := cluster.URL("postgres", pgserver.Admin)
+	url := cluster.IsolatedURL("postgres", pgserver.Admin)
 	ts.Setenv("SERVER", url)
 	ts.Setenv("LOOPX_MIGRATE_POSTGRES", url)
 	ts.Setenv("LOOPX_MIGRATE_TENANT", demo.Tenant)

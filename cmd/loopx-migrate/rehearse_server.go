@@ -28,7 +28,7 @@ var postgresServers = rehearsal.Servers{
 		if err != nil {
 			return "", nil, err
 		}
-		return cluster.URL("postgres", pgserver.Admin), cluster.Remove, nil
+		return cluster.IsolatedURL("postgres", pgserver.Admin), cluster.Remove, nil
 	},
 }
 

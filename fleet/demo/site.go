@@ -61,10 +61,10 @@ func New(ctx context.Context, program string, hosts ...string) (*Site, error) {
 	if s.Server, err = pgserver.New(programs); err != nil {
 		return s, err
 	}
-	if _, _, err := ledger.Install(ctx, s.Server.URL("postgres", pgserver.Admin)); err != nil {
+	if _, _, err := ledger.Install(ctx, s.Server.IsolatedURL("postgres", pgserver.Admin)); err != nil {
 		return s, err
 	}
-	l, err := ledger.Open(ctx, s.Server.URL("postgres", pgserver.Admin))
+	l, err := ledger.Open(ctx, s.Server.IsolatedURL("postgres", pgserver.Admin))
 	if err != nil {
 		return s, err
 	}
@@ -172,7 +172,7 @@ func (s *Site) Serve() (page string, err error) {
 func (s *Site) command(ctx context.Context, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, s.Program, args...)
 	// The disposable Goals do not depend on the LoopX that happens to be installed.
-	command.Env = slices.Concat([]string{"LOOPX_MIGRATE_LOOPX=none"}, os.Environ(), []string{"PGPASSWORD=" + s.Server.Password})
+	command.Env = slices.Concat([]string{"LOOPX_MIGRATE_LOOPX=none"}, pgserver.Environ(), []string{"PGPASSWORD=" + s.Server.Password})
 	command.Stderr = s.Log
 	return command
 }

@@ -31,7 +31,7 @@ func (s *Story) Tell(ctx context.Context, program string) (err error) {
 		return errors.Join(err, s.site.Close())
 	}
 	defer func() { err = errors.Join(err, s.site.Close()) }()
-	if s.ledger, err = ledger.Open(ctx, s.site.Server.URL("postgres", Operator)); err != nil {
+	if s.ledger, err = ledger.Open(ctx, s.site.Server.IsolatedURL("postgres", Operator)); err != nil {
 		return err
 	}
 	defer s.ledger.Close()

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
@@ -141,7 +142,7 @@ func unprivilegedAccount() (*system.Account, error) {
 // prepareCommand sets a command to run as the cluster's owner, and in the C locale: on macOS the server does not start
 // without a valid one.
 func (c *Cluster) prepareCommand(command *exec.Cmd) {
-	command.Env = append(os.Environ(), "LC_ALL=C")
+	command.Env = append(Environ(), "LC_ALL=C")
 	if c.Owner != nil {
 		system.As(command, *c.Owner)
 	}
@@ -152,6 +153,9 @@ func (c *Cluster) dataDir() string { return filepath.Join(c.Dir, "data") }
 // Start starts the server, on the port it had before if it had one, and waits until it
 // answers.
 func (c *Cluster) Start() error {
+	if err := os.WriteFile(c.serviceFile(), []byte(privateService), 0o644); err != nil {
+		return err
+	}
 	deadline := time.Now().Add(startStopTimeout)
 	for {
 		if c.Port == 0 {
@@ -167,7 +171,7 @@ func (c *Cluster) Start() error {
 		}
 		// Retry: a killed server's shared memory remains until its last backend exits, and another
 		// process may have taken the port meanwhile.
-		if time.Now().After(deadline) {
+		if isPermanent(err) || time.Now().After(deadline) {
 			return errors.Join(err, errors.New(c.Log()))
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -215,7 +219,7 @@ func (c *Cluster) launch(deadline time.Time) error {
 func (c *Cluster) awaitReady(deadline time.Time) error {
 	for {
 		ctx, cancel := context.WithDeadline(context.Background(), deadline)
-		conn, err := pgx.Connect(ctx, c.DSN("postgres", Admin))
+		conn, err := pgx.Connect(ctx, c.IsolatedURL("postgres", Admin))
 		cancel()
 		if err == nil {
 			return conn.Close(context.Background())
@@ -225,10 +229,20 @@ func (c *Cluster) awaitReady(deadline time.Time) error {
 			return fmt.Errorf("the server ended: %w", err)
 		case <-time.After(20 * time.Millisecond):
 		}
-		if time.Now().After(deadline) {
+		if isPermanent(err) || time.Now().After(deadline) {
 			return err
 		}
 	}
+}
+
+// isPermanent reports whether a connection failed for a reason that waiting does not change.
+func isPermanent(err error) bool {
+	const insufficientResources, operatorIntervention = "53", "57" // the second includes "starting up"
+	if refusal, is := errors.AsType[*pgconn.PgError](err); is {
+		return !strings.HasPrefix(refusal.Code, insufficientResources) && !strings.HasPrefix(refusal.Code, operatorIntervention)
+	}
+	_, isMalformed := errors.AsType[*pgconn.ParseConfigError](err)
+	return isMalformed
 }
 
 // Kill ends the server with SIGKILL, as a crash would, so that it cannot clean up.
