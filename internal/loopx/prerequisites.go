@@ -89,9 +89,9 @@ func isRealNodeBinary(path string) bool {
 }
 
 // interpreterOf returns the Python that a script written by pip names. A path that does not fit on the first line is
-// on the second, after #!/bin/sh.
+// on the second, after #!/bin/sh. It returns "" if the shell computes the path, as in a relocatable environment.
 func interpreterOf(script []byte) string {
-	found := regexp.MustCompile(`^#! ?(?:/bin/sh\n'''exec' (?:"([^"\n]+)"|'([^'\n]+)'|(/\S+))|(/\S+))`).FindSubmatch(script)
+	found := regexp.MustCompile(`^#! ?(?:/bin/sh\n'''exec' (?:"(/[^"$\n]+)" |'(/[^'\n]+)' |(/[^\s\\]+) )?|(/\S+))`).FindSubmatch(script)
 	if found == nil {
 		return ""
 	}

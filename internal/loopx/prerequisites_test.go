@@ -32,6 +32,8 @@ func TestLacksPythonOrNode(t *testing.T) {
 		{"2.1.1", "#!/gone/python -E", "24.1.0", "Python that LoopX 2.1.1 was installed with is gone"},
 		{"2.1.1", "#!/bin/sh\n'''exec' \"/gone/my env/python\" \"$0\" \"$@\"\n' '''", "24.1.0", "is gone"},
 		{"2.1.1", "#!/bin/sh\n'''exec' '/bin/sh' \"$0\" \"$@\"\n' '''", "24.1.0", ""},
+		{"2.1.1", "#!/bin/sh\n" + `'''exec' "$(dirname -- "$(realpath -- "$0")")"/'python' "$0" "$@"`, "24.1.0", ""},
+		{"2.1.1", "#!/bin/sh\n" + `'''exec' '/home/o'"'"'brien/python' "$0" "$@"`, "24.1.0", ""},
 	} {
 		bin := writePipInstall(t, t.TempDir(), c.release, c.firstLines)
 		if c.node != "" {
