@@ -13,7 +13,7 @@ import (
 func (e *env) compareCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "compare",
-		Usage: "check that two stores have the same head, receipts and history",
+		Usage: "check the parity of two stores: head, receipts and scans",
 		Description: "With --left and --right two stores are compared outside any migration;\n" +
 			"nothing is recorded then.",
 		Flags: append([]cli.Flag{
@@ -49,6 +49,10 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 // compareStores compares two stores given by URL. It uses the store drivers or, with --witness, independent
 // readers.
 func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, options cutover.ParityOptions) (*answer.Answer, error) {
+	g, err := e.selectGoalOfStores(ctx, g, c.String("left"), c.String("right"))
+	if err != nil {
+		return nil, err
+	}
 	left, err := e.resolveStoreURL(g, c.String("left"))
 	if err != nil {
 		return nil, err
