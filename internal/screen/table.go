@@ -197,7 +197,7 @@ func (b Table) renderExpanded(out *bytes.Buffer) error {
 // Wrap breaks text at spaces. A word that is too long gets a line of its own, so that it can be copied.
 func Wrap(text string, limit int) string {
 	var lines []string
-	for word := range strings.FieldsSeq(text) {
+	for _, word := range splitWords(text) {
 		word, last := Clean(word), len(lines)-1
 		if last >= 0 && twwidth.Width(lines[last])+1+twwidth.Width(word) <= limit {
 			lines[last] += " " + word
