@@ -10,7 +10,9 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -122,6 +124,9 @@ func (a *Answer) Refuse(err error) {
 	a.Status = exitKinds[a.Refusal.Kind].status
 	a.Fact("where", view.Where(err))
 	a.Fact("cause", extractPostgresMessage(err))
+	if edited, is := errors.AsType[*commitdiff.EditedError](err); is {
+		a.Show(wording.FirstDifference(edited.Diff.String()))
+	}
 	if len(a.Refusal.Holds) > 0 && a.Facts["holds"] == nil {
 		a.Fact("holds", a.Refusal.Holds)
 	}

@@ -149,6 +149,8 @@ func (p Printer) printFailure(a *Answer) error {
 	switch {
 	case r.Reason == "goals_blocked", r.Reason == "timeout" && r.Kind == hold.KindUnproved:
 		problem.Action = "Incomplete"
+	case a.Command == cutover.CommandCompare && r.Kind == hold.KindDiffers:
+		problem.Action = strings.TrimSpace("Compared " + a.Goal)
 	case a.authorityChanged, r.Reason == "loopx_check_failed" && wording.Moves(a.Command):
 		problem.Action = "Moved " + a.Goal + ", but a check failed"
 	}

@@ -66,8 +66,29 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	} else if c.Operations != 0 {
 		operations = fmt.Sprint(c.Operations)
 	}
-	summary := screen.Pairs(titles[r.Verdict], "Operations", operations,
-		"Failed", strings.Join(failed, ", "), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
+	if len(failed) > 0 && r.Readable != "" {
+		failed[len(failed)-1] += " (--details)"
+	}
+	summary := screen.Pairs(titles[r.Verdict], "Operations", operations, "Failed", strings.Join(failed, ", "),
+		"Todos", nameDifferingTodos(r), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
 	summary.Rows = append(wording.Parity(arms, r.Checks).Rows, summary.Rows...)
+	if r.Readable != "" {
+		return []screen.Table{summary, wording.FirstDifference(r.Readable)}
+	}
 	return append([]screen.Table{summary}, tables[2:]...) // skip the tables of arms and checks, and keep the differences
+}
+
+// nameDifferingTodos names the first Todos whose record or lease differs between the heads.
+func nameDifferingTodos(r parity.Report) string {
+	const most = 3
+	var todos []string
+	for _, d := range r.Check(parity.CheckHead).Differences {
+		if d.TodoID != "" && !slices.Contains(todos, d.TodoID) {
+			todos = append(todos, d.TodoID)
+		}
+	}
+	if len(todos) > most {
+		return strings.Join(todos[:most], ", ") + " and more"
+	}
+	return strings.Join(todos, ", ")
 }

@@ -2,13 +2,11 @@ package parity
 
 import (
 	"bytes"
-	"encoding/json"
-	"fmt"
-	"strings"
-
-	"github.com/sergi/go-diff/diffmatchpatch"
+	"context"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 )
 
 // digestOrAbsent returns the form in which a report shows a value: its digest, or "absent" for nil.
@@ -19,30 +17,58 @@ func digestOrAbsent(value []byte) string {
 	return authority.DigestOf(value).String()
 }
 
-// lineDiff returns a line-by-line diff of two records, for the terminal.
-func lineDiff(leftName, rightName string, left, right []byte) string {
-	engine := diffmatchpatch.New()
-	a, b, lines := engine.DiffLinesToChars(indentJSON(left), indentJSON(right))
-	var out strings.Builder
-	fmt.Fprintf(&out, "--- %s\n+++ %s\n", leftName, rightName)
-	for _, part := range engine.DiffCharsToLines(engine.DiffMain(a, b, false), lines) {
-		sign := map[diffmatchpatch.Operation]string{
-			diffmatchpatch.DiffDelete: "-", diffmatchpatch.DiffInsert: "+", diffmatchpatch.DiffEqual: " ",
-		}[part.Type]
-		for line := range strings.Lines(part.Text) {
-			out.WriteString(sign + strings.TrimSuffix(line, "\n") + "\n")
-		}
-	}
-	return out.String()
+// differingCommit is the first commit in which two arms differ. Later differences usually follow from it.
+type differingCommit struct {
+	commitdiff.Diff
+	holder    *armState // an arm that has the commit
+	isMissing bool      // the left arm lacks it
 }
 
-func indentJSON(value []byte) string {
-	var out bytes.Buffer
-	if value == nil {
-		return ""
+// keepMissingCommit keeps a commit that an arm lacks for the diff, unless an earlier one differs.
+func (c *comparison) keepMissingCommit(m rowSet) {
+	if c.firstDiffering != nil {
+		return
 	}
-	if err := json.Indent(&out, value, "", "  "); err != nil {
-		return string(value)
+	lacking := m.sides[slices.Index(m.rows, nil)]
+	holder := m.sides[slices.IndexFunc(m.rows, func(row *authority.Transaction) bool { return row != nil })]
+	c.firstDiffering = &differingCommit{holder: holder, isMissing: true,
+		Diff: commitdiff.Diff{Left: lacking.Name + " (lacks this commit)", Right: holder.Name, Cursor: m.cursor, OperationID: m.operationID()}}
+}
+
+// keepDifferingField keeps a field of a commit for the diff, unless an earlier commit differs. Of several fields
+// it keeps the state, which says most, or else the first.
+func (c *comparison) keepDifferingField(m rowSet, name string, values [][]byte) {
+	isState := name == "projection"
+	if first := c.firstDiffering; first != nil && (first.Cursor != m.cursor || !isState) {
+		return
 	}
-	return out.String() + "\n"
+	left, right := findDifferingPair(values)
+	whole := commitdiff.Change{Path: name, Left: bytes.Clone(values[left]), Right: bytes.Clone(values[right])}
+	d := commitdiff.Diff{Left: m.sides[left].Name, Right: m.sides[right].Name, Cursor: m.cursor, OperationID: m.rows[right].OperationID,
+		Changes: []commitdiff.Change{whole}}
+	if m.rows[left].OperationID != d.OperationID {
+		d.Left += " (has another operation there)"
+	}
+	if isState {
+		d.Changes = commitdiff.BetweenStates(whole.Left, whole.Right)
+	}
+	c.firstDiffering = &differingCommit{Diff: d, holder: m.sides[right]}
+}
+
+// diffFirstDifferingCommit replaces the diff of the heads with that of the commit at which the arms diverge.
+func (c *comparison) diffFirstDifferingCommit(ctx context.Context) {
+	first := c.firstDiffering
+	if first == nil {
+		return
+	}
+	commit, _ := commitdiff.Read(ctx, first.holder.View, first.Cursor) // without it, the diff only says less
+	switch {
+	case !first.isMissing:
+		first.ChangedTodo = commit.TodoID()
+	case len(commit.Changes) > 0:
+		first.Changes = commit.Changes
+	default:
+		first.Changes = []commitdiff.Change{{Path: "receipts", Right: commit.Receipts}}
+	}
+	c.readableDiff = first.String()
 }

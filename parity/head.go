@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/jsondiff"
 )
 
@@ -32,7 +32,7 @@ func (c *comparison) compareHeads(context.Context) {
 	}
 	h := headPair{comparison: c, left: c.sides[left], right: c.sides[right], odd: findOutlier(c.sides, values)}
 	h.compare(values[left], values[right])
-	c.keepFirstDiff(h.left.Name, h.right.Name, jsondiff.First(values[left], values[right]))
+	c.readableDiff = commitdiff.Diff{Left: h.left.Name, Right: h.right.Name, Changes: commitdiff.BetweenStates(values[left], values[right])}.String()
 }
 
 type headPair struct {
@@ -49,7 +49,7 @@ func (h headPair) addDifference(code, todo, field string, left, right []byte) {
 
 func (h headPair) compare(left, right []byte) {
 	l, r := canonical.MapOf(left), canonical.MapOf(right)
-	for _, key := range differingKeys(l, r) {
+	for _, key := range jsondiff.DifferingKeys(l, r) {
 		if key == "todos" || key == "leases" {
 			h.compareRecords(key, l[key], r[key])
 		} else {
@@ -70,8 +70,8 @@ func (h headPair) reportFirstDifference(key string, left, right []byte) {
 
 // compareRecords compares two lists of Todos or leases by Todo id.
 func (h headPair) compareRecords(key string, left, right []byte) {
-	l, lOrder := indexByTodoID(left)
-	r, rOrder := indexByTodoID(right)
+	l, lOrder := jsondiff.IndexByTodoID(left)
+	r, rOrder := jsondiff.IndexByTodoID(right)
 	if l == nil || r == nil {
 		h.reportFirstDifference(key, left, right)
 		return
@@ -98,7 +98,7 @@ func (h headPair) compareRecords(key string, left, right []byte) {
 // compareFields lists every field in which two records of one Todo differ.
 func (h headPair) compareFields(name, id string, left, right []byte) {
 	l, r := canonical.MapOf(left), canonical.MapOf(right)
-	for _, key := range differingKeys(l, r) {
+	for _, key := range jsondiff.DifferingKeys(l, r) {
 		h.addDifference("record_differs", id, name+"."+jsondiff.Segment(key), l[key], r[key])
 	}
 }
@@ -110,31 +110,4 @@ func (h headPair) reportOrderDifference(key string, left, right []string) {
 			return
 		}
 	}
-}
-
-// indexByTodoID indexes a list of records by Todo id. It returns nil if an id is missing or repeated.
-func indexByTodoID(list []byte) (records map[string][]byte, order []string) {
-	if canonical.Kind(list) != canonical.Array {
-		return nil, nil
-	}
-	records = map[string][]byte{}
-	for record := range canonical.Elements(list) {
-		id := jsondiff.TodoID(record)
-		if _, twice := records[id]; id == "" || twice {
-			return nil, nil
-		}
-		records[id] = record
-		order = append(order, id)
-	}
-	return records, order
-}
-
-// differingKeys returns the keys whose values differ between two objects, or that only one of them has.
-func differingKeys(left, right canonical.Map) []string {
-	both := maps.Clone(left)
-	maps.Copy(both, right)
-	maps.DeleteFunc(both, func(key string, _ []byte) bool {
-		return bytes.Equal(left[key], right[key]) && (left[key] == nil) == (right[key] == nil)
-	})
-	return slices.SortedFunc(maps.Keys(both), canonical.CompareKeys)
 }

@@ -70,7 +70,8 @@ func Compare(ctx context.Context, arms []Arm, options Options) (Report, error) {
 	}
 	for _, step := range []func(context.Context){
 		c.recordArmDigests, c.loadHeads, c.compareHeads, c.compareAllRows, c.checkUnknownOperationIDs,
-		c.checkPageSizes, c.checkInvalidScans, c.checkReusedOperationIDs, c.compareLineages, c.compareConsumerViews, c.checkArmDigestsUnchanged,
+		c.checkPageSizes, c.checkInvalidScans, c.checkReusedOperationIDs, c.compareLineages, c.compareConsumerViews,
+		c.diffFirstDifferingCommit, c.checkArmDigestsUnchanged,
 	} {
 		if ctx.Err() != nil {
 			c.markInterrupted()
@@ -99,15 +100,16 @@ type armState struct {
 func (s *armState) hasHistory() bool { return s.View != nil }
 
 type comparison struct {
-	options      Options
-	sides        []*armState
-	withHistory  []*armState // the arms that have a history
-	checks       map[CheckName]*Check
-	coverage     CoverageFacts
-	readableDiff string
-	unreadable   []error
-	incomplete   bool // an arm cannot be read, so later checks are skipped
-	rowsEqual    bool // the full scan found no difference, so one in a small page is new
+	options        Options
+	sides          []*armState
+	withHistory    []*armState // the arms that have a history
+	checks         map[CheckName]*Check
+	coverage       CoverageFacts
+	readableDiff   string
+	firstDiffering *differingCommit
+	unreadable     []error
+	incomplete     bool // an arm cannot be read, so later checks are skipped
+	rowsEqual      bool // the full scan found no difference, so one in a small page is new
 }
 
 func newComparison(arms []Arm, options Options) (*comparison, error) {

@@ -115,8 +115,8 @@ type Report struct {
 	Checks   []Check          `json:"checks"`
 	Coverage CoverageFacts    `json:"coverage"`
 
-	// Readable is a diff of the first differing record, with its text: for the
-	// terminal only.
+	// Readable is a short unified diff of the first commit that differs, or else of the heads. It may contain
+	// Todo text, and is for the terminal only.
 	Readable string `json:"-"`
 }
 

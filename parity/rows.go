@@ -180,6 +180,7 @@ func (c *comparison) compareRowFields(m rowSet) bool {
 	alike := true
 	if missing, odd := m.missingArms(); len(missing) > 0 {
 		c.recordDifference(CheckScans, Difference{Code: "row_missing", Arm: odd, Cursor: m.cursor, OperationID: m.operationID(), Values: m.presenceByArm()})
+		c.keepMissingCommit(m)
 		alike = false
 	}
 	for _, field := range rowFields {
@@ -209,17 +210,10 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
 		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = digestOrAbsent(where.Left), digestOrAbsent(where.Right)
 		d.Readable = map[string]string{m.sides[left].Name: jsondiff.Readable(where.Left), m.sides[right].Name: jsondiff.Readable(where.Right)}
-		c.keepFirstDiff(m.sides[left].Name, m.sides[right].Name, where)
+		c.keepDifferingField(m, name, values)
 	}
 	c.recordDifference(check, d)
 	return false
-}
-
-// keepFirstDiff stores a readable diff for the report, unless it already has one.
-func (c *comparison) keepFirstDiff(left, right string, where jsondiff.Place) {
-	if c.readableDiff == "" {
-		c.readableDiff = lineDiff(left, right, where.RecordLeft, where.RecordRight)
-	}
 }
 
 func joinPath(name, path string) string {

@@ -48,8 +48,13 @@ func (g *Goal) compareStores(ctx context.Context, options parity.Options, names 
 		compared[i] = arms[i].Arm
 	}
 	limitArmsToMarkdownFields(compared)
-	if err := errors.Join(errs...); err != nil {
-		return parity.Report{}, err
+	if errors.Join(errs...) != nil {
+		for i := range arms {
+			if other := (i + 1) % len(arms); errs[2*other] == nil {
+				errs[2*i] = addEditToError(ctx, errs[2*i], &arms[i], &arms[other])
+			}
+		}
+		return parity.Report{}, errors.Join(errs...)
 	}
 	if view := arms[len(arms)-1].Proved; last != nil {
 		newest, err := view.Load(ctx)

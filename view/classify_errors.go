@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/versioned"
 )
@@ -35,6 +36,9 @@ func Where(err error) map[string]any {
 		if len(store.Findings) > 0 {
 			where["findings"] = store.Findings
 		}
+	}
+	if edited, is := errors.AsType[*commitdiff.EditedError](err); is {
+		where["field"] = edited.Field
 	}
 	if diverged, is := errors.AsType[*bootstrap.DivergedError](err); is {
 		where["store"], where["cursor"], where["detail"] = "candidate", diverged.Cursor.String(), diverged.Detail

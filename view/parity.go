@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -42,11 +43,7 @@ func Parity(r parity.Report) []screen.Table {
 		tables = append(tables, differences)
 	}
 	if r.Readable != "" {
-		text := screen.Table{Title: "the first differing record"}
-		for line := range strings.Lines(r.Readable) {
-			text.Add(strings.TrimRight(line, "\n"))
-		}
-		tables = append(tables, text)
+		tables = append(tables, wording.FirstDifference(r.Readable))
 	}
 	return tables
 }

@@ -44,6 +44,11 @@ type Salvager interface {
 	Salvage(ctx context.Context, known authority.Auditor, visit func(authority.Row) error) error
 }
 
+// UnverifiedReader is a store that can show what a damaged commit contains.
+type UnverifiedReader interface {
+	ReadUnverified(context.Context, authority.Cursor) (authority.Transaction, error)
+}
+
 // OriginalsKeeper is a source that can save its files before it is frozen.
 type OriginalsKeeper interface {
 	KeepAhead() error

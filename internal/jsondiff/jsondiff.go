@@ -4,6 +4,7 @@ package jsondiff
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,15 +18,12 @@ import (
 type Place struct {
 	Path        string // JSON path from the values compared
 	Left, Right []byte // the two values at Path; nil for a value that is absent
-	// RecordLeft and RecordRight are the innermost enclosing records that have a Todo id, and Todo is that id. If
-	// there are none, they are the whole values.
-	RecordLeft, RecordRight []byte
-	Todo                    string
+	Todo        string // the id of the innermost enclosing record that has one
 }
 
 // First returns the first difference between two unequal canonical values, in document order.
 func First(left, right []byte) Place {
-	p := Place{Left: left, Right: right, RecordLeft: left, RecordRight: right}
+	p := Place{Left: left, Right: right}
 	for p.descend() {
 	}
 	return p
@@ -75,7 +73,7 @@ func (p *Place) descendIntoArray() {
 		name := fmt.Sprintf("[%d]", i)
 		if id := TodoID(l); id != "" && id == TodoID(r) {
 			name = "[" + Segment(id) + "]"
-			p.Todo, p.RecordLeft, p.RecordRight = id, l, r
+			p.Todo = id
 		}
 		p.moveTo(name, l, r)
 		return
@@ -105,4 +103,31 @@ func elementAt(list [][]byte, i int) []byte {
 		return list[i]
 	}
 	return nil
+}
+
+// IndexByTodoID indexes a list of records by Todo id. It returns nil if an id is missing or repeated.
+func IndexByTodoID(list []byte) (records map[string][]byte, order []string) {
+	if canonical.Kind(list) != canonical.Array {
+		return nil, nil
+	}
+	records = map[string][]byte{}
+	for record := range canonical.Elements(list) {
+		id := TodoID(record)
+		if _, twice := records[id]; id == "" || twice {
+			return nil, nil
+		}
+		records[id] = record
+		order = append(order, id)
+	}
+	return records, order
+}
+
+// DifferingKeys returns the keys whose values differ between two objects, or that only one of them has.
+func DifferingKeys(left, right canonical.Map) []string {
+	both := maps.Clone(left)
+	maps.Copy(both, right)
+	maps.DeleteFunc(both, func(key string, _ []byte) bool {
+		return bytes.Equal(left[key], right[key]) && (left[key] == nil) == (right[key] == nil)
+	})
+	return slices.SortedFunc(maps.Keys(both), canonical.CompareKeys)
 }

@@ -19,6 +19,8 @@ type Table struct {
 	Rows  []Row
 	// Commands says that the rows are to be pasted into a shell, and so are never wrapped.
 	Commands bool
+
+	isVerbatim bool
 }
 
 // ReleaseLabel is the label of a note whose text is LoopX's command that releases a lease.
@@ -52,6 +54,15 @@ func Pairs(title string, cells ...string) Table {
 	return b
 }
 
+// Verbatim builds a table of the lines of a text, which keep their indentation and are never wrapped.
+func Verbatim(title, text string) Table {
+	b := Table{Title: title, isVerbatim: true}
+	for line := range strings.Lines(text) {
+		b.Add(strings.TrimSuffix(line, "\n"))
+	}
+	return b
+}
+
 // TimeLayout is the format of a time in tables. It names the zone, because some times are local and others in UTC.
 const TimeLayout = "2006-01-02 15:04:05 MST"
 
@@ -67,6 +78,11 @@ func (b Table) render(out *bytes.Buffer, fancy bool, columns int) error {
 	const indent, gap, rule = 2, 2, 3
 	head, rows, ruled, fits := b.Head, b.sortedCleanRows(), false, true
 	switch {
+	case b.isVerbatim:
+		for _, cells := range rows {
+			out.WriteString("  " + cells[0] + "\n")
+		}
+		return nil
 	case !fancy, b.Commands:
 	case b.Head == nil:
 		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap, Width)

@@ -41,3 +41,6 @@ func Parity(arms []string, checks []parity.Check) screen.Table {
 	}
 	return table
 }
+
+// FirstDifference shows the diff of a comparison.
+func FirstDifference(diff string) screen.Table { return screen.Verbatim("First difference", diff) }

@@ -8,6 +8,7 @@ import (
 var (
 	_ authority.Glancer             = (*Store)(nil)
 	_ capability.Peeker             = (*Store)(nil)
+	_ capability.UnverifiedReader   = (*Store)(nil)
 	_ capability.Salvager           = (*Store)(nil)
 	_ capability.ReceiptBatchReader = (*view)(nil)
 	_ capability.CommitChecker      = (*view)(nil)

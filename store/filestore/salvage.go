@@ -94,3 +94,43 @@ func (c *salvageScanner) decodeIfValid(place authority.Cursor, raw []byte) *row 
 	}
 	return r
 }
+
+// ReadUnverified returns the operation id, events and receipts that are stored at a cursor, without checking any
+// digest. They serve to explain damage, and must not be trusted.
+func (s *Store) ReadUnverified(ctx context.Context, cursor authority.Cursor) (t authority.Transaction, err error) {
+	d, err := s.open()
+	if err != nil {
+		return t, s.wrapError("scan", err)
+	}
+	defer d.close()
+	e, err := d.findEntry(ctx, cursor)
+	if err != nil {
+		return t, s.wrapError("scan", classifyReadError(err))
+	}
+	return authority.Transaction{Cursor: cursor, OperationID: canonical.Text(e.operation), Events: e.events, Receipts: e.receipts}, nil
+}
+
+// findEntry returns the element of `committed` at a position, however an editor has formatted the journal.
+func (d *document) findEntry(ctx context.Context, cursor authority.Cursor) (entry, error) {
+	top, err := d.scanTopLevel(ctx)
+	if err != nil {
+		return entry{}, err
+	}
+	if d.layout, err = d.checkHeader(top); err != nil {
+		return entry{}, err
+	}
+	var text []byte
+	err = d.eachRawRow(ctx, func(place authority.Cursor, raw []byte, _ span) (err error) {
+		if place == cursor {
+			text, err = canonical.Append(nil, raw)
+		}
+		return err
+	})
+	if err != nil {
+		return entry{}, err
+	}
+	if text == nil {
+		return entry{}, authority.Missing()
+	}
+	return parseEntry(text), nil
+}

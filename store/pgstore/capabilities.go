@@ -11,6 +11,7 @@ var (
 	_ capability.ForeignObjectLister = (*Store)(nil)
 	_ capability.RoleLister          = (*Store)(nil)
 	_ capability.ClockSkewReader     = (*Store)(nil)
+	_ capability.UnverifiedReader    = (*Store)(nil)
 	_ capability.Salvager            = (*Store)(nil)
 	_ capability.LastOperationReader = (*view)(nil)
 	_ capability.ReceiptBatchReader  = (*view)(nil)

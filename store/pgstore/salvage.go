@@ -44,3 +44,29 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 		return in.flush(ctx)
 	}), defaultReadError)
 }
+
+// ReadUnverified returns the operation id, events and receipts that are stored at a cursor, without checking any
+// digest. They serve to explain damage, and must not be trusted.
+func (s *Store) ReadUnverified(ctx context.Context, cursor authority.Cursor) (t authority.Transaction, err error) {
+	err = s.runner.withRolledBackTx(ctx, streamingTx, func(in *session) error {
+		in.options.singleFlush = true
+		in.queueQueryWithVisitor(func(values [][]byte) (err error) {
+			var r commitRow
+			if err := r.scan(values); err != nil {
+				return err
+			}
+			t.Cursor, t.OperationID = cursor, r.operation
+			if t.Events, err = canonicalList("events", "authority_events.event", r.events); err != nil {
+				return err
+			}
+			t.Receipts, err = canonicalList("receipts", "authority_receipts.receipt", r.receipts)
+			return err
+		}, "SELECT "+commitColumns+` FROM loopx_control_plane.authority_commits AS c
+			WHERE c.tenant_id = $1 AND c.goal_id = $2 AND c.cursor = $3`, in.tenant, in.goal, int64(cursor))
+		return in.flush(ctx)
+	})
+	if err == nil && t.Cursor == 0 {
+		err = authority.Missing()
+	}
+	return t, s.wrapError("scan", err, defaultReadError)
+}

@@ -8,6 +8,7 @@ import (
 var (
 	_ authority.Glancer             = (*Store)(nil)
 	_ capability.ObstacleFinder     = (*Store)(nil)
+	_ capability.UnverifiedReader   = (*Store)(nil)
 	_ capability.Salvager           = (*Store)(nil)
 	_ capability.ReceiptBatchReader = (*view)(nil)
 	_ authority.Outliner            = (*view)(nil)

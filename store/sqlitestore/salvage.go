@@ -50,3 +50,21 @@ func (s *Store) Salvage(ctx context.Context, known authority.Auditor, visit func
 		})
 	}), readFailure)
 }
+
+// ReadUnverified returns the operation id, events and receipts that are stored at a cursor, without checking any
+// digest. They serve to explain damage, and must not be trusted.
+func (s *Store) ReadUnverified(ctx context.Context, cursor authority.Cursor) (t authority.Transaction, err error) {
+	err = s.withReadTransaction(ctx, func(in *session) error {
+		if in == nil {
+			return nil
+		}
+		return in.eachRecord(ctx, uint64(cursor), uint64(cursor), func(r record) error {
+			t = authority.Transaction{Cursor: cursor, OperationID: r.operationID, Events: r.events, Receipts: r.receipts}
+			return nil
+		})
+	})
+	if err == nil && t.Cursor == 0 {
+		err = authority.Missing()
+	}
+	return t, s.wrapError("scan", err, readFailure)
+}

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bytes"
+	"database/sql"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// journalEndingAt returns a Goal of LoopX whose journal is cut after a commit, and the path of that journal.
+func journalEndingAt(t *testing.T, name string, cursor int) (flags []string, path string) {
+	dir := fixture.CopyAt(t, name, cursor)
+	return goalFlags(dir, "harbour-crane"), filepath.Join(dir, "runtime", "authority", "file-v0", fixture.JournalName("harbour-crane"))
+}
+
+// editReceiptInSQLite changes the receipt of commit 4, and leaves the digests as they are.
+func editReceiptInSQLite(t *testing.T, path string) {
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Exec(`UPDATE commits SET receipts = replace(receipts, 'lease_upsert', 'by hand') WHERE cursor = 4`)
+	require.NoError(t, err)
+}
+
+func assertGoldenComparison(t *testing.T, name string, got clitest.Result) {
+	t.Helper()
+	shown, path := got.Stdout+got.Stderr, filepath.Join("testdata", "compare", name+".txt")
+	if *update {
+		writeFile(t, path, []byte(shown))
+	}
+	want, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, string(want), shown)
+	assert.LessOrEqual(t, strings.Count(shown, "\n"), 40, "lines on the screen")
+}
+
+func TestCompareShowsWhatOneStoreLacks(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ left, right int }{"added-todo": {225, 226}, "missing-commit": {231, 230}} {
+		t.Run(name, func(t *testing.T) {
+			goal, _ := journalEndingAt(t, "goal-file-v1", c.left)
+			_, other := journalEndingAt(t, "goal-file-v1", c.right)
+			assertGoldenComparison(t, name, run(t, withArgs(goal, "compare", "--left", "file:", "--right", "file:"+other)...).Want(t, 4))
+		})
+	}
+}
+
+func TestCompareShowsAReceiptEditedInSQLite(t *testing.T) {
+	t.Parallel()
+	for _, lastCommit := range []int{25, 4} {
+		goal, _ := journalEndingAt(t, "goal-file-v1", lastCommit)
+		database := filepath.Join(t.TempDir(), "copy.db")
+		previewAndExecute(t, 0, withArgs(goal, "import", "--from", "file:", "--to", "sqlite:"+database)...)
+		editReceiptInSQLite(t, database)
+
+		assertGoldenComparison(t, "edited-receipt", run(t, withArgs(goal, "compare", "--left", "file:", "--right", "sqlite:"+database)...).Want(t, 3))
+	}
+}
+
+func TestCompareInAMigrationShowsAnEditButKeepsItOutOfJSON(t *testing.T) {
+	t.Parallel()
+	goal, _ := journalEndingAt(t, "goal-file-v1", 25)
+	database := filepath.Join(t.TempDir(), "copy.db")
+	previewAndExecute(t, 0, withArgs(goal, "import", "--to", "sqlite:"+database)...)
+	editReceiptInSQLite(t, database)
+
+	assert.Contains(t, run(t, withArgs(goal, "compare")...).Want(t, 5).Stdout, `+      "by hand",`)
+	asJSON := run(t, withArgs(goal, "--output=json", "compare")...).Want(t, 5).Stdout
+	assert.Contains(t, asJSON, `"receipts[0].mutation_kinds[0]"`)
+	assert.NotContains(t, asJSON, "by hand")
+}
+
+func TestCompareShowsAnEventEditedInAReformattedJournal(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
+		goal, _ := journalEndingAt(t, name, 25)
+		_, edited := journalEndingAt(t, name, 25)
+		damagetest.Edit(t, edited, func(text []byte) []byte {
+			var indented bytes.Buffer
+			require.NoError(t, json.Indent(&indented, bytes.Replace(text, []byte("lease_upsert"), []byte("by\u202ehand"), 1), "", "\t"))
+			return indented.Bytes()
+		})
+
+		got := run(t, withArgs(goal, "compare", "--left", "file:"+edited, "--right", "file:")...).Want(t, 3)
+		assert.Contains(t, got.Stdout, `+      "by\u202ehand"`, "the edit in %s, with its direction mark escaped", name)
+		assert.Contains(t, got.Stderr, "field events[0].mutation_kinds[0]", name)
+	}
+}
+
+func TestCompareShowsAReceiptEditedInPostgreSQL(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	server := db.Cluster.URL(db.Name, pgtest.Admin)
+	previewAndExecute(t, 0, "--postgres="+server, "pg", "install")
+	goal, _ := journalEndingAt(t, "goal-file-v1", 25)
+	goal = withArgs(goal, "--tenant=acme")
+	previewAndExecute(t, 0, withArgs(goal, "import", "--to", server, "--accept=needs_service_runtime", "--owner=ops", "--reason=test")...)
+	db.Exec(t, "SET session_replication_role = replica",
+		`UPDATE loopx_control_plane.authority_receipts SET receipt = jsonb_set(receipt, '{goal_id}', '"by hand"') WHERE cursor = 4`)
+
+	got := run(t, withArgs(goal, "compare", "--left", "file:", "--right", server)...).Want(t, 3)
+	assert.Contains(t, got.Stdout, `+    "goal_id": "by hand",`)
+}
+
+func TestManualShowsARealDiff(t *testing.T) {
+	t.Parallel()
+	golden, err := os.ReadFile(filepath.Join("testdata", "compare", "missing-commit.txt"))
+	require.NoError(t, err)
+	page, err := os.ReadFile(filepath.Join(fixture.Root(t), "docs", "compare.md"))
+	require.NoError(t, err)
+	assert.Contains(t, string(page), string(golden))
+}
