@@ -156,9 +156,28 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 		return err
 	}
 	r.importCursor = arms[0].base
-	r.addParityReport(report, names, "")
+	if throughFiles {
+		r.addMarkdownReport(report, names)
+	} else {
+		r.addParityReport(report, names, "")
+	}
 	r.updateArmFacts(report, throughFiles)
 	return nil
+}
+
+// addMarkdownReport adds a comparison whose last arm is Markdown files, which have only a head. The other checks
+// concern the stores alone, and are already in the report if there are several stores.
+func (r *run) addMarkdownReport(report parity.Report, names []string) {
+	var ofHeads, ofHistories parity.Report
+	for _, c := range report.Checks {
+		if c.Name == parity.CheckHead || c.Name == parity.CheckConsumers {
+			ofHeads.Checks = append(ofHeads.Checks, c)
+		} else if len(names) == 2 || c.Outcome == parity.Failed {
+			ofHistories.Checks = append(ofHistories.Checks, c)
+		}
+	}
+	r.addParityReport(ofHeads, names, "")
+	r.addParityReport(ofHistories, names[:len(names)-1], "")
 }
 
 // addVerdict adds a check to the report and returns its outcome. It drops one expected difference: each
@@ -222,7 +241,9 @@ func (r *run) updateArmFacts(report parity.Report, throughFiles bool) {
 		if facts.Logical != nil {
 			f.LogicalDigest = *facts.Logical
 		}
-		f.ReceiptsCompared, f.RowsScanned = report.Check(parity.CheckReceipts).Compared, report.Check(parity.CheckScans).Compared
+		if facts.Kind != authority.KindLegacy {
+			f.ReceiptsCompared, f.RowsScanned = report.Check(parity.CheckReceipts).Compared, report.Check(parity.CheckScans).Compared
+		}
 	}
 }
 

@@ -22,17 +22,14 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 	for _, reason := range r.Reasons {
 		top.Mark(true, "REASON", reason)
 	}
-	arms := screen.Table{Title: "arms", Head: []string{"arm", "driven by", "transactions", "head", "logical digest"}}
+	// Digests are left out: those of equal arms differ if each has imported the Markdown files by its own plan.
+	arms := screen.Table{Title: "arms", Head: []string{"arm", "driven by", "transactions"}}
 	for _, a := range r.Arms {
-		logical := ""
-		if !a.LogicalDigest.IsZero() {
-			logical = a.LogicalDigest.String()[:12]
-		}
 		transactions := strconv.FormatUint(a.Transactions, 10)
 		if a.Cursor == 0 && a.Projection != "" {
 			transactions = "no history"
 		}
-		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions, a.HeadDigest.String()[:12], logical)
+		arms.Add(a.Name, strings.TrimSpace(a.Driver+" "+a.DriverVersion), transactions)
 	}
 	return append([]screen.Table{top, arms, rehearsalDurationsTable(r)}, append(rehearsalVerdictTables(r), skippedChecksTable(r))...)
 }
