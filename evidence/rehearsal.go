@@ -41,6 +41,8 @@ type Rehearsal struct {
 	// OddArm and First name the arm at fault and the first difference, where there is one.
 	OddArm string             `json:"odd_arm,omitempty"`
 	First  *parity.Difference `json:"first_difference,omitempty"`
+	// Holds are those that ended an arm. They are for the terminal; NotChecked has their codes.
+	Holds []manifest.Hold `json:"-"`
 
 	Plan        RehearsedPlan   `json:"plan"`
 	Source      RehearsedSource `json:"source"`

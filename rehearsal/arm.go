@@ -17,7 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -228,8 +227,7 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, because an import stores it in its row
 	preview, err := a.flow.Run(ctx, request)
-	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 &&
-		!slices.ContainsFunc(refusal.Holds, func(h hold.Hold) bool { return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch }) {
+	if refusal, is := errors.AsType[*hold.Refusal](err); is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, endsArm) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
 			// The real migration's own check of LoopX clears this hold.

@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -85,7 +86,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	}
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
-			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across})
+			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across, HasRepeatedSection: r.hasRepeatedSection})
 		}
 	}
 	files, first, firstBare, sourceIsStore := -1, -1, -1, false
@@ -153,7 +154,7 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 		if len(asked.pairs) < len(p.pairs) {
 			r.noteUncheckedOnce("filtered Todo lists of two stores without their state file", "their full lists were compared, and so were the filters with the file")
 		}
-		found, err := check.Ask(ctx, q, drivers, asked.pairs)
+		found, err := check.Ask(ctx, q, drivers, asked.pairs, r.controlMaker(p, n))
 		if err != nil {
 			return err
 		}
@@ -170,6 +171,19 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 		}
 	}
 	return nil
+}
+
+// controlMaker returns the function that duplicates a copy for the question with the given number.
+func (r *run) controlMaker(p readerCopies, question int) check.Duplicator {
+	return func(ctx context.Context, index int) (check.Driver, func(), error) {
+		original := p.copies[index]
+		t, err := r.newTrial(ctx, original.at, original.kind, original.arm, fmt.Sprintf("control-%d-%d", question, index), nil)
+		if err != nil {
+			return check.Driver{}, nil, err
+		}
+		remove := func() { _ = system.RemoveAll(t.Dir) } // what remains goes with the rehearsal's folder
+		return t.Driver, remove, nil
+	}
 }
 
 // forQuestion returns p with only the pairs that are compared for a question. Filtered lists are not
@@ -205,6 +219,9 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 	if c.Refusal != "" {
 		r.noteUncheckedOnce("loopx "+command, "LoopX answers "+c.Refusal+", on the source and on the arms alike")
 		return
+	}
+	if c.ControlError != nil {
+		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", r.shareableMessage(c.ControlError.Error(), "a duplicate of the copy could not be asked"))
 	}
 	v.Compared++
 	for _, d := range c.Differences {

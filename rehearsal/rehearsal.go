@@ -21,6 +21,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -122,6 +123,8 @@ type run struct {
 	arms         []*arm
 	workload     Workload
 	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
+	// hasRepeatedSection says that the source raised section_repeated.
+	hasRepeatedSection bool
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -218,8 +221,8 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 	why = r.shareableMessage(p.Error, r.shareableMessage(why, refusal.Reason))
 	for _, h := range refusal.Holds {
 		why += "; " + h.Code + " " + h.Record
-		p.Error += "; " + strings.TrimSuffix(strings.TrimSpace(h.Code+" "+h.Record)+": "+h.Detail, ": ")
 	}
+	r.reportHolds(a, refusal.Holds)
 	r.report.Phases = append(r.report.Phases, p)
 	r.noteUnchecked(failures.After(a.name, name), why)
 	return nil
@@ -284,6 +287,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		return err
 	}
 	r.kind = seen.Verdict.Kind
+	r.hasRepeatedSection = slices.ContainsFunc(seen.Holds, func(h hold.Hold) bool { return h.Code == legacy.CodeSectionRepeated })
 	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {
@@ -330,8 +334,8 @@ func (r *run) sourceLineage(ctx context.Context, store side.History, seen cutove
 	return store.Audit(ctx, nil, nil)
 }
 
-// checkRehearsable refuses a Goal that has no authority, or whose migration is frozen or has an unfinished
-// command.
+// checkRehearsable refuses a Goal that has no authority or no head, or whose migration is frozen or has an
+// unfinished command.
 func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	refuse := func(reason, sentence string) error {
 		return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
@@ -345,6 +349,8 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
 	case snap.Manifest != nil && snap.Manifest.Intent != nil || !slices.Contains([]manifest.Phase{manifest.PhaseNone, manifest.PhasePlanned, manifest.PhasePromoted, manifest.PhaseAborted, manifest.PhaseRolledBack}, phase):
 		return refuse("migration_open", "a migration of this goal is in phase "+string(phase)+": rehearse before the freeze")
+	case seen.Legacy != nil:
+		return checkMarkdownHasHead(seen.Legacy)
 	}
 	return nil
 }

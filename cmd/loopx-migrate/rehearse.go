@@ -66,9 +66,19 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 		return nil, &hold.Refusal{Kind: hold.KindInterrupted, Reason: "interrupted", Err: err,
 			Sentence: "the rehearsal was stopped and gives no result; the source was only read, and the copies are gone unless they were to be kept"}
 	} else if err != nil {
-		return nil, err
+		return e.heldRehearsalAnswer(hold.AsRefusal(err).Holds), err
 	}
 	return e.rehearsalAnswer(report, c.String("out"), kept, g.postgres)
+}
+
+// heldRehearsalAnswer shows the holds for which a rehearsal was refused. It returns nil if there are none.
+func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
+	if len(holds) == 0 {
+		return nil
+	}
+	a := &answer.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
+	a.Follow(answer.Way{Argv: e.words, Need: "correct the cause above"})
+	return a
 }
 
 // rehearsalAnswer saves a rehearsal's report to out and builds the answer. server is the PostgreSQL server of
@@ -98,6 +108,14 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 		again.Need += " and move the result file away"
 	}
 	a.Follow(again)
+	if report.Result == evidence.Incomplete && len(report.Holds) > 0 {
+		a.Tables[0].Title = a.Headline
+		a.Headline = ""
+		a.Tables = slices.Insert(a.Tables, 0, rehearsalHolds(report.Holds))
+		return a, &hold.Refusal{Kind: hold.KindRefused, Reason: "rehearsal_incomplete", Holds: report.Holds,
+			Sentence: "it was stopped by the hold " + report.Holds[0].Code}
+	}
+	a.Show(rehearsalHolds(report.Holds))
 	if report.Result == evidence.Incomplete {
 		return a, hold.Refuse(hold.KindRefused, "rehearsal_incomplete",
 			"nothing differs, but it is incomplete: %s", strings.Join(report.Reasons, "; "))

@@ -8,10 +8,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/parity"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // rehearsalSummary summarizes a rehearsal on one screen, however many arms, checks and holds it has. With
@@ -50,10 +53,11 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, weakness := range failures.KnownWeaknesses(r) {
 		add("Note", weakness)
 	}
+	add("Excused", joinFirstDistinct(noteworthyExceptions(r)))
 	var holds, unchecked []string
 	for _, n := range r.NotChecked {
-		if hold, is := strings.CutPrefix(n.What, "hold "); is {
-			code, _, _ := strings.Cut(hold, ":")
+		if name, is := strings.CutPrefix(n.What, "hold "); is {
+			code, _, _ := strings.Cut(name, ":")
 			holds = append(holds, code)
 		} else if !strings.HasPrefix(n.What, "planted difference") {
 			unchecked = append(unchecked, n.What)
@@ -66,11 +70,30 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	return t
 }
 
-// parityTable leaves out the row of the arms, since each has a row of its own.
+func rehearsalHolds(holds []hold.Hold) screen.Table {
+	return view.Kinds("Holds that stop the rehearsal", holds)
+}
+
+// noteworthyExceptions lists the excused differences in LoopX's answers, without those that most rehearsals have.
+func noteworthyExceptions(r *evidence.Rehearsal) (all []string) {
+	for _, v := range r.Verdicts {
+		for _, note := range v.Notes {
+			if check.IsNoteworthy(note) {
+				all = append(all, strings.TrimPrefix(note, "except "))
+			}
+		}
+	}
+	return all
+}
+
+// parityTable has the counts of the first comparison; a later one repeats its questions for another arm. It leaves
+// out the row of the arms, since each has a row of its own.
 func parityTable(r *evidence.Rehearsal) screen.Table {
 	var checks []parity.Check
+	isCounted := map[string]bool{}
 	for _, v := range r.Verdicts {
-		if v.By == "parity" {
+		if v.By == "parity" && !isCounted[v.Check] {
+			isCounted[v.Check] = true
 			checks = append(checks, parity.Check{Name: parity.CheckName(v.Check), Outcome: v.Outcome, Compared: v.Compared, Total: v.Total})
 		}
 	}
@@ -93,7 +116,7 @@ func summarizePassedChecks(r *evidence.Rehearsal) string {
 		}
 	}
 	if commands+storeCode == 0 {
-		return fmt.Sprintf("%d passed, none of them by LoopX", passed)
+		return fmt.Sprintf("%d passed", passed) // the row "Not checked" names LoopX
 	}
 	return fmt.Sprintf("%d passed, %d of them by LoopX's commands and %d by its store code", passed, commands, storeCode)
 }

@@ -65,6 +65,8 @@ type Comparison struct {
 	Excepted []string
 	// Refusal is set if LoopX gave the same refusal on both copies, so that nothing was compared.
 	Refusal string
+	// ControlError says why a control could not be asked, so that nothing was excused as depending on the path.
+	ControlError error
 }
 
 // Difference is a JSON member in which two answers differ.
@@ -74,6 +76,8 @@ type Difference struct {
 	Want, Got string
 	// WantText and GotText are the values themselves, for the terminal only. They are "" for a refusal.
 	WantText, GotText string
+
+	mayDependOnPath bool
 }
 
 // keepRepeatedDifferences drops the differences that a second comparison does not repeat.
@@ -144,7 +148,7 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 	}
 	left, right := encode(want), encode(got)
 	c.Differences = append(c.Differences, Difference{Field: at.field, TodoID: at.todo, Want: jsondiff.Shareable(at.field, left), Got: jsondiff.Shareable(at.field, right),
-		WantText: jsondiff.Readable(left), GotText: jsondiff.Readable(right)})
+		WantText: jsondiff.Readable(left), GotText: jsondiff.Readable(right), mayDependOnPath: c.mayDependOnPath(at.names, want, got)})
 }
 
 var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)

@@ -80,7 +80,7 @@ func TestTodoOfTheGoalIsNotCompleted(t *testing.T) {
 func TestOnlyADifferenceThatIsRepeatedCounts(t *testing.T) {
 	steady := scriptedDriver(t, `echo '{"ok":true,"due":true,"n":1}'`)
 	late := scriptedDriver(t, `[ -e asked ] && due=true || due=false; touch asked; echo '{"ok":true,"due":'$due',"n":2}'`)
-	found, err := Ask(t.Context(), Question{Status, []string{"status"}}, []Driver{steady, late}, []Pair{{Want: 0, Got: 1}})
+	found, err := Ask(t.Context(), Question{Status, []string{"status"}}, []Driver{steady, late}, []Pair{{Want: 0, Got: 1}}, nil)
 	if err != nil || len(found[0].Differences) != 1 || found[0].Differences[0] != (Difference{Field: "n", Want: "1", Got: "2", WantText: "1", GotText: "2"}) {
 		t.Errorf("%+v, %v", found, err)
 	}

@@ -25,10 +25,20 @@ const (
 	exceptDoneOrder        = "the order of completed Todos: LoopX lists those of a store by time"
 	exceptNoRole           = "archived Todos without a role: LoopX does not find them in Markdown files"
 	exceptArchivedIndex    = "the index of an archived Todo: in a store, LoopX counts the active Todos too"
+	exceptSectionName      = "the name of a Todo's section: for a store, LoopX gives its own heading"
+	exceptLeaseSchema      = "a lease's schema_version: an old lease file has none"
 	exceptSummaries        = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView      = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	exceptMissingStateFile = "health and prose: LoopX reports the missing state file"
+	exceptHealed           = "health and turns: the source repeats a section, and is healthy only after the move"
+	exceptStillRepeated    = "status and turns: LoopX gives neither until the repeated section is merged"
+	exceptPathSuffix       = ": it depends on the copy's path" // follows the member's name
 )
+
+// IsNoteworthy reports whether a note ends with an exception that is particular to this Goal or this LoopX.
+func IsNoteworthy(note string) bool {
+	return strings.HasSuffix(note, exceptPathSuffix) || strings.HasSuffix(note, exceptHealed) || strings.HasSuffix(note, exceptStillRepeated)
+}
 
 var (
 	clockMembers  = []string{"generated_at", "projection_envelope", "rollout_event"}
@@ -94,6 +104,10 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptStore
 	case digestPattern.MatchString(wantText) && digestPattern.MatchString(gotText):
 		return exceptDigests
+	case c.across == FromMarkdown && name == "source_section" && areTexts(want, got):
+		return exceptSectionName
+	case c.across == FromMarkdown && slices.Equal(names, []string{"lease", "schema_version"}) && want == (absent{}):
+		return exceptLeaseSchema
 	case c.across == FromMarkdown && wantObject == nil && gotObject["total_count"] == json.Number("0"):
 		return exceptSummaries // of a section without Todos
 	case c.across == BetweenStores, totalPaths[c.reader].covers(names, holds):
@@ -108,4 +122,10 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptPartialView
 	}
 	return ""
+}
+
+func areTexts(want, got any) bool {
+	_, wantIsText := want.(string)
+	_, gotIsText := got.(string)
+	return wantIsText && gotIsText
 }

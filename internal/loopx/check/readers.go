@@ -106,28 +106,40 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 type Pair struct {
 	Want, Got int
 	Across    Across
+	// HasRepeatedSection says that the source's state file has two sections of one role.
+	HasRepeatedSection bool
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
 //
 // Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
-// are asked again, and only what then differs in the same way counts.
-func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
-	found, err := askAndCompareOnce(ctx, q, copies, pairs)
-	if err != nil || !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
-		return found, err
-	}
-	again, err := askAndCompareOnce(ctx, q, copies, pairs)
+// are asked again, and only what then differs in the same way counts. Some texts also depend on a copy's path,
+// which a control measures.
+func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplicate Duplicator) ([]Comparison, error) {
+	answers, err := askCopies(ctx, q, copies, pairs)
 	if err != nil {
 		return nil, err
 	}
-	for i := range found {
+	found := comparePairs(q.Reader, answers, pairs)
+	if !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
+		return found, nil
+	}
+	// The controls come between the two rounds. A text that both rounds share has not changed with time meanwhile.
+	controls := askControls(ctx, q, pairs, found, duplicate)
+	if answers, err = askCopies(ctx, q, copies, pairs); err != nil {
+		return nil, err
+	}
+	again := comparePairs(q.Reader, answers, pairs)
+	for i, p := range pairs {
 		found[i].keepRepeatedDifferences(again[i])
+		if control, isAsked := controls[p.Want]; isAsked {
+			found[i].dropPathDependentTexts(q.Reader, answers[p.Want], control)
+		}
 	}
 	return found, nil
 }
 
-func askAndCompareOnce(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]Comparison, error) {
+func askCopies(ctx context.Context, q Question, copies []Driver, pairs []Pair) ([]answer, error) {
 	answers := make([]answer, len(copies))
 	failures, slots := make([]error, len(copies)), make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
 	var group sync.WaitGroup
@@ -142,14 +154,18 @@ func askAndCompareOnce(ctx context.Context, q Question, copies []Driver, pairs [
 		})
 	}
 	group.Wait()
-	if err := cmp.Or(failures...); err != nil {
-		return nil, err
-	}
+	return answers, cmp.Or(failures...)
+}
+
+func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
-		found[i] = compareAnswers(q.Reader, p.Across, answers[p.Want], answers[p.Got])
+		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
+		if p.HasRepeatedSection {
+			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
+		}
 	}
-	return found, nil
+	return found
 }
 
 // askQuestion runs a question on this copy. A crash or a usage message counts as a refusal, because a release may

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
+)
+
+func assertLeadsWithHold(t *testing.T, got clitest.Result, code string) {
+	t.Helper()
+	first, _, _ := strings.Cut(got.Stdout, "\n\n")
+	assert.Equal(t, 1, strings.Count(first, code), "mentions of the hold at the top of\n%s", got)
+	assert.Contains(t, first, reason.Of(code).Remedy)
+}
+
+func TestRehearsalLeadsWithAHoldInTheMarkdown(t *testing.T) {
+	t.Parallel()
+	b := fixture.NewBakery(t, strings.Replace(fixture.BakeryState, "todo_flour", "todo_oven", 1))
+
+	got := run(t, "--registry", b.Registry, "rehearse").Want(t, 3)
+
+	assertLeadsWithHold(t, got, "todo_id_twice")
+	assert.Contains(t, got.Stderr, "(history_defect)")
+	assert.NotContains(t, got.Stderr, "adopt")
+}
+
+func TestRehearsalLeadsWithAHoldThatEndsItsArms(t *testing.T) {
+	t.Parallel()
+	dir := fixture.Case(t, "36-journal-good-baseline")
+	journal := filepath.Join(dir, "runtime", "authority", "file-v0", fixture.JournalName("j-good"))
+	rehearse := withArgs(goalFlags(dir, "j-good"), "rehearse", "--operations=1")
+
+	got := run(t, rehearse...).Want(t, 3)
+
+	assertLeadsWithHold(t, got, "journal_not_authority")
+	assert.Contains(t, got.Stdout, journal, "the file to move is the source's, not a copy's")
+	assert.Contains(t, got.Stderr, "(rehearsal_incomplete)")
+	require.NoError(t, os.Remove(journal))
+	run(t, rehearse...).Want(t, 0)
+}
+
+func TestRehearsalOfMarkdownCountsEachLookupOnce(t *testing.T) {
+	t.Parallel()
+	b := fixture.NewBakery(t, fixture.BakeryState)
+
+	got := run(t, "--registry", b.Registry, "rehearse", "--arms=file,sqlite", "--operations=24", "--details").Want(t, 0).Stdout
+
+	assert.Regexp(t, `SQLite +18 commits`, got)
+	assert.Regexp(t, `Receipts +21 lookups`, got, "one for each commit, and three of unknown operations")
+	assert.NotRegexp(t, ` (receipts|scans|lineage|identity) .*legacy`, got, "Markdown has no history")
+}
+
+func TestPrivateServerIgnoresTheUsersSettings_Slow(t *testing.T) {
+	t.Parallel()
+	pgtest.Server(t) // skips without the server programs
+	user := clitest.Local(t).With("PGCHANNELBINDING=require", "PGREQUIREAUTH=scram-sha-256", "PGTARGETSESSIONATTRS=standby",
+		"PGOPTIONS=-c role=app -c default_transaction_read_only=on", "PGSERVICE=production", "PGSSLMODE=verify-full",
+		"PGSSLCERTMODE=require", "PGSSLNEGOTIATION=direct", "PGMINPROTOCOLVERSION=3.2", "PGTZ=Nowhere", "PGCLIENTENCODING=auto")
+	b := fixture.NewBakery(t, fixture.BakeryState)
+
+	runOn(user, "--registry", b.Registry, "rehearse", "--arms=sqlite,postgresql", "--operations=1").Want(t, 0)
+}

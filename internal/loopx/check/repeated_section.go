@@ -1,0 +1,31 @@
+package check
+
+import (
+	"slices"
+	"strings"
+)
+
+// dropBetterHealth drops the differences that arise when the reference is unhealthy with a repeated section, and
+// the other copy is rid of it. Counts are still compared if LoopX gives any. Todos, claims, leases and readiness
+// are in the answers of other readers, which have no such exception.
+func (c *Comparison) dropBetterHealth(reader Reader, across Across, want, got answer) {
+	if reader != Status && reader != Quota || want.valueAt("ok") != false || got.isError() {
+		return
+	}
+	isHealedByMove := across == FromMarkdown && got.valueAt("ok") == true
+	isHealedByRemoval := across == WithoutStateFile && want.isError()
+	if !isHealedByMove && !isHealedByRemoval {
+		return
+	}
+	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool {
+		return want.isError() || !strings.HasSuffix(d.Field, "_count")
+	})
+	if isHealedByMove {
+		c.noteException(exceptHealed)
+	} else {
+		c.noteException(exceptStillRepeated)
+	}
+}
+
+// isError reports whether LoopX answered with an error in place of the Goal's state.
+func (a answer) isError() bool { return a.refusal != "" || a.valueAt("error_code") != nil }

@@ -1,0 +1,35 @@
+package check
+
+import "testing"
+
+func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
+	const (
+		ill     = `{"ok":false,"should_run":false,"s":{"total_count":2}}`
+		healthy = `{"ok":true,"should_run":true,"s":{"total_count":2}}`
+		failed  = `{"ok":false,"error_code":"quota_unexpected_collection_error"}`
+	)
+	for name, c := range map[string]struct {
+		reader               Reader
+		across               Across
+		isRepeated           bool
+		want, got, remaining string
+	}{
+		"better health and its turn":       {Quota, FromMarkdown, true, ill, healthy, ""},
+		"an error that ends":               {Quota, FromMarkdown, true, failed, healthy, ""},
+		"an error that ends with the file": {Quota, WithoutStateFile, true, failed, ill, ""},
+		"no repeated section":              {Quota, FromMarkdown, false, ill, healthy, "ok should_run"},
+		"worse health":                     {Quota, FromMarkdown, true, healthy, ill, "ok should_run"},
+		"two stores":                       {Quota, BetweenStores, true, ill, healthy, "ok should_run"},
+		"another turn with equal health":   {Quota, FromMarkdown, true, healthy, `{"ok":true,"should_run":false,"s":{"total_count":2}}`, "should_run"},
+		"a lost Todo":                      {Quota, FromMarkdown, true, ill, `{"ok":true,"s":{"total_count":1}}`, "s.total_count"},
+		"readiness":                        {TodoList, FromMarkdown, true, `{"ok":false,"todo":{"resume_ready":true}}`, `{"ok":true,"todo":{"resume_ready":false}}`, "ok todo.resume_ready"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			answers := []answer{mustDecodeAnswer(t, c.want), mustDecodeAnswer(t, c.got)}
+			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, HasRepeatedSection: c.isRepeated}})
+			if got := differingFields(found[0]); got != c.remaining {
+				t.Errorf("differs in %q, want %q", got, c.remaining)
+			}
+		})
+	}
+}

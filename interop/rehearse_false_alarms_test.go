@@ -1,0 +1,115 @@
+//go:build interop && linux
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+)
+
+const rehearsesCase = "loopx-migrate rehearse --arms sqlite --operations 24"
+
+// ownerOfCase returns a user in the project of a case.
+func ownerOfCase(t *testing.T, name string) user {
+	dir, owner := fixture.Case(t, name), newOwner(t, "desk")
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "runtime"), 0o700))
+	owner.Dir = filepath.Join(dir, "project")
+	owner.Timeout *= 5 // as for a rehearsal that no shell starts
+	return owner
+}
+
+func TestRehearsalOfHealthyCasesPasses_Slow(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"21-lease-from-before-epoch-and-ttl", "142-rehearsal-of-a-goal-with-an-archive", "152-short-heading-in-a-rehearsal"} {
+		t.Run(name, func(t *testing.T) {
+			ownerOfCase(t, name).Expect(rehearsesCase, 0, "by LoopX's commands")
+		})
+	}
+}
+
+func TestRehearsalWithARepeatedSectionPassesWithANote_Slow(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ heading, status, note string }{
+		"healed by the move": {"Agent Todo (later)", "soon", "healthy only after the move"},
+		"still repeated":     {"Agent Todo", "open", "until the repeated section is merged"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+			second := "## " + c.heading + "\n\n- [ ] [P1] Paint the door\n  <!-- loopx:todo todo_id=todo_door status=" + c.status + " task_class=advancement_task -->\n\n"
+			replaceIn(t, filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md"), "## Next Action", second+"## Next Action")
+			owner.Expect(rehearsesCase, 0, c.note, "section_repeated")
+		})
+	}
+}
+
+// changedMain replaces the entry point of a private LoopX. CHANGE edits its answer; place is a hash of the Goal's path.
+const changedMain = `
+sound_main = main
+def main(argv: list[str] | None = None) -> int:
+    import contextlib, hashlib, io, json
+    if "--registry" not in " ".join(sys.argv):
+        return sound_main(argv)
+    with contextlib.redirect_stdout(io.StringIO()) as printed:
+        status = sound_main(sys.argv[1:])
+    answer = json.loads(printed.getvalue())
+    place = hashlib.sha1(" ".join(sys.argv).encode()).hexdigest()
+    CHANGE
+    print(json.dumps(answer))
+    return status
+`
+
+func loopxThatChangesAnswers(t *testing.T, change string) string {
+	c := newCheckout(t)
+	const guard = `if __name__ == "__main__":`
+	replaceIn(t, filepath.Join(c.coordination, "..", "..", "entrypoint.py"), guard, strings.Replace(changedMain, "CHANGE", change, 1)+guard)
+	return c.program
+}
+
+func TestRehearsalExcusesANewMemberThatDependsOnThePath_Slow(t *testing.T) {
+	t.Parallel()
+	later := loopxThatChangesAnswers(t, `if "should-run" in sys.argv: answer["desk_token"] = place`)
+
+	a, _ := newInstalledGoal(t, newest).rehearsesWith(t, later, "file")
+
+	assert.Contains(t, a.OK(t).Text, "except desk_token: it depends on the copy's path")
+}
+
+func TestRehearsalFindsTextsThatDependOnTheStore_Slow(t *testing.T) {
+	t.Parallel()
+	faulty := loopxThatChangesAnswers(t, `if "--limit=3" in sys.argv:
+        in_journal = "file_v0" in printed.getvalue()
+        answer["hint"] = "journal" if in_journal else "database"
+        answer["todos"][0]["text"] += " twice" if in_journal else ""
+        answer["todos"][0]["note"] = place`)
+
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, faulty, "file")
+
+	a.Want(t, 4)
+	var fields []string
+	for _, v := range report.Verdicts {
+		for _, d := range v.Differences {
+			_, field, _ := strings.Cut(d.Field, ": ")
+			fields = append(fields, field)
+		}
+	}
+	assert.ElementsMatch(t, []string{"hint", "todos[0].note", "todos[0].text"}, fields)
+}
+
+// Like LoopX's own launcher, this one takes its Python from LOOPX_PYTHON and tells it where the release is.
+func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
+	t.Parallel()
+	c, owner := newCheckout(t), ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	launcher := "#!/bin/sh\nexport LOOPX_RELEASE_ROOT='" + filepath.Dir(filepath.Dir(c.program)) + "'\n" +
+		`exec "${LOOPX_PYTHON:-false}" -c 'import os, sys; sys.path.insert(0, os.environ["LOOPX_RELEASE_ROOT"]); from loopx.entrypoint import main; sys.exit(main())' "$@"`
+	require.NoError(t, os.WriteFile(c.program, []byte(launcher), 0o700))
+	owner.Env = append(owner.Env, "LOOPX_PYTHON="+filepath.Join(environmentOf(newest), "bin", "python"))
+
+	owner.Expect(rehearsesCase+" --loopx "+c.program, 0, "by LoopX's commands")
+}

@@ -1,0 +1,42 @@
+package rehearsal
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+// endsArm reports whether a hold cannot be ignored on a copy.
+func endsArm(h hold.Hold) bool {
+	return !h.Acceptable || h.Code == loopx.TooOld || h.Code == loopx.HookMismatch
+}
+
+// checkMarkdownHasHead refuses Markdown files from which no head can be built, with the holds that say why.
+func checkMarkdownHasHead(goal *legacy.Goal) error {
+	_, err := goal.Projection()
+	if _, isHeld := errors.AsType[*legacy.HoldError](err); !isHeld {
+		return err
+	}
+	return &hold.Refusal{Kind: hold.KindRefused, Reason: string(authority.ReasonDefect),
+		Sentence: "the Markdown files cannot be migrated as they are", Holds: hold.Inexpressible(err, goal.Files.Goal)}
+}
+
+// reportHolds adds the holds that ended an arm to the report. Their paths become those of the source, where the
+// owner has to act.
+func (r *run) reportHolds(a *arm, holds []hold.Hold) {
+	for _, h := range holds {
+		if !endsArm(h) {
+			continue
+		}
+		h.Local = strings.ReplaceAll(h.Local, a.goalCopy.place.Root(), r.Place.Root())
+		h.Acceptable = false // rehearse takes no --accept
+		if !slices.Contains(r.report.Holds, h) {
+			r.report.Holds = append(r.report.Holds, h)
+		}
+	}
+}
