@@ -158,6 +158,25 @@ func (u *usedGoal) archive() {
 	u.ask("todo", "archive-completed", "--role", u.pick("agent", "agent", "user"), "--max-active-done", u.pick("0", "0", "1"), "--execute")
 }
 
+// repeatTodo adds a Todo again after it was archived. Older releases derive an id from text and position, so both
+// rows get the same one.
+func (u *usedGoal) repeatTodo() {
+	add := []string{"todo", "add", "--role", "agent", "--text", "Run the tests", "--task-class", "advancement_task"}
+	archiveAll := []string{"todo", "archive-completed", "--max-active-done", "0", "--execute"}
+	u.ask(archiveAll...)
+	u.finish("complete", u.ask(add...).Str("todo_id"), "--evidence", "All pass", "--no-follow-up")
+	u.ask(archiveAll...)
+	u.ask(add...)
+}
+
+// stall reports twice that nothing has changed, which leaves an agent due to replan whatever its Todos are.
+func (u *usedGoal) stall() {
+	for range 2 {
+		u.ask("refresh-state", "--agent-id", u.agents[0], "--classification", "progress", "--progress-result-class", "unchanged",
+			"--progress-surface-id", "oven", "--progress-hypothesis-id", "fuse", "--progress-probe-kind", "look")
+	}
+}
+
 func (u *usedGoal) acquire(todo, owner, seconds string) clitest.Result {
 	return u.askAboutLease(todo, "acquire", "--owner", owner, "--idempotency-key", u.unique("key-"), "--ttl-seconds", seconds)
 }
@@ -280,4 +299,22 @@ func (u *usedGoal) editStateFile() {
 	}
 	u.record("# a person's edit at line %d: %s", 1+strings.Count(text[:at], "\n"), edit)
 	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(before+after), 0o600))
+}
+
+// sectionHeadings has, for each section, the heading that LoopX writes and then the others in docs/legacy-format.md.
+var sectionHeadings = [][]string{
+	{"User Todo / Owner Review Reading Queue", "User Todo", "Owner Review Reading Queue"},
+	{"Agent Todo", "Codex Todo"},
+	{"Completed Work Archive", "Completed Work"},
+}
+
+// renameHeadings gives each section one of its headings. Any nine consecutive seeds use them all.
+func (u *usedGoal) renameHeadings() {
+	text := u.readStateFile()
+	for _, headings := range sectionHeadings {
+		heading := headings[(u.seed+2)/3%len(headings)]
+		text = strings.Replace(text, "\n## "+headings[0]+"\n", "\n## "+heading+"\n", 1)
+		u.record("# a person's heading: %s", heading)
+	}
+	clitest.Must(u.T, os.WriteFile(u.stateFile(), []byte(text), 0o600))
 }

@@ -45,6 +45,8 @@ func (u *usedGoal) takesLeases() bool      { return u.seed%4 != 0 }
 func (u *usedGoal) isEdited() bool         { return u.seed%3 == 1 }
 func (u *usedGoal) isPromoted() bool       { return u.seed%3 == 2 }
 func (u *usedGoal) goesToPostgreSQL() bool { return u.seed%5 == 0 }
+func (u *usedGoal) isDueToReplan() bool    { return u.seed%2 == 1 }
+func (u *usedGoal) repeatsATodo() bool     { return u.seed%4 >= 2 }
 
 // actionsPerGoal is how often an agent or a person acts. An action is one to three commands.
 const actionsPerGoal = 40
@@ -59,7 +61,7 @@ func newUsedGoal(owner user, id string, seed int) *usedGoal {
 			u.T.Logf("seed %d (make used-goals SEEDS=%[1]d):\n%s", seed, strings.Join(u.history, "\n"))
 		}
 	})
-	releases, inJournal := u.chooseReleases(), false
+	releases, inJournal, hasRepeated := u.chooseReleases(), false, false
 	for i, release := range releases {
 		u.install(release, earlier(release))
 		if i == 0 {
@@ -76,6 +78,17 @@ func newUsedGoal(owner user, id string, seed int) *usedGoal {
 			}
 			u.act()
 		}
+		// LoopX promotes no Markdown in which an id is repeated, and lists none in which it is archived twice.
+		if u.repeatsATodo() && inJournal == u.isPromoted() && !hasRepeated {
+			u.repeatTodo()
+			hasRepeated = true
+		}
+	}
+	if !u.isPromoted() {
+		u.renameHeadings()
+	}
+	if u.isDueToReplan() {
+		u.stall()
 	}
 	u.addAgentTodo("--task-class", "advancement_task").OK(u.T) // so that some work is left
 	return u

@@ -79,6 +79,7 @@ func (j *journey) travel() {
 	j.checkStateFile()
 	worked := j.observe()
 	j.checkStatus(worked)
+	j.editAfterTheMove(worked)
 	j.backUpAndRestore(worked)
 	j.rollBack(worked)
 	j.cutOver()
@@ -137,11 +138,11 @@ func (j *journey) followPreview(words ...string) (execute []string) {
 }
 
 func (j *journey) rehearse() {
-	arms := "sqlite"
+	arms := "file,sqlite" // as in README
 	if j.server != nil {
-		arms = "postgresql"
+		arms += ",postgresql"
 	}
-	if a := j.migrate("rehearse", "--arms", arms, "--operations", "1", "--out", filepath.Join(j.T.ArtifactDir(), "rehearsal.json")); a.Exit != 0 {
+	if a := j.migrate("rehearse", "--arms", arms, "--operations", "24", "--out", filepath.Join(j.T.ArtifactDir(), "rehearsal.json")); a.Exit != 0 {
 		j.T.Errorf("the rehearsal ended with %d\n%s", a.Exit, a)
 	}
 }
