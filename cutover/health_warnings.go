@@ -51,7 +51,7 @@ func findStatusWarnings(ctx context.Context, g *side.Goal, seen Seen, head autho
 			stray.Detail += ". LoopX's next write discards it. Either this store has lost commits, or another machine's store wrote the file, which this machine should `join`. " +
 				"To keep the work, copy the state file now and repeat it. Then, or to discard it, run `loopx-migrate project --confirm`"
 		default:
-			stray.Detail += ". LoopX's next write discards it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
+			stray.Detail += ". LoopX's next write may discard it. To keep it, copy the state file now and repeat the work with a current LoopX. Then, or to discard it, run `loopx-migrate project --confirm` and delete added rows that remain"
 		}
 	}
 	return slices.Concat(origin, found, findRollbackObstacles(g, m))

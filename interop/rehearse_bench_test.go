@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -77,6 +78,31 @@ func BenchmarkInteropRehearsalGrowth(b *testing.B) {
 		b.ReportMetric(costs[1].Wall.Seconds()/costs[0].Wall.Seconds(), "x-time")
 		b.ReportMetric(float64(costs[1].Peak)/float64(costs[0].Peak), "x-memory")
 	}
+}
+
+// BenchmarkInteropRehearsalSpace compares a rehearsal's peak disk space with the Goal's 30 MiB of run reports. The target is 3.
+func BenchmarkInteropRehearsalSpace(b *testing.B) {
+	const reports, reportSize = 480, 64 << 10
+	g := smallGoal(b)
+	runs := filepath.Join(g.runtime(), "goals", goalID, "runs")
+	clitest.Must(b, os.MkdirAll(runs, 0o700))
+	for i := range reports {
+		clitest.Must(b, os.WriteFile(filepath.Join(runs, fmt.Sprintf("%04d.md", i)), []byte(strings.Repeat("x", reportSize)), 0o600))
+	}
+	var peakKiB float64
+	for b.Loop() {
+		tmp := b.TempDir()
+		rehearsal := testHost(b).With("TMPDIR="+tmp, "NODE_COMPILE_CACHE=").Start(g.rehearsal(program(b, built), "file,sqlite").Args...)
+		clitest.Await(b, "the rehearsal ends", func() bool {
+			var usedKiB float64
+			_, err := fmt.Sscan(testHost(b).Run("du", "-sk", tmp).Stdout, &usedKiB) // du prints a total even if files vanish
+			clitest.Must(b, err)
+			peakKiB = max(peakKiB, usedKiB)
+			return rehearsal.HasEnded()
+		})
+		rehearsal.Wait().OK(b)
+	}
+	b.ReportMetric(peakKiB*1024/(reports*reportSize), "x")
 }
 
 // repeatLastCommit lengthens the history of a Goal in SQLite.

@@ -40,7 +40,7 @@ func init() {
 			"Rename the heading above the Todos to `## Agent Todo`, add that heading, or restore a truncated file."),
 		acceptableHold("section_repeated",
 			"A role has two sections.",
-			"Merge them. Until then LoopX gives no turn, also after the move."),
+			"Merge them. The move does that for rows under an altered heading; with two of LoopX's own headings, agents get no turn until you do."),
 		acceptableHold("byte_order_mark",
 			"A byte order mark hides the first line from LoopX.",
 			"Save as UTF-8 without it."),
