@@ -70,10 +70,17 @@ func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server recon
 	h := &s.Health
 	compared := server.Compare(ctx, f.Goal(), Seen{Observation: s.Observation, Verdict: s.Observation.Authority()}.Authority())
 	choices := choicesForReturnedServer(s, server, compared)
+	closed := !server.Now.Open || server.Now.End.Cursor == 0
 	s.Idle = false
-	if !server.Now.Open || server.Now.End.Cursor == 0 {
-		h.warn(reason.ServerLost, name+" answers again, and its copy is closed: "+compared.String())
+	switch switching := s.Position.Row().ID == "adopt_interrupted"; {
+	case s.State == "unfinished" && !switching: // that command comes first, and adopt may be refused until it has ended
+	case closed, !s.Position.Live() && !switching: // the Goal's own state may need a step as well
 		s.Next = slices.Concat(choices, s.Next[:min(3-len(choices), len(s.Next))])
+	default:
+		s.Next = choices
+	}
+	if closed {
+		h.warn(reason.ServerLost, name+" answers again, and its copy is closed: "+compared.String())
 		return
 	}
 	text := "a second copy of the Goal is open: " + name + " is back; " + compared.String() + ". This host does not use it, but others may"
@@ -81,7 +88,6 @@ func (f *Flow) reportReturnedServer(ctx context.Context, s *Status, server recon
 	if h.err == nil {
 		h.err = hold.Refuse(hold.KindUnproved, reason.ServerLost, "%s", text)
 	}
-	s.Next = choices
 }
 
 // choicesForReturnedServer returns the commands that continue on this host and in the server. The server comes first
