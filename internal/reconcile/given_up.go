@@ -40,7 +40,11 @@ func IsServerCopyGivenUp(g *side.Goal, now authority.Glance) bool {
 	if head.Identity != now.Identity || !quarantined && now.End.Cursor != head.Cursor {
 		return false
 	}
-	return slices.ContainsFunc(restoresWithLoss(g), func(r *record.Record) bool { return r.At.After(fencedAt) })
+	return hasRestoredWithLossSince(g, fencedAt)
+}
+
+func hasRestoredWithLossSince(g *side.Goal, at time.Time) bool {
+	return slices.ContainsFunc(restoresWithLoss(g), func(r *record.Record) bool { return r.At.After(at) })
 }
 
 // findFencedHead returns the head at which a closed migration or hand-over of this runtime root fenced a server, and
@@ -67,8 +71,8 @@ func restoresWithLoss(g *side.Goal) []*record.Record {
 	})
 }
 
-// GivenUpStores reads the local stores that a restore with an accepted loss, or an adoption, has quarantined. It
-// leaves out those that do not verify.
+// GivenUpStores reads the local stores that a restore with an accepted loss, or an adoption, has quarantined, and the
+// archived histories of Markdown files that such a restore has replaced. It leaves out those that do not verify.
 func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error) {
 	refs := quarantinedStores(g, "adopt-*")
 	for _, restored := range restoresWithLoss(g) {
@@ -76,6 +80,14 @@ func GivenUpStores(ctx context.Context, g *side.Goal) (copies []Copy, err error)
 	}
 	for _, ref := range refs {
 		if c, err := Read(ctx, g, ref); err == nil {
+			copies = append(copies, c)
+		}
+	}
+	for _, m := range ownership.Manifests(g.Folder, nil) {
+		if m.Rollback == nil || m.Rollback.Archive == nil || !hasRestoredWithLossSince(g, ownership.LastUsed(m)) {
+			continue
+		}
+		if c, err := ReadArchive(ctx, g, *m.Rollback.Archive); err == nil {
 			copies = append(copies, c)
 		}
 	}

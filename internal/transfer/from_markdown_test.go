@@ -75,3 +75,15 @@ func TestARefusedRestoreFindsMarkdownFilesHealthy(t *testing.T) {
 	expectRefusal(t, err, "goal_exists")
 	must(t, refused.Health.Err())
 }
+
+func TestWorkGivenUpWithMarkdownFilesStaysGivenUp(t *testing.T) {
+	t.Parallel()
+	m := newMachineInMarkdown(t)
+	must(t, m.runRequest(importToSQLite))
+	good := m.export(false)
+	must(t, m.commit("wreck"))
+	wrecked := m.export(false)
+	must(t, m.acceptingAll(rollback))
+	must(t, m.restoreWith(takingHistory(good, "commits_missing:1")))
+	expectRefusal(t, m.restore(wrecked), "goal_exists")
+}
