@@ -107,6 +107,7 @@ type adoption struct {
 	// knownIdentity is the database's identity according to the selector or the manifest.
 	// newIdentity is its present identity if that was rotated, and otherwise empty.
 	knownIdentity, newIdentity authority.Identity
+	inSecondDatabase           bool             // the adoption concerns another database than the manifest's
 	lastSeen                   manifest.Seen    // the newest commit that this host saw, from seen.json
 	resetSeen                  bool             // the last commit in seen.json no longer applies and must be cleared
 	lostOperations             []string         // ids of operations that the authority may lack
@@ -355,12 +356,16 @@ func (a *adoption) migrationFenceID() string {
 }
 
 // planAcceptNewIdentity adds a hold if the database has a new identity. It refuses a database that
-// never had the identity which this runtime root knows.
+// never had the identity which this runtime root knows, unless the Goal has left that one.
 func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.Identity) error {
 	if a.knownIdentity == "" || a.knownIdentity == current {
 		return nil
 	}
 	had, err := reconcile.HadIdentity(ctx, a.flow.Goal(), a.serverRef, a.knownIdentity)
+	if err == nil && !had && a.mayAdoptInSecondDatabase() {
+		a.inSecondDatabase = true
+		return nil
+	}
 	if err == nil && !had {
 		a.next = a.adviseFollowing()
 		err = hold.Refuse(hold.KindUnproved, "selected_store_mismatch",
@@ -376,6 +381,18 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 	a.addHold(hold.IdentityRotated, string(a.knownIdentity), "the database was given the identity "+string(current)+"; each agent's next write may report a conflict once",
 		"write the new identity to the selector and the manifest")
 	return nil
+}
+
+// mayAdoptInSecondDatabase reports whether a finished move has taken the Goal out of the manifest's database, and this
+// runtime root owns it in the given one, or is to take ownership there.
+func (a *adoption) mayAdoptInSecondDatabase() bool {
+	root, copied, err := a.flow.Folder.Root()
+	m, owner := a.snap.Manifest, a.serverState.Lead
+	if err != nil || copied || m == nil || m.Intent != nil || a.observed.Verdict.Blocked || a.selectorNamesServer() {
+		return false
+	}
+	hasLeft := m.Phase.Closed() && m.Source.Tenant == "" || m.Phase == manifest.PhasePromoted && m.Target.Tenant == ""
+	return hasLeft && owner != "" && (a.req.TakeLead || owner == root.ID)
 }
 
 // updateSelectorIdentity writes the database's new identity to the selector, if the selector still
@@ -547,7 +564,7 @@ func (a *adoption) updateManifest(context.Context) error {
 		accepted.OperationID = a.req.OperationID
 		m.Accepted = append(m.Accepted, accepted)
 	}
-	if a.mustClaim && a.serverIsOlderThanManifest() {
+	if a.mustClaim && !a.inSecondDatabase && a.serverIsOlderThanManifest() {
 		m.Lead = manifest.NewLead() // the manifest counts steps that the restored server has lost
 	}
 	saved, err := a.flow.Folder.Save(a.snap, m)

@@ -230,6 +230,23 @@ func TestTheNextOwnerDoesNotReviveGivenUpWork(t *testing.T) {
 	laptop.expectLiveInServer()
 }
 
+func TestOwnershipIsTakenInASecondDatabaseOnceTheGoalHasLeftTheFirst(t *testing.T) {
+	d := pgtest.New(t)
+	desk, _ := changeServerStore(t, d)
+	laptop := newMachine(t, "shop")
+	laptop.restoreTaking(desk.export(true))
+	laptop.options.Tenant = "acme"
+	first, second := laptop.moveToNewServer(t).Server, urlOf(d, pgtest.Admin)
+	laptop.options.Postgres = second
+	expectRefusal(t, laptop.acceptingAll(takeLead), "selected_store_mismatch")
+	laptop.options.Postgres = first
+	must(t, laptop.acceptingAll(toSQLite))
+	laptop.options.Postgres = second
+	must(t, laptop.acceptingAll(takeLead))
+	must(t, laptop.acceptingAll(toServer))
+	laptop.expectLiveInServer()
+}
+
 func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
 	d := pgtest.New(t)
 	desk, server := changeServerStore(t, d)

@@ -70,8 +70,13 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 	}
 	if x.handsGoalBack() && hold.AsRefusal(unconfirmed).Reason == hold.LedElsewhere {
 		now, err := x.f.Stores.Glance(ctx, x.f.Goal().Live(away.Store, side.AccessUntouched))
-		if err == nil && now.Identity == away.Store.Identity && now.Fence != "" && !now.Standby {
+		switch {
+		case err != nil, now.Identity != away.Store.Identity, now.Standby:
+		case now.Fence != "":
 			return nil
+		case now.Open:
+			return hold.Refuse(hold.KindRefused, hold.LedElsewhere, "the Goal is open in PostgreSQL, where %s owns it; "+
+				"if that machine has given the server up, run adopt there to close it, and restore again", now.LeadName)
 		}
 	}
 	lost, err := reconcile.AskWhetherLost(ctx, x.f.Goal(), x.here.status.Manifest, away.Store, x.r.Accept)
