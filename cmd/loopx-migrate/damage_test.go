@@ -2,10 +2,12 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -30,5 +32,25 @@ func TestStatusKnowsWhatVerifyFound(t *testing.T) {
 		runJSON(t, 0, withArgs(g, "adopt", "--accept", "store_damaged:sqlite", "--owner", "ops", "--reason", "a bad disk", "--yes")...)
 		runJSON(t, 0, withArgs(g, "status")...)
 		runJSON(t, 0, withArgs(g, command...)...)
+	}
+}
+
+func TestImportOverADamagedCopyStatesItsErrorOnce(t *testing.T) {
+	t.Parallel()
+	dir := fixture.ShortCopy(t, "goal-file-v1")
+	user := clitest.New(t).In(filepath.Join(dir, "project"))
+	user.Sh("loopx-migrate freeze --to sqlite --yes && loopx-migrate import --yes")
+	path := strings.TrimSpace(user.In(dir).Sh(`find . -name '*.sqlite'`))
+	candidate := side.Ref{Kind: authority.KindSQLite, Goal: "harbour-crane", Path: filepath.Join(dir, path)}
+	if !damagetest.Byte(t, store.Opener{}, candidate, 3) {
+		t.Fatal("nothing was damaged")
+	}
+
+	output := user.Expect("loopx-migrate import --yes", 6, "loopx-migrate abort")
+	if n := strings.Count(output, "the copy was damaged"); n != 1 {
+		t.Errorf("the error is stated %d times, want once:\n%s", n, output)
+	}
+	if strings.Contains(output, "outcome is unknown") {
+		t.Errorf("a known outcome is called unknown:\n%s", output)
 	}
 }

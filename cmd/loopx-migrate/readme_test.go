@@ -129,3 +129,12 @@ func TestArchitectureNamesEveryTopLevelPackage(t *testing.T) {
 		}
 	}
 }
+
+func TestFixturesREADMECommandsRunAsWritten(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	user := clitest.New(t).In(fixture.Path(t)).With("TMPDIR=" + t.TempDir())
+	scripts := blocks(t, fixture.Path(t, "README.md"), "sh")
+	user.Expect("set -e\n"+scripts[0], 0, "The stores match.")
+	user.Expect("set -e\n"+scripts[1], 0, "Migrated harbour-crane")
+}

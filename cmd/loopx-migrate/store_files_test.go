@@ -34,6 +34,7 @@ func TestStoreIsCopiedAndComparedWithoutAGoalID(t *testing.T) {
 	t.Parallel()
 	user := newUserWithStores(t)
 	user.Expect("loopx-migrate import --from file:journal --to sqlite:copy.db --yes", 0, "Copy goal-small")
+	user.Expect("loopx-migrate compare --left sqlite:database --right sqlite:copy.db", 0, "The stores match.")
 	user.Expect("loopx-migrate export --from sqlite:copy.db --to archive:copy.jsonl --yes", 0, "Export goal-small")
 }
 
@@ -50,6 +51,7 @@ func TestMistakenStoreFileIsRefusedWithItsCause(t *testing.T) {
 		{"verify file:$(ls journal/a*.json) --goal-id shop", 3, otherGoal},
 		{"verify sqlite:$(ls database/*.sqlite) --goal-id shop", 3, otherGoal},
 		{"import --from file:journal --to sqlite:copy.db --goal-id shop", 3, otherGoal},
+		{"compare --left file:traps --right sqlite:database", 3, "holds the Goal goal-small, not goal-traps"},
 		{"verify file:alone.json", 3, "store-identity is missing"},
 		{"verify file:alone.json --goal-id goal-small", 3, "store-identity is missing"},
 		{"verify file:both", 2, "goal-small, goal-traps-～😀; choose one with --goal-id"},
