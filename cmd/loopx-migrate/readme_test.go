@@ -138,3 +138,14 @@ func TestFixturesREADMECommandsRunAsWritten(t *testing.T) {
 	user.Expect("set -e\n"+scripts[0], 0, "The stores match.")
 	user.Expect("set -e\n"+scripts[1], 0, "Migrated harbour-crane")
 }
+
+func TestREADMEDiffIsPartOfTheGoldenScreen(t *testing.T) {
+	t.Parallel()
+	golden, err := os.ReadFile(filepath.Join("testdata", "compare", "edited-receipt.txt"))
+	clitest.Must(t, err)
+	unindented := strings.ReplaceAll(string(golden), "\n  ", "\n")
+	shown := blocks(t, filepath.Join(fixture.Root(t), "README.md"), "diff")[0]
+	if !strings.Contains(unindented, shown) {
+		t.Errorf("README shows\n%s\nand compare prints\n%s", shown, golden)
+	}
+}
