@@ -179,6 +179,9 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
+	if err := pl.checkServerOfSource(ctx, m.Source); err != nil {
+		return p, err
+	}
 	if target := g.Stands(ctx, m, side.Target); target.Err == nil && target.End.Cursor < m.Target.Cursor || errors.Is(target.Err, authority.ErrMissing) {
 		if err := pl.checkServerIsUsableTarget(ctx, target); err != nil {
 			return p, err

@@ -67,6 +67,25 @@ func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Bindi
 	return nil
 }
 
+// checkServerOfSource refuses a rollback into a server that does not answer, or that is another database. An aborted
+// migration to a second database leaves this host with that one's URL.
+func (pl planner) checkServerOfSource(ctx context.Context, source manifest.Binding) error {
+	if source.Tenant == "" {
+		return nil
+	}
+	_, err := side.Ask(ctx, pl.f.Stores, pl.f.Goal().Live(source, side.AccessUntouched), side.History.Load)
+	switch {
+	case isOtherDatabase(err):
+		refusal := *hold.AsRefusal(err)
+		refusal.Sentence = "this database is not the one that the Goal was migrated from; run rollback with that one's URL in --postgres, " +
+			"or adopt if its identity was rotated"
+		return &refusal
+	case damage.Unread(err):
+		return err
+	}
+	return nil // missing or damaged rows have their own hold
+}
+
 // retiredDatabaseHolds returns a hold if a foreign trigger or constraint in the retired SQLite database would
 // refuse the commits that a rollback appends.
 func (pl planner) retiredDatabaseHolds(ctx context.Context, m *manifest.Manifest) (holds []hold.Hold) {

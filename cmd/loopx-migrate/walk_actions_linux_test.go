@@ -202,11 +202,13 @@ func (w *walk) cutOver(target string) {
 	args, s := w.cutoverArgs(target), w.servers[target]
 	r := w.perform(w.owner, args...)
 	if r.Exit != 0 && s != nil && s.hasReturned() && r.mentions(" adopt ") {
-		w.adopt(nil)
+		w.withoutKill(func() { w.adopt(nil) })
 		r = w.perform(w.owner, args...)
 	}
 	if r.Exit != 0 && s != nil && r.mentions("adopt --take-the-lead") {
-		w.takeOwnership(s)
+		w.withoutKill(func() {
+			w.require(w.perform(w.owner, "adopt", "--take-the-lead", "--tenant=harbour", "--postgres", s.urlFor(pgtest.Admin)))
+		})
 		r = w.perform(w.owner, args...)
 	}
 	if target == w.live && r.ReasonCode == "already_authority" || r.Exit != 0 && s != nil && !s.answers() {
@@ -218,16 +220,21 @@ func (w *walk) cutOver(target string) {
 	}
 }
 
-func (w *walk) takeOwnership(s *walkServer) {
-	killAt := w.action.killAt // it is meant for the cutover
+// withoutKill runs a command that a refusal has named, and keeps the action's kill for the command that was refused.
+func (w *walk) withoutKill(prepare func()) {
+	killAt := w.action.killAt
 	w.action.killAt = 0
-	w.require(w.perform(w.owner, "adopt", "--take-the-lead", "--tenant=harbour", "--postgres", s.urlFor(pgtest.Admin)))
+	prepare()
 	w.action.killAt = killAt
 }
 
 func (w *walk) rollBack() {
 	r := w.perform(w.owner, "rollback")
-	switch source := w.servers[w.previous]; {
+	source := w.servers[w.previous]
+	if r.Exit != 0 && source != nil && r.mentions("URL in --postgres") {
+		r = w.perform(w.owner, "rollback", "--postgres", source.url)
+	}
+	switch {
 	case r.Exit != 0 && w.live != "" && source != nil && !source.answers():
 		return
 	case w.canRollBack:
@@ -282,11 +289,18 @@ func (w *walk) exportHandOver() string {
 }
 
 func (w *walk) handOver() {
-	if path := w.exportHandOver(); path != "" {
-		w.owner, w.other = w.other, w.owner
-		w.require(w.perform(w.owner, "restore", path))
-		w.canRollBack = false
+	path := w.exportHandOver()
+	if path == "" {
+		return
 	}
+	w.owner, w.other = w.other, w.owner
+	r := w.perform(w.owner, "restore", path)
+	if r.ReasonCode == "led_elsewhere" && r.mentions(" adopt ") { // a server that the sender gave up is open
+		w.withoutKill(func() { w.adopt(nil) })
+		r = w.perform(w.owner, "restore", path)
+	}
+	w.require(r)
+	w.canRollBack = false
 }
 
 func (w *walk) takeBack() {

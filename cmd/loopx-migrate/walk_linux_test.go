@@ -40,8 +40,8 @@ import (
 // path of another build with fault injection, such as an earlier release.
 func TestRandomWalks(t *testing.T) {
 	if sequences := os.Getenv("WALK"); sequences != "" {
-		for sequence := range strings.SplitSeq(sequences, ",") {
-			t.Run("replay", func(t *testing.T) { replayWalk(t, sequence).finish() })
+		for i, sequence := range strings.Split(sequences, ",") {
+			t.Run(fmt.Sprint("replay_", i+1), func(t *testing.T) { replayWalk(t, sequence).finish() })
 		}
 		return
 	}

@@ -190,6 +190,9 @@ func (w *walk) recoverLostStore(r walkResult) {
 		if command := withoutGlobalFlags(argv); !tried[command] {
 			tried[command] = true
 			r = w.previewAndExecute(w.owner, argv)
+			if r.killed && w.writableStore(w.owner) == "" {
+				r = w.previewAndExecute(w.owner, argv)
+			}
 			pending = append(w.recoveryCommands(r), pending...)
 		}
 	}

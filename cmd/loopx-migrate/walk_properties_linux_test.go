@@ -137,8 +137,13 @@ func (w *walk) checkStatusIsHealthy() {
 		w.require(w.previewAndExecute(w.owner, project))
 		status = w.status(w.owner)
 	}
-	returned := slices.ContainsFunc(w.usedServers(), (*walkServer).hasReturned)
-	if status.Exit != 0 && (!returned || status.ReasonCode != "server_lost") {
+	causesAlarm := func(s *walkServer) bool {
+		if s.givenUpBy == w.other {
+			return s.answers() && status.Facts.Position == "the server has this Goal from another root"
+		}
+		return s.hasReturned() && status.ReasonCode == "server_lost"
+	}
+	if status.Exit != 0 && !slices.ContainsFunc(w.usedServers(), causesAlarm) {
 		w.t.Fatalf("status raises a false alarm: %s", status)
 	}
 }

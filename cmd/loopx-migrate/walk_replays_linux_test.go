@@ -18,6 +18,13 @@ func TestReplayedWalks(t *testing.T) {
 		"a backup from before a second migration replaces a lost store":         "legacy cutover:sqlite backup rollback cutover:sqlite prune delete restore:1",
 		"a restore over Markdown files skips their lease epochs":                "legacy cutover:sqlite backup rollback write revert:1",
 		"status names restore for a deleted store":                              "sqlite backup cutover:file rollback delete rollback",
+		"a migration skips the lease epochs of a deleted journal":               "legacy cutover:file write write delete rollback cutover:sqlite",
+		"ownership of a server goes back and forth":                             "file cutover:db1 hand-over cutover:db1 hand-over cutover:db1 hand-over",
+		"a killed restore is finished although a server has returned":           "file cutover:db1 down:db1 rollback backup write up:db1 revert:1@13",
+		"ownership is taken after a migration to another database":              "file cutover:db2 hand-over cutover:db1 rollback cutover:db2",
+		"a Goal is handed back while the server that was given up is open":      "file cutover:db1 hand-over cutover:db1 down:db1 rollback up:db1 hand-over",
+		"a rollback finds its source after an aborted move to another database": "file cutover:db1 cutover:sqlite cutover:db2@7-abort rollback",
+		"a deleted store is not rolled back to an unreachable server":           "file cutover:db1 cutover:sqlite down:db1 delete rollback",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
