@@ -81,7 +81,7 @@ func ReadFiles(name string, f Files) (*FilesReading, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, row := range rows {
+	for _, row := range r.skipEarlierOccurrences(rows) {
 		if err := r.addTodo(row); err != nil {
 			return nil, err
 		}
@@ -91,6 +91,26 @@ func ReadFiles(name string, f Files) (*FilesReading, error) {
 			"their lines name none, and this reader does not know what LoopX assumes"})
 	}
 	return r, r.addLeases()
+}
+
+// skipEarlierOccurrences leaves out the archived rows of a recurring Todo. Its id belongs to the active row, or else
+// to the last one. A row with a decision stays, and is then reported as a duplicate.
+func (r *FilesReading) skipEarlierOccurrences(rows []*todoRow) (kept []*todoRow) {
+	owners := map[string]*todoRow{}
+	for _, row := range rows {
+		if id := row.fields["todo_id"].stringOrEmpty(); owners[id] == nil || owners[id].archived {
+			owners[id] = row
+		}
+	}
+	for _, row := range rows {
+		id := row.fields["todo_id"].stringOrEmpty()
+		if id != "" && row.archived && owners[id] != row && row.fields["decision_outcome"] == nil {
+			r.skipped = append(r.skipped, Unjudged{"archived row at line " + itoa(row.from+1) + " of arm " + r.Name, "its id was used again, so it enters no head"})
+			continue
+		}
+		kept = append(kept, row)
+	}
+	return kept
 }
 
 var derivedIDPattern = lazyRegexp(`^todo_[0-9a-f]{12}$`)

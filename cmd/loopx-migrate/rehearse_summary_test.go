@@ -59,6 +59,16 @@ func TestRehearsalOfMarkdownCountsEachLookupOnce(t *testing.T) {
 	assert.NotRegexp(t, ` (receipts|scans|lineage|identity) .*legacy`, got, "Markdown has no history")
 }
 
+func TestRehearsalOfARecurringTodoPasses(t *testing.T) {
+	t.Parallel()
+	const archive = "\n## Completed Work Archive\n\n- [x] [P0] Fix the oven timer\n  <!-- loopx:todo todo_id=todo_oven status=done task_class=advancement_task -->\n"
+	b := fixture.NewBakery(t, fixture.BakeryState+archive)
+
+	got := run(t, "--registry", b.Registry, "rehearse", "--arms=sqlite", "--operations=1").Want(t, 0)
+
+	assert.Contains(t, got.Stdout, "todo_id_twice")
+}
+
 func TestPrivateServerIgnoresTheUsersSettings_Slow(t *testing.T) {
 	t.Parallel()
 	pgtest.Server(t) // skips without the server programs
