@@ -106,8 +106,9 @@ func TestCompareShowsAReceiptEditedInPostgreSQL(t *testing.T) {
 	goal, _ := journalEndingAt(t, "goal-file-v1", 25)
 	goal = withArgs(goal, "--tenant=acme")
 	previewAndExecute(t, 0, withArgs(goal, "import", "--to", server, "--accept=needs_service_runtime", "--owner=ops", "--reason=test")...)
-	db.Exec(t, "SET session_replication_role = replica",
-		`UPDATE loopx_control_plane.authority_receipts SET receipt = jsonb_set(receipt, '{goal_id}', '"by hand"') WHERE cursor = 4`)
+	db.Exec(t, "ALTER TABLE loopx_control_plane.authority_receipts DISABLE TRIGGER loopx_migrate_gate",
+		`UPDATE loopx_control_plane.authority_receipts SET receipt = jsonb_set(receipt, '{goal_id}', '"by hand"') WHERE cursor = 4`,
+		"ALTER TABLE loopx_control_plane.authority_receipts ENABLE ALWAYS TRIGGER loopx_migrate_gate")
 
 	got := run(t, withArgs(goal, "compare", "--left", "file:", "--right", server)...).Want(t, 3)
 	assert.Contains(t, got.Stdout, `+    "goal_id": "by hand",`)
