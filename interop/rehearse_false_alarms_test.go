@@ -36,14 +36,16 @@ func TestRehearsalOfHealthyCasesPasses_Slow(t *testing.T) {
 
 func TestRehearsalWithARepeatedSectionPassesWithANote_Slow(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ heading, status, note string }{
-		"healed by the move": {"Agent Todo (later)", "soon", "healthy only after the move"},
-		"still repeated":     {"Agent Todo", "open", "until the repeated section is merged"},
+	for name, c := range map[string]struct{ heading, note string }{
+		"healed by the move": {"Codex Todo (later)", "healthy only after the move"},
+		"still repeated":     {"Agent Todo", "until the repeated section is merged"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
-			second := "## " + c.heading + "\n\n- [ ] [P1] Paint the door\n  <!-- loopx:todo todo_id=todo_door status=" + c.status + " task_class=advancement_task -->\n\n"
-			replaceIn(t, filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md"), "## Next Action", second+"## Next Action")
+			second := "## " + c.heading + "\n\n- [ ] [P1] Paint the door\n  <!-- loopx:todo todo_id=todo_door status=open excluded_agents=ana task_class=advancement_task -->\n\n"
+			stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
+			replaceIn(t, stateFile, "## Next Action", second+"## Next Action")
+			replaceIn(t, stateFile, "user_action", "user_action goal_bound=true") // the copies have a second agent
 			owner.Expect(rehearsesCase, 0, c.note, "section_repeated")
 		})
 	}

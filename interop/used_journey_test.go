@@ -172,6 +172,7 @@ func (j *journey) cutOver() {
 		}
 	})
 	j.install(j.judgeRelease, j.judge)
+	mayHeal := !j.isPromoted() && hasExclusionUnderOtherHeading(j.readStateFile())
 	result := j.RunJSON(execute...).OK(j.T)
 	if j.server != nil {
 		j.underExec = j.startExec()
@@ -183,10 +184,22 @@ func (j *journey) cutOver() {
 		}
 		before.turns = after.turns
 	}
+	if mayHeal && !before.isHealthy && after.isHealthy {
+		before.turns = after.turns
+	}
 	j.compare("the migration", before, after)
 	if says := result.Str("facts", "health", "agents_can_work"); (says == "yes") != after.isHealthy {
 		j.T.Errorf("the move answers %q, and LoopX decides %v: %v", says, after.turns, result.At("facts", "health"))
 	}
+}
+
+// hasExclusionUnderOtherHeading finds a fault that a move cures. LoopX lists the Todos under these two headings, but
+// its health check of Markdown takes them for nobody's, and refuses their exclusions.
+func hasExclusionUnderOtherHeading(state string) bool {
+	return slices.ContainsFunc(strings.Split(state, "\n## "), func(section string) bool {
+		heading, rows, _ := strings.Cut(section, "\n")
+		return (heading == "Codex Todo" || heading == "Completed Work") && strings.Contains(rows, "excluded_agents=")
+	})
 }
 
 // startExec returns a session in the environment of an agent that runs under exec.

@@ -86,7 +86,7 @@ func (r *run) makeReaderCopies(ctx context.Context, p *readerCopies) error {
 	}
 	pair := func(want, got int, across check.Across) {
 		if want >= 0 {
-			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across, HasRepeatedSection: r.hasRepeatedSection})
+			p.pairs = append(p.pairs, check.Pair{Want: want, Got: got, Across: across, HasUnsoundSections: r.hasUnsoundSections})
 		}
 	}
 	files, first, firstBare, sourceIsStore := -1, -1, -1, false

@@ -20,8 +20,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/witness"
@@ -123,8 +123,8 @@ type run struct {
 	arms         []*arm
 	workload     Workload
 	ignoredHolds map[string]string // for each CODE:RECORD, the first command that raised it
-	// hasRepeatedSection says that the source raised section_repeated.
-	hasRepeatedSection bool
+	// hasUnsoundSections says that LoopX may find the Goal healthier after the move.
+	hasUnsoundSections bool
 	// leasedTodos are the Todos with active leases in Markdown files. clockOffset is how far the clock is
 	// advanced for the migrations of their copies, so that those leases have expired.
 	leasedTodos []string
@@ -287,7 +287,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		return err
 	}
 	r.kind = seen.Verdict.Kind
-	r.hasRepeatedSection = slices.ContainsFunc(seen.Holds, func(h hold.Hold) bool { return h.Code == legacy.CodeSectionRepeated })
+	r.hasUnsoundSections = seen.Legacy != nil && check.HasUnsoundSections(seen.Legacy)
 	r.source = r.storeRef(r.base, r.kind, side.AccessUntouched)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {

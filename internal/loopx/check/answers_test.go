@@ -34,6 +34,7 @@ func TestWhichDifferencesCount(t *testing.T) {
 		"an active index":              {TodoList, FromMarkdown, indexed("active", "1"), indexed("active", "2"), "todo.index"},
 		"a section's name":             {TodoList, FromMarkdown, todos(`{"source_section":"Codex Todo"}`), todos(`{"source_section":"Agent Todo"}`), ""},
 		"a section's name, in stores":  {TodoList, BetweenStores, todos(`{"source_section":"Codex Todo"}`), todos(`{"source_section":"Agent Todo"}`), "todos[0].source_section"},
+		"an awaited Todo's section":    {TodoList, FromMarkdown, todos(`{"resume_condition":{"target_source_section":"a"}}`), todos(`{"resume_condition":{"target_source_section":"b"}}`), ""},
 		"a role":                       {TodoList, FromMarkdown, todos(`{"role":"user","source_section":"a"}`), todos(`{"role":"agent","source_section":"b"}`), "todos[0].role"},
 		"a lease without a schema":     {Leases, FromMarkdown, `{"lease":{}}`, `{"lease":{"schema_version":"v0"}}`, ""},
 		"a lease of another schema":    {Leases, FromMarkdown, `{"lease":{"schema_version":"v1"}}`, `{"lease":{"schema_version":"v0"}}`, "lease.schema_version"},

@@ -30,7 +30,7 @@ const (
 	exceptSummaries        = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView      = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	exceptMissingStateFile = "health and prose: LoopX reports the missing state file"
-	exceptHealed           = "health and turns: the source repeats a section, and is healthy only after the move"
+	exceptHealed           = "health and turns: with its sections, the Goal is healthy only after the move"
 	exceptStillRepeated    = "status and turns: LoopX gives neither until the repeated section is merged"
 	exceptPathSuffix       = ": it depends on the copy's path" // follows the member's name
 )
@@ -41,10 +41,11 @@ func IsNoteworthy(note string) bool {
 }
 
 var (
-	clockMembers  = []string{"generated_at", "projection_envelope", "rollout_event"}
-	storeMembers  = []string{"source_authority", "provider_revision"}
-	storeNames    = []string{"file_v0", "sqlite_v0", "postgresql_v0"} // under whichever key
-	digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+	clockMembers   = []string{"generated_at", "projection_envelope", "rollout_event"}
+	storeMembers   = []string{"source_authority", "provider_revision"}
+	sectionMembers = []string{"source_section", "target_source_section"} // of a Todo, and of the one that it waits for
+	storeNames     = []string{"file_v0", "sqlite_v0", "postgresql_v0"}   // under whichever key
+	digestPattern  = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
 // pathPatterns name members of an answer by their dotted keys; * matches any one key.
@@ -104,7 +105,7 @@ func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {
 		return exceptStore
 	case digestPattern.MatchString(wantText) && digestPattern.MatchString(gotText):
 		return exceptDigests
-	case c.across == FromMarkdown && name == "source_section" && areTexts(want, got):
+	case c.across == FromMarkdown && slices.Contains(sectionMembers, name) && areTexts(want, got):
 		return exceptSectionName
 	case c.across == FromMarkdown && slices.Equal(names, []string{"lease", "schema_version"}) && want == (absent{}):
 		return exceptLeaseSchema

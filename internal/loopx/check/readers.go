@@ -106,8 +106,8 @@ func Questions(projection authority.Canonical, agents []string) (all []Question,
 type Pair struct {
 	Want, Got int
 	Across    Across
-	// HasRepeatedSection says that the source's state file has two sections of one role.
-	HasRepeatedSection bool
+	// HasUnsoundSections is the result of that function for a source in Markdown.
+	HasUnsoundSections bool
 }
 
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
@@ -161,7 +161,7 @@ func comparePairs(reader Reader, answers []answer, pairs []Pair) []Comparison {
 	found := make([]Comparison, len(pairs))
 	for i, p := range pairs {
 		found[i] = compareAnswers(reader, p.Across, answers[p.Want], answers[p.Got])
-		if p.HasRepeatedSection {
+		if p.HasUnsoundSections {
 			found[i].dropBetterHealth(reader, p.Across, answers[p.Want], answers[p.Got])
 		}
 	}

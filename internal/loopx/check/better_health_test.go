@@ -1,6 +1,27 @@
 package check
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/legacy"
+)
+
+func TestWhichSectionsAreUnsound(t *testing.T) {
+	const row = "\n\n- [x] Bake\n  <!-- loopx:todo todo_id=todo_bake role=agent status=done excluded_agents=ben -->\n"
+	for state, want := range map[string]bool{
+		"## Agent Todo" + row:                              false,
+		"## Agent Todo\n\n## Completed Work Archive" + row: false,
+		"## Codex Todo\n\n- [ ] Bake\n":                    false,
+		"## Codex Todo" + row:                              true,
+		"## Agent Todo\n\n## Completed Work" + row:         true,
+		"## Agent Todo\n\n## Agent Todo\n":                 true,
+	} {
+		if got := HasUnsoundSections(legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})); got != want {
+			t.Errorf("got %t for\n%s", got, state)
+		}
+	}
+}
 
 func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
 	const (
@@ -26,7 +47,7 @@ func TestRepeatedSectionExcusesOnlyBetterHealth(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			answers := []answer{mustDecodeAnswer(t, c.want), mustDecodeAnswer(t, c.got)}
-			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, HasRepeatedSection: c.isRepeated}})
+			found := comparePairs(c.reader, answers, []Pair{{Got: 1, Across: c.across, HasUnsoundSections: c.isRepeated}})
 			if got := differingFields(found[0]); got != c.remaining {
 				t.Errorf("differs in %q, want %q", got, c.remaining)
 			}
