@@ -58,6 +58,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	if err != nil {
 		return err
 	}
+	defer t.remove()
 	if r.Watch != nil {
 		r.Watch(side.Progress{Act: "loopx", Arm: r.report.Environment.LoopX})
 	}
@@ -194,6 +195,7 @@ func (r *run) checkListAfterRollback(ctx context.Context, a *arm) error {
 	if err != nil {
 		return err
 	}
+	defer t.remove()
 	if a.kind == authority.KindPostgreSQL { // LoopX reads the restored store, not the server
 		return t.checkTodoList(ctx, checkReads+"_after_rollback")
 	}

@@ -78,6 +78,13 @@ func (r *run) newTrial(ctx context.Context, from goalCopy, kind authority.Kind, 
 	return t, err
 }
 
+// remove frees the disk space of a trial that has ended, unless the copies are kept.
+func (t *trial) remove() {
+	if !t.run.Keep {
+		_ = system.RemoveAll(t.Dir) // what remains goes with the rehearsal's folder
+	}
+}
+
 // register creates a LoopX registry for a copy, from the Goal's entry in the source's registry.
 func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 	// LoopX binds this file to the path of the source's runtime root, and would refuse every write to the copy.

@@ -51,6 +51,9 @@ func (r *run) awaitReadCommands(context.Context) error {
 // compareReadCommands compares the output of LoopX's read commands on the source and on each arm.
 func (r *run) compareReadCommands(ctx context.Context) error {
 	p, start := r.readerCopies, r.elapsedMillis()
+	for _, t := range p.copies {
+		defer t.remove()
+	}
 	if len(p.pairs) == 0 {
 		return nil
 	}
@@ -181,8 +184,7 @@ func (r *run) controlMaker(p readerCopies, question int) check.Duplicator {
 		if err != nil {
 			return check.Driver{}, nil, err
 		}
-		remove := func() { _ = system.RemoveAll(t.Dir) } // what remains goes with the rehearsal's folder
-		return t.Driver, remove, nil
+		return t.Driver, t.remove, nil
 	}
 }
 
