@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
@@ -248,7 +249,7 @@ func (d *dialog) printNewRows(tables ...screen.Table) {
 // withoutMissingLoopX removes from a preview's rows that no LoopX was found. It keeps what else that row says, such as
 // the release that the Goal will need.
 func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
-	const missing = "not checked: no loopx was found on PATH"
+	const missing = "not checked: " + loopx.NotOnPath
 	for _, row := range rows {
 		if len(row.Cells) != 2 || !strings.HasPrefix(row.Cells[1], missing) {
 			kept = append(kept, row)

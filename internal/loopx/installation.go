@@ -65,6 +65,9 @@ type projectCache struct {
 	node    *Node
 }
 
+// NotOnPath is the value of Program.Missing if no LoopX was named or found.
+const NotOnPath = "no loopx was found on PATH"
+
 // Program is an installed LoopX.
 type Program struct {
 	// Path is the installation's own script, also where a shim or a wrapper starts it.
@@ -221,7 +224,7 @@ func (i *Installation) Find(ctx context.Context) (Program, error) {
 	case err != nil && i.Program != "" && p.Path == "":
 		return Program{}, err
 	case errors.Is(err, exec.ErrNotFound):
-		p = Program{Missing: "no loopx was found on PATH"}
+		p = Program{Missing: NotOnPath}
 	case err != nil:
 		p = Program{Missing: "the release of the installed loopx is unknown: " + Explain(err)}
 	}
