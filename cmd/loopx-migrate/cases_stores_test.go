@@ -134,7 +134,7 @@ func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	behind := run(t, withArgs(g, "compare", "--left", "sqlite:"+database, "--right", "sqlite:"+other)...)
-	if behind.Exit != 4 || !strings.Contains(behind.Stdout, "cursor "+applied.Cursor.String()) {
+	if behind.Exit != 4 || !strings.Contains(behind.Stdout, "commit "+applied.Cursor.String()+", operation later") {
 		t.Errorf("exit %d; the missing cursor %s is not named:\n%s", behind.Exit, applied.Cursor, behind.Stdout)
 	}
 }

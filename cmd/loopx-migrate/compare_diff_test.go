@@ -21,7 +21,7 @@ import (
 // journalEndingAt returns a Goal of LoopX whose journal is cut after a commit, and the path of that journal.
 func journalEndingAt(t *testing.T, name string, cursor int) (flags []string, path string) {
 	dir := fixture.CopyAt(t, name, cursor)
-	return goalFlags(dir, "harbour-crane"), filepath.Join(dir, "runtime", "authority", "file-v0", fixture.JournalName("harbour-crane"))
+	return append(goalFlags(dir, "harbour-crane"), "--progress=none"), filepath.Join(dir, "runtime", "authority", "file-v0", fixture.JournalName("harbour-crane"))
 }
 
 // editReceiptInSQLite changes the receipt of commit 4, and leaves the digests as they are.

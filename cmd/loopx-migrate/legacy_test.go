@@ -69,8 +69,10 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "loopx_0_5_1_seen" || len(got.Facts.Holds) != 1 {
 		t.Errorf("after the way back: %+v", got.Facts.Holds)
 	}
-	if next := runJSON(t, 3, withArgs(g, "compare")...).Next.Argv; next[len(next)-1] != "status" {
+	if next := runJSON(t, 3, withArgs(g, "compare")...).Next.Argv; commandIn(next) != "manifest" {
 		t.Errorf("a needless compare advises %q", next)
+	} else {
+		runJSON(t, 0, next[2:]...)
 	}
 	for name, next := range map[string][]string{"status": runJSON(t, 0, withArgs(g, "status")...).Next.Argv[2:], "rollback": back.Next.Argv[2:]} {
 		if got := runJSON(t, 3, next...); got.ReasonCode != "loopx_0_5_1_seen" {
