@@ -110,6 +110,16 @@ func TestAnAbortedReturnToAServerLeavesItClosed(t *testing.T) {
 	}
 }
 
+func TestAReturnToAServerClearsACopyThatAnAbortLeftThere(t *testing.T) {
+	t.Parallel()
+	w := replayWalk(t, leftServer)
+	w.require(w.perform(w.owner, "import", "--to", w.server("db1").url, "--tenant=harbour"))
+	w.server("db1").cutOff()
+	w.require(w.perform(w.owner, "abort"))
+	w.server("db1").connect()
+	w.play("cutover:db1")
+}
+
 // The first renames and COMMITs of the cutover save its intent, end the earlier rollback, quarantine the rows and
 // create the copy. A short run kills it only before and after the quarantine.
 func TestAKilledReturnToAServerIsResumedOrAborted(t *testing.T) {

@@ -45,7 +45,7 @@ type walkAction struct {
 	accepted     []hold.Hold
 	choices      [][]string // the work of each copy that the owner has asked for
 	mustChoose   bool       // the Goal must have the last of them
-	result       walkResult // of the last execution
+	result       walkResult // of the last execution that was not killed
 }
 
 type walkBackup struct {

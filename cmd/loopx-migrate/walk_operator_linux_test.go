@@ -118,7 +118,9 @@ func (w *walk) previewAndExecute(m *walkMachine, argv []string) walkResult {
 	if r.Exit != 0 && !strings.HasSuffix(r.ReasonCode, "_undone") {
 		w.t.Fatalf("the preview passed, and its execution was refused: %s", r)
 	}
-	w.action.result = r
+	if !r.killed {
+		w.action.result = r
+	}
 	return r
 }
 
