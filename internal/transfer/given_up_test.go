@@ -274,6 +274,23 @@ func TestAGoalIsHandedBackFromTheServersNextOwner(t *testing.T) {
 	laptop.expectHealthyWith(t, "on-the-laptop")
 }
 
+func TestAGoalIsHandedBackWhileItsOldServerRefusesTheLogin(t *testing.T) {
+	d := pgtest.New(t)
+	desk, _ := changeServerStore(t, d)
+	laptop := newMachine(t, "shop")
+	laptop.restoreTaking(desk.export(true))
+	must(t, laptop.commit("on-the-laptop"))
+	d.Exec(t, "ALTER ROLE "+d.Name+"_operator NOLOGIN")
+	refused, err := desk.restored(laptop.export(true))
+	expectRefusal(t, err, "provider_read_unavailable")
+	giveUp := refused.Next[len(refused.Next)-1].Do
+	for i := range giveUp.Accept {
+		giveUp.Accept[i].Reason = "it is a test"
+	}
+	must(t, desk.restoreWith(giveUp))
+	desk.expectHealthyWith(t, "on-the-laptop")
+}
+
 func TestALostJournalsLeaseEpochsAreSkipped(t *testing.T) {
 	t.Parallel()
 	m := newMachineWithShop(t)

@@ -84,6 +84,11 @@ func (x *restore) checkServerOfHandOver(ctx context.Context, away *record.Record
 	if lost != nil {
 		return nil
 	}
+	if cause := diagnosis.Of(unconfirmed); err == nil && cause.Condition.RefusesClient() { // the Goal's state would offer only abort
+		refusal := *hold.AsRefusal(unconfirmed)
+		refusal.Err = &reconcile.RefusedError{Tenant: away.Store.Tenant, Cause: cause}
+		return &refusal
+	}
 	return cmp.Or(err, unconfirmed)
 }
 
