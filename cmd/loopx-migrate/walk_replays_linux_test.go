@@ -25,6 +25,7 @@ func TestReplayedWalks(t *testing.T) {
 		"a Goal is handed back while the server that was given up is open":      "file cutover:db1 hand-over cutover:db1 down:db1 rollback up:db1 hand-over",
 		"a rollback finds its source after an aborted move to another database": "file cutover:db1 cutover:sqlite cutover:db2@7-abort rollback",
 		"a deleted store is not rolled back to an unreachable server":           "file cutover:db1 cutover:sqlite down:db1 delete rollback",
+		"a Goal is handed back while its former server refuses the login":       "file cutover:db1 hand-over deny:db1 hand-over",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
