@@ -55,7 +55,9 @@ GOTESTSUM_VERSION := v1.13.0
 export GOTESTSUM := .tools/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 
 # Many tests wait for servers and processes, so more run at once than there are cores.
-GOTEST = scripts/gotest.sh -timeout $(TIMEOUT) -p 4 -parallel 4
+# To cache a result, go test reads a log of every file that the tests opened. That can take a quarter of the
+# processor time, and after make crash it exhausts the memory. -count=1 turns it off.
+GOTEST = scripts/gotest.sh -count=1 -timeout $(TIMEOUT) -p 4 -parallel 4
 
 # Test files under a build tag, and test files that contain a text.
 GREP_TESTS := grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*'
@@ -92,7 +94,7 @@ build:
 	$(GO) build -o bin/ ./cmd/...
 
 # Each takes two minutes of a processor where its libraries were not built yet. On Windows, only the tests of
-# the folders with a file for that system compile.
+# the folders with a file for that system compile. Nothing is run for macOS, so its libraries are not optimized.
 PLATFORMS ?= windows/amd64
 platforms:
 	@for platform in $(PLATFORMS); do \
@@ -101,7 +103,7 @@ platforms:
 		$(GO) build ./... && $(GO) vet $$(find . -name "*_$$GOOS.go" -not -path './.*' -printf '%h\n' | sort -u) || exit 1; \
 	done
 	GOOS=windows GOARCH=amd64 $(GO) vet -tags faultinject ./internal/lockfile
-	GOOS=darwin GOARCH=arm64 $(GO) vet -tags $(TAGS) ./...
+	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-N -l -dwarf=false' -tags $(TAGS) ./...
 
 vet:
 	$(GO) vet ./...
@@ -138,18 +140,15 @@ test-slow: $(GOTESTSUM)
 	$(GOTEST) -run '$(SLOW)$$' $(call with_text,$(SLOW))
 
 test-long: $(GOTESTSUM)
-	$(GOTEST) -count=1 ./...
+	$(GOTEST) ./...
 	@echo 'Not part of this target: $(OTHER_TARGETS).'
 
 compat compat-short: $(GOTESTSUM)
-	$(GOTEST) -count=1 -tags compat -run '^($(call tests_with_tag,compat))$$' $(call with_tag,compat)
+	$(GOTEST) -tags compat -run '^($(call tests_with_tag,compat))$$' $(call with_tag,compat)
 
 # The short run compares the order of all effects with testdata/crash, and breaks those that change
 # a store, the selector or the manifest, and a few others. In scenarios that share their steps with
 # others it breaks a third of them. Both runs include five seconds of torture.
-# To cache a result, go test reads a log of every file that the tests opened. After the full run that log has
-# 4 GB and exhausts the memory. -count=1 turns it off, here and in the other long targets.
-crash: CRASH_FLAGS := -count=1
 crash-short: CRASH_FLAGS := -short
 crash crash-short: $(GOTESTSUM)
 	TORTURE_SEED=2 TORTURE_TIME=5s $(GOTEST) $(CRASH_FLAGS) -tags faultinject,torture \
@@ -209,7 +208,7 @@ interop-short: INTEROP_FLAGS := -skip '$(SLOW)$$'
 crash interop: TIMEOUT := 4h
 interop interop-short: $(GOTESTSUM)
 	scripts/interop-install.sh >/dev/null
-	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -count=1 -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
+	LOOPX_MIGRATE_NO_SKIPS=1 $(GOTEST) -tags interop $(INTEROP_FLAGS) -run '^($(call tests_with_tag,interop))$$' $(call with_tag,interop)
 
 SEEDS ?= 1-15
 used-goals:
