@@ -179,3 +179,16 @@ func TestANestedListOutlivesARollbackAndTheNextMove(t *testing.T) {
 		b.showsOnce(nestedList, ovenRow)
 	}
 }
+
+func TestANestedListBelowARowWithoutAnIDOutlivesARollback(t *testing.T) {
+	t.Parallel()
+	const typedRow = "- [ ] Sweep the yard\n"
+	b := newBakery(t, strings.Replace(fixture.BakeryState, ovenRow, ovenRow+typedRow, 1))
+	b.run(leaveFiles)
+	b.run(project)
+	b.edit("## Next Action", nestedList+"## Next Action")
+	for _, step := range []migrate.Request{backToFiles, leaveFiles, project} {
+		b.run(step)
+		b.showsOnce(nestedList, typedRow)
+	}
+}

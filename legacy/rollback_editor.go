@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
@@ -15,10 +16,13 @@ func (e *editor) planEdits() error {
 		row := e.rows[m.Text("todo_id")]
 		return row != nil && e.listing.sections[row.section].role != sectionRole(m)
 	})
+	oldIDs := sync.OnceValue(e.doc.idsOfRelease051ByLine)
 	for _, m := range e.records {
 		id := m.Text("todo_id")
 		row := e.rows[id]
-		if row != nil && (!row.Derived || !shifts) && differingField(markdownFields(row.record()), markdownFields(m)) == "" {
+		// LoopX 0.5.1 reads past comments, so prose that was typed since the move can make it derive another id.
+		needsWrittenID := row != nil && row.Derived && (shifts || cmp.Or(oldIDs()[row.Line], id) != id)
+		if row != nil && !needsWrittenID && differingField(markdownFields(row.record()), markdownFields(m)) == "" {
 			continue
 		}
 		private, err := findDeclaration(m, e.known)
@@ -50,6 +54,16 @@ func (e *editor) planEdits() error {
 		}
 	}
 	return nil
+}
+
+func (d *Document) idsOfRelease051ByLine() map[int]string {
+	ids := map[int]string{}
+	if listing, err := d.Read(Release051); err == nil { // it reads every file that later releases do
+		for _, row := range listing.Rows {
+			ids[row.Line] = row.TodoID
+		}
+	}
+	return ids
 }
 
 // deleteArchivedDuplicates leaves a recurring Todo only its newest archived row, because LoopX lists no Todos while
