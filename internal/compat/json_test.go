@@ -89,6 +89,9 @@ func TestAnswersKeepTheirFields(t *testing.T) {
 					if label == "pg doctor when promoted" && was.Reason == "server_unsuitable" && is.Exit == 0 {
 						continue // a corrected result: without --runtime-role, earlier releases failed a sound server
 					}
+					if label == "project when promoted" && was.outcome() == "3 refused parity_mismatch" && is.outcome() == "3 refused field_not_expressible" {
+						continue // a corrected result: earlier releases took a priority that the Todo's text lacks for their own defect
+					}
 					if is.outcome() != was.outcome() && !is.namesTheNextHoldOf(was) {
 						t.Errorf("%s: %s answered %s, now %s", label, commit, was.outcome(), is.outcome())
 						continue
