@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,7 +54,10 @@ func (a *agent) commit() (err error) {
 // however fast the machine is.
 func (r *rig) agentAtEveryOpen() (_ *agent, stop func()) {
 	a, stores := r.agent(), r.flow.Stores
+	var opening sync.Mutex // a comparison opens its arms concurrently
 	r.flow.Stores = beforeOpen{stores, func(side.Ref) {
+		opening.Lock()
+		defer opening.Unlock()
 		if _ = a.commit(); a.tries > 300 {
 			r.Fatal("the command keeps reading the growing store")
 		}

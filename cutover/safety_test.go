@@ -2,6 +2,7 @@ package cutover_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,10 +29,14 @@ func (s beforeOpen) Open(ctx context.Context, ref side.Ref) (side.History, error
 
 // atFirstOpen calls do before the first opening that matches, and fails the test if there is none.
 func (r *rig) atFirstOpen(matches func(side.Ref) bool, do func()) {
+	var opening sync.Mutex // a comparison opens its arms concurrently
 	stores, called := r.flow.Stores, false
 	r.flow.Stores = beforeOpen{stores, func(ref side.Ref) {
-		if !called && matches(ref) {
-			called = true
+		opening.Lock()
+		isFirst := !called && matches(ref)
+		called = called || isFirst
+		opening.Unlock() // do may open a store
+		if isFirst {
 			do()
 		}
 	}}
