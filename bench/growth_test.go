@@ -135,7 +135,7 @@ func (m *machine) timeCommands() map[string]time.Duration {
 	took["export"] = m.exportAll().Wall
 	must(m.b, os.RemoveAll(filepath.Join(m.home, ".loopx")))
 	must(m.b, os.RemoveAll(filepath.Join(m.home, "g0", ".loopx")))
-	took["restore"] = m.run("restore", "--all", "--yes", m.backups).Wall
+	took["restore"] = m.run("restore", "--all", "--yes", "--accept=commands_in_backup", "--reason=benchmark", m.backups).Wall
 	return took
 }
 
