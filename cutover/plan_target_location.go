@@ -6,6 +6,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -26,7 +27,7 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 	}
 	found := hold.Hold{Code: "target_in_the_way", Record: taken}
 	switch {
-	case server.Lead != "" && !pl.f.ownsGoalIn(server):
+	case server.Lead != "" && !ownership.IsOwner(pl.f.Folder, server):
 		if taken == "" {
 			found = hold.Hold{Code: hold.LedElsewhere, Record: m.Target.Tenant}
 		}

@@ -54,7 +54,7 @@ func (f *Flow) findRetiredRows(ctx context.Context, current *manifest.Manifest, 
 		return nil, nil
 	}
 	server, err := f.Stores.Glance(ctx, f.Goal().Live(target, side.AccessUntouched))
-	if err != nil || !f.ownsGoalIn(server) {
+	if err != nil || !ownership.IsOwner(f.Folder, server) {
 		return nil, err
 	}
 	i := slices.IndexFunc(recorded, func(rows retiredRows) bool { return rows.areUnchanged(server) })
@@ -62,12 +62,6 @@ func (f *Flow) findRetiredRows(ctx context.Context, current *manifest.Manifest, 
 		return nil, nil
 	}
 	return &recorded[i], nil
-}
-
-// ownsGoalIn reports whether the server names this runtime root as the Goal's owner. A copy of the root owns nothing.
-func (f *Flow) ownsGoalIn(server authority.Glance) bool {
-	root, copied, err := f.Folder.Root()
-	return err == nil && !copied && root.ID != "" && server.Lead == root.ID
 }
 
 // planQuarantineOfRetiredRows adds that effect to the plan, if the target's location has such rows.

@@ -48,6 +48,12 @@ func LastUsed(m *manifest.Manifest) (at time.Time) {
 	return at
 }
 
+// IsOwner reports whether the server names the folder's runtime root as the Goal's owner. A copy of the root owns nothing.
+func IsOwner(folder *manifest.Folder, server authority.Glance) bool {
+	root, copied, err := folder.Root()
+	return err == nil && !copied && root.ID != "" && server.Lead == root.ID
+}
+
 // ServerOf returns the source or the target of a migration, whichever is in a server, or else the zero value. m may
 // be nil.
 func ServerOf(m *manifest.Manifest) manifest.Binding {

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -61,7 +62,7 @@ func askGivenUpServer(ctx context.Context, g *side.Goal, server lostserver.Serve
 		now, err := g.Stores.Glance(ctx, ref)
 		switch {
 		case err == nil && now.Identity == server.Identity && !now.Standby:
-			return GivenUpServer{Server: server, Ref: ref, Now: now, Owned: isOwner(g, now)}
+			return GivenUpServer{Server: server, Ref: ref, Now: now, Owned: ownership.IsOwner(g.Folder, now)}
 		case ctx.Err() != nil:
 			s.Unknown = "it did not answer in time"
 		case err != nil && !diagnosis.Of(err).Condition.Gone():
@@ -69,11 +70,6 @@ func askGivenUpServer(ctx context.Context, g *side.Goal, server lostserver.Serve
 		}
 	}
 	return s
-}
-
-func isOwner(g *side.Goal, now authority.Glance) bool {
-	root, copied, err := g.Folder.Root()
-	return err == nil && !copied && root.ID != "" && now.Lead == root.ID
 }
 
 // FindReturnedServer returns the server at ref if this runtime root has given it up, or the copy in it.
@@ -94,7 +90,7 @@ func FindReturnedServer(ctx context.Context, g *side.Goal, ref side.Ref) (*Given
 	case err != nil:
 		return nil, err
 	}
-	s := &GivenUpServer{Ref: ref, Now: now, Owned: isOwner(g, now)}
+	s := &GivenUpServer{Ref: ref, Now: now, Owned: ownership.IsOwner(g.Folder, now)}
 	s.Ref.Identity = now.Identity
 	i := slices.IndexFunc(listed, func(l lostserver.Server) bool { return l.Identity == now.Identity && l.Tenant == ref.Tenant })
 	switch {
