@@ -76,12 +76,12 @@ func OpenRegistry(path string) (*Registry, error) {
 // groupByStateFile returns the ids of the Goals that name each state file.
 func (r *Registry) groupByStateFile() map[string][]string {
 	ids, seen, paths := map[string][]string{}, map[string]bool{}, pathname.Resolver{}
-	for id, fields := range r.parsed.Entries {
+	for id, written := range r.parsed.AllPaths {
 		if seen[id] {
 			continue // LoopX uses the first entry
 		}
 		seen[id] = true
-		found, err := r.resolveEntryPathsWith(paths.Resolve, newRegistryEntry(id, fields))
+		found, err := r.resolveEntryPathsWith(paths.Resolve, registryEntry{id: id, Paths: written})
 		if err == nil && found.StateFile != "" {
 			ids[found.StateFile] = append(ids[found.StateFile], id)
 		}
@@ -166,14 +166,14 @@ func (r *Registry) resolveEntryPaths(entry registryEntry) (Registration, error) 
 
 func (r *Registry) resolveEntryPathsWith(resolve func(path, base string) string, entry registryEntry) (Registration, error) {
 	from := func(base string) (found Registration) {
-		found.Project = resolve(entry.repo, base)
-		if found.Project != "" || !pathname.IsRelative(entry.stateFile) {
-			found.StateFile = resolve(entry.stateFile, found.Project)
+		found.Project = resolve(entry.Repo, base)
+		if found.Project != "" || !pathname.IsRelative(entry.StateFile) {
+			found.StateFile = resolve(entry.StateFile, found.Project)
 		}
 		return found
 	}
 	inProject := from(r.base)
-	if !pathname.IsRelative(entry.repo) {
+	if !pathname.IsRelative(entry.Repo) {
 		return inProject, nil
 	}
 	switch here := from(""); {
@@ -232,7 +232,7 @@ func (r *Registry) refusePathsOfOtherOS(entry registryEntry, found Registration)
 	var keys []string
 	var family string
 	for _, p := range []struct{ key, written, resolved string }{
-		{"common_runtime_root", r.root, found.RuntimeRoot}, {"repo", entry.repo, found.Project}, {"state_file", entry.stateFile, found.StateFile},
+		{"common_runtime_root", r.root, found.RuntimeRoot}, {"repo", entry.Repo, found.Project}, {"state_file", entry.StateFile, found.StateFile},
 	} {
 		if foreign := pathname.Foreign(p.written); foreign != "" && !pathname.Exists(p.resolved) {
 			keys, family = append(keys, p.key), foreign

@@ -14,18 +14,15 @@ import (
 
 // registryEntry is one Goal's entry as written in the registry, with its paths unresolved.
 type registryEntry struct {
-	id, repo, stateFile, source string
-	fields                      registry.Object
-}
-
-func newRegistryEntry(id string, fields registry.Object) registryEntry {
-	return registryEntry{id: id, repo: fields.Scalar("repo"), stateFile: fields.Scalar("state_file"), source: fields.Scalar("source_registry"), fields: fields}
+	registry.Paths
+	id, source string
+	fields     registry.Object
 }
 
 // entriesOf returns the entries with a Goal's id, in the registry's order.
 func (r *Registry) entriesOf(id string) (entries []registryEntry) {
 	for _, fields := range r.parsed.EntriesOf(id) {
-		entries = append(entries, newRegistryEntry(id, fields))
+		entries = append(entries, registryEntry{registry.PathsOf(fields), id, fields.Scalar("source_registry"), fields})
 	}
 	return entries
 }

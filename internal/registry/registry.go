@@ -33,9 +33,16 @@ type Registry struct {
 
 // goal is an item of the list of Goals. LoopX skips one without an id.
 type goal struct {
-	id   string
-	text json.RawMessage
+	id    string
+	paths Paths
+	text  json.RawMessage
 }
+
+// Paths are an entry's repo and state_file as they are written.
+type Paths struct{ Repo, StateFile string }
+
+// PathsOf returns the paths of an entry.
+func PathsOf(entry Object) Paths { return Paths{entry.Scalar("repo"), entry.Scalar("state_file")} }
 
 // entry returns the members of an item that has an id, and so was parsed before.
 func (g goal) entry() Object {
@@ -71,7 +78,7 @@ func parse(text []byte) (r Registry, err error) {
 		if errors.Is(err, errTooManyKeys) { // LoopX skips an item that is not an object
 			return r, err
 		}
-		r.goals = append(r.goals, goal{entry.Scalar("id"), item})
+		r.goals = append(r.goals, goal{entry.Scalar("id"), PathsOf(entry), item})
 	}
 	return r, nil
 }
@@ -106,6 +113,15 @@ func (r Registry) IDs() (ids []string) {
 func (r Registry) Entries(yield func(string, Object) bool) {
 	for _, g := range r.goals {
 		if g.id != "" && !yield(g.id, g.entry()) {
+			return
+		}
+	}
+}
+
+// AllPaths yields the id and the paths of each entry, without parsing it again.
+func (r Registry) AllPaths(yield func(string, Paths) bool) {
+	for _, g := range r.goals {
+		if g.id != "" && !yield(g.id, g.paths) {
 			return
 		}
 	}
@@ -159,7 +175,7 @@ func (r *Registry) SetRoot(root string) {
 // Put replaces the entry with the same id, or appends one.
 func (r *Registry) Put(entry json.RawMessage) {
 	fields, _ := ParseObject(entry) // one with too many keys is appended, and refused by the next Parse
-	g := goal{fields.Scalar("id"), bytes.TrimSpace(entry)}
+	g := goal{fields.Scalar("id"), PathsOf(fields), bytes.TrimSpace(entry)}
 	if i := r.index(g.id); i >= 0 {
 		r.goals[i] = g
 		return

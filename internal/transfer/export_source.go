@@ -110,9 +110,12 @@ func mostCompleteStore(ctx context.Context, f *cutover.Flow, now cutover.Seen) (
 // registry, or to no entry at all.
 func (s *exportSource) findEntry(f *cutover.Flow, r cutover.Request) error {
 	id, machinePath := s.GoalID, filepath.Join(f.Place.Root(), registry.Global)
-	machine, _ := registry.Read(machinePath) // ignore a damaged registry, which LoopX cannot use either
-	s.Global = machine.Entry(id) != nil
 	given, err := registry.Read(s.Registry)
+	machine := given
+	if s.Registry != machinePath {
+		machine, _ = registry.Read(machinePath) // ignore a damaged registry, which LoopX cannot use either
+	}
+	s.Global = machine.Entry(id) != nil
 	if own := given.Entry(id).Text("source_registry"); err == nil && own != "" && filepath.Base(s.Registry) == registry.Global {
 		s.Registry = pathname.Resolve(own, s.Project)
 		given, err = registry.Read(s.Registry)
