@@ -109,3 +109,24 @@ func TestFileOfAnEarlierImportStaysBehind(t *testing.T) {
 		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
 	}
 }
+
+// The search through earlier migrations grows with their number, so it must be over when agents start to wait.
+func TestConsumersOfAQuietGoalAreReadBeforeTheFreeze(t *testing.T) {
+	r := newFilesRig(t)
+	r.forward()
+	r.inTheStall(func() error { return os.RemoveAll(filepath.Join(r.flow.Folder.Dir(), "closed")) })
+	r.do(cutoverTo(authority.KindFile))
+	if got, want := r.manifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 1}}; !slices.Equal(got, want) {
+		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
+	}
+}
+
+func TestConsumersAreReadAgainAfterALateCommit(t *testing.T) {
+	r := newFilesRig(t)
+	r.forward()
+	r.asSoonAs(r.underWay(cutover.CommandCutover), func() { r.commits(authority.KindSQLite, "late", 1) }) // it changes no Todo
+	r.do(cutoverTo(authority.KindFile))
+	if got, want := r.manifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 2}}; !slices.Equal(got, want) {
+		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
+	}
+}

@@ -55,6 +55,9 @@ func (r *run) preCopy(ctx context.Context) error {
 	if err := r.verifySource(ctx); err != nil {
 		return err
 	}
+	if r.oldVerified != nil {
+		r.readConsumers(r.oldVerified.Newest())
+	}
 	return r.checkPredictedStall(ctx, 3, tail, trips)
 }
 

@@ -29,6 +29,8 @@ type run struct {
 	// oldVerified and newVerified say how far this run has verified the old and the new store. Each is nil if
 	// this run has not verified that store.
 	oldVerified, newVerified *side.Proof
+	// cursors is the last result of readConsumers, or nil.
+	cursors *consumerCursors
 	// preCopied is the last commit that a rollback copied to the source before the freeze.
 	preCopied authority.Bookmark
 	// comparedBeforeFreeze says that the stores were compared during the pre-copy. Matching digests then

@@ -98,7 +98,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 		d.run.m.Rollback.RolledBackFrom, d.run.m.Phase = verified.Bound(d.run.m.Target), manifest.PhaseTargetFenced
 	} else {
 		d.run.m.Source, d.run.m.Phase = verified.Bound(d.run.m.Source), manifest.PhaseFrozen
-		d.run.m.Fence.Consumers = side.Consumers(d.run.g, d.run.m, verified.Newest())
+		d.run.m.Fence.Consumers = d.run.readConsumers(verified.Newest())
 	}
 	d.run.oldVerified = &verified
 	local := d.run.timer != nil && !d.to.Traits().Fixed // until step 6, such a cutover or rollback writes only in the migration folder

@@ -59,6 +59,8 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 		return 0, false
 	case all:
 		return head.Cursor, true
+	case len(marks) == 0 && isImportOf(m, state) && m.Source.Cursor == head.Cursor:
+		return head.Cursor, true // no earlier import can be newer, and agents may be waiting
 	case len(marks) == 0:
 		at, found := cursorOfStateFileImport(g.Folder, m, authority.DigestOf(state))
 		if found && at != head.Cursor && legacy.Brings(state, g.Place.GoalID(), head.Projection) {
@@ -71,6 +73,10 @@ func Displayed(g *Goal, m *manifest.Manifest, head authority.Head) (authority.Cu
 		shown = min(shown, cursorOfRevision(mark.Revision))
 	}
 	return shown, true
+}
+
+func isImportOf(m *manifest.Manifest, state []byte) bool {
+	return m != nil && m.Kept != nil && m.Kept.State == authority.DigestOf(state)
 }
 
 // cursorOfStateFileImport returns the cursor of the latest import of a state file with this digest.
