@@ -192,3 +192,30 @@ func TestANestedListBelowARowWithoutAnIDOutlivesARollback(t *testing.T) {
 		b.showsOnce(nestedList, typedRow)
 	}
 }
+
+// LoopX does not render these rows, so a formatter's changes stay in them until the rollback.
+func TestRollbackKeepsProseBesideArchivedRowsThatWereNotImported(t *testing.T) {
+	t.Parallel()
+	const (
+		withoutID = "- [x] Call *the* mill\n  <!-- loopx:todo role=agent -->\n"
+		formatted = "- [x] Call _the_ mill\n<!-- loopx:todo role=agent -->\n"
+		recurring = "- [x] [P0] Fix the oven timer\n  <!-- loopx:todo todo_id=todo_oven status=done role=agent -->\n"
+	)
+	for _, archive := range []string{"## Completed Work\n\nLast year:\n\n", "## Completed Work Archive\n\nLast year:\n\n"} {
+		for name, rows := range map[string]string{"without an id": withoutID, "recurring": withoutID + recurring} {
+			t.Run(name, func(t *testing.T) {
+				b := newBakery(t, fixture.BakeryState+"\n"+archive+rows)
+				move := leaveFiles
+				move.Accept = append(slices.Clone(move.Accept), migrate.Acceptance{Hold: "archived_without_identity", Reason: "test"})
+				if name == "recurring" {
+					move.Accept = append(move.Accept, migrate.Acceptance{Hold: "todo_id_twice", Reason: "test"})
+				}
+				b.run(move)
+				b.SetState(t, strings.Replace(b.state(), withoutID, formatted, 1))
+				b.edit("Last year:", "Before the fire:")
+				b.run(backToFiles)
+				b.showsOnce("Before the fire:", withoutID)
+			})
+		}
+	}
+}

@@ -92,6 +92,36 @@ func (d *Document) findMetadataBelow(first, end int) (line int, id string) {
 	return 0, ""
 }
 
+// restoreRowsLeftBehind undoes a formatter's changes, in state, to the rows of d that were not imported. No head has
+// those rows, so UndoFormatting cannot.
+func (d *Document) restoreRowsLeftBehind(state []byte) []byte {
+	listing, err := d.Read(Later)
+	if err != nil {
+		return state
+	}
+	originals := map[string]string{}
+	for _, row := range listing.rowsLeftBehind() {
+		for _, p := range row.parts {
+			if p.kind != kindContinuation { // it could be mistaken for a line of prose
+				originals[withoutMarkup(d.lineText(p.line))] = d.lineText(p.line)
+			}
+		}
+	}
+	if len(originals) == 0 {
+		return state
+	}
+	now, unchanged, changes := Parse(state), d.linesOutside(nil), map[int]string{}
+	for _, s := range now.findHeadedSections(Later) {
+		for i := s.start; i < s.end; i++ {
+			original, found := originals[withoutMarkup(now.lineText(i))]
+			if found && s.role == RoleArchive && now.isVisible(Later, i) && !unchanged[now.lineText(i)] {
+				changes[i] = original
+			}
+		}
+	}
+	return now.withLines(changes)
+}
+
 // withoutMarkup removes the characters that a formatter may add, remove or exchange.
 func withoutMarkup(text string) string {
 	return strings.Map(func(r rune) rune {

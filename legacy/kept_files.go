@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -95,7 +94,8 @@ func (f Files) Lease(name string) (LeaseEntry, bool) {
 }
 
 // KeepsOutside reports whether the state file live still has every line of the rows in kept that cannot
-// be imported. It returns false if either file cannot be parsed.
+// be imported. The earlier rows of a recurring Todo do not count, since RemoveCopies takes them. It returns false
+// if either file cannot be parsed.
 func KeepsOutside(kept, live []byte) bool {
 	before, after := Parse(kept), Parse(live)
 	old, err := before.Read(Later)
@@ -109,7 +109,7 @@ func KeepsOutside(kept, live []byte) bool {
 	for i := range after.lines {
 		have[after.lineText(i)]++
 	}
-	for i := range lineSetOf(slices.DeleteFunc(old.Rows, (*Row).isImportable)) {
+	for i := range lineSetOf(old.rowsLeftBehind()) {
 		line := before.lineText(i)
 		if have[line]--; have[line] < 0 {
 			return false

@@ -5,6 +5,7 @@ import "github.com/loopx-project/loopx-migrate/authority"
 // Undisplayed removes the displayed sections from the state file shown. Each section that LoopX or
 // Display rendered gets back its text from before, the file as it was when it was first displayed.
 // The rows that RemoveCopies took return to their places, unless the prose of their section was edited.
+// Rows that were never imported lose the changes of a formatter.
 // A comment keeps indented prose from becoming the text of the Todo above it. Everything else is unchanged.
 // It returns shown as it is if the sections of the two files cannot be matched.
 func Undisplayed(before, shown []byte) []byte {
@@ -30,7 +31,8 @@ func Undisplayed(before, shown []byte) []byte {
 			at = s.end
 		}
 	}
-	out = old.restoreCopies(append(out, now.src[at:]...))
+	out = old.restoreRowsLeftBehind(append(out, now.src[at:]...))
+	out = old.restoreCopies(out)
 	return old.separateTypedLines(out, now.linesOutside(is))
 }
 
@@ -64,7 +66,8 @@ func Unmarked(state []byte) []byte {
 // shown, by hand or with LoopX 0.5. They are neither in the head nor in made, the file built from the
 // head.
 func Strays(shown, made []byte, head authority.Canonical) []int {
-	d, after := Parse(shown), Parse(made)
+	after := Parse(made)
+	d := Parse(after.restoreRowsLeftBehind(shown))
 	listing, err := d.Read(Release051) // this grammar sees more than the later one
 	if err != nil {
 		return nil

@@ -41,6 +41,11 @@ func (l *Listing) rowsOfImportableTodos() []*Row {
 	return slices.DeleteFunc(slices.Clone(l.Rows), func(r *Row) bool { return !r.isImportable() && !r.idReused })
 }
 
+// rowsLeftBehind returns the rows that rowsOfImportableTodos does not.
+func (l *Listing) rowsLeftBehind() []*Row {
+	return slices.DeleteFunc(slices.Clone(l.Rows), func(r *Row) bool { return r.isImportable() || r.idReused })
+}
+
 // inspectTodoIDs checks that ids are present and unique, that archived rows have a role, and that
 // awaited Todos exist.
 func (g *Goal) inspectTodoIDs() {
