@@ -81,13 +81,20 @@ func BenchmarkInteropRehearsalGrowth(b *testing.B) {
 }
 
 // BenchmarkInteropRehearsalSpace compares a rehearsal's peak disk space with the Goal's 30 MiB of run reports. The target is 3.
+// "other" has the same files in a folder that the copies cannot share, like the store and the logs.
 func BenchmarkInteropRehearsalSpace(b *testing.B) {
+	for _, folder := range []string{"runs", "other"} {
+		b.Run(folder, func(b *testing.B) { measureRehearsalSpace(b, folder) })
+	}
+}
+
+func measureRehearsalSpace(b *testing.B, folder string) {
 	const reports, reportSize = 480, 64 << 10
 	g := smallGoal(b)
-	runs := filepath.Join(g.runtime(), "goals", goalID, "runs")
-	clitest.Must(b, os.MkdirAll(runs, 0o700))
+	dir := filepath.Join(g.runtime(), "goals", goalID, folder)
+	clitest.Must(b, os.MkdirAll(dir, 0o700))
 	for i := range reports {
-		clitest.Must(b, os.WriteFile(filepath.Join(runs, fmt.Sprintf("%04d.md", i)), []byte(strings.Repeat("x", reportSize)), 0o600))
+		clitest.Must(b, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%04d.md", i)), []byte(strings.Repeat("x", reportSize)), 0o600))
 	}
 	var peakKiB float64
 	for b.Loop() {
