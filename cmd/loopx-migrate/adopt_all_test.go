@@ -78,6 +78,11 @@ func TestAdoptAllLeavesOutAnotherProjectWhosePreviewFails(t *testing.T) {
 	own, _ := newHostedProjects(t)
 	done := own.adoptAllAfterRotation("--postgres", own.server.urlForRole(own.server.operator))
 	own.runCommandOfOtherGoal(done).WantRefusal(t, 3, "nothing_to_adopt")
+
+	// With nothing left to adopt here, the other's failure still does not become this project's.
+	again := own.run("--postgres", own.server.urlForRole(own.server.operator), "adopt", "--all")
+	again.WantRefusal(t, 3, "nothing_to_adopt")
+	again.Want(t, 3, "its preview failed")
 }
 
 func TestAdoptAllLeavesOutAnotherProjectWithAHold(t *testing.T) {
