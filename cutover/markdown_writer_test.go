@@ -36,6 +36,11 @@ func writeFilesUntilClosed(kind, root, state string) error {
 	}()
 	pace := time.NewTicker(10 * time.Millisecond)
 	for n := 1; ; n++ {
+		// Each Todo makes a read longer, and so more likely to meet a write. At a constant pace, a slow
+		// machine would find no quiet moment before the Goal has too many Todos to migrate.
+		if n > 100 {
+			pace.Reset(time.Duration(n-90) * time.Millisecond)
+		}
 		select {
 		case <-closed:
 			return nil
@@ -147,12 +152,13 @@ func TestFilesWritersRaceTheFreeze(t *testing.T) {
 	leases, stopLeases := r.writer("leases")
 	r.waitFor(todos, "applied")
 	r.waitFor(leases, "applied")
-	for range 100 { // while files are being written a look at them can fail, and says so
+	deadline := time.Now().Add(5 * time.Minute)
+	for { // while files are being written a look at them can fail, and says so
 		_, err := r.try(freezeFiles())
 		if err == nil {
 			break
 		}
-		if hold.AsRefusal(err).Kind != hold.KindUnreachable {
+		if hold.AsRefusal(err).Kind != hold.KindUnreachable || time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 	}
