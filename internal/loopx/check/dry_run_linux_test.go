@@ -51,4 +51,11 @@ func TestDryRunIsNotForkedWhereAgentsLoadAHook(t *testing.T) {
 	assert.JSONEq(t, `{"ok": true, "forked": true}`, dryRun(), "without a hook")
 	t.Setenv(gatewayVariable, filepath.Join(dir, "gateway.sock"))
 	assert.JSONEq(t, `{"ok": true, "forked": false}`, dryRun(), "under exec")
+
+	require.NoError(t, os.Unsetenv(gatewayVariable))
+	require.JSONEq(t, `{"ok": true, "forked": true}`, dryRun(), "after exec")
+	hook := filepath.Join(dir, ".local", "state", "loopx-migrate", "plain")
+	require.NoError(t, os.MkdirAll(hook, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(hook, "gateway.json"), []byte("{}"), 0o600))
+	assert.JSONEq(t, `{"ok": true, "forked": false}`, dryRun(), "with a hook that is installed but broken")
 }
