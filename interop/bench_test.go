@@ -84,12 +84,13 @@ func BenchmarkInteropImport(b *testing.B) {
 // spent is what work takes by the clock, and of all processors: on a busy machine the second says more.
 type spent struct{ clock, processors time.Duration }
 
-// used is the processor time of all commands that ended, and of LoopX's runtime, which stays in the background.
-func used(b *testing.B) time.Duration {
+// readProcessorTimes returns the processor time of each running process, such as LoopX's runtime, and one entry for
+// all commands that ended.
+func readProcessorTimes(b *testing.B) map[string]time.Duration {
 	b.Helper()
 	var r syscall.Rusage
 	clitest.Must(b, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &r))
-	total := time.Duration(r.Utime.Nano() + r.Stime.Nano())
+	times := map[string]time.Duration{"ended": time.Duration(r.Utime.Nano() + r.Stime.Nano())}
 	for _, process := range processes() {
 		stat, err := os.ReadFile(filepath.Join(process, "stat"))
 		if err != nil {
@@ -100,17 +101,21 @@ func used(b *testing.B) time.Duration {
 		for _, ticks := range []string{fields[utime], fields[stime]} {
 			n, err := strconv.Atoi(ticks)
 			clitest.Must(b, err)
-			total += time.Duration(n) * tick
+			times[process] += time.Duration(n) * tick
 		}
 	}
-	return total
+	return times
 }
 
 func (s *spent) on(b *testing.B, work func()) {
 	b.Helper()
-	began, before := time.Now(), used(b)
+	began, before := time.Now(), readProcessorTimes(b)
 	work()
-	s.clock, s.processors = s.clock+time.Since(began), s.processors+used(b)-before
+	s.clock += time.Since(began)
+	// An idle runtime may have ended meanwhile. A difference of sums would subtract all its time.
+	for process, after := range readProcessorTimes(b) {
+		s.processors += after - before[process]
+	}
 }
 
 func (s *spent) report(b *testing.B, who string) {
