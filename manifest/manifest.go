@@ -178,7 +178,7 @@ type Fence struct {
 	// Import identifies the writer fence, if the migration engaged one for Markdown files.
 	Import *Import `json:"cold_import,omitempty"`
 	Probes []Probe `json:"probes,omitempty"`
-	// Consumers records how far each consumer had read at the freeze.
+	// Consumers records how far each consumer had read when the source was frozen, or just before.
 	Consumers []Consumer `json:"consumers,omitempty"`
 }
 
