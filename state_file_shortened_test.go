@@ -2,6 +2,7 @@ package migrate_test
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,11 +11,13 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/validation"
 )
 
 // newShortenedBakery is a migrated Goal whose state file is as LoopX 2.3 leaves it.
 func newShortenedBakery(t *testing.T) bakery {
-	b := newBakery(t, strings.Replace(fixture.BakeryState, ovenRow, ovenRow+"- [x] Bake\n  <!-- loopx:todo todo_id=todo_bake status=done -->\n", 1))
+	const doneRow = "- [x] Bake\n  <!-- loopx:todo todo_id=todo_bake status=done validation_command=taste -->\n"
+	b := newBakery(t, strings.Replace(fixture.BakeryState, ovenRow, ovenRow+doneRow, 1))
 	b.run(leaveFiles)
 	b.run(project)
 	b.edit("[P0] Fix the oven timer", "[P0] Fix the...")
@@ -43,6 +46,25 @@ func TestAShortenedStateFileIsNeitherStaleNorEdited(t *testing.T) {
 	b.edit("oven timer.", "door.")
 	b.run(backToFiles)
 	b.showsOnce(ovenRow, "todo_bake", "door.")
+}
+
+// Where LoopX promoted the Goal itself, a hidden row may have had the only copy of its validation command.
+func TestProjectUndoesAFormatterWithoutAHiddenValidationCommand(t *testing.T) {
+	t.Parallel()
+	b := newShortenedBakery(t)
+	b.check(os.RemoveAll(validation.Dir(b.goal.Flow.Place)))
+	b.check(os.Remove(b.savedOriginal()))
+	want := b.state()
+	formatted := strings.ReplaceAll(want, "\n  <!-- loopx:todo ", "\n<!-- loopx:todo ")
+
+	b.SetState(t, strings.Replace(formatted, "=user_action", "=user_gate", 1))
+	_ = b.refuses(project, "validation_missing") // only a full rendering could undo this edit
+
+	b.SetState(t, formatted)
+	b.run(project)
+	if b.state() != want {
+		t.Errorf("got\n%s\nwant\n%s", b.state(), want)
+	}
 }
 
 func TestAShortenedStateFileIsNotImported(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -155,26 +156,34 @@ func renderStateFileFrom(ctx context.Context, f *Flow, seen Seen, loadHead func(
 	if hold.AsRefusal(err).Reason == validationMissing || err == nil && len(d.copies) > 0 {
 		err = d.renderWithRecoveredValidations(f, seen)
 	}
-	if d.isCurrentForLaterLoopX(ctx, f) {
+	// A later LoopX may have hidden the only row with a validation command. Undoing a formatter does not need that row.
+	if d.formatted && hold.AsRefusal(err).Reason == validationMissing {
+		state := legacy.UndoFormatting(d.before.State, d.head.Projection)
+		if d.isCurrentForLaterLoopX(ctx, f, state) {
+			d.after.State, d.after.Changed = state, true
+			return d, checkStateFileReplaceable(f.Goal())
+		}
+	}
+	if d.isCurrentForLaterLoopX(ctx, f, d.before.State) {
 		d.after.State, d.after.Changed = d.before.State, false
 		return d, nil
 	}
 	return d, err
 }
 
-// isCurrentForLaterLoopX reports whether the state file shows the head in a form of a later LoopX. That release would
+// isCurrentForLaterLoopX reports whether a state file shows the head in a form of a later LoopX. That release would
 // undo our rendering with its next write.
-func (d rendering) isCurrentForLaterLoopX(ctx context.Context, f *Flow) bool {
-	found, err := legacy.CheckDisplay(d.before.State, d.head)
-	if err != nil || !found.Shortened && found.Foreign == 0 || found.Edited != 0 || len(d.copies) > 0 || findMergeConflict(d.before.State) != nil {
+func (d rendering) isCurrentForLaterLoopX(ctx context.Context, f *Flow, state []byte) bool {
+	found, err := legacy.CheckDisplay(state, d.head)
+	if err != nil || !found.Shortened && found.Foreign == 0 || found.Edited != 0 || len(d.copies) > 0 || findMergeConflict(state) != nil {
 		return false
 	}
 	program, _ := f.LoopX.Find(ctx) // without a LoopX, nothing is known to refuse the file
 	if program.Release.Known() || program.Release == "" && !found.Shortened {
 		return false
 	}
-	_, all, _ := legacy.Shows(d.before.State, d.head.Projection) // CheckDisplay has parsed the file
-	return all && reconcile.ShownCursor(d.before.State) <= d.head.Cursor
+	_, all, _ := legacy.Shows(state, d.head.Projection) // CheckDisplay has parsed the file
+	return all && reconcile.ShownCursor(state) <= d.head.Cursor
 }
 
 // findMergeConflict returns a refusal if a state file has the markers of a merge conflict.
@@ -220,6 +229,10 @@ func (d *rendering) renderTodoSections(g *side.Goal) (err error) {
 	if err != nil || !d.after.Changed {
 		return classifyRenderError(err)
 	}
+	return checkStateFileReplaceable(g)
+}
+
+func checkStateFileReplaceable(g *side.Goal) error {
 	if holds := side.Irreplaceable(g); len(holds) > 0 {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: holds[0].Code, Sentence: holds[0].Detail, Err: errors.New(holds[0].Local)}
 	}
@@ -407,7 +420,7 @@ func classifyStateFile(d rendering) string {
 
 func stateFileUpdateFacts(d rendering) map[string]string {
 	return map[string]string{"cursor": d.head.Cursor.String(), "provider_revision": string(d.head.Revision),
-		"todos": strconv.Itoa(d.after.Todos), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
+		"todos": strconv.Itoa(len(head.Of(d.head.Projection).Todos)), "display": classifyStateFile(d), "prose_sha256": d.after.Narrative.String()}
 }
 
 // executeStateFileUpdate renders the state file again under LoopX's locks, replaces it and reads it
