@@ -161,7 +161,11 @@ func makeLockedWorkFolder(work string, wait time.Duration) (release func(), err 
 			time.Sleep(time.Millisecond) // another export is removing the folder
 			continue
 		}
-		if err := makeWorkFolder(work); err != nil {
+		err := makeWorkFolder(work)
+		if wasRemovedAfterCreation(err, work) {
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		if locked, known, unlock = tryLockFolder(work); locked || !known {
@@ -170,6 +174,12 @@ func makeLockedWorkFolder(work string, wait time.Duration) (release func(), err 
 		unlock()
 	}
 	return nil, hold.Refuse(hold.KindUnreachable, "lock_timeout", "another export holds the folder %s", work)
+}
+
+// wasRemovedAfterCreation reports whether faultio.Mkdir created a folder but could not open it to set its access.
+func wasRemovedAfterCreation(err error, folder string) bool {
+	failed, is := errors.AsType[*fs.PathError](err)
+	return is && failed.Op == "open" && failed.Path == folder && errors.Is(failed, fs.ErrNotExist)
 }
 
 // removeAbandonedWork removes the work folders that killed exports have left in dir. A lock on a network drive may

@@ -6,7 +6,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/pathname"
@@ -45,4 +50,31 @@ func TestTheLockOfAReplacedWorkFolderDoesNotCount(t *testing.T) {
 	if locked, err := tryLockIfStillAt(dir, work); locked || err != nil {
 		t.Errorf("locked: %v, %v", locked, err)
 	}
+}
+
+// Other exports may remove a work folder at any moment between its creation and its lock.
+func TestAWorkFolderIsCreatedAgainIfRemovedBeforeItsLock_Slow(t *testing.T) {
+	work := filepath.Join(t.TempDir(), "work")
+	var otherExport sync.WaitGroup
+	t.Cleanup(otherExport.Wait)
+	otherExport.Go(func() {
+		for t.Context().Err() == nil {
+			unused, _, unlock := tryLockFolder(work)
+			if unused {
+				assert.NoError(t, os.RemoveAll(work))
+			}
+			unlock()
+		}
+	})
+	for range 5000 {
+		release, err := makeLockedWorkFolder(work, time.Minute)
+		require.NoError(t, err)
+		require.DirExists(t, work)
+		release()
+	}
+}
+
+func TestAMissingDestinationIsNotReportedAsALockedWorkFolder(t *testing.T) {
+	_, err := makeLockedWorkFolder(filepath.Join(t.TempDir(), "unmounted", "work"), 0)
+	require.ErrorIs(t, err, os.ErrNotExist)
 }
