@@ -179,3 +179,14 @@ func TestCopyIsNotRegisteredFromAnUnusableRegistry(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEndedTrialIsRemovedUnlessCopiesAreKept(t *testing.T) {
+	removed, kept := trial{run: &run{}}, trial{run: &run{Config: Config{Keep: true}}}
+	removed.Dir, kept.Dir = t.TempDir(), t.TempDir()
+
+	removed.remove()
+	kept.remove()
+
+	assert.NoDirExists(t, removed.Dir)
+	assert.DirExists(t, kept.Dir)
+}
