@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,7 +115,7 @@ func expectOneWinner(t *testing.T, contenders []*process) {
 func TestGoroutinesExcludeEachOther(t *testing.T) {
 	eachFamily(t, func(t *testing.T, family lockfile.Family, target string) {
 		const contenders, turns = 4, 5
-		inside := 0 // guarded by the lock alone; the race detector would see two inside
+		var holders atomic.Int32 // atomic, because the race detector cannot see that a file lock orders goroutines
 		done := make(chan error)
 		for range contenders {
 			go func() {
@@ -125,7 +126,11 @@ func TestGoroutinesExcludeEachOther(t *testing.T) {
 						failure = err
 						break
 					}
-					inside++
+					if count := holders.Add(1); count != 1 {
+						t.Errorf("%d goroutines hold the lock", count)
+					}
+					time.Sleep(5 * time.Millisecond) // lets the others try while the lock is held
+					holders.Add(-1)
 					failure = errors.Join(failure, lock.Release())
 				}
 				done <- failure
@@ -135,9 +140,6 @@ func TestGoroutinesExcludeEachOther(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
-		}
-		if inside != contenders*turns {
-			t.Errorf("%d turns, want %d: two were inside at once", inside, contenders*turns)
 		}
 	})
 }
