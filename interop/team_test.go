@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -57,7 +58,7 @@ func TestInteropSharingByTheManual(t *testing.T) {
 	var screens []string
 	var invitation string
 	neutral := []string{filepath.Dir(desk.Home), "/home", "127.0.0.1:0", ":7420"}
-	for _, match := range regexp.MustCompile(`(?m)^(desk|laptop)\$ (.*)$`).FindAllStringSubmatch(string(manual), -1) {
+	for step, match := range regexp.MustCompile(`(?m)^(desk|laptop)\$ (.*)$`).FindAllStringSubmatch(string(manual), -1) {
 		name, line, term := match[1], strings.Replace(match[2], "--listen :7420", "--listen 127.0.0.1:0", 1), terminals[match[1]]
 		if shown := name + ".example:7420"; strings.Contains(line, shown) {
 			line, neutral = strings.Replace(line, shown, team[name].address(), 1), append(neutral, team[name].address(), shown)
@@ -65,7 +66,7 @@ func TestInteropSharingByTheManual(t *testing.T) {
 		if strings.Contains(line, " restore ") {
 			desk.Sh("mv ../shop.tar.gz " + laptop.Home)
 		}
-		screen := typeCommand(term, line, invitation)
+		screen := typeCommand(term, step, line, invitation)
 		if strings.Contains(line, " join") && strings.Contains(screen, invitation[len(invitation)-20:]) {
 			t.Errorf("join shows the secret:\n%s", screen)
 		}
@@ -92,12 +93,14 @@ func TestInteropSharingByTheManual(t *testing.T) {
 }
 
 // typeCommand runs a command that has to succeed, answers its questions and returns what it printed.
-func typeCommand(term terminal, line, invitation string) string {
+func typeCommand(term terminal, step int, line, invitation string) string {
 	term.t.Helper()
 	if !strings.HasSuffix(line, "&") {
 		line += ";"
 	}
-	term.tmux("send", "clear; "+line+` echo "[exit $?]"`, "Enter")
+	// tmux returns before the keys are echoed, so the previous command's end may still be on the screen.
+	end := fmt.Sprintf("[end of step %d]", step)
+	term.tmux("send", "clear; "+line+` echo "[exit $?]`+end+`"`, "Enter")
 	switch {
 	case strings.HasSuffix(line, " join;"):
 		term.await("not shown):")
@@ -107,7 +110,7 @@ func typeCommand(term terminal, line, invitation string) string {
 		term.await("[y/N]")
 		term.tmux("send", "y", "Enter")
 	}
-	term.await("]\n$")
+	term.await(end + "\n$")
 	screen, _, succeeded := strings.Cut(term.tmux("capture-pane", "-p", "-J"), "[exit 0]")
 	if !succeeded {
 		term.t.Fatalf("%s\n%s", line, screen)
