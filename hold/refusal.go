@@ -44,6 +44,15 @@ type Refusal struct {
 	Sentence string // for people: what was found, and where
 	Holds    []Hold
 	Err      error
+	// Remedy is a clause that says what to do about this cause, such as "create the folder". If it is empty, the
+	// advice for the reason code applies.
+	Remedy string
+}
+
+// WithRemedy sets the remedy, and returns r.
+func (r *Refusal) WithRemedy(clause string) *Refusal {
+	r.Remedy = clause
+	return r
 }
 
 // Error returns the sentence, the reason code and the cause.

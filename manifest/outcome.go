@@ -78,6 +78,9 @@ type Hold struct {
 	Accepted   bool             `json:"accepted,omitempty"`
 	// Local holds paths for the terminal. It is never stored or shared.
 	Local string `json:"-"`
+	// Remedy is a clause that says how to resolve this hold, if the general advice for its code does not fit. It is
+	// never stored.
+	Remedy string `json:"-"`
 }
 
 // validate returns an error for an inconsistent outcome. Only successes and final refusals are ever stored.
