@@ -209,7 +209,7 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 		where := jsondiff.First(values[left], values[right])
 		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
 		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = digestOrAbsent(where.Left), digestOrAbsent(where.Right)
-		d.Readable = map[string]string{m.sides[left].Name: jsondiff.Readable(where.Left), m.sides[right].Name: jsondiff.Readable(where.Right)}
+		d.Readable = jsondiff.ReadableByName(m.sides[left].Name, m.sides[right].Name, where.Left, where.Right)
 		c.keepDifferingField(m, name, values)
 	}
 	c.recordDifference(check, d)

@@ -314,7 +314,7 @@ func (v *verdict) compareFields(todo, prefix string, want, got canonical.Map, fi
 		if !loopx.SameField(want, got, field) {
 			v.addArmDifference(parity.Difference{Code: "loopx_differs", TodoID: todo, Field: prefix + field,
 				Values:   map[string]string{"expected": jsondiff.Shareable(field, want[field]), byLoopX: jsondiff.Shareable(field, got[field])},
-				Readable: map[string]string{"expected": jsondiff.Readable(want[field]), byLoopX: jsondiff.Readable(got[field])}})
+				Readable: jsondiff.ReadableByName("expected", byLoopX, want[field], got[field])})
 		}
 	}
 }

@@ -138,7 +138,7 @@ func firstDifference(arms []string, left, right []byte) parity.Difference {
 	at := jsondiff.First(left, right)
 	d := parity.Difference{Code: "field_differs", TodoID: at.Todo, Field: at.Path,
 		Values:   map[string]string{arms[0]: jsondiff.Shareable(at.Path, at.Left), arms[1]: jsondiff.Shareable(at.Path, at.Right)},
-		Readable: map[string]string{arms[0]: jsondiff.Readable(at.Left), arms[1]: jsondiff.Readable(at.Right)}}
+		Readable: jsondiff.ReadableByName(arms[0], arms[1], at.Left, at.Right)}
 	if strings.HasPrefix(at.Path, "todos") || strings.HasPrefix(at.Path, "leases") {
 		d.Code = "record_differs"
 	}

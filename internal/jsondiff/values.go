@@ -39,18 +39,46 @@ func Shareable(path string, value []byte) string {
 	return string(value)
 }
 
+const maxReadable = 160
+
 // Readable returns a value truncated to 160 bytes. It may contain private text, so it is only for the terminal.
 func Readable(value []byte) string {
-	const longest = 160
 	switch {
 	case value == nil:
 		return Absent
-	case len(value) <= longest:
+	case len(value) <= maxReadable:
 		return string(value)
 	}
-	end := longest
-	for !utf8.RuneStart(value[end]) {
-		end--
+	return string(value[:runeStart(value, maxReadable)]) + "..."
+}
+
+// ReadablePair is Readable for two values that differ. It leaves out the middle of a long common beginning, so that
+// the difference is in what remains.
+func ReadablePair(left, right []byte) (leftText, rightText string) {
+	const margin = 30
+	common := 0
+	for common < min(len(left), len(right)) && left[common] == right[common] {
+		common++
 	}
-	return string(value[:end]) + "..."
+	if max(len(left), len(right)) <= maxReadable || common <= maxReadable-margin {
+		return Readable(left), Readable(right)
+	}
+	shorten := func(value []byte) string {
+		return string(value[:runeStart(value, margin)]) + "..." + Readable(value[runeStart(value, common-margin):])
+	}
+	return shorten(left), shorten(right)
+}
+
+// ReadableByName returns the texts of ReadablePair under the names of their sides.
+func ReadableByName(leftName, rightName string, left, right []byte) map[string]string {
+	leftText, rightText := ReadablePair(left, right)
+	return map[string]string{leftName: leftText, rightName: rightText}
+}
+
+// runeStart returns the offset of the character that has the byte at the given offset.
+func runeStart(text []byte, offset int) int {
+	for offset > 0 && !utf8.RuneStart(text[offset]) {
+		offset--
+	}
+	return offset
 }

@@ -278,7 +278,7 @@ func (c *checker) expect(s subject, answer []byte, want ...member) {
 		c.recordDifference(s, field, jsondiff.Shareable(field, at.Left), jsondiff.Shareable(field, at.Right))
 		by := cmp.Or(s.by, "loopx")
 		c.Difference.TodoID = at.Todo
-		c.Difference.Readable["expected"], c.Difference.Readable[by] = jsondiff.Readable(at.Left), jsondiff.Readable(at.Right)
+		c.Difference.Readable["expected"], c.Difference.Readable[by] = jsondiff.ReadablePair(at.Left, at.Right)
 		if m.name == "status" {
 			c.Difference.Readable["expected"], c.Difference.Readable[by] = "", describeStatus(got)
 			c.Difference.Values[by] = strings.TrimSpace(c.Difference.Values[by] + " " + refusalCode(got))
