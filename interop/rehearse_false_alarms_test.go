@@ -46,7 +46,7 @@ func TestRehearsalWithARepeatedSectionPassesWithANote_Slow(t *testing.T) {
 			stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
 			replaceIn(t, stateFile, "## Next Action", second+"## Next Action")
 			replaceIn(t, stateFile, "user_action", "user_action goal_bound=true") // the copies have a second agent
-			owner.Expect(rehearsesCase, 0, c.note, "section_repeated")
+			owner.Expect(rehearsesCase, 0, c.note, "section_repeated", "get the same turns")
 		})
 	}
 }
@@ -102,6 +102,30 @@ func TestRehearsalFindsTextsThatDependOnTheStore_Slow(t *testing.T) {
 		}
 	}
 	assert.ElementsMatch(t, []string{"hint", "todos[0].note", "todos[0].text"}, fields)
+}
+
+func TestRehearsalFindsFaultsThatContainTheTime_Slow(t *testing.T) {
+	t.Parallel()
+	faulty := loopxThatChangesAnswers(t, `if "readers-file/" in " ".join(sys.argv):
+        import time
+        if "--limit=3" in sys.argv:
+            answer["todos"][0]["updated_at"] = str(time.time())
+        if "--role=user" in sys.argv:
+            answer, status = {"ok": False, "error": f"database is locked; gave up at {time.time()}"}, 1`)
+
+	a, report := newInstalledGoal(t, newest).rehearsesWith(t, faulty, "file")
+
+	a.Want(t, 4)
+	var fields []string
+	for _, v := range report.Verdicts {
+		for _, d := range v.Differences {
+			fields = append(fields, d.Field)
+		}
+	}
+	assert.ElementsMatch(t, []string{
+		"todo list --role=user: error",
+		"todo list --role=agent --status=open --limit=3: todos[0].updated_at",
+	}, fields)
 }
 
 // Like LoopX's own launcher, this one takes its Python from LOOPX_PYTHON and tells it where the release is.

@@ -208,6 +208,9 @@ func (p readerCopies) armAtFault(found []check.Comparison, pair int, d check.Dif
 			continue
 		}
 		if slices.Contains(found[i].Differences, d) {
+			if other.Across == check.FromMarkdown {
+				return "" // LoopX reads all stores with the same code, so two of them do not outvote the files
+			}
 			return p.copies[want].arm
 		}
 		if !slices.ContainsFunc(found[i].Differences, func(o check.Difference) bool { return o.Field == d.Field }) {
@@ -224,6 +227,9 @@ func (r *run) addReaderComparison(v *verdict, command string, c check.Comparison
 	}
 	if c.ControlError != nil {
 		r.noteUncheckedOnce("whether loopx "+command+" depends on the copy's path", r.shareableMessage(c.ControlError.Error(), "a duplicate of the copy could not be asked"))
+	}
+	if cause := c.WhyTurnsWereNotCompared(); cause != "" {
+		r.noteUncheckedOnce("whether agents get the same turns", cause)
 	}
 	v.Compared++
 	for _, d := range c.Differences {

@@ -30,3 +30,13 @@ func TestOnlyAThirdArmAssignsBlame(t *testing.T) {
 		})
 	}
 }
+
+func TestTwoStoresDoNotOutvoteMarkdownFiles(t *testing.T) {
+	difference := check.Difference{Field: "should_run", Want: "false", Got: "true"}
+	differs := check.Comparison{Differences: []check.Difference{difference}}
+	readers := readerCopies{
+		copies: []*trial{{arm: "legacy"}, {arm: "file"}, {arm: "sqlite"}},
+		pairs:  []check.Pair{{Got: 1, Across: check.FromMarkdown}, {Got: 2, Across: check.FromMarkdown}},
+	}
+	assert.Empty(t, readers.armAtFault([]check.Comparison{differs, differs}, 0, difference), "an arm is blamed")
+}

@@ -63,7 +63,7 @@ type Comparison struct {
 	Differences []Difference
 	// Excepted lists the reasons for the differences that were allowed.
 	Excepted []string
-	// Refusal is set if LoopX gave the same refusal on both copies, so that nothing was compared.
+	// Refusal is set if LoopX refused alike on both copies, so that nothing was compared.
 	Refusal string
 	// ControlError says why a control could not be asked, so that nothing was excused as depending on the path.
 	ControlError error
@@ -77,16 +77,9 @@ type Difference struct {
 	// WantText and GotText are the values themselves, for the terminal only. They are "" for a refusal.
 	WantText, GotText string
 
-	mayDependOnPath bool
-}
-
-// keepRepeatedDifferences drops the differences that a second comparison does not repeat.
-func (c *Comparison) keepRepeatedDifferences(again Comparison) {
-	was := len(c.Differences)
-	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return !slices.Contains(again.Differences, d) })
-	if len(c.Differences) < was {
-		c.noteException(exceptClock)
-	}
+	wantDigest, gotDigest authority.Digest // of the whole values, which the texts above only describe
+	isRefusal             bool
+	mayDependOnPath       bool
 }
 
 func (c *Comparison) noteException(reason string) {
@@ -115,7 +108,7 @@ type comparer struct {
 func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 	switch {
 	case want.refusal != got.refusal:
-		return Comparison{Differences: []Difference{{Field: "error", Want: want.refusal, Got: got.refusal}}}
+		return Comparison{Differences: []Difference{newRefusalDifference(want.refusal, got.refusal)}}
 	case want.refusal != "":
 		return Comparison{Refusal: want.refusal}
 	case across == FromMarkdown && want.valueAt("not_found") == true && got.valueAt("todo", "archive_state") == "archive":
@@ -124,6 +117,17 @@ func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 	c := comparer{reader: reader, across: across, partial: want.partial}
 	c.compareValues(memberPath{}, want.value, got.value)
 	return c.Comparison
+}
+
+func newRefusalDifference(want, got string) Difference {
+	return Difference{
+		Field:      "error",
+		Want:       want,
+		Got:        got,
+		wantDigest: authority.DigestOf([]byte(want)),
+		gotDigest:  authority.DigestOf([]byte(got)),
+		isRefusal:  true,
+	}
 }
 
 func (c *comparer) compareValues(at memberPath, want, got any) {
@@ -147,8 +151,18 @@ func (c *comparer) compareValues(at memberPath, want, got any) {
 		}
 	}
 	left, right := encode(want), encode(got)
-	c.Differences = append(c.Differences, Difference{Field: at.field, TodoID: at.todo, Want: jsondiff.Shareable(at.field, left), Got: jsondiff.Shareable(at.field, right),
-		WantText: jsondiff.Readable(left), GotText: jsondiff.Readable(right), mayDependOnPath: c.mayDependOnPath(at.names, want, got)})
+	wantText, gotText := jsondiff.ReadablePair(left, right)
+	c.Differences = append(c.Differences, Difference{
+		Field:           at.field,
+		TodoID:          at.todo,
+		Want:            jsondiff.Shareable(at.field, left),
+		Got:             jsondiff.Shareable(at.field, right),
+		WantText:        wantText,
+		GotText:         gotText,
+		wantDigest:      authority.DigestOf(left),
+		gotDigest:       authority.DigestOf(right),
+		mayDependOnPath: c.mayDependOnPath(at.names, want, got),
+	})
 }
 
 var plainName = regexp.MustCompile(`^[a-z_$][a-z0-9_]{0,63}$`)

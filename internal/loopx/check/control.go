@@ -44,10 +44,13 @@ func askControl(ctx context.Context, q Question, index int, duplicate Duplicator
 	return controlAnswer{a, err}
 }
 
-// mayDependOnPath reports whether a control may excuse a member: it is a text in both answers, and no part of the
-// Todos, leases, totals and decisions.
+// mayDependOnPath reports whether a control may excuse a member: it is a text in both answers, empty in neither, and
+// no part of the Todos, leases, totals and decisions.
 func (c *comparer) mayDependOnPath(names []string, want, got any) bool {
-	return areTexts(want, got) && !totalPaths[c.reader].covers(names, false) && !decisionPaths[c.reader].covers(names, false)
+	if !areTexts(want, got) || want == "" || got == "" {
+		return false
+	}
+	return !totalPaths[c.reader].covers(names, false) && !decisionPaths[c.reader].covers(names, false)
 }
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)

@@ -34,6 +34,8 @@ func TestControlExcusesOnlyATextThatDependsOnThePath(t *testing.T) {
 		"a text that differs there too":   {Quota, `{"x":{"id":?}}`, `"a"`, `"b"`, `"c"`, ""},
 		"a text that is the same there":   {Quota, `{"id":?}`, `"a"`, `"b"`, `"a"`, "id"},
 		"its neighbour in a list":         {Quota, `{"ids":?}`, `["a","a"]`, `["b","b"]`, `["c","a"]`, "ids[1]"},
+		"an empty text on the arm":        {Quota, `{"id":?}`, `"a"`, `""`, `"c"`, "id"},
+		"an empty text on the reference":  {Quota, `{"id":?}`, `""`, `"b"`, `"c"`, "id"},
 		"a number":                        {Quota, `{"n":?}`, `1`, `2`, `3`, "n"},
 		"a member that the arm lacks":     {Quota, `?`, `{"id":"a"}`, `{}`, `{"id":"c"}`, "id"},
 		"a member that the control lacks": {Quota, `?`, `{"id":"a"}`, `{"id":"b"}`, `{}`, "id"},

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -81,9 +84,20 @@ func TestOnlyADifferenceThatIsRepeatedCounts(t *testing.T) {
 	steady := scriptedDriver(t, `echo '{"ok":true,"due":true,"n":1}'`)
 	late := scriptedDriver(t, `[ -e asked ] && due=true || due=false; touch asked; echo '{"ok":true,"due":'$due',"n":2}'`)
 	found, err := Ask(t.Context(), Question{Status, []string{"status"}}, []Driver{steady, late}, []Pair{{Want: 0, Got: 1}}, nil)
-	if err != nil || len(found[0].Differences) != 1 || found[0].Differences[0] != (Difference{Field: "n", Want: "1", Got: "2", WantText: "1", GotText: "2"}) {
-		t.Errorf("%+v, %v", found, err)
+	require.NoError(t, err)
+	require.Len(t, found[0].Differences, 1)
+	assert.EqualExportedValues(t, Difference{Field: "n", Want: "1", Got: "2", WantText: "1", GotText: "2"}, found[0].Differences[0])
+}
+
+// Without a pause between the rounds, the first copy would look steady.
+func TestClockInWholeSecondsIsNoDifference(t *testing.T) {
+	copies := []Driver{
+		scriptedDriver(t, `echo '{"ok":true,"now":'$(date +%s)'}'`),
+		scriptedDriver(t, `[ -e asked ] && now=2 || now=1; touch asked; echo '{"ok":true,"now":'$now'}'`),
 	}
+	found, err := Ask(t.Context(), Question{Status, []string{"status"}}, copies, []Pair{{Want: 0, Got: 1}}, nil)
+	require.NoError(t, err)
+	assert.Empty(t, found[0].Differences)
 }
 
 func TestReleaseThatExecRefusesHoldsPostgreSQL(t *testing.T) {

@@ -40,6 +40,22 @@ func IsNoteworthy(note string) bool {
 	return strings.HasSuffix(note, exceptPathSuffix) || strings.HasSuffix(note, exceptHealed) || strings.HasSuffix(note, exceptStillRepeated)
 }
 
+// WhyTurnsWereNotCompared returns the cause if an exception has kept the agents' turns from being compared, or "".
+func (c Comparison) WhyTurnsWereNotCompared() string {
+	for _, reason := range c.Excepted {
+		if cause, found := turnExceptions[reason]; found {
+			return cause
+		}
+	}
+	return ""
+}
+
+var turnExceptions = map[string]string{
+	exceptHealed:        "LoopX gives no turn with the Goal's sections as they are before the move",
+	exceptStillRepeated: "LoopX gives no turn until the repeated section is merged",
+	exceptPartialView:   "LoopX decides from only some Todos of the Markdown files",
+}
+
 var (
 	clockMembers   = []string{"generated_at", "projection_envelope", "rollout_event"}
 	storeMembers   = []string{"source_authority", "provider_revision"}

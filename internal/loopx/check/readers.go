@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -113,8 +114,7 @@ type Pair struct {
 // Ask runs a question on the copies that the pairs name, and returns one Comparison for each pair.
 //
 // Answers depend on the clock: a lease ends, a monitor falls due. So after a difference all copies
-// are asked again, and only what then differs in the same way counts. Some texts also depend on a copy's path,
-// which a control measures.
+// are asked again. Some texts also depend on a copy's path, which a control measures.
 func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplicate Duplicator) ([]Comparison, error) {
 	answers, err := askCopies(ctx, q, copies, pairs)
 	if err != nil {
@@ -124,14 +124,20 @@ func Ask(ctx context.Context, q Question, copies []Driver, pairs []Pair, duplica
 	if !slices.ContainsFunc(found, func(c Comparison) bool { return len(c.Differences) > 0 }) {
 		return found, nil
 	}
+	ticked := time.After(clockTick)
 	// The controls come between the two rounds. A text that both rounds share has not changed with time meanwhile.
 	controls := askControls(ctx, q, pairs, found, duplicate)
+	select {
+	case <-ticked:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if answers, err = askCopies(ctx, q, copies, pairs); err != nil {
 		return nil, err
 	}
 	again := comparePairs(q.Reader, answers, pairs)
 	for i, p := range pairs {
-		found[i].keepRepeatedDifferences(again[i])
+		found[i].dropClockDifferences(again[i])
 		if control, isAsked := controls[p.Want]; isAsked {
 			found[i].dropPathDependentTexts(q.Reader, answers[p.Want], control)
 		}
