@@ -10,11 +10,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-const cannotUpdate = "LoopX cannot update the state file: "
+const (
+	cannotUpdate  = "LoopX cannot update the state file: "
+	repeatTheEdit = "repeat the edit with `loopx todo`, if you want to keep it"
+)
 
 // warnOfStateFile adds a warning that ends once the user has done what need says, and has run project.
 func (x examination) warnOfStateFile(code, summary, need string) {
@@ -38,7 +42,12 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		h.warn(hold.AsRefusal(err).Reason, "the state file could not be checked for edits: "+hold.AsRefusal(err).Sentence)
 	}
 	found, err := legacy.CheckDisplay(state, shown)
-	if x.checkStateFileSyntax(ctx, state, head, found, err) {
+	hasStrayWork := slices.ContainsFunc(d.Remarks, func(r hold.Hold) bool { return r.Code == side.WorkOutside })
+	typed := 0
+	if !hasStrayWork && (err != nil || found.Edited != 0 || found.Foreign != 0) {
+		typed = findTypedEdit(state, shown, found)
+	}
+	if x.checkStateFileSyntax(ctx, state, head, found, err, typed) {
 		return
 	}
 	_, copies := legacy.RemoveCopies(state, head.Projection)
@@ -50,7 +59,6 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		x.reportRenderError(err)
 		return
 	}
-	hasStrayWork := slices.ContainsFunc(d.Remarks, func(r hold.Hold) bool { return r.Code == side.WorkOutside })
 	switch {
 	case len(copies) > 0:
 		x.warnOfStateFile(legacy.CodeTodoIDTwice, "LoopX does not update "+describeCopies(copies)+" of the state file, so agents may read a Todo twice, once with an old status", "")
@@ -58,28 +66,38 @@ func (x examination) checkTodoSections(ctx context.Context, head authority.Head)
 		x.warnOfStateFile(validationMissing, cannotUpdate+"a validation command is only in the Markdown files that the migration saved", "")
 	case rendered.rebuilt:
 		x.warnOfStateFile("section_missing", cannotUpdate+"it has no Todo sections", "")
-	case found.Edited != 0 && !hasStrayWork && isOnlyFormatted(state, shown):
-		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
+	case typed != 0:
+		x.warnOfStateFile("state_file_edited", describeTypedEdit(typed)+", and LoopX's next write erases the edit", repeatTheEdit)
 	case found.Edited != 0 && !hasStrayWork:
-		x.warnOfStateFile("state_file_edited", "the Todos in the state file were edited near line "+strconv.Itoa(found.Edited)+", and LoopX's next write erases the edit",
-			"repeat the edit with `loopx todo`, if you want to keep it")
+		x.warnOfStateFile("state_file_edited", "a formatter has changed the Todo sections of the state file", "")
 	case d.Pending():
 		h.warn(hold.ConsumerBehind, "committed, and not yet in the state file: the commits after cursor "+d.Shown.String()+
 			". `loopx-migrate project --confirm` updates the file")
 	}
 }
 
-// isOnlyFormatted reports whether a formatter made all the changes to a state file that showed a commit.
-func isOnlyFormatted(state []byte, shown authority.Head) bool {
+// findTypedEdit returns the first line of the Todo sections with a change that no formatter makes, or 0. asSaved is
+// the check of the file as it is.
+func findTypedEdit(state []byte, shown authority.Head, asSaved legacy.DisplayCheck) int {
 	found, err := legacy.CheckDisplay(legacy.UndoFormatting(state, shown.Projection), shown)
-	return err == nil && found.Edited == 0
+	if err != nil {
+		return asSaved.Edited
+	}
+	return found.Edited
+}
+
+func describeTypedEdit(line int) string {
+	return "the Todos in the state file were edited near line " + strconv.Itoa(line)
 }
 
 // loadShownCommit returns the commit that the state file would show if nobody had edited it. It is zero if that is
 // unknown, or if the file is exactly as it was imported.
 func (x examination) loadShownCommit(ctx context.Context, state []byte, head authority.Head) (authority.Head, error) {
 	cursor, m := x.Health.Display.Shown, x.seen.Snapshot.Manifest
-	marks, _ := legacy.Watermarks(state) // the caller reports a syntax error
+	marks, err := legacy.Watermarks(state)
+	if err != nil { // the caller reports it; a formatter breaks the markers, but keeps the watermarks
+		cursor = reconcile.ShownCursor(state)
+	}
 	if len(marks) == 0 {
 		if cursor != 0 || m == nil || m.Kept == nil {
 			return authority.Head{}, nil
@@ -108,8 +126,8 @@ func loadCommit(ctx context.Context, g *side.Goal, seen Seen, head authority.Hea
 }
 
 // checkStateFileSyntax reports a file that LoopX 2.1.1 cannot parse, and returns whether it did. Our parser speaks
-// only for tested releases: another one may have written what it does not know.
-func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, head authority.Head, found legacy.DisplayCheck, broken error) (reported bool) {
+// only for tested releases: another one may have written what it does not know. typed is the result of findTypedEdit.
+func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, head authority.Head, found legacy.DisplayCheck, broken error, typed int) (reported bool) {
 	if broken == nil && found.Foreign == 0 {
 		return false
 	}
@@ -124,6 +142,10 @@ func (x examination) checkStateFileSyntax(ctx context.Context, state []byte, hea
 		code, why, need = legacy.CodeStateConflict, hold.AsRefusal(conflict).Sentence, "take either side of the conflict"
 	case unparsed == nil && !bytes.Equal(unformatted, state):
 		why, need = "a formatter has changed its Todo sections", ""
+		if typed != 0 {
+			x.Health.warn("state_file_edited", describeTypedEdit(typed)+", and `project` erases the edit")
+			need = repeatTheEdit
+		}
 	case broken == nil && untested, unparsed == nil && release == "":
 		return false
 	case unparsed == nil:

@@ -71,7 +71,7 @@ func (d *Document) restoreRow(changes map[int]string, r section, first int, stor
 	row, _ := parseTask(string(d.src[d.lines[first].start:d.lines[metadata].start]))
 	mustUnwrap := r.marked && metadata > first+1 // LoopX accepts a wrapped text only without markers
 	for _, stored := range storedTexts[id] {
-		if (row.text != stored || mustUnwrap) && withoutMarkup(row.text) == withoutMarkup(stored) {
+		if (row.text != stored || mustUnwrap) && isFormattingOf(row.text, stored) {
 			changes[first] = "- [" + string(row.marker) + "] " + collapseSpaces(stored)
 			for i := first + 1; i < metadata; i++ {
 				changes[i] = ""
@@ -99,11 +99,12 @@ func (d *Document) restoreRowsLeftBehind(state []byte) []byte {
 	if err != nil {
 		return state
 	}
-	originals := map[string]string{}
+	originals := map[string][]string{}
 	for _, row := range listing.rowsLeftBehind() {
 		for _, p := range row.parts {
 			if p.kind != kindContinuation { // it could be mistaken for a line of prose
-				originals[withoutMarkup(d.lineText(p.line))] = d.lineText(p.line)
+				key := formattingKey(d.lineText(p.line))
+				originals[key] = append(originals[key], d.lineText(p.line))
 			}
 		}
 	}
@@ -113,21 +114,17 @@ func (d *Document) restoreRowsLeftBehind(state []byte) []byte {
 	now, unchanged, changes := Parse(state), d.linesOutside(nil), map[int]string{}
 	for _, s := range now.findHeadedSections(Later) {
 		for i := s.start; i < s.end; i++ {
-			original, found := originals[withoutMarkup(now.lineText(i))]
-			if found && s.role == RoleArchive && now.isVisible(Later, i) && !unchanged[now.lineText(i)] {
-				changes[i] = original
+			text := now.lineText(i)
+			if s.role != RoleArchive || !now.isVisible(Later, i) || unchanged[text] {
+				continue
+			}
+			for _, original := range originals[formattingKey(text)] {
+				if isFormattingOf(text, original) {
+					changes[i] = original
+					break
+				}
 			}
 		}
 	}
 	return now.withLines(changes)
-}
-
-// withoutMarkup removes the characters that a formatter may add, remove or exchange.
-func withoutMarkup(text string) string {
-	return strings.Map(func(r rune) rune {
-		if isSpace(r) || strings.ContainsRune("*_\\`", r) {
-			return -1
-		}
-		return r
-	}, text)
 }
