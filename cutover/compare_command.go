@@ -22,6 +22,9 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
+	if err := checkSchemaOfLocalCopy(ctx, pl.f.Goal(), m); err != nil {
+		return p, err
+	}
 	p.report = &report
 	p.Limits, err = side.Found(m, report)
 	p.Effects = []string{"record this verdict in the manifest"}

@@ -21,6 +21,9 @@ func (pl planner) planFreeze(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
 		return Plan{}, err
 	}
+	if err := checkSchemaOfLocalCopy(ctx, pl.f.Goal(), pl.seen.Snapshot.Manifest); err != nil {
+		return Plan{}, err
+	}
 	p, err := pl.planWithLoopXCheck(ctx)
 	p.Effects = slices.Concat(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects, hold.ModeMeans(p.Mode))
 	return p, err
@@ -65,13 +68,18 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	if taken != "" {
 		p.Holds = append(p.Holds, hold.Hold{Code: "target_in_the_way", Record: taken, Detail: "there is already a store at the target's location"})
 	}
+	altered, err := pl.targetSchemaHolds(ctx)
+	if err != nil {
+		return p, err
+	}
+	p.Holds = append(p.Holds, altered...)
 	trips, err := g.Tripped(ctx, m, false)
 	if err != nil {
 		return p, err
 	}
 	for _, t := range trips {
 		p.Holds = append(p.Holds, hold.Hold{Code: "source_written", Record: t.Where, Cursor: t.Cursor,
-			Detail: t.Detail + " (operation " + t.OperationID + "); abort keeps it, then migrate again"})
+			Detail: describeTrip(t) + "; abort keeps it, then migrate again"})
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})
@@ -93,10 +101,21 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	return p, err
 }
 
+// describeTrip says what has changed in a fenced or retired store, and by which operation if that is known.
+func describeTrip(t side.Trip) string {
+	if t.OperationID == "" {
+		return t.Detail
+	}
+	return t.Detail + " (operation " + t.OperationID + ")"
+}
+
 // planCutover plans freeze, import, compare and promote as one command, and chooses the stall limit
 // if none was given.
 func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 	if err := pl.checkSameTarget(); err != nil {
+		return Plan{}, err
+	}
+	if err := checkSchemaOfLocalCopy(ctx, pl.f.Goal(), pl.seen.Snapshot.Manifest); err != nil {
 		return Plan{}, err
 	}
 	begun := time.Now()
@@ -241,7 +260,7 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 	}
 	for _, t := range trips {
 		holds = append(holds, hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true,
-			Detail: t.Detail + " (operation " + t.OperationID + "); if you accept this, that store is quarantined and the source is rebuilt from the target"})
+			Detail: describeTrip(t) + "; if you accept this, that store is quarantined and the source is rebuilt from the target"})
 	}
 	long, err := g.TooLong(ctx, g.Live(m.Target, side.AccessUntouched), onto, found.Longest)
 	if err != nil {

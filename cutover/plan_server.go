@@ -15,7 +15,7 @@ const foreignObject = "foreign_object"
 
 // serverHolds checks the PostgreSQL server that the Goal leaves or enters, if there is one. It returns an
 // error if the Goal could not be fenced there. It returns holds for database objects, such as triggers, that
-// belong to neither LoopX nor loopx-migrate and may disturb the move.
+// belong to neither LoopX nor loopx-migrate and may disturb the move, and for a migration's target with altered tables.
 func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (holds []hold.Hold, err error) {
 	server := to
 	if to.Tenant == "" {
@@ -41,6 +41,11 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 		case pl.r.Command == CommandRollback:
 			holds = foreignObjectHolds(onDelete, "it can keep the Goal's rows from moving to quarantine, and the rollback is then undone")
 		}
+		if err != nil || to.Tenant == "" || pl.r.Command == CommandRollback {
+			return err
+		}
+		altered, err := serverSchemaHolds(ctx, store)
+		holds = append(holds, altered...)
 		return err
 	})
 	return holds, err

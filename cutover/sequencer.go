@@ -294,6 +294,9 @@ func (r *run) performCutoverOrRollback(ctx context.Context) error {
 		if err := r.preCopy(ctx); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}
+		if err := r.direction().recheckTargetSchema(ctx); err != nil {
+			return r.undoAndExplain(ctx, err)
+		}
 		if err := r.direction().testRenamesBetweenFolders(); err != nil {
 			return r.undoAndExplain(ctx, err)
 		}

@@ -290,6 +290,11 @@ func rollbackCopyDiffersError() error {
 // writer; for a journal or Markdown files, this step takes LoopX's locks to keep it out. A rollback derives
 // its Markdown files from the existing ones, so this step repeats steps 5 and 6 if those have changed.
 func (d direction) installNewStore(ctx context.Context) error {
+	if d.run.timer == nil { // a cutover has checked just before its freeze, to keep the downtime short
+		if err := d.recheckTargetSchema(ctx); err != nil {
+			return err
+		}
+	}
 	if d.from.Traits().Bare || d.from.Traits().Files || d.to.Traits().Files {
 		if err := d.run.takeLoopXLocks(ctx); err != nil {
 			return err

@@ -24,6 +24,12 @@ type ObstacleFinder interface {
 	Obstacle(context.Context) (string, error)
 }
 
+// SchemaChecker is a database that lists the changes to LoopX's schema that can lose or refuse commits. The Field of a
+// finding names the object. Its code is "extra_object" if only the owner can know whether the object does harm.
+type SchemaChecker interface {
+	CheckSchema(context.Context) (authority.Findings, error)
+}
+
 // RoleLister is a store that can list the database roles that are able to commit, and what blocks the others.
 type RoleLister interface {
 	Writers(context.Context, time.Duration) (able, obstacles []string, err error)

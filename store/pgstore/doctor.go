@@ -1,7 +1,9 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -74,7 +76,10 @@ func (d *doctor) run(ctx context.Context, server Server) error {
 	if _, err := d.conn.Exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"); err != nil {
 		return err
 	}
-	for _, look := range []func(context.Context) error{d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole, d.checkFunctionsAndTriggers, d.checkRequiredPrivileges, d.checkBindings} {
+	for _, look := range []func(context.Context) error{
+		d.checkServerSettings, d.checkClock, d.checkSchema, d.checkRowSecurity, d.checkRuntimeRole,
+		d.checkFunctionsAndTriggers, d.checkRequiredPrivileges, d.checkBindings, d.checkTableDefinitions,
+	} {
 		if err := look(ctx); err != nil {
 			return err
 		}
@@ -220,6 +225,38 @@ func (d *doctor) checkSchema(ctx context.Context) error {
 	ok := len(identities) == 1 && authority.Identity(identities[0]).Valid(authority.KindPostgreSQL)
 	d.addCheck("metadata", ok, "run pg install", "identity %s", strings.Join(identities, ", "))
 	return err
+}
+
+// checkTableDefinitions reports the changes to LoopX's tables that hold a migration. Added objects pass, since their
+// hold can be accepted.
+func (d *doctor) checkTableDefinitions(ctx context.Context) error {
+	var text []byte
+	if err := d.conn.QueryRow(ctx, catalogQuery).Scan(&text); err != nil {
+		return err
+	}
+	var tables catalog
+	if err := json.Unmarshal(text, &tables); err != nil || len(tables) == 0 {
+		return err
+	}
+	added, err := d.queryStrings(ctx, "SELECT name FROM ("+foreignObjectsQuery+") AS f (name) ORDER BY 1")
+	if err != nil {
+		return err
+	}
+	var changed, remedies []string
+	for _, f := range tables.findChanges() {
+		if f.Code == findingExtraObject {
+			added = append(added, f.Field)
+			continue
+		}
+		changed = append(changed, f.Field)
+		remedies = append(remedies, f.Field+": "+f.Detail)
+	}
+	d.addCheck("table_definitions", len(changed) == 0, strings.Join(remedies, ". "),
+		"changes that can lose or refuse commits: %s", cmp.Or(strings.Join(changed, ", "), "none"))
+	if len(added) > 0 {
+		d.addCheck("foreign_objects", true, "", "a migration asks you to accept: %s", strings.Join(added, ", "))
+	}
+	return nil
 }
 
 // policyText is the expression of LoopX's policies, as the server prints it.

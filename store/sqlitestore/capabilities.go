@@ -7,6 +7,7 @@ import (
 
 var (
 	_ authority.Glancer             = (*Store)(nil)
+	_ capability.SchemaChecker      = (*Store)(nil)
 	_ capability.ObstacleFinder     = (*Store)(nil)
 	_ capability.UnverifiedReader   = (*Store)(nil)
 	_ capability.Salvager           = (*Store)(nil)

@@ -5,13 +5,16 @@ import (
 	"database/sql"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"modernc.org/sqlite"
+
+	"github.com/loopx-project/loopx-migrate/authority"
 )
 
 // schemaObject is a row of sqlite_master.
-type schemaObject struct{ kind, name, text string }
+type schemaObject struct{ kind, name, table, text string }
 
 // mayBlockCommit reports whether the object is neither LoopX's nor this tool's, and could make a commit fail.
 func (o schemaObject) mayBlockCommit() bool {
@@ -40,19 +43,52 @@ func (s *Store) Obstacle(ctx context.Context) (string, error) {
 		if in == nil {
 			return "", missingStoreError()
 		}
-		var objects []schemaObject
-		suspect := false
-		err = in.eachRow(func(rows *sql.Rows) error {
-			var o schemaObject
-			err := rows.Scan(&o.kind, &o.name, &o.text)
-			objects, suspect = append(objects, o), suspect || o.mayBlockCommit()
-			return err
-		}, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY type <> 'table', rowid")
-		if err != nil || !suspect {
+		objects, err := in.readSchemaObjects()
+		if err != nil || !slices.ContainsFunc(objects, schemaObject.mayBlockCommit) {
 			return "", err
 		}
 		return in.dryRunCommit(ctx, objects)
 	})
+}
+
+// CheckSchema lists what can refuse a later commit: a changed table of LoopX, a trigger or unique index on one, and a
+// checkpoint that is ahead of the history. Unlike Obstacle, it does not try whether the next commit passes.
+func (s *Store) CheckSchema(ctx context.Context) (authority.Findings, error) {
+	return runRead(ctx, s, "glance", s.withReadTransaction, func(in *session) (found authority.Findings, err error) {
+		if in == nil {
+			return nil, missingStoreError()
+		}
+		objects, err := in.readSchemaObjects()
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			switch {
+			case !o.mayBlockCommit() || tableDefinition(o.table) == "":
+			case o.kind == "table":
+				found = append(found, authority.Finding{Code: FindingSchema, Field: "table " + o.name, Detail: "was altered"})
+			default:
+				found = append(found, authority.Finding{Code: FindingExtraObject, Field: o.kind + " " + o.name, Detail: "was added"})
+			}
+		}
+		ahead, err := in.queryText("SELECT cursor FROM checkpoints WHERE cursor > (SELECT max(cursor) FROM commits) LIMIT 1")
+		if ahead != "" {
+			found = append(found, authority.Finding{Code: authority.FindingStrayCheckpoint, Field: "checkpoint " + ahead, Detail: "was added"})
+		}
+		return found, err
+	})
+}
+
+// readSchemaObjects returns the tables first, and then the objects that depend on them.
+func (s *session) readSchemaObjects() (objects []schemaObject, err error) {
+	err = s.eachRow(func(rows *sql.Rows) error {
+		var o schemaObject
+		err := rows.Scan(&o.kind, &o.name, &o.table, &o.text)
+		objects = append(objects, o)
+		return err
+	}, `SELECT type, name, lower(tbl_name), sql FROM sqlite_master
+		WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY type <> 'table', rowid`)
+	return objects, err
 }
 
 func (s *session) dryRunCommit(ctx context.Context, objects []schemaObject) (obstacle string, err error) {

@@ -1,0 +1,89 @@
+package cutover
+
+import (
+	"context"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// A comparison shows that a target has the right rows, but not that it will take and keep the next one. These checks
+// are for migrations only: nothing here may stand in the way of a rollback.
+
+func findSchemaChanges(store side.History, ctx context.Context) (authority.Findings, error) {
+	checker, able := store.(capability.SchemaChecker)
+	if !able {
+		return nil, nil
+	}
+	return checker.CheckSchema(ctx)
+}
+
+// serverSchemaHolds returns the holds for changes to LoopX's tables in a server.
+func serverSchemaHolds(ctx context.Context, store side.History) (holds []hold.Hold, err error) {
+	changes, err := findSchemaChanges(store, ctx)
+	for _, change := range changes {
+		if change.Code == "extra_object" {
+			holds = append(holds, foreignObjectHolds([]string{change.Field}, "it can refuse commits")...)
+		} else {
+			holds = append(holds, hold.Hold{Code: "schema_differs", Record: change.Field, Detail: change.Detail})
+		}
+	}
+	return holds, err
+}
+
+// checkSchemaOfLocalCopy refuses the SQLite copy of an open migration if somebody has altered it. The copy is this
+// program's own, so the remedy is a new one. m may be nil.
+func checkSchemaOfLocalCopy(ctx context.Context, g *side.Goal, m *manifest.Manifest) error {
+	if m == nil || m.Copied == nil || startsMigration(CommandCutover, m.Phase) {
+		return nil
+	}
+	target := g.Store(m, side.Target)
+	if t := target.Traits(); t.Fixed || t.Bare || m.Target.Elsewhere {
+		return nil
+	}
+	ref, err := target.Now(side.AccessUntouched)
+	if err != nil {
+		return err
+	}
+	changes, err := side.Patiently(ctx, ref, func(ref side.Ref) (authority.Findings, error) {
+		return side.Ask(ctx, g.Stores, ref, findSchemaChanges)
+	})
+	if damage.Unread(err) {
+		return err
+	}
+	if len(changes) == 0 {
+		return nil // the verification reports a copy that is missing or damaged
+	}
+	return hold.Refuse(hold.KindConflict, "candidate_diverged",
+		"%s %s in the copy, and can refuse LoopX's writes", changes[0].Field, changes[0].Detail)
+}
+
+// targetSchemaHolds checks the target of the open migration. It leaves out the holds that an earlier stage accepted.
+func (pl planner) targetSchemaHolds(ctx context.Context) ([]hold.Hold, error) {
+	m := pl.seen.Snapshot.Manifest
+	if m.Target.Tenant == "" {
+		return nil, checkSchemaOfLocalCopy(ctx, pl.f.Goal(), m)
+	}
+	holds, err := pl.serverHolds(ctx, m.Source, m.Target)
+	return hold.Unaccepted(holds, m.Accepted, false), err
+}
+
+// recheckTargetSchema refuses a target that was altered since the plan was made: during a long copy, or while the
+// command was interrupted.
+func (d direction) recheckTargetSchema(ctx context.Context) error {
+	if d.rollback {
+		return nil
+	}
+	pl := planner{f: d.run.f, seen: Seen{Snapshot: manifest.Snapshot{Manifest: d.run.m}}, r: d.run.request}
+	holds, err := pl.targetSchemaHolds(ctx)
+	if err != nil || len(holds) == 0 {
+		return err
+	}
+	refusal := hold.Refuse(hold.KindRefused, holds[0].Code, "the target's schema has changed since the preview: %s", holds[0].Record)
+	refusal.Holds = holds
+	return refusal
+}

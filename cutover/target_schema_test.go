@@ -1,0 +1,176 @@
+package cutover_test
+
+import (
+	"database/sql"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+const (
+	addsColumn     = "ALTER TABLE commits ADD COLUMN note TEXT"
+	unlogsReceipts = "ALTER TABLE loopx_control_plane.authority_receipts SET UNLOGGED"
+	addsConstraint = "ALTER TABLE loopx_control_plane.authority_commits ADD CONSTRAINT few CHECK (cursor < 1000)"
+	addsRule       = "CREATE RULE tell AS ON INSERT TO loopx_control_plane.authority_events DO ALSO NOTIFY audit"
+)
+
+func requestToSQLite(command string) cutover.Request {
+	return cutover.Request{Command: command, To: cutover.Target{Kind: authority.KindSQLite}}
+}
+
+func newRigWithComparedCopy(t *testing.T) *rig {
+	r := newRig(t, "goal-file-v1")
+	r.do(requestToSQLite(cutover.CommandFreeze))
+	r.do(cutover.Request{Command: cutover.CommandImport})
+	r.do(cutover.Request{Command: cutover.CommandCompare})
+	return r
+}
+
+func (r *rig) alterSQLiteCopy(statements string) {
+	r.Helper()
+	ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Now(side.AccessUntouched)
+	require.NoError(r, err)
+	db, err := sql.Open("sqlite", ref.Path)
+	require.NoError(r, err)
+	_, err = db.Exec(statements)
+	require.NoError(r, err)
+	require.NoError(r, db.Close())
+}
+
+// previewReason returns the reason code with which a preview is refused, or "".
+func (r *rig) previewReason(request cutover.Request) string {
+	request.OperationID = "preview"
+	if _, err := r.flow.Run(r.Context(), request); err != nil {
+		return hold.AsRefusal(err).Reason
+	}
+	return ""
+}
+
+func TestAlteredSQLiteCopyIsNotPromoted(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]string{
+		"column in commits": addsColumn,
+		"column in head":    "ALTER TABLE head ADD COLUMN note TEXT",
+		"trigger":           "CREATE TRIGGER closed BEFORE INSERT ON COMMITS BEGIN SELECT RAISE(ABORT, 'no'); END",
+		"unique index":      "create unique index once on checkpoints (length(projection_digest))",
+		"future checkpoint": "INSERT INTO checkpoints SELECT 257, projection, projection_digest FROM checkpoints LIMIT 1",
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRigWithComparedCopy(t)
+			r.alterSQLiteCopy(change)
+			for _, command := range []string{cutover.CommandCompare, cutover.CommandPromote} {
+				assert.Equal(t, "candidate_diverged", r.previewReason(cutover.Request{Command: command}), command)
+			}
+			r.do(cutover.Request{Command: cutover.CommandAbort})
+			r.forward()
+		})
+	}
+}
+
+func TestAlteredSQLiteCopyIsRefusedBeforeTheFreeze(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "goal-file-v1")
+	r.do(requestToSQLite(cutover.CommandImport))
+	r.alterSQLiteCopy(addsColumn)
+	for _, command := range []string{cutover.CommandFreeze, cutover.CommandCutover} {
+		assert.Equal(t, "candidate_diverged", r.previewReason(requestToSQLite(command)), command)
+	}
+}
+
+func TestSQLiteCopyWithHarmlessObjectsIsPromoted(t *testing.T) {
+	t.Parallel()
+	r := newRigWithComparedCopy(t)
+	r.alterSQLiteCopy(`CREATE TABLE notes (id); CREATE UNIQUE INDEX once ON notes (id);
+		CREATE INDEX by_state ON commits (state_digest); CREATE VIEW report AS SELECT cursor FROM commits`)
+	r.do(cutover.Request{Command: cutover.CommandPromote})
+	r.commits(authority.KindSQLite, "later", 1)
+}
+
+func TestServerThatWasAlteredAfterTheImportIsNotPromoted(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ change, reason string }{
+		"unlogged table":    {unlogsReceipts, "schema_differs"},
+		"constraint":        {addsConstraint, "foreign_object"},
+		"rule":              {addsRule, "foreign_object"},
+		"disabled triggers": {"ALTER TABLE loopx_control_plane.authority_events DISABLE TRIGGER USER", "loopx_migrate_not_installed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRemote(t)
+			r.verifiedOnServer()
+			r.db.Exec(t, test.change)
+			assert.Equal(t, test.reason, r.previewReason(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()}))
+			r.do(cutover.Request{Command: cutover.CommandAbort})
+			r.authority(authority.KindFile)
+		})
+	}
+}
+
+func TestUnloggedTableHoldsThePreview(t *testing.T) {
+	t.Parallel()
+	r := newRemote(t)
+	r.db.Exec(t, unlogsReceipts)
+	for _, command := range []string{cutover.CommandFreeze, cutover.CommandCutover} {
+		assert.Equal(t, "schema_differs", r.previewReason(toServer(r.rig, command)), command)
+	}
+}
+
+func TestForeignObjectsThatTheFreezeAcceptedArePromoted(t *testing.T) {
+	t.Parallel()
+	r := newRemote(t)
+	r.db.Exec(t, addsRule, addsConstraint)
+	freeze := toServer(r.rig, cutover.CommandFreeze)
+	freeze.Accept = append(freeze.Accept, manifest.Accepted{Hold: "foreign_object", Owner: "ops", Reason: "harmless"})
+	r.do(freeze)
+	r.do(cutover.Request{Command: cutover.CommandImport})
+	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
+	r.authority(authority.KindPostgreSQL)
+}
+
+func TestAlteredServerCanBeLeftAndRolledBackTo(t *testing.T) {
+	t.Parallel()
+	r := newRemote(t)
+	r.forwardToServer()
+	r.db.Exec(t, unlogsReceipts, addsConstraint)
+	r.forward()
+	r.do(onlyRollback())
+	r.authority(authority.KindPostgreSQL)
+}
+
+// alterOnceBegun runs a statement when the next command has recorded its plan and then reads the clock.
+func (r *remote) alterOnceBegun(statement string) {
+	alter := sync.OnceFunc(func() { r.db.Exec(r.T, statement) })
+	r.flow.Clock = func() time.Time {
+		if snapshot, err := r.flow.Folder.Load(); err == nil && snapshot.Manifest != nil && snapshot.Manifest.Intent != nil {
+			alter()
+		}
+		return time.Now()
+	}
+}
+
+func TestCutoverNoticesATableAlteredDuringItsCopy(t *testing.T) {
+	t.Parallel()
+	r := newRemote(t)
+	r.alterOnceBegun(unlogsReceipts)
+	r.refused(toServer(r.rig, cutover.CommandCutover), hold.KindRefused, "schema_differs")
+	r.authority(authority.KindFile)
+}
+
+func TestResumedPromotionNoticesAnAlteredCopy(t *testing.T) {
+	t.Parallel()
+	r := newRigWithComparedCopy(t)
+	r.diesAsSoonAs(func() bool { return r.manifest().Intent != nil }, cutover.Request{Command: cutover.CommandPromote})
+	r.alterSQLiteCopy(addsColumn)
+	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "candidate_diverged")
+	r.do(cutover.Request{Command: cutover.CommandAbort})
+	r.authority(authority.KindFile)
+}
