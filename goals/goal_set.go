@@ -26,7 +26,7 @@ type Set struct {
 // Environment is the [Looking] for this process: it returns the working directory, the home
 // directory and LOOPX_REGISTRY.
 func Environment() (fence.Surroundings, error) {
-	folder, err := os.Getwd()
+	folder, err := pathname.WorkingDirectory()
 	home, _ := os.UserHomeDir() // without a home directory there is no default runtime root
 	return fence.Surroundings{Registry: os.Getenv("LOOPX_REGISTRY"), Folder: folder, Home: home}, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -13,11 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/registry"
 )
 
 func (e *env) readSurroundings() (fence.Surroundings, error) {
-	folder, err := os.Getwd()
+	folder, err := pathname.WorkingDirectory()
 	home := e.getenv("HOME")
 	if runtime.GOOS == "windows" { // WSL can pass USERPROFILE on to Linux, where LoopX ignores it
 		home = cmp.Or(e.getenv("USERPROFILE"), home)

@@ -182,19 +182,37 @@ func goalIDsInRoot(root string) (ids []string) {
 	}
 	folders, _ := os.ReadDir(filepath.Join(root, "goals"))
 	for _, folder := range folders {
-		ids = append(ids, folder.Name())
+		if !folder.Type().IsRegular() { // Finder leaves .DS_Store here
+			ids = append(ids, folder.Name())
+		}
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
 
-// registriesInHome lists the registries of the projects up to three levels below the home folder.
+// privateFolders are directly below the home folder. They hold no projects, and macOS asks the user before a program
+// may read in them.
+var privateFolders = []string{"Library", "Pictures", "Music", "Movies"}
+
+// registriesInHome lists the registries of the projects up to three levels below the home folder, the nearest first.
 func registriesInHome(home string) []string {
 	paths := []string{}
-	for pattern := ".loopx/registry.json"; home != "" && strings.Count(pattern, "/") <= 4; pattern = "[^.]*/" + pattern {
-		names, _ := fs.Glob(os.DirFS(home), pattern) // Glob fails only on a malformed pattern
+	if home == "" {
+		return paths
+	}
+	addMatches := func(folder, pattern string) {
+		names, _ := fs.Glob(os.DirFS(folder), pattern+".loopx/registry.json") // Glob fails only on a malformed pattern
 		for _, name := range names {
-			paths = append(paths, filepath.Join(home, filepath.FromSlash(name)))
+			paths = append(paths, filepath.Join(folder, filepath.FromSlash(name)))
+		}
+	}
+	addMatches(home, "")
+	children, _ := os.ReadDir(home) // an unreadable folder shows no projects
+	for depth := range 3 {
+		for _, child := range children {
+			if name := child.Name(); !strings.HasPrefix(name, ".") && !slices.Contains(privateFolders, name) {
+				addMatches(filepath.Join(home, name), strings.Repeat("[^.]*/", depth))
+			}
 		}
 	}
 	return paths

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -327,7 +328,7 @@ func Verb(command []string) string {
 // Run runs a command on a Goal. command is the group, the verb and the flags. A refusal by LoopX is returned as a
 // Reply, not as an error.
 func (s *Session) Run(ctx context.Context, g Goal, command ...string) (Reply, error) {
-	registry, err := filepath.Abs(g.Registry)
+	registry, err := pathname.Abs(g.Registry)
 	if err != nil {
 		return Reply{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 )
 
 const (
@@ -34,6 +35,22 @@ func Expand(path string) string {
 	return path
 }
 
+// WorkingDirectory returns the working directory as the system spells it, which is what LoopX sees. os.Getwd prefers
+// $PWD, in which a shell on macOS keeps the case that was typed.
+func WorkingDirectory() (string, error) {
+	folder, err := syscall.Getwd()
+	return folder, os.NewSyscallError("getwd", err)
+}
+
+// Abs is filepath.Abs against [WorkingDirectory], for a path that is passed to LoopX.
+func Abs(path string) (string, error) {
+	if windows || filepath.IsAbs(path) {
+		return filepath.Abs(path)
+	}
+	folder, err := WorkingDirectory()
+	return filepath.Join(folder, path), err
+}
+
 // IsRelative reports whether the meaning of a path depends on a base directory.
 func IsRelative(path string) bool { return !filepath.IsAbs(Expand(path)) }
 
@@ -45,7 +62,7 @@ func Resolve(path, base string) string {
 	}
 	if path = Expand(path); !filepath.IsAbs(path) && base == "" {
 		var err error
-		if base, err = os.Getwd(); err != nil {
+		if base, err = WorkingDirectory(); err != nil {
 			return path // opening it reports the cause
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -100,7 +100,7 @@ func (c Checker) forkAsUser(ctx context.Context, s *loopx.Session) runner {
 
 func (c Checker) runInAgentsRuntime(ctx context.Context, forkOf *loopx.Session, g loopx.Goal, args []string) (loopx.Reply, error) {
 	var err error
-	if g.Registry, err = filepath.Abs(g.Registry); err != nil {
+	if g.Registry, err = pathname.Abs(g.Registry); err != nil {
 		return loopx.Reply{}, err
 	}
 	command := g.Command(args...)
