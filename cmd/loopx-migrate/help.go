@@ -29,16 +29,15 @@ func helpText(program cmdline.Command, path []string) string {
 
 // commonTasks are the commands that most users need.
 var commonTasks = []cmdline.Task{
-	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback", "prune", "demo"}},
-	{Title: "Check and recover", Commands: []string{"rehearse", "compare", "status", "resume"}},
-	{Title: "Back up", Commands: []string{"export", "restore"}},
-	{Title: "Share between machines", Commands: []string{"gateway", "invite", "join", "hook"}},
+	{Title: "Migrate", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rehearse", "rollback", "status", "prune", "demo"}},
+	{Title: "The stages of a cutover, and recovery", Commands: []string{"freeze", "import", "compare", "promote", "resume", "abort"}},
+	{Title: "Back up and share", Commands: []string{"export", "restore", "gateway", "invite", "join", "hook"}},
 }
 
 // allTasks groups all commands by purpose.
 var allTasks = []cmdline.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
-	{Title: "Move step by step", Commands: []string{"freeze", "import", "compare", "promote"}},
+	{Title: "Move stage by stage", Commands: []string{"freeze", "import", "compare", "promote"}},
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},
 	{Title: "Recover", Commands: []string{"resume", "abort", "adopt", "restore", "explain"}},
 	{Title: "Share", Commands: []string{"gateway", "invite", "join", "leave", "hook", "exec", "pg"}},

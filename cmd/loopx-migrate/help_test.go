@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -17,8 +18,8 @@ func TestHelp(t *testing.T) {
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	fitsOneScreen(t, "--help", helpText(program, nil))
 	fits(t, "commands", helpText(program, []string{commandsTopic}))
-	if text := helpText(program, nil); strings.Count(text, "\n  ") > 14 || !strings.Contains(text, "loopx-migrate help commands") {
-		t.Errorf("--help must list about a dozen commands, and say how to list the rest:\n%s", text)
+	if text := helpText(program, nil); strings.Count(text, "\n") > 31 || !strings.Contains(text, "loopx-migrate help commands") {
+		t.Errorf("--help must have at most 31 lines, and say how to list the rest:\n%s", text)
 	}
 	fits(t, "flags", helpText(program, []string{flagsTopic}))
 	var listed []string
@@ -46,6 +47,13 @@ func TestHelp(t *testing.T) {
 			readable(t, program, example)
 		}
 	}
+}
+
+func TestFirstHelpScreenListsTheStagesInOrderAndAbort(t *testing.T) {
+	t.Parallel()
+	text := helpText(describeProgram(newEnv("loopx-migrate", nil, nil).app()), nil)
+	assert.Regexp(t, `\n  freeze .*\n  import .*\n  compare .*\n  promote `, text)
+	assert.Contains(t, text, "\n  abort ")
 }
 
 func readable(t *testing.T, program cmdline.Command, example string) {

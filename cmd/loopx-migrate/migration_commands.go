@@ -99,7 +99,7 @@ func (e *env) cutoverCommand() *cli.Command {
 func rehearsalFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "rehearsal", Usage: "the result of a rehearsal, a `FILE`"},
-		&cli.BoolFlag{Name: "require-rehearsal", Usage: "refuse without a rehearsal; the default for PostgreSQL"},
+		&cli.BoolFlag{Name: "require-rehearsal", Usage: "demand a rehearsal for any target, and let nobody waive it"},
 		&cli.DurationFlag{Name: "rehearsal-max-age", Usage: "how old the rehearsal may be (default 24h)"},
 		&cli.StringFlag{Name: "qualification", Usage: "the ledger.json of qualify, a `FILE`; a long history needs one"},
 	}
