@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 )
 
 // Habit says whether an agent renews its first lease or lets it expire.
@@ -96,7 +97,7 @@ func (a *Agent) pickTodo(ctx context.Context) (left int, free coordination.Todo,
 func (a *Agent) readTodoWithRetry(ctx context.Context, id string) (coordination.Todo, error) {
 	for told := false; ; told = true {
 		todo, err := a.Authority.Look(ctx, id)
-		if class, _ := authority.ReasonOf(err); err == nil || class == "" || class == authority.ClassMissing {
+		if class, _ := authority.ReasonOf(err); err == nil || class == "" || class == authority.ClassMissing || isLoginRefused(err) {
 			return todo, err
 		}
 		if err := a.waitDuringOutage(ctx, told); err != nil {
@@ -104,6 +105,10 @@ func (a *Agent) readTodoWithRetry(ctx context.Context, id string) (coordination.
 		}
 	}
 }
+
+// isLoginRefused tells a wrong password or privilege from an outage. Waiting does not help, and repeated attempts can
+// lock the role out.
+func isLoginRefused(err error) bool { return diagnosis.Of(err).Condition == diagnosis.Login }
 
 func (a *Agent) waitDuringOutage(ctx context.Context, told bool) error {
 	if !told {
@@ -128,6 +133,9 @@ func (a *Agent) send(ctx context.Context, c coordination.Command) (coordination.
 		result := a.Authority.Apply(ctx, e)
 		switch result.Outcome {
 		case coordination.Failed:
+			if isLoginRefused(result.Err) {
+				return result, result.Err
+			}
 			if err := a.waitDuringOutage(ctx, told); err != nil {
 				return result, errors.Join(err, result.Err)
 			}

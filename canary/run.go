@@ -108,7 +108,12 @@ func (a Arm) runAgents(ctx context.Context, plan Plan, ledger Ledger) error {
 			return err
 		}
 	}
-	return errors.Join(<-ended, <-ended)
+	if err := <-ended; err != nil {
+		cancel() // the other agent may be waiting for this one
+		<-ended
+		return err
+	}
+	return <-ended
 }
 
 // simulateOutage stops the server after the first effect, and restarts it once an agent has found it

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -43,13 +44,18 @@ func Marked(ctx context.Context, flow *cutover.Flow) (Arm, error) {
 	if err != nil {
 		return Arm{}, err
 	}
+	if err := status.Observation.SelectedErr; diagnosis.Of(err).Condition.RefusesClient() {
+		return Arm{}, err
+	}
 	verdict := status.Verdict
 	if verdict.Blocked || verdict.Kind == authority.KindLegacy {
 		return Arm{}, hold.Refuse(hold.KindRefused, "goal_not_promoted",
 			"no store takes writes for this goal: %s", verdict.Row)
 	}
-	ref := (&side.Goal{Place: flow.Place}).Ref(verdict.Kind, side.AccessWrite)
-	ref.Server, ref.Tenant = flow.Server, flow.Tenant
+	live := cutover.Seen{Observation: status.Observation, Verdict: verdict}.Authority()
+	ref := flow.Goal().Ref(verdict.Kind, side.AccessWrite)
+	ref.Tenant = live.Tenant
+	ref.Server = flow.Goal().Live(live, side.AccessUntouched).Server
 	dir, err := os.MkdirTemp("", "loopx-migrate-canary-")
 	return Arm{Arm: canary.Arm{Goal: goal, Dir: dir}, Kind: verdict.Kind, Ref: ref, Close: cleanupFunc(dir, nil)}, err
 }

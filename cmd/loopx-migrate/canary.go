@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/canary/arms"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -41,6 +42,9 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	reports := map[string]any{}
 	for _, begin := range prepare {
 		arm, report, err := e.runCanaryOnStore(ctx, begin, c.Int("todos"), c.Bool("keep"))
+		if namesCanaryGoal(g) && arm.Kind != "" && (err != nil || report.Verdict != canary.Proved) {
+			a.Effect = "The Goal keeps whatever the canary has committed."
+		}
 		if err != nil {
 			return a, err
 		}
@@ -55,7 +59,14 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 			return a, err
 		}
 	}
+	if !namesCanaryGoal(g) {
+		a.Show(screen.Pairs("", "Goal", "a disposable copy of the demo's; --goal-id tests one of yours that is marked disposable"))
+	}
 	return a, nil
+}
+
+func namesCanaryGoal(g globals) bool {
+	return g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != ""
 }
 
 // canarySetup prepares one store for a canary run.
@@ -65,7 +76,7 @@ type canarySetup = func(context.Context) (arms.Arm, error)
 // it must be marked as a canary. Otherwise they are disposable copies of the demo Goal, one for each kind of
 // store.
 func (e *env) canarySetups(stores string, g globals) []canarySetup {
-	if g.GoalID != "" || g.RuntimeRoot != "" || g.Registry != "" {
+	if namesCanaryGoal(g) {
 		return []canarySetup{func(ctx context.Context) (arms.Arm, error) {
 			flow, err := e.openFlow(g)
 			if err != nil {
@@ -104,11 +115,14 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 	}
 	arm.Clock = e.now
 	arm.Open = func(ctx context.Context) (authority.Store, error) { return e.stores.Open(ctx, arm.Ref) }
-	agents := arms.Program{Command: []string{e.executablePath, "--output=json", "canary-agent"}, Environment: childEnvironment()}
+	agents := arms.Program{Command: []string{e.executablePath, "--output=json", "canary-agent"}, Environment: workerEnvironment(arm.Ref.Server)}
 	arm.Agent = func(ctx context.Context, errand canary.Errand) error {
 		return agents.Run(ctx, arms.Errand{Ref: arm.Ref, Errand: errand})
 	}
 	report, err = arm.Fly(ctx, "canary-"+strings.TrimPrefix(operation, "op-"), todos)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = hold.Refuse(hold.KindUnreachable, "timeout", "the agents did not finish within the canary's own time limit")
+	}
 	if keep && err == nil {
 		_, err = fmt.Fprintln(e.stderr, "kept: "+arm.Dir) // on the terminal only: facts carry no path
 	}

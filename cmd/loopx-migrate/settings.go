@@ -18,6 +18,16 @@ import (
 // to the real Goal, or make it fail.
 func childEnvironment() []string { return config.Child(os.Environ(), globalFlagNames()) }
 
+// workerEnvironment is childEnvironment for a process of this program that connects to server, which may be empty. It
+// passes on the secrets that were configured for that server and role. No other program may get this environment.
+func workerEnvironment(server string) []string {
+	address, err := pgurl.Parse(server)
+	if err != nil || address.Reveal() == server {
+		return childEnvironment()
+	}
+	return append(childEnvironment(), config.Variable("postgres")+"="+address.Reveal())
+}
+
 func globalFlagNames() (names []string) {
 	for _, f := range globalFlags() {
 		names = append(names, f.Names()[0])
