@@ -24,8 +24,8 @@ func (e *env) pgGoalsCommand() *cli.Command {
 func (e *env) pgUninstallCommand() *cli.Command {
 	return &cli.Command{
 		Name: "uninstall", Usage: "take this tool's fence off the database; LoopX's rows stay", Action: e.newMutatingAction(e.pgUninstall),
-		Description: "Refused while a place is fenced or holds a candidate, also where the fenced Goal was quarantined,\n" +
-			"and while a Goal is in the quarantine. pg goals lists them. Checksums and ownership are removed too.",
+		Description: "Refused while the database has a fence, an unpromoted copy or a quarantined history. A Goal\n" +
+			"that has left keeps its fence for good. Checksums and ownership are removed too.",
 		Flags: append(executeFlags(), sqlFlag()),
 	}
 }

@@ -130,18 +130,18 @@ func TestUninstallRefusals_Slow(t *testing.T) {
 			}
 		}
 	}
-	refused("a candidate", "1 places are fenced")
+	refused("a candidate", "remove the fences of copies that await promotion (1)")
 	id := setAside(t, s, o.CandidateID)
-	refused("a candidate that was set aside", "0 places are fenced or hold a candidate, also counted where the goal was set aside; 1 goals are in the quarantine")
+	refused("a candidate that was set aside", "remove the histories that rollbacks and aborts have quarantined (1)")
 	if _, err := s.BringBack(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.FenceCandidateOf(t.Context(), o.CandidateID, 3); err != nil {
 		t.Fatal(err)
 	}
-	refused("a fence", "1 places are fenced")
+	refused("a fence", "have left or are frozen (1)")
 	setAside(t, s, o.CandidateID)
-	refused("a fenced goal that was set aside", "1 places are fenced or hold a candidate, also counted where the goal was set aside; 1 goals")
+	refused("a fenced goal that was set aside", "frozen (1) and the histories that rollbacks and aborts have quarantined (1)")
 	for _, role := range []string{b.runtime, b.operator} {
 		requireReason(t, role, Uninstall(t.Context(), Server{DSN: b.DSN(role)}), authority.ClassFailed, ReasonNotOwner)
 	}
