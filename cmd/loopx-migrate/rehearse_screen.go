@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +11,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -58,16 +61,35 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, n := range r.NotChecked {
 		if name, is := strings.CutPrefix(n.What, "hold "); is {
 			code, _, _ := strings.Cut(name, ":")
-			holds = append(holds, code)
+			holds = append(holds, describeIgnoredHold(code))
 		} else if !strings.HasPrefix(n.What, "planted difference") {
-			unchecked = append(unchecked, n.What)
+			unchecked = append(unchecked, cmp.Or(uncheckedDescriptions[n.What], n.What))
 		}
 	}
-	if len(holds) > 0 {
-		add("Holds", joinFirstDistinct(holds)+": ignored on the copies only")
-	}
+	add("Accept later", joinFirstDistinct(holds))
 	add("Not checked", joinFirstDistinct(unchecked))
 	return t
+}
+
+// uncheckedDescriptions explains the entries of not_checked that most rehearsals have. Scripts select entries by these
+// names, so the result keeps them.
+var uncheckedDescriptions = map[string]string{
+	"handoff mode legacy": "the old rules for claims, which the move replaces",
+	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
+	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
+}
+
+// usualHoldDescriptions says when the holds that most rehearsals ignore apply, which the catalogue leaves to the context.
+var usualHoldDescriptions = map[string]string{
+	loopx.LegacyReadOnly:      "after a rollback, LoopX 2 cannot write to Markdown",
+	"receipts_not_replayable": "a rollback moves receipts to an archive",
+	holdNeedsHook:             "LoopX needs a hook to reach PostgreSQL",
+}
+
+// describeIgnoredHold says what the owner will be asked to accept in the real cutover or rollback.
+func describeIgnoredHold(code string) string {
+	meaning, _, _ := strings.Cut(reason.Of(code).Meaning, ". ")
+	return cmp.Or(usualHoldDescriptions[code], strings.TrimSuffix(meaning, "."), code)
 }
 
 func rehearsalHolds(holds []hold.Hold) screen.Table {

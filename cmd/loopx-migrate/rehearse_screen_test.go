@@ -1,10 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/evidence"
@@ -50,4 +53,13 @@ func TestCutoverAfterARehearsal(t *testing.T) {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
+}
+
+func TestRehearsalSummaryExplainsHoldsWithoutTheirCodes(t *testing.T) {
+	t.Parallel()
+	report := &evidence.Rehearsal{NotChecked: []evidence.NotChecked{
+		{What: "hold receipts_not_replayable:shop"}, {What: "hold section_repeated:agent"}, {What: "work of LoopX on arm legacy"}}}
+	rows := fmt.Sprint(rehearsalSummary(report, false).Rows)
+	assert.Contains(t, rows, "a rollback moves receipts to an archive; A role has two sections")
+	assert.NotRegexp(t, `_|legacy`, rows)
 }
