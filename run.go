@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/transfer"
 	"github.com/loopx-project/loopx-migrate/store"
@@ -71,12 +72,21 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	}
 	flow, release := g.flowWithConnectionPool()
 	defer release()
+	previewsTarget := !r.Execute && r.Command != cutover.CommandAdopt // adopt --to names where the Goal already is
+	if previewsTarget {
+		if err := servertarget.Check(ctx, *flow.Goal(), r.To.Server, r.To.Tenant); err != nil {
+			return refuseTargetServer(ctx, flow, r, err)
+		}
+	}
 	flow.Server = cmp.Or(r.To.Server, flow.Server)
 	var warnings []string
 	if r.Command == Cutover || r.Command == Rollback {
 		warnings = sharedgoal.Check(ctx, flow.Goal()).Warnings() // while the Goal is still in PostgreSQL
 	}
 	result, err := g.dispatchRequest(ctx, flow, r)
+	if previewsTarget {
+		flow.Server = g.Flow.Server // the Goal's health does not depend on a target that was only previewed
+	}
 	flow.Stores = store.Memoized(flow.Stores)
 	result, err = flow.Conclude(ctx, r, result, err)
 	if r.Command == Restore && err != nil {
@@ -92,6 +102,24 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 		for _, note := range sharedgoal.Consequences() {
 			result.Notes = append(result.Notes, cutover.Note(note))
 		}
+	}
+	return result, asAPIError(err)
+}
+
+// refuseTargetServer ends the preview of a move from PostgreSQL to a target that is not known to be the same store. It
+// reports the Goal's health in its own database, unless that does not let this command in.
+func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err error) (Result, error) {
+	toSQLite := cutover.Way{Do: Request{Command: Cutover, To: Target{Kind: SQLite}}, Ends: SQLite}
+	if servertarget.Check(ctx, *flow.Goal(), flow.Server, "") != nil {
+		flow.Server = ""
+		toSQLite.Need = "put the URL of the Goal's present database back into LOOPX_MIGRATE_POSTGRES or --postgres"
+	}
+	var result Result
+	if hold.AsRefusal(err).Reason == servertarget.ReasonOtherStore {
+		result.Next = []cutover.Way{toSQLite}
+	}
+	if seen, unread := flow.Look(ctx); unread == nil && seen.Observation.SelectedErr == nil {
+		result, err = flow.Conclude(ctx, r, result, err)
 	}
 	return result, asAPIError(err)
 }

@@ -34,6 +34,9 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 	}
 	// The cursor is left out: the whole history must fit the target, even if part is copied already.
 	target := manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}
+	if err := pl.checkTargetServerTakesCopy(ctx, target); err != nil {
+		return p, err
+	}
 	if old := pl.f.findAbandonedCopy(ctx, pl.seen.Snapshot.Manifest, target); old != nil && !p.Target.Elsewhere {
 		p.clearsTarget = true
 		if old.MigrationID != p.MigrationID {
@@ -95,7 +98,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 	}
 	found, err := pl.f.Goal().GivenIdentity(ctx, manifest.Binding{Kind: p.Target.Kind, Tenant: p.Target.Tenant}, to.Path)
 	if err != nil || found == "" {
-		return err
+		return explainTargetWithoutIdentity(err)
 	}
 	if m := pl.seen.Snapshot.Manifest; m != nil && m.MigrationID == p.MigrationID && m.Target.Identity != found {
 		return hold.Refuse(hold.KindConflict, "target_identity_changed",
@@ -165,7 +168,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found side.LivePro
 // history.
 func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) ([]hold.Hold, error) {
 	promotion := hold.Promotion{GoalID: p.GoalID, From: p.Source.Kind, To: p.Target.Kind, Identity: p.Source.Identity, Cursor: max(p.Source.Cursor, p.Target.Copied), Program: pl.f.Program, At: pl.f.Now()}
-	return pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
+	holds, err := pl.r.Demand.Holds(promotion, func(g *hold.Rehearsed) (passes bool, err error) {
 		if !pl.f.Goal().Store(&manifest.Manifest{Source: manifest.Binding{Kind: source.Kind}}, side.Source).Traits().Follows {
 			return true, nil
 		}
@@ -180,6 +183,21 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 		})
 		return passes, err
 	})
+	for i, h := range holds {
+		if h.Code == hold.RehearsalMissing || h.Code == hold.RehearsalOutdated {
+			holds[i].Remedy = adviseRehearsal(p)
+		}
+	}
+	return holds, err
+}
+
+// adviseRehearsal says how to get a rehearsal of a plan. The Goal of a promote is frozen, and cannot be rehearsed.
+func adviseRehearsal(p Plan) string {
+	rehearse := "`rehearse --arms " + string(p.Target.Kind) + " --out FILE`"
+	if p.Command == CommandPromote {
+		return "add `--rehearsal FILE` with a result from before the freeze; without one, run `abort` and " + rehearse + ", and freeze again"
+	}
+	return "run " + rehearse + ", and add `--rehearsal FILE`"
 }
 
 // planFromMarkdownFiles plans a command whose source is the live Markdown files. The files have no commits,

@@ -47,7 +47,8 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 // is therefore never printed as a next step.
 func describeOtherOwner(server authority.Glance) string {
 	if server.Open {
-		return "another runtime root owns the Goal in this server, and has it open. If that root gave the server up, run adopt there first. " +
+		return "another runtime root owns the Goal in this server, and has it open. If that is an unrelated Goal, choose another --tenant. " +
+			"If that root gave the server up, run adopt there first. " +
 			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
 	}
 	return "another runtime root owns the Goal in this server. Only if that root has handed the Goal over or is gone for good, " +

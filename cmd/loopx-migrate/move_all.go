@@ -14,10 +14,13 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/servertarget"
+	"github.com/loopx-project/loopx-migrate/internal/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -184,6 +187,13 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	if err != nil {
 		return true // the preview reports it
 	}
+	if servertarget.Check(ctx, *flow.Goal(), b.request.To.Server, b.request.To.Tenant) != nil {
+		row.store = migrate.PostgreSQL
+		return true
+	}
+	if selected := fence.ReadSelector(flow.Place).Selection; selected != nil && selected.Provider == migrate.PostgreSQL {
+		flow.Server = cmp.Or(b.request.To.Server, flow.Server) // the same database, by an address that this command can use
+	}
 	s, err := flow.Status(ctx)
 	if err != nil {
 		return true
@@ -205,7 +215,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		return true
 	case back && (m == nil || m.Phase != manifest.PhasePromoted || m.Final()):
 		row.Sentence = "nothing to roll back"
-	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant == to.Tenant:
+	case !back && s.Verdict.Kind == to.Kind && (cutover.Seen{Observation: s.Observation}).Authority().Tenant != storename.ServiceTenant:
 		row.Sentence = "already in " + to.Kind.Called()
 	default:
 		return true

@@ -18,7 +18,7 @@ const (
 const everyone = "internal/capability internal/checksum internal/pathname internal/reason internal/deadline internal/diskspace internal/pgurl internal/diagnosis internal/git"
 
 var layers = []layer{
-	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile", "the API: it wires the engine and knows no screen"},
+	{".", nouns + "rehearsal manifest fence hold position side cutover beside follow goals store store/... internal/backup internal/transfer internal/build internal/gateway internal/loopx internal/registry internal/sharedgoal internal/storename internal/reconcile internal/servertarget", "the API: it wires the engine and knows no screen"},
 	{"internal/system", "", "what operating systems do differently, for whoever needs it"},
 	{"internal/faultio", "internal/system", "every change passes it, so it can stand on nothing else"},
 	{"internal/atomicfile", "internal/system internal/faultio", "files, without a notion of what is in them"},
@@ -60,6 +60,7 @@ var layers = []layer{
 	{"internal/transfer", nouns + base + "internal/ownership internal/gateway internal/parts legacy manifest fence bootstrap export hold position side cutover goals internal/backup internal/loopx/... internal/reconcile internal/registry internal/screen internal/transfer/record internal/validation internal/lostserver", "restores and hand-overs go by the flow's protocol"},
 	{"internal/wording", nouns + "parity fence manifest hold cutover internal/screen internal/sharedgoal", "renders plans and results, and decides nothing"},
 	{"internal/request", "authority hold position internal/screen", "the fields of a request, for the API and the command line alike"},
+	{"internal/servertarget", "authority manifest fence hold side store/pgstore internal/storename", "tells two databases apart, which the engine cannot: it knows one server"},
 	{"internal/build", "evidence", "names this build as evidence does"},
 	{"internal/ending", "manifest position", "reads from the manifest what an operation did"},
 	{"internal/writable", nouns + base + "manifest side internal/screen internal/damage internal/diagnosis", "tests whether a store would take a write, and makes none"},

@@ -69,7 +69,8 @@ var causesBySQLState = map[string]Cause{
 	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
 	"28P01": WrongPassword,
 	"3D000": noDatabase,
-	"42501": {"PostgreSQL denies this role a privilege", "run loopx-migrate pg doctor, which names it; pg install grants it, and must be run as the database's owner", Login},
+	"42501": {"PostgreSQL denies this role a privilege", "as the owner of the database and its tables, run loopx-migrate pg install with " +
+		"--operator-role for a role that migrates, or --runtime-role for one of agents", Login},
 	"53100": {"PostgreSQL's disk is full", "free some space on the server, or raise the storage limit of the provider's plan", ReadOnly},
 	"53300": tooManyConnections,
 	"55000": {"PostgreSQL accepts no connections to this database", "set ALLOW_CONNECTIONS for the database", Closed},

@@ -106,7 +106,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ before, dsn, said string }{
-		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: PostgreSQL denies this role a privilege; run loopx-migrate pg doctor"},
+		{"REVOKE " + b.operator + " FROM " + role, dsn(b.Name), "SQLSTATE 42501, message permission denied for schema loopx_control_plane: PostgreSQL denies this role a privilege; as the owner of the database and its tables, run loopx-migrate pg install"},
 		{"GRANT " + b.operator + " TO " + role, strings.Replace(dsn(b.Name), b.Password(), "wrong", 1), "SQLSTATE 28P01: PostgreSQL's password is missing or wrong"},
 		{"", dsn("nowhere"), "SQLSTATE 3D000: PostgreSQL has no such database"},
 		{"ALTER ROLE " + role + " SET default_transaction_read_only = on", dsn(b.Name), "SQLSTATE 25006: PostgreSQL is read-only"},
