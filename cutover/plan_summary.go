@@ -69,7 +69,7 @@ func (pl planner) summarizePlan(p Plan) Summary {
 		s.Bytes, s.HeadBytes = read.Bytes, int64(len(read.Head))
 	}
 	switch p.Command {
-	case CommandCutover:
+	case CommandCutover, CommandFreeze:
 		s.Supersedes = lastPromotedMigrationID(pl.seen.Snapshot)
 	case CommandPromote:
 		s.Supersedes = pl.seen.Snapshot.Manifest.Previous

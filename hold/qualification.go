@@ -32,7 +32,8 @@ func (d Demand) qualificationHolds(p Promotion) []Hold {
 		return nil
 	case q == nil:
 		return []Hold{{Code: QualificationMissing, Record: string(p.To), Acceptable: true,
-			Detail: "this Goal has a long history, and no qualification was given; run qualify, then give its ledger.json with --qualification"}}
+			Detail: "this Goal has a long history, and no qualification was given",
+			Remedy: "run `qualify --store " + string(p.To) + "`, and add `--qualification qualification/ledger.json`"}}
 	case q.Kind != p.To:
 		why = "another_store"
 	case !q.Here:

@@ -122,7 +122,7 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 			return nil, nil
 		}
 		return []Hold{{Code: RehearsalMissing, Record: string(p.To), Acceptable: !d.Required,
-			Detail: "this promotion has no rehearsal; run rehearse, then give its result with --rehearsal"}}, nil
+			Detail: "this promotion has no rehearsal"}}, nil
 	}
 	outdated := d.whyRehearsalIsOutdated(p)
 	if outdated == "" {
@@ -135,7 +135,7 @@ func (d Demand) rehearsalHolds(p Promotion, inSourceHistory func(*Rehearsed) (bo
 		}
 		outdated = "another_history"
 	}
-	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedRehearsalDetails[outdated] + "; rehearse again"}}, nil
+	return []Hold{{Code: RehearsalOutdated, Record: outdated, Detail: outdatedRehearsalDetails[outdated]}}, nil
 }
 
 // outdatedRehearsalDetails explains each reason why a rehearsal does not apply.

@@ -345,6 +345,9 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 		return err
 	}
 	switch phase := snap.Phase(); {
+	case seen.Verdict.Reason == "migration_frozen":
+		return hold.Refuse(hold.KindRefused, seen.Verdict.Reason, "a frozen Goal cannot be rehearsed").
+			WithRemedy("finish the migration, or abort it and rehearse before the next freeze")
 	case seen.Verdict.Blocked:
 		return refuse(seen.Verdict.Reason, "no store is the authority of this goal: "+seen.Verdict.Detail)
 	case snap.Manifest != nil && snap.Manifest.Intent != nil || !slices.Contains([]manifest.Phase{manifest.PhaseNone, manifest.PhasePlanned, manifest.PhasePromoted, manifest.PhaseAborted, manifest.PhaseRolledBack}, phase):

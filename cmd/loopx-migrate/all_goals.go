@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -60,7 +61,10 @@ func (r *goalRow) commandForGoal(words ...string) []string {
 // runForAllGoals runs a command with --all.
 func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
 	typed := slices.Concat(e.typedGlobals, e.words)
-	for _, name := range []string{"goal-id", "state-file", "operation-id", "rehearsal", "watch", "every", "details"} {
+	if c.IsSet("rehearsal") {
+		return e.adviseRehearsedGoal(c.String("rehearsal")), usageError("flags_exclude", "--rehearsal applies to one Goal: give --goal-id in place of --all")
+	}
+	for _, name := range []string{"goal-id", "state-file", "operation-id", "watch", "every", "details"} {
 		if len(withoutFlags(typed, name)) < len(typed) {
 			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
 		}
@@ -89,6 +93,15 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 	}
 	e.nameOtherGoals(a, others)
 	return a, err
+}
+
+// adviseRehearsedGoal advises the typed command for the one Goal that a rehearsal has tried.
+func (e *env) adviseRehearsedGoal(file string) *answer.Answer {
+	a := &answer.Answer{}
+	if rehearsed, err := rehearsal.Read(file); err == nil && rehearsed != nil {
+		a.Next = append([]string{"--goal-id=" + rehearsed.GoalID}, withoutFlags(e.words, "all")...)
+	}
+	return a
 }
 
 // newGoalRows creates a row for each Goal. Its command is the typed one, without the flags that are

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
@@ -60,7 +61,7 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 	d := &dialog{out: e.stdout, color: g.color, wait: c.Duration("wait"), shownRows: map[string]bool{}, ownerAndReasonFlags: []string{
 		"--owner=" + cmp.Or(c.String("owner"), manifest.Principal()), "--reason=" + cmp.Or(c.String("reason"), "confirmed at the terminal")}}
 	d.movesUnasked = c.Bool("yes") && wording.Moves(c.Command.Name)
-	if url, _ := storename.URL(c.String("to"), g.postgres); wording.Moves(c.Command.Name) && pgurl.Is(url) {
+	if url, _ := storename.URL(c.String("to"), g.postgres); beginsMigration(c) && pgurl.Is(url) {
 		d.server = pgurl.Conceal(url)
 	}
 	if c.Bool("confirm") {
@@ -69,6 +70,12 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog, error) {
 		d.out = io.Discard
 	}
 	return d, nil
+}
+
+// beginsMigration reports whether the command's --to is the target of a migration.
+func beginsMigration(c *cli.Context) bool {
+	name := c.Command.Name
+	return name == cutover.CommandCutover || name == cutover.CommandFreeze || name == cutover.CommandImport && !c.IsSet("from")
 }
 
 // runWithConfirmation runs a changing command with --confirm or --yes.

@@ -9,6 +9,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/sharedgoal"
@@ -57,6 +59,28 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 		added.Add(note.Label, note.Text)
 	}
 	t.Rows = slices.Insert(t.Rows, min(1, len(t.Rows)), added.Rows...)
+}
+
+// showOtherProject begins the preview of a move, or of one of its stages, with the notes of otherProjectNotes.
+func (e *env) showOtherProject(a *answer.Answer, flow *cutover.Flow, plan *cutover.Plan) {
+	if plan == nil || !wording.Stepwise(*plan) {
+		return
+	}
+	for _, note := range e.otherProjectNotes(goals.Home{Place: flow.Place, Registration: flow.Registration}) {
+		a.Tables[0].Rows = slices.Insert(a.Tables[0].Rows, 0, screen.Row{Cells: []string{note.Label, note.Text}})
+	}
+}
+
+// otherProjectNotes warns a user who works in a copy of the project that the original is what moves. The note has a
+// path, and is for the terminal only.
+func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
+	around, err := e.readSurroundings()
+	if err != nil || !discovery.IsInCopyOfProject(around.Folder, goal) {
+		return nil
+	}
+	text := "the Goal belongs to " + e.shortenPath(goal.Registration.Project) + ", not to this folder, and moves for the agents there. " +
+		"To try a move on a copy, use loopx-migrate rehearse"
+	return []cutover.Note{{Label: "Project", Text: text}}
 }
 
 func explainWithheldTurn(turn loopx.Turn) string {

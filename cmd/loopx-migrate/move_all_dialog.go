@@ -203,7 +203,7 @@ func (b *batch) overviewTables() []screen.Table {
 	notes := b.notesTable(slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool {
 		return r.Status == goalSkipped || r.shownStatus() == goalBlocked
 	}))
-	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, wording.CommandTables(held...), []screen.Table{notes})
+	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, wording.CommandTables(held...), []screen.Table{notes, b.rehearsalCommandsTable()})
 }
 
 // holdsTable says why Goals are not ready, with one row for each kind of hold. It omits holds that a question
@@ -227,7 +227,9 @@ func (b *batch) holdsTable() screen.Table {
 	}
 	t := found.table("Holds")
 	for i, one := range found {
-		t.Rows[i].Cells[0] += " " + reason.Of(one.code).Remedy
+		if one.code != hold.RehearsalMissing { // rehearsalCommandsTable has its remedy
+			t.Rows[i].Cells[0] += " " + reason.Of(one.code).Remedy
+		}
 	}
 	return t
 }
@@ -270,7 +272,11 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return isServerCaveat(n.Label, n.Text) })
 	}
 	home, err := row.command.set.Home(row.Goal)
-	if err != nil || b.request.Command != cutover.CommandCutover {
+	if err != nil {
+		return notes
+	}
+	notes = append(row.command.parent.otherProjectNotes(home), notes...)
+	if b.request.Command != cutover.CommandCutover {
 		return notes
 	}
 	return slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,

@@ -16,7 +16,8 @@ import (
 // It returns nil if none was run.
 func (d *dialog) offerRehearsal(ctx context.Context, s *subcommand, plan cutover.Plan) (*answer.Answer, error) {
 	if plan.Command != cutover.CommandCutover {
-		return nil, nil // a frozen Goal cannot be rehearsed
+		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
+		return nil, nil
 	}
 	if yes, err := d.prompt.confirm(ctx, "Rehearse the move on a disposable copy first?"); !yes {
 		return nil, err

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"os"
@@ -13,14 +12,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/plain"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
@@ -33,6 +30,7 @@ const (
 // serverSetup is the result of examining the PostgreSQL server that a Goal is to move to.
 type serverSetup struct {
 	url    string
+	role   string
 	checks pgstore.Checkup
 	err    error // why the server could not be examined
 	login  hookLogin
@@ -44,14 +42,22 @@ func (e *env) examineServer(ctx context.Context, url string) *serverSetup {
 		return known
 	}
 	s := &serverSetup{url: url}
-	if s.checks, s.err = pgstore.Doctor(ctx, pgstore.Server{DSN: url}, pgstore.DoctorOptions{Now: e.now}); s.err == nil {
+	server := pgstore.Server{DSN: url}
+	if s.role, s.err = pgstore.SessionRole(ctx, server); s.err == nil {
+		s.checks, s.err = pgstore.Doctor(ctx, server, pgstore.DoctorOptions{Operator: s.role, Now: e.now})
+	}
+	if s.err == nil {
 		s.login = e.tryHookLogin(ctx, pgurl.Effective(url))
 	}
 	e.cache.server = s
 	return s
 }
 
-func (s *serverSetup) lacksSchema() bool { return slices.ContainsFunc(s.checks, fixedByInstall) }
+func (s *serverSetup) lacksSchema() bool {
+	return slices.ContainsFunc(s.checks, func(c pgstore.Check) bool {
+		return fixedByInstall(c) && c.Name != "operator_rights" && c.Name != "runtime_rights"
+	})
+}
 
 func fixedByInstall(c pgstore.Check) bool { return !c.OK && strings.Contains(c.Fix, "pg install") }
 
@@ -66,9 +72,15 @@ func (s *serverSetup) notes(configured string) (notes []cutover.Note) {
 		add("Schema", "is missing or outdated: "+installCommand(s.url, configured))
 	}
 	for _, c := range s.checks {
+		if !c.OK && c.Name == "operator_rights" && !s.lacksSchema() {
+			add("Privileges", c.Detail+". As the owner of the tables, run loopx-migrate pg install --operator-role "+s.role+" --confirm")
+		}
 		if !c.OK && !fixedByInstall(c) {
 			add("Warning", "the server fails the check "+c.Name+" of pg doctor ("+c.Detail+"): "+c.Fix)
 		}
+	}
+	if configured != "" && !pgurl.SameDatabase(configured, s.url) {
+		add("Warning", "--postgres or LOOPX_MIGRATE_POSTGRES has another address than --to. Later commands use that one, so change or unset it after this command")
 	}
 	if names := pgurl.IgnoredVariables(); len(names) > 0 {
 		add("Warning", "this program ignores "+strings.Join(names, ", "))
@@ -172,7 +184,8 @@ func showNotes(a *answer.Answer, title string, notes []cutover.Note) {
 	for _, note := range notes {
 		t.Add(note.Label, note.Text)
 	}
-	a.Fact("notes", notes)
+	earlier, _ := a.Facts["notes"].([]cutover.Note)
+	a.Fact("notes", slices.Concat(earlier, notes))
 	a.Show(t)
 }
 
@@ -182,42 +195,4 @@ func hookIsInstalled(ctx context.Context, installation *loopx.Installation) bool
 	home, err := os.UserHomeDir()
 	p, notFound := installation.Find(ctx)
 	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
-}
-
-// needsServerSetup reports whether a preview failed because no tenant was given or pg install has not been run.
-func needsServerSetup(r *hold.Refusal) bool {
-	return r != nil && (r.Reason == reasonNoTenant || r.Reason == reasonNotInstalled || diagnosis.Of(r.Err).Condition == diagnosis.NoSchema)
-}
-
-// showMissingPrerequisites lists all that a move to PostgreSQL still needs, after the first missing item has
-// stopped the preview. It returns the command's error.
-func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover.Request, a *answer.Answer, err error) error {
-	var notes []cutover.Note
-	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
-	accepted := func(code string) bool {
-		return slices.ContainsFunc(r.Accept, func(a manifest.Accepted) bool { return a.Hold == code })
-	}
-	refusal := hold.AsRefusal(err)
-	if refusal.Reason == reasonNoTenant {
-		add("Tenant", "is a name of your choice for your Goals in this database: --tenant NAME")
-	} else {
-		a.Ways, a.Idle, a.Next = nil, false, []string{"pg", "install"}
-		if r.To.Server != g.postgres {
-			a.Next = append(a.Next, "--postgres="+r.To.Server)
-		}
-		err = &hold.Refusal{Kind: hold.KindRefused, Reason: reasonNotInstalled, Sentence: refusal.Sentence}
-	}
-	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server
-		add("Schema", "must be installed once in each database: "+installCommand(r.To.Server, g.postgres))
-	} else {
-		notes = append(notes, e.examineServer(ctx, r.To.Server).notes(g.postgres)...)
-	}
-	if r.Demand.File == "" && !accepted(hold.RehearsalMissing) {
-		add("Rehearsal", "tries the move on a copy: loopx-migrate rehearse --arms postgresql --out FILE, then add --rehearsal FILE")
-	}
-	if !hookIsInstalled(ctx, g.installation) {
-		add("Hook", "lets plain loopx reach PostgreSQL: loopx-migrate hook --confirm")
-	}
-	showNotes(a, "Still needed to move "+cmp.Or(e.globals.GoalID, "the Goal")+" to PostgreSQL", notes)
-	return err
 }

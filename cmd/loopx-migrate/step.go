@@ -118,12 +118,19 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 		return nil, err
 	}
 	result, err := goal.Run(ctx, r)
+	if r.Command == cutover.CommandFreeze && r.To.Server == "" && result.Plan != nil && result.Plan.Target.Tenant != "" {
+		r.To.Server, _ = e.commandFormatter().Served() // an earlier import has named it
+	}
 	entersServer := !r.Execute && r.To.Server != "" && e.getenv(coprocess.FleetVariable) == "" // a fleet shows no notes
 	if entersServer && result.Plan != nil {
 		result.Notes = append(result.Notes, e.examineServer(ctx, r.To.Server).notes(g.postgres)...)
 	}
 	a := e.resultAnswer(r, result)
 	e.showConsequences(a, goal.Flow, result)
+	e.showOtherProject(a, goal.Flow, result.Plan)
+	if r.Command == cutover.CommandFreeze && result.Plan != nil {
+		e.showLaterPrerequisites(a, r, *result.Plan)
+	}
 	if entersServer && result.Plan == nil && err != nil && needsServerSetup(hold.AsRefusal(err)) {
 		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}

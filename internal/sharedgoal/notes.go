@@ -20,7 +20,7 @@ func Consequences() (notes []Note) {
 	}
 	return append(notes, []Note{
 		{"Server", "stores all Todo text, receipts and history"},
-		{"Hosts", "that connect directly have no service to follow: stops, settings, gates and prose apply only where they are made"},
+		{"Hosts", "that connect to the database share Todos and leases, but not stops, settings, gates or prose"},
 		{"Limits", "LoopX's shared-goal-alignment and checkpoint-context do not work; backup-state omits the server's rows"},
 	}...)
 }

@@ -108,6 +108,10 @@ func Changes(p cutover.Plan) string {
 // Rollback says how a plan can be reverted.
 func Rollback(p cutover.Plan) string {
 	switch {
+	case p.Command == cutover.CommandFreeze && p.Summary.Supersedes != "":
+		return "abort unfreezes the Goal; after promote, migration " + p.Summary.Supersedes + " can never be rolled back again"
+	case p.Command == cutover.CommandFreeze && p.Source.Kind == authority.KindLegacy:
+		return "abort unfreezes the Goal; after promote and a rollback, agents need LoopX 1.4.2 or earlier"
 	case p.Command == cutover.CommandFreeze:
 		return "abort unfreezes the Goal"
 	case p.Command != cutover.CommandCutover && p.Command != cutover.CommandPromote:

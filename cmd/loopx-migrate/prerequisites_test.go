@@ -1,0 +1,62 @@
+//go:build unix
+
+package main
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
+)
+
+func TestFreezeNamesTheRehearsalThatPromoteTakes_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUser(t)
+	m.Expect("loopx-migrate freeze --to postgres", 2, "--tenant NAME", "give promote --rehearsal FILE")
+	assert.NotContains(t, m.Sh("loopx-migrate freeze --to sqlite"), "promote will ask")
+	m.Sh("loopx-migrate pg install --yes")
+	const freeze = "freeze --to postgres --tenant acme --accept needs_service_runtime --owner ana --reason test"
+	assert.Contains(t, m.ask(freeze).OK(t).Stdout, "rehearse --arms postgresql", "scripts get the note too")
+	rehearse := regexp.MustCompile(`loopx-migrate rehearse [^,]+`).FindString(m.Sh("loopx-migrate " + freeze))
+	require.NotEmpty(t, rehearse)
+	m.Sh(rehearse + " --operations 1")
+	m.Sh("loopx-migrate " + freeze + " --yes && loopx-migrate import --yes && loopx-migrate compare --yes")
+	m.Expect("loopx-migrate rehearse", 3, "a frozen Goal cannot be rehearsed", "abort")
+	m.Expect("loopx-migrate promote --rehearsal FILE --yes", 0, "Migrated harbour-crane to PostgreSQL")
+	m.Expect("loopx-migrate freeze --to sqlite", 0, "can never be rolled back again")
+}
+
+func TestFreezeOfALongHistoryNamesTheQualification(t *testing.T) {
+	t.Parallel()
+	notesFor := func(commits uint64) []cutover.Note {
+		plan := cutover.Plan{Target: cutover.PlanSide{Kind: authority.KindSQLite}, Summary: cutover.Summary{Commits: commits}}
+		var a answer.Answer
+		newEnv("loopx-migrate", nil, nil).showLaterPrerequisites(&a, cutover.Request{Command: "freeze"}, plan)
+		notes, _ := a.Facts["notes"].([]cutover.Note)
+		return notes
+	}
+	assert.Empty(t, notesFor(9_999))
+	require.Len(t, notesFor(10_000), 1)
+	assert.Contains(t, notesFor(10_000)[0].Text, "qualify --store sqlite")
+}
+
+func TestAllPrintsTheCommandsThatRehearseAndMigrateEachGoal_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUser(t)
+	m.Sh("loopx-migrate pg install --yes")
+	const move = "cutover --all --to postgres --tenant acme --accept needs_service_runtime --reason test --max-stall 5m --yes"
+	held := m.Expect("loopx-migrate "+move, 3, "rehearsal_missing")
+	commands := regexp.MustCompile(`loopx-migrate .*--goal-id=harbour-crane .*rehearsal-harbour-crane.json`).FindAllString(held, -1)
+	require.Len(t, commands, 2, held)
+	m.Sh(commands[0] + " --operations 1")
+
+	refused := m.ask(move + " --rehearsal rehearsal-harbour-crane.json")
+	refused.WantRefusal(t, 2, "flags_exclude")
+	assert.Contains(t, refused.Next(t), "--goal-id=harbour-crane")
+	m.Expect(commands[1]+" --yes", 0, "Migrated harbour-crane to PostgreSQL")
+}

@@ -1,0 +1,33 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/loopx-project/loopx-migrate/canary"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+)
+
+func TestCanaryUsesTheConfiguredPasswordAndTheGoalsTenant_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUserInPostgreSQL(t)
+	require.NoError(t, canary.Mark(m.root, "harbour-crane"))
+	m.Expect("loopx-migrate canary --goal-id harbour-crane --todos 2", 0, "proved")
+}
+
+func TestOnlyWorkersOfThatServerAndRoleGetItsPassword(t *testing.T) {
+	const configured = "postgres://ana:hunter2@workers.invalid/shop"
+	t.Setenv("LOOPX_MIGRATE_POSTGRES", configured)
+	server := pgurl.Conceal(configured)
+	hasPassword := func(environment []string) bool { return strings.Contains(strings.Join(environment, " "), "hunter2") }
+
+	assert.True(t, hasPassword(workerEnvironment(server)))
+	assert.False(t, hasPassword(workerEnvironment("postgres://ben@workers.invalid/shop")), "another role")
+	assert.False(t, hasPassword(workerEnvironment("")), "a local store")
+	assert.False(t, hasPassword(childEnvironment()), "any other child, such as LoopX")
+}
