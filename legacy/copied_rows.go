@@ -109,9 +109,10 @@ func (d *Document) restoreCopies(state []byte) []byte {
 
 // todoIndex finds the stored Todo that a row stands for.
 type todoIndex struct {
-	all    []canonical.Map
-	byID   map[string]canonical.Map
-	byText map[string][]canonical.Map
+	all         []canonical.Map
+	byID        map[string]canonical.Map
+	byText      map[string][]canonical.Map
+	longestText int
 }
 
 func indexTodos(todos []canonical.Map) todoIndex {
@@ -119,6 +120,7 @@ func indexTodos(todos []canonical.Map) todoIndex {
 	for _, todo := range todos {
 		text := todo.Text("text")
 		x.byID[todo.Text("todo_id")] = todo
+		x.longestText = max(x.longestText, len(text))
 		x.byText[text] = append(x.byText[text], todo)
 	}
 	return x
@@ -153,7 +155,8 @@ func (x todoIndex) findDespiteTypedLines(d *Document, row *Row) canonical.Map {
 			continue
 		}
 		shorter.Text = strings.TrimSuffix(shorter.Text, " "+collapseSpaces(d.lineText(p.line)))
-		if x.byText[shorter.Text] != nil {
+		// A lookup hashes the whole text, which would take quadratic time for a row of many lines.
+		if len(shorter.Text) <= x.longestText && x.byText[shorter.Text] != nil {
 			return x.find(&shorter)
 		}
 	}
