@@ -60,7 +60,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 	}
 	g, err := e.selectGoalOfStores(ctx, g, c.String("from"))
 	if err != nil {
-		return nil, err
+		return e.resultAnswer(r, cutover.Result{}), err
 	}
 	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {

@@ -45,7 +45,7 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 	}
 	g, err := e.selectGoalOfStores(ctx, g, from)
 	if err != nil {
-		return nil, err
+		return e.resultAnswer(r, cutover.Result{}), err
 	}
 	return e.copyWithoutMigration(ctx, g, r, from, c.String("to"))
 }

@@ -110,8 +110,11 @@ func explainStoreWithoutGoal(ctx context.Context, at store.Location, readErr err
 	if readErr != nil {
 		return readErr
 	}
-	return hold.Refuse(hold.KindRefused, "store_missing", "the folder has no file named %s", localStoreFiles[at.Kind].pattern)
+	return refuseStoreFile(at.Kind, "store_missing", "path", "the folder has no file named "+localStoreFiles[at.Kind].pattern)
 }
+
+// maxStoredGoalID keeps a damaged file from filling the screen. A Goal's id names a folder, so a real one is far shorter.
+const maxStoredGoalID = 4096
 
 // readStoredGoalIDs returns the Goal of a store's file, or the sorted Goals of a folder of such files.
 func readStoredGoalIDs(ctx context.Context, at store.Location) ([]string, error) {
@@ -123,6 +126,9 @@ func readStoredGoalIDs(ctx context.Context, at store.Location) ([]string, error)
 	for i, path := range paths {
 		if ids[i], err = localStoreFiles[at.Kind].readGoalID(ctx, path); err != nil {
 			return nil, err
+		}
+		if len(ids[i]) > maxStoredGoalID {
+			return nil, refuseStoreFile(at.Kind, "store_missing", "goal_id", "the store's Goal id is longer than any folder name")
 		}
 	}
 	slices.Sort(ids)
@@ -156,7 +162,7 @@ func checkStoreHasGoal(ctx context.Context, at store.Location, ref side.Ref) err
 	if len(ids) == 0 || slices.Contains(ids, ref.Goal) {
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "store_missing", "the store holds %s, not %s", nameGoals(ids), ref.Goal)
+	return refuseStoreFile(at.Kind, "store_missing", "goal_id", "the store holds "+nameGoals(ids)+", not "+ref.Goal)
 }
 
 // checkIdentityFile refuses a journal that was copied without its identity file.
@@ -164,10 +170,17 @@ func checkIdentityFile(ref side.Ref) error {
 	info, err := os.Stat(ref.Path)
 	isJournal := ref.Kind == authority.KindFile && err == nil && info.Mode().IsRegular()
 	if isJournal && isMissingFile(ref.IdentityFile) {
-		return hold.Refuse(hold.KindRefused, "file_missing",
+		return refuseStoreFile(ref.Kind, "file_missing", "store_identity",
 			"the file store-identity is missing beside the journal; copy it from the folder that the journal came from")
 	}
 	return nil
+}
+
+// refuseStoreFile returns a refusal that has the same facts in JSON as a store's own error.
+func refuseStoreFile(kind authority.Kind, reason, field, sentence string) error {
+	refusal := hold.Refuse(hold.KindRefused, reason, "%s", sentence)
+	refusal.Err = &authority.Error{Verb: "open", Kind: kind, Class: authority.ClassMissing, Field: field, Detail: sentence}
+	return refusal
 }
 
 func isMissingFile(path string) bool {
