@@ -44,6 +44,12 @@ func TestMalformedSelectorIsUnreadable(t *testing.T) {
 		"unselectable provider":       edit("sqlite", "nokv"),
 		"PostgreSQL without a tenant": edit("sqlite", "postgresql"),
 		"two documents":               loopxSelector + "{}",
+		"frozen without a migration id": `{
+			"schema_version": "loopx_migrate_frozen_selector_v1", "goal_id": "harbour-crane",
+			"migration_id": "", "fence_id": "f", "original_selector": {"present": false}}`,
+		"frozen without a fence id": `{
+			"schema_version": "loopx_migrate_frozen_selector_v1", "goal_id": "harbour-crane",
+			"migration_id": "m", "fence_id": "", "original_selector": {"present": false}}`,
 		"frozen for another Goal": `{
 			"schema_version": "loopx_migrate_frozen_selector_v1", "goal_id": "other",
 			"migration_id": "m", "fence_id": "f", "original_selector": {"present": false}}`,

@@ -49,3 +49,14 @@ func TestArmThatChangesDuringTheComparisonIsFound(t *testing.T) {
 
 	requireDifference(t, report, CheckSourceUntouched, Difference{Code: "arm_changed", Arm: "a"})
 }
+
+func TestReusedOperationIDMustBeRefusedAsAConflict(t *testing.T) {
+	wrong := history(authority.KindFile, 9).arm("a")
+	wrong.CheckCommit = func(context.Context, authority.CommitRequest) error {
+		return &authority.Error{Class: authority.ClassFailed, Reason: authority.ReasonOperationExists}
+	}
+
+	report := compareArms(t, wrong, history(authority.KindSQLite, 9).arm("b"))
+
+	requireFailure(t, report, CheckIdentity, "known_id_not_judged")
+}

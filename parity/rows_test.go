@@ -78,6 +78,8 @@ func TestDifferingStateThatCannotBeReadFailsTheCheck(t *testing.T) {
 	report := compareArms(t, a.outlineArm("a"), b.outlineArm("b"))
 
 	requireFailure(t, report, CheckScans, "arm_unreadable")
+	assert.Len(t, report.Check(CheckScans).Differences, 1, "a state that was not read was compared")
+	assert.EqualValues(t, 65, report.Coverage.Operations, "a commit that was not read counts as equal")
 }
 
 func TestProgressIsReportedEvery256Rows(t *testing.T) {

@@ -57,7 +57,7 @@ func TestPagingErrorsAreFound(t *testing.T) {
 		},
 		"cursor beyond the head is accepted": {
 			func(scan *scanCall) {
-				if scan.after > rows {
+				if scan.after > rows && scan.limit > 0 {
 					scan.page, scan.err = authority.Page{Next: scan.after}, nil
 				}
 			},
