@@ -73,10 +73,21 @@ func (s *session) countRows() (uint64, error) {
 		return 0, err
 	}
 	if n != 0 && (low.Int64 != first || high.Int64 != first+n-1) {
-		return 0, violation(notContiguous).Field("commits.cursor")
+		return 0, s.missingRowError()
 	}
 	s.rows, s.rowsCounted = uint64(first+n-1), cachedCheck{true, version}
 	return s.rows, nil
+}
+
+// missingRowError names the first cursor that has no row.
+func (s *session) missingRowError() error {
+	var missing int64
+	err := s.queryRow([]any{&missing}, `SELECT min(cursor) + 1 FROM (SELECT 0 AS cursor UNION ALL SELECT cursor FROM commits WHERE cursor > 0)
+		WHERE cursor + 1 NOT IN (SELECT cursor FROM commits)`)
+	if err != nil {
+		missing = 0 // the gap is certain, even if it cannot be located
+	}
+	return violation(notContiguous).Field("commits.cursor").At(uint64(missing))
 }
 
 // headState is the verified head and the last row. LoopX verifies this much of a history before every operation.
@@ -115,6 +126,9 @@ func (s *session) verifyHead() (e headState, err error) {
 	}
 	if err != nil {
 		return e, err
+	}
+	if last, _ := cursor.(int64); last > int64(n) { // the last rows are missing
+		return e, violation(notContiguous).Field("head.cursor").At(n + 1)
 	}
 	if cursor != int64(n) || n == 0 {
 		return e, violation(notContiguous).Field("head.cursor")
