@@ -80,7 +80,7 @@ func (c *comparison) compareList(name string, seen []consumerLists) {
 	}
 	a, b := seen[left][name], seen[right][name]
 	d := Difference{Code: "list_differs", Arm: findOutlier(c.sides, printed), Cursor: c.sides[left].head.Cursor,
-		Values: map[string]string{c.sides[left].Name: digestOrAbsent(printed[left]), c.sides[right].Name: digestOrAbsent(printed[right])}}
+		Values: map[string]string{c.sides[left].Name: jsondiff.Digest(printed[left]), c.sides[right].Name: jsondiff.Digest(printed[right])}}
 	for i := range max(len(a), len(b)) {
 		if i < len(a) && i < len(b) && a[i].id == b[i].id && bytes.Equal(a[i].fields, b[i].fields) {
 			continue

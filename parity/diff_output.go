@@ -9,18 +9,11 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 )
 
-// digestOrAbsent returns the form in which a report shows a value: its digest, or "absent" for nil.
-func digestOrAbsent(value []byte) string {
-	if value == nil {
-		return "absent"
-	}
-	return authority.DigestOf(value).String()
-}
-
 // differingCommit is the first commit in which two arms differ. Later differences usually follow from it.
 type differingCommit struct {
 	commitdiff.Diff
 	holder    *armState // an arm that has the commit
+	left      *armState // the other arm, if it has a commit there too
 	isMissing bool      // the left arm lacks it
 }
 
@@ -47,12 +40,12 @@ func (c *comparison) keepDifferingField(m rowSet, name string, values [][]byte) 
 	d := commitdiff.Diff{Left: m.sides[left].Name, Right: m.sides[right].Name, Cursor: m.cursor, OperationID: m.rows[right].OperationID,
 		Changes: []commitdiff.Change{whole}}
 	if m.rows[left].OperationID != d.OperationID {
-		d.Left += " (has another operation there)"
+		d.LeftOperationID = m.rows[left].OperationID
 	}
 	if isState {
 		d.Changes = commitdiff.BetweenStates(whole.Left, whole.Right)
 	}
-	c.firstDiffering = &differingCommit{Diff: d, holder: m.sides[right]}
+	c.firstDiffering = &differingCommit{Diff: d, holder: m.sides[right], left: m.sides[left]}
 }
 
 // diffFirstDifferingCommit replaces the diff of the heads with that of the commit at which the arms diverge.
@@ -69,6 +62,10 @@ func (c *comparison) diffFirstDifferingCommit(ctx context.Context) {
 		first.Changes = commit.Changes
 	default:
 		first.Changes = []commitdiff.Change{{Path: "receipts", Right: commit.Receipts}}
+	}
+	if first.LeftOperationID != "" {
+		other, _ := commitdiff.Read(ctx, first.left.View, first.Cursor)
+		first.LeftTodo = other.TodoID()
 	}
 	c.readableDiff = first.String()
 }

@@ -43,7 +43,7 @@ type headPair struct {
 
 func (h headPair) addDifference(code, todo, field string, left, right []byte) {
 	h.recordDifference(CheckHead, Difference{Code: code, Arm: h.odd, Cursor: h.left.head.Cursor, TodoID: todo, Field: field,
-		Values:   map[string]string{h.left.Name: digestOrAbsent(left), h.right.Name: digestOrAbsent(right)},
+		Values:   map[string]string{h.left.Name: jsondiff.Digest(left), h.right.Name: jsondiff.Digest(right)},
 		Readable: jsondiff.ReadableByName(h.left.Name, h.right.Name, left, right)})
 }
 

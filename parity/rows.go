@@ -208,7 +208,7 @@ func (c *comparison) compareValues(m rowSet, name string, check CheckName, code 
 	if c.hasRoomForDifference(check) {
 		where := jsondiff.First(values[left], values[right])
 		d.Field, d.TodoID, d.Values = joinPath(name, where.Path), where.Todo, map[string]string{}
-		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = digestOrAbsent(where.Left), digestOrAbsent(where.Right)
+		d.Values[m.sides[left].Name], d.Values[m.sides[right].Name] = jsondiff.Digest(where.Left), jsondiff.Digest(where.Right)
 		d.Readable = jsondiff.ReadableByName(m.sides[left].Name, m.sides[right].Name, where.Left, where.Right)
 		c.keepDifferingField(m, name, values)
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func diffOf(left, right string) string {
@@ -78,5 +80,20 @@ func TestReorderedTodosHaveADiff(t *testing.T) {
 func TestOperationIDCannotAddALine(t *testing.T) {
 	if got := (Diff{Cursor: 1, OperationID: "op\n+forged"}).String(); strings.Contains(got, "\n+forged") {
 		t.Errorf("the id became a line of\n%s", got)
+	}
+}
+
+func TestDiffIsLeftOutAboveItsLimits(t *testing.T) {
+	nested := func(depth int) string { return strings.Repeat("[", depth) + `"[["` + strings.Repeat("]", depth) }
+	text := func(size int) string { return `"` + strings.Repeat("x", size-2) + `"` }
+	for name, test := range map[string]struct{ members, want string }{
+		"32 levels":        {`"n":` + nested(32), "@@ n"},
+		"33 levels":        {`"n":` + nested(33), "(no diff of n: it is nested more than 32 levels deep)"},
+		"many short lists": {`"n":[` + strings.Repeat("[],", 40) + "[]]", "@@ n"},
+		"1 MiB":            {`"n":` + text(1<<20), "@@ n"},
+		"one byte more":    {`"n":` + text(1<<20+1), "(no diff of n: the values exceed 1 MiB)"},
+		"two large values": {`"m":` + text(600_000) + `,"n":` + text(600_000), "(no diff of n:"},
+	} {
+		assert.Contains(t, diffOf(`{}`, "{"+test.members+"}"), test.want, name)
 	}
 }

@@ -39,6 +39,9 @@ func formatHunks(change Change) (out []string) {
 			continue
 		}
 		before, hunk := lines[:start], lines[start:end]
+		if len(out) >= maxLines {
+			before = nil // this hunk is only counted, and numbering each would take quadratic time
+		}
 		out = append(out, fmt.Sprintf("@@ %s %s @@ %s", formatRange("-", before, hunk), formatRange("+", before, hunk), change.Path))
 		for _, l := range hunk {
 			out = append(out, l.sign+shorten(l, hunk[:min(len(hunk), maxLines)]))

@@ -82,3 +82,11 @@ func runeStart(text []byte, offset int) int {
 	}
 	return offset
 }
+
+// Digest returns the form in which a parity report shows a value: its SHA-256, or Absent for nil.
+func Digest(value []byte) string {
+	if value == nil {
+		return Absent
+	}
+	return authority.DigestOf(value).String()
+}
