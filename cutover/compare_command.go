@@ -18,7 +18,7 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 			return p, err
 		}
 	}
-	report, err := side.Parity(ctx, pl.f.Goal(), m, pl.r.Parity)
+	report, err := side.ParityWithLiveFiles(ctx, pl.f.Goal(), m, pl.r.Parity)
 	if err != nil {
 		return p, err
 	}
@@ -34,6 +34,13 @@ func (pl planner) planCompare(ctx context.Context) (Plan, error) {
 // performCompare records the comparison's verdict and, if it passed, advances an imported migration
 // to the phase verified.
 func (r *run) performCompare(ctx context.Context) error {
+	if r.report == nil { // a resumed command makes no plan
+		report, err := side.ParityWithLiveFiles(ctx, r.g, r.m, r.request.Parity)
+		if err != nil {
+			return err
+		}
+		r.report = &report
+	}
 	if err := r.recordParityVerdict(ctx); err != nil {
 		return err
 	}

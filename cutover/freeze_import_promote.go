@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -83,7 +84,11 @@ func (r *run) verifyBothStores(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := r.g.Holds(ctx, ref, bound); err != nil {
+		err = r.g.Holds(ctx, ref, bound)
+		if refusal, is := errors.AsType[*hold.Refusal](err); is && side.End(end) == side.Target && refusal.Kind == hold.KindUnproved {
+			return refusal.WithRemedy("abort, and migrate again; the source has every commit")
+		}
+		if err != nil {
 			return err
 		}
 	}

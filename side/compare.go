@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
 	"github.com/loopx-project/loopx-migrate/internal/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -53,6 +54,9 @@ func (g *Goal) compareStores(ctx context.Context, options parity.Options, names 
 			if other := (i + 1) % len(arms); errs[2*other] == nil {
 				errs[2*i] = addEditToError(ctx, errs[2*i], &arms[i], &arms[other])
 			}
+			if errs[2*i] != nil {
+				errs[2*i] = &commitdiff.ArmError{Arm: names[i], Err: errs[2*i]}
+			}
 		}
 		return parity.Report{}, errors.Join(errs...)
 	}
@@ -74,6 +78,9 @@ func Unqualified(report *parity.Report) error {
 		return nil
 	case report.Verdict == parity.InsufficientEvidence:
 		return hold.Refuse(hold.KindRefused, "insufficient_evidence", "the stores agree, but %s", explainTooFewOperationsCompared(report.Coverage))
+	case slices.ContainsFunc(report.Check(parity.CheckHead).Differences, isEditSinceFreeze):
+		return hold.Refuse(hold.KindDiffers, "parity_differs", "the Markdown files were changed after the freeze").
+			WithRemedy("undo the change and compare again, or keep it: abort, and migrate again")
 	}
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }

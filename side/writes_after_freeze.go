@@ -2,12 +2,14 @@ package side
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/legacy"
@@ -31,7 +33,11 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) 
 	}
 	source := g.Store(m, Source)
 	if markdown, isMarkdown := source.(markdownStore); isMarkdown {
-		return markdown.findChangesSinceFreeze()
+		change, err := markdown.findChangesSinceFreeze()
+		if change == nil {
+			return nil, err
+		}
+		return []Trip{change.Trip}, nil
 	}
 	switch m.Phase {
 	case manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified, manifest.PhasePromoted:
@@ -64,10 +70,21 @@ func (g *Goal) Tripped(ctx context.Context, m *manifest.Manifest, readAll bool) 
 	return trips, err
 }
 
+// markdownChange is a change to frozen Markdown files, or to their saved copy.
+type markdownChange struct {
+	Trip
+	values []commitdiff.Change // from the saved copy to the files; none if either cannot be read
+	cause  error               // why the files cannot be imported now; it may quote them
+}
+
+func newMarkdownChange(where, detail string) *markdownChange {
+	return &markdownChange{Trip: Trip{Where: where, Detail: detail}}
+}
+
 // findChangesSinceFreeze checks the saved copy of the Markdown files. Until the promotion it also
 // checks that the live files have the same Todos and leases as the copy; prose may change. After
 // the promotion LoopX renders into the live files, so they are not checked.
-func (s markdownStore) findChangesSinceFreeze() ([]Trip, error) {
+func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 	if s.m.Kept == nil || s.m.Phase.Closed() || s.m.Phase == manifest.PhasePlanned || s.m.Final() {
 		return nil, nil
 	}
@@ -76,14 +93,14 @@ func (s markdownStore) findChangesSinceFreeze() ([]Trip, error) {
 		return nil, err
 	}
 	if err != nil {
-		return []Trip{{Where: s.m.Kept.Where, Detail: "the saved copy of the Markdown files is missing or has changed"}}, nil //nolint:nilerr // reported as a change, not as an error
+		return newMarkdownChange(s.m.Kept.Where, "the saved copy of the Markdown files is missing or has changed"), nil //nolint:nilerr // reported as a change, not as an error
 	}
 	if s.m.Promotion != nil || s.g.Registration.StateFile == "" {
 		return nil, nil
 	}
 	live, err := s.g.LoadFiles()
 	if errors.Is(err, system.ErrTooLong) {
-		return []Trip{{Where: "legacy files", Detail: "a file has grown despite the fence, and is too large to read"}}, nil
+		return newMarkdownChange("legacy files", "a file has grown despite the fence, and is too large to read"), nil
 	}
 	if err != nil {
 		return nil, err
@@ -94,7 +111,14 @@ func (s markdownStore) findChangesSinceFreeze() ([]Trip, error) {
 	if errBefore == nil && errNow == nil && bytes.Equal(before, now) {
 		return nil, nil
 	}
-	return []Trip{{Where: "legacy files", Detail: "Todos or leases were written despite the fence"}}, nil
+	change := newMarkdownChange("legacy files", "Todos or leases were written despite the fence")
+	if change.cause = cmp.Or(errBefore, errNow); change.cause == nil {
+		change.values = commitdiff.BetweenStates(before, now)
+	}
+	if len(change.values) > 0 {
+		change.Detail += "; the first change is in " + change.values[0].Path
+	}
+	return change, nil
 }
 
 // TripAt checks the source at ref for changes since the manifest recorded it. If readAll is set, it
