@@ -51,7 +51,7 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	}
 	var arms, failed []string
 	for _, arm := range r.Arms {
-		arms = append(arms, wording.Store(arm.Kind))
+		arms = append(arms, wording.Arm(arm))
 	}
 	for _, c := range r.Checks {
 		if c.Outcome == parity.Differs || c.Outcome == parity.Failed {
@@ -69,7 +69,7 @@ func comparisonTables(r parity.Report, details bool) []screen.Table {
 	if len(failed) > 0 && r.Readable != "" {
 		failed[len(failed)-1] += " (--details)"
 	}
-	summary := screen.Pairs(titles[r.Verdict], "Operations", operations, "Failed", strings.Join(failed, ", "),
+	summary := screen.Pairs(titles[r.Verdict], "History", wording.CommonHistory(r), "Operations", operations, "Failed", strings.Join(failed, ", "),
 		"Todos", nameDifferingTodos(r), "Missing events", strings.Join(r.Coverage.MissingEventKinds, ", "))
 	summary.Rows = append(wording.Parity(arms, r.Checks).Rows, summary.Rows...)
 	if r.Readable != "" {

@@ -37,6 +37,9 @@ func Where(err error) map[string]any {
 			where["findings"] = store.Findings
 		}
 	}
+	if arm, is := errors.AsType[*commitdiff.ArmError](err); is {
+		where["arm"] = arm.Arm
+	}
 	if edited, is := errors.AsType[*commitdiff.EditedError](err); is {
 		where["field"] = edited.Field
 	}

@@ -2,11 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
+	"os"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -64,7 +70,45 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 	if c.Bool("witness") {
 		return e.compareWithIndependentReaders(ctx, left, right)
 	}
-	return e.compareWithoutMigration(ctx, options, left, right)
+	a, err := e.compareWithoutMigration(ctx, options, left, right)
+	return a, e.nameFailedStore(g, err, map[string]side.Ref{"left": left, "right": right})
+}
+
+// nameFailedStore says which of two stores could not be read, since both may be of one kind.
+func (e *env) nameFailedStore(g globals, err error, stores map[string]side.Ref) error {
+	failed, is := errors.AsType[*commitdiff.ArmError](err)
+	if !is || errors.Is(err, context.Canceled) {
+		return err
+	}
+	refusal := *hold.AsRefusal(err)
+	refusal.Err = err
+	defect, ofStore := errors.AsType[*authority.Error](failed)
+	if !ofStore || !damage.Is(failed) {
+		refusal.Sentence = "--" + failed.Arm + ": " + refusal.Sentence
+		return &refusal
+	}
+	refusal.Sentence = "the " + failed.Arm + " store is damaged"
+	if defect.Cursor != 0 {
+		refusal.Sentence += " at commit " + defect.Cursor.String()
+	}
+	if e.isLooseCopy(g, stores[failed.Arm]) {
+		refusal.Remedy = "make that copy again from an intact store, or take it from a backup"
+	}
+	return &refusal
+}
+
+// isLooseCopy reports whether a store is a file other than the Goal's own, so that adopt would not repair it.
+func (e *env) isLooseCopy(g globals, ref side.Ref) bool {
+	file, err := os.Stat(ref.Path)
+	if err != nil {
+		return false
+	}
+	own, err := e.resolveStoreURL(g, string(ref.Kind)+":")
+	if err != nil {
+		return true
+	}
+	ownFile, err := os.Stat(own.Path)
+	return err != nil || !os.SameFile(file, ownFile)
 }
 
 func (e *env) compareWithoutMigration(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -26,10 +27,14 @@ func journalEndingAt(t *testing.T, name string, cursor int) (flags []string, pat
 
 // editReceiptInSQLite changes the receipt of commit 4, and leaves the digests as they are.
 func editReceiptInSQLite(t *testing.T, path string) {
+	changeSQLiteFile(t, path, `UPDATE commits SET receipts = replace(receipts, 'lease_upsert', 'by hand') WHERE cursor = 4`)
+}
+
+func changeSQLiteFile(t *testing.T, path, statement string) {
 	db, err := sql.Open("sqlite", path)
 	require.NoError(t, err)
 	defer db.Close()
-	_, err = db.Exec(`UPDATE commits SET receipts = replace(receipts, 'lease_upsert', 'by hand') WHERE cursor = 4`)
+	_, err = db.Exec(statement)
 	require.NoError(t, err)
 }
 
@@ -112,6 +117,53 @@ func TestCompareShowsAReceiptEditedInPostgreSQL(t *testing.T) {
 
 	got := run(t, withArgs(goal, "compare", "--left", "file:", "--right", server)...).Want(t, 3)
 	assert.Contains(t, got.Stdout, `+    "goal_id": "by hand",`)
+}
+
+func TestCompareNamesTheSideAndCursorOfADeletedRow(t *testing.T) {
+	t.Parallel()
+	goal, _ := journalEndingAt(t, "goal-file-v1", 25)
+	for _, cursor := range []string{"1", "7", "25"} {
+		database := filepath.Join(t.TempDir(), "copy.db")
+		previewAndExecute(t, 0, withArgs(goal, "import", "--from", "file:", "--to", "sqlite:"+database)...)
+		changeSQLiteFile(t, database, "DELETE FROM commits WHERE cursor = "+cursor)
+
+		got := run(t, withArgs(goal, "--output=json", "compare", "--left", "sqlite:"+database, "--right", "file:")...).Want(t, 3)
+		assert.Contains(t, got.Stdout, `"the left store is damaged at commit `+cursor+`"`)
+		assert.Contains(t, got.Stdout, `"arm": "left"`)
+	}
+}
+
+func TestCompareAdvisesAdoptForTheGoalsOwnJournal(t *testing.T) {
+	t.Parallel()
+	goal, own := journalEndingAt(t, "goal-file-v1", 25)
+	_, other := journalEndingAt(t, "goal-file-v1", 25)
+	damagetest.Edit(t, own, func(text []byte) []byte { return bytes.Replace(text, []byte("lease_upsert"), []byte("by hand"), 1) })
+
+	got := run(t, withArgs(goal, "compare", "--left", "file:"+other, "--right", "file:"+own)...).Want(t, 3)
+	assert.Contains(t, got.Stderr, "the right store is damaged")
+	assert.Contains(t, got.Stderr, "adopt")
+}
+
+func TestCompareLeavesOutTheDiffOfAHugeReceipt_Slow(t *testing.T) {
+	t.Parallel()
+	numbers := make([]string, 1_200_000)
+	for i := range numbers {
+		numbers[i] = strconv.Itoa(i)
+	}
+	for limit, value := range map[string]string{
+		"exceed 1 MiB":        "[" + strings.Join(numbers, ",") + "]",
+		"more than 32 levels": strings.Repeat("[", 1400) + strings.Repeat("0,", 199_999) + "0" + strings.Repeat("]", 1400),
+	} {
+		goal, _ := journalEndingAt(t, "goal-file-v0", 4)
+		_, edited := journalEndingAt(t, "goal-file-v0", 4)
+		damagetest.Edit(t, edited, func(text []byte) []byte {
+			return bytes.Replace(text, []byte(`"receipts":[{`), []byte(`"receipts":[{"a":`+value+`,`), 1)
+		})
+		compare := withArgs(goal, "compare", "--left", "file:", "--right", "file:"+edited)
+
+		assert.Contains(t, run(t, compare...).Want(t, 3).Stdout, limit)
+		assert.Contains(t, run(t, withArgs(compare, "--output=json")...).Want(t, 3).Stdout, `"receipts[0].a"`)
+	}
 }
 
 func TestManualShowsARealDiff(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
@@ -77,4 +79,28 @@ func TestMachinesOnlyGoalIsUsedOnlyIfTheStoreHasIt(t *testing.T) {
 	user.Sh("mkdir .loopx work && cp $GOAL/project/.loopx/registry.json .loopx/registry.global.json")
 	user.Expect("cd work && loopx-migrate verify file:$GOAL/runtime/authority/file-v0", 0, "Using the Goal harbour-crane")
 	user.Expect("cd work && loopx-migrate verify file:../journal", 0, "12 transactions")
+}
+
+func TestRefusalOfAStoreFileHasTheUsualFacts(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t)
+	user.Sh("rm journal/store-identity")
+	for _, command := range []string{"import --from file:journal --to sqlite:copy.db", "export --from file:journal --to archive:a"} {
+		for _, goal := range []string{"shop", "goal-small"} {
+			user.Expect("loopx-migrate --output json --goal-id "+goal+" "+command, 3,
+				`"goal_id": "`+goal, `"operation_id":`, `"store": "file"`)
+		}
+	}
+}
+
+func TestHugeGoalIDIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	user := newUserWithStores(t)
+	databases, err := filepath.Glob(filepath.Join(user.Home, "database", "*.sqlite"))
+	clitest.Must(t, err)
+	changeSQLiteFile(t, databases[0], "UPDATE metadata SET goal_id = hex(zeroblob(50000))")
+	for _, flag := range []string{"", "--goal-id shop"} {
+		shown := user.Sh("! loopx-migrate verify sqlite:$(ls database/*.sqlite) " + flag + " 2>&1")
+		assert.Less(t, len(shown), 1000, "bytes in the refusal")
+	}
 }

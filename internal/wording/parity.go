@@ -1,8 +1,10 @@
 package wording
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
@@ -44,3 +46,57 @@ func Parity(arms []string, checks []parity.Check) screen.Table {
 
 // FirstDifference shows the diff of a comparison.
 func FirstDifference(diff string) screen.Table { return screen.Verbatim("First difference", diff) }
+
+// Arm names a compared store by its kind, and says which side it is and where it ends.
+func Arm(arm parity.ArmFacts) string {
+	var facts []string
+	if arm.Name != string(arm.Kind) {
+		facts = append(facts, arm.Name)
+	}
+	if arm.Kind != authority.KindLegacy {
+		facts = append(facts, screen.Count(arm.Transactions, "commit"))
+	}
+	if len(facts) == 0 {
+		return Store(arm.Kind)
+	}
+	return Store(arm.Kind) + " (" + strings.Join(facts, ", ") + ")"
+}
+
+// CommonHistory says through which commit the arms agree, and how many more each has. It returns "" if none has more,
+// or if the histories were not compared.
+func CommonHistory(r parity.Report) string {
+	if outcome := r.Check(parity.CheckScans).Outcome; outcome != parity.Equal && outcome != parity.Differs {
+		return ""
+	}
+	common := lastCommonCursor(r)
+	var more []string
+	for _, arm := range r.Arms {
+		if end := authority.Cursor(arm.Transactions); end > common {
+			name := arm.Name
+			if name == string(arm.Kind) {
+				name = arm.Kind.Called()
+			}
+			more = append(more, name+" has "+(end-common).String()+" more")
+		}
+	}
+	switch {
+	case len(more) == 0:
+		return ""
+	case common == 0:
+		return "different from the first commit"
+	}
+	return "same through commit " + common.String() + "; " + strings.Join(more, ", ")
+}
+
+func lastCommonCursor(r parity.Report) (last authority.Cursor) {
+	for _, arm := range r.Arms {
+		last = max(last, arm.Cursor)
+	}
+	// Each check lists its first differences in the order of the history.
+	for _, d := range slices.Concat(r.Check(parity.CheckScans).Differences, r.Check(parity.CheckReceipts).Differences) {
+		if d.Code == "row_missing" || d.Code == "row_differs" {
+			last = min(last, d.Cursor-1)
+		}
+	}
+	return last
+}
