@@ -79,7 +79,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	}
 	for _, t := range trips {
 		p.Holds = append(p.Holds, hold.Hold{Code: "source_written", Record: t.Where, Cursor: t.Cursor,
-			Detail: describeTrip(t) + "; abort keeps it, then migrate again"})
+			Detail: describeTrip(t), Remedy: "stop that writer; then abort, which keeps the change, and migrate again"})
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})
