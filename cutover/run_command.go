@@ -302,6 +302,9 @@ func (op Operation) beginRun(ctx context.Context, c stepCommand, r Request) (*ru
 			return nil, err
 		}
 	}
+	if err := run.saveURLOfRollback(ctx); err != nil {
+		return nil, err
+	}
 	if err := run.prepareAndLock(ctx, c); err != nil {
 		return nil, err
 	}

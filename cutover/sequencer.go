@@ -148,7 +148,7 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 	if err != nil {
 		return err
 	}
-	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID || r.rollsBackToOtherURL() {
+	if r.m.Leads() || r.snap.Manifest == nil || r.snap.Manifest.MigrationID != r.m.MigrationID {
 		if err := r.saveHostPaths(); err != nil {
 			return err
 		}
@@ -166,16 +166,6 @@ func (r *run) recordIntent(plan Plan, fingerprint authority.Digest) error {
 		Through: plan.pinned, Parity: parityOptionsToManifest(r.request.Parity), UpgradeJournal: r.request.UpgradeJournal, At: r.f.Now()})
 	r.chooseStoreFileFormats()
 	return r.saveManifest()
-}
-
-// rollsBackToOtherURL reports whether a rollback leads into a server, and was given another address than the one
-// that this host remembers for its agents.
-func (r *run) rollsBackToOtherURL() bool {
-	if r.request.Command != CommandRollback || r.m.Source.Tenant == "" || r.f.Server == "" {
-		return false
-	}
-	host, _ := r.f.Folder.LoadHost() // saveHostPaths reports an unreadable file
-	return !pgurl.SameDatabase(pgurl.Effective(r.f.Server), host.Postgres)
 }
 
 func (r *run) saveHostPaths() error {

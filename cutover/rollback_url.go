@@ -1,0 +1,67 @@
+package cutover
+
+import (
+	"context"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/pgurl"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// saveURLOfRollback corrects the URL that this host remembers for its agents, if a rollback leads into a server that
+// is not at that URL.
+func (r *run) saveURLOfRollback(ctx context.Context) error {
+	if r.request.Command != CommandRollback || r.m.Source.Tenant == "" || r.f.Server == "" {
+		return nil
+	}
+	host, err := r.f.Folder.LoadHost()
+	if err != nil {
+		return err
+	}
+	url := r.chooseAgentsURL(ctx, host.Postgres, pgurl.Effective(r.f.Server))
+	if url == host.Postgres {
+		return nil
+	}
+	host.Postgres = url
+	return r.f.Folder.SaveHost(host)
+}
+
+// chooseAgentsURL keeps the saved role, since the given one may be a superuser. The exception is a role that was saved
+// for another database, and cannot read this one.
+func (r *run) chooseAgentsURL(ctx context.Context, saved, given string) string {
+	if pgurl.SameDatabase(saved, given) {
+		return saved
+	}
+	reaches, err := r.isSourceAt(ctx, saved)
+	if reaches {
+		return saved
+	}
+	moved := pgurl.WithRoleOf(given, saved)
+	if reaches, _ := r.isSourceAt(ctx, moved); reaches {
+		return moved
+	}
+	switch {
+	case r.hasTriedAnotherDatabase():
+		return given
+	case diagnosis.Of(err).Condition.RefusesClient(): // this process need not have the agents' password
+		return saved
+	}
+	return moved
+}
+
+func (r *run) isSourceAt(ctx context.Context, url string) (bool, error) {
+	ref := r.g.Live(r.m.Source, side.AccessUntouched)
+	ref.Server = url
+	now, err := r.g.Stores.Glance(ctx, ref)
+	return err == nil && now.Identity == r.m.Source.Identity && !now.Standby, err
+}
+
+// hasTriedAnotherDatabase reports whether an aborted migration has replaced the source's saved URL with its target's.
+func (r *run) hasTriedAnotherDatabase() bool {
+	return slices.ContainsFunc(ownership.Manifests(r.f.Folder, nil), func(m *manifest.Manifest) bool {
+		return m.Previous == r.m.MigrationID && m.Served() && m.Target.Identity != r.m.Source.Identity
+	})
+}
