@@ -2,6 +2,7 @@ package cutover
 
 import (
 	"context"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/capability"
@@ -12,6 +13,9 @@ import (
 )
 
 const foreignObject = "foreign_object"
+
+const cascadeWarning = "a return, abort or rollback moves the Goal's rows to quarantine, " +
+	"and an ON DELETE CASCADE then deletes your own rows for good"
 
 // serverHolds checks the PostgreSQL server that the Goal leaves or enters, if there is one. It returns an
 // error if the Goal could not be fenced there. It returns holds for database objects, such as triggers, that
@@ -41,6 +45,11 @@ func (pl planner) serverHolds(ctx context.Context, from, to manifest.Binding) (h
 		case pl.r.Command == CommandRollback:
 			holds = foreignObjectHolds(onDelete, "it can keep the Goal's rows from moving to quarantine, and the rollback is then undone")
 		}
+		for i, h := range holds {
+			if slices.Contains(onDelete, h.Record) {
+				holds[i].Detail += "; " + cascadeWarning
+			}
+		}
 		if err != nil || to.Tenant == "" || pl.r.Command == CommandRollback {
 			return err
 		}
@@ -58,13 +67,16 @@ func foreignObjectHolds(objects []string, consequence string) (holds []hold.Hold
 	return holds
 }
 
-// checkServerCanFence refuses a server that is read-only, or in which the fence's triggers are missing or
-// disabled. It ignores all other errors: ownership is checked elsewhere, and a lock that a writer holds now
+// checkServerCanFence refuses a server that is read-only, was restored from a dump, or whose fence triggers are
+// missing or disabled. It ignores all other errors: ownership is checked elsewhere, and a lock that a writer holds now
 // may be free later.
 func (pl planner) checkServerCanFence(ctx context.Context, server manifest.Binding) error {
 	g := pl.f.Goal()
 	server.Identity = ""
 	err := side.AwaitServer(ctx, g.Store(&manifest.Manifest{Source: server, Lead: pl.seen.Snapshot.Lead()}, side.Source))
+	if hold.AsRefusal(err).Reason == "database_copy" {
+		return err
+	}
 	if refusal := hold.AsRefusal(err); refusal.Kind == hold.KindRefused && refusal.Reason == "loopx_migrate_not_installed" ||
 		damage.Unread(err) && diagnosis.Of(err).Condition == diagnosis.ReadOnly {
 		return err
