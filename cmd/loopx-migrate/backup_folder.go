@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -25,11 +26,18 @@ func findBackups(ctx context.Context, path string) (choices []backup.Choice, war
 	}
 	choices, warnings, err = backup.Newest(ctx, path)
 	for _, c := range choices {
+		if c.Misdated != "" {
+			warnings = append(warnings, describeMisdatedBackup(c))
+		}
 		if c.OtherProject != "" {
 			warnings = append(warnings, "earlier backups of "+c.GoalID+" are of the project "+c.OtherProject+"; give one of those files to restore that")
 		}
 	}
 	return choices, warnings, err
+}
+
+func describeMisdatedBackup(c backup.Choice) string {
+	return filepath.Base(c.Misdated) + " is dated in the future, so " + filepath.Base(c.Hidden) + " may be newer"
 }
 
 // describeLaterHandOver explains why a Goal's newest backup in a folder is not restored automatically: a
@@ -63,6 +71,10 @@ func findNewestBackup(ctx context.Context, folder, id string) (string, error) {
 	}
 	if why := describeLaterHandOver(choices[i]); why != "" {
 		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s", ids[i], why)
+	}
+	if choices[i].Misdated != "" && choices[i].Err == nil {
+		return "", hold.Refuse(hold.KindRefused, "backup_form", "%s", describeMisdatedBackup(choices[i])).
+			WithRemedy("give the file that you want instead of the folder")
 	}
 	return choices[i].Path, choices[i].Err
 }

@@ -39,6 +39,9 @@ type Choice struct {
 	// OtherProject is set if the folder has an earlier backup with the same Goal id from another project, and
 	// names that project.
 	OtherProject string
+	// Misdated is the path of the Goal's newest file if it is dated in the future, and another is not. Hidden is then
+	// the newest of those others, which may have been written later.
+	Misdated, Hidden string
 }
 
 // listedBackup is one Goal in one backup file of a folder.
@@ -119,9 +122,16 @@ func (f *File) ExportsBeside(ctx context.Context, g Goal) (paths []string) {
 	return paths
 }
 
+// clockTolerance is how far the clock of the machine that wrote a backup may be ahead of this one.
+const clockTolerance = 5 * time.Minute
+
 func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 	slices.SortFunc(files, compareNewestFirst)
 	c := Choice{GoalID: files[0].id}
+	if i := slices.IndexFunc(files, func(l listedBackup) bool { return time.Until(l.written) <= clockTolerance }); i > 0 {
+		c.Misdated = files[0].path
+		c.Hidden = files[i].path
+	}
 	for i, newest := range files {
 		file, err := Open(ctx, newest.path)
 		if err == nil && file.HandOver {
