@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/capability"
 )
 
 // SetAside moves the Goal from LoopX's tables to the quarantine in one transaction, and returns its
@@ -27,7 +28,10 @@ func (s *Store) SetAside(ctx context.Context, fenceID string) (string, error) {
 	return id, s.wrapError("quarantine", err, defaultWriteError)
 }
 
-const setAsideFunction = "loopx_migrate_set_aside"
+const (
+	setAsideFunction  = "loopx_migrate_set_aside"
+	bringBackFunction = "loopx_migrate_bring_back"
+)
 
 // refenceCandidateSQL fences a candidate that took the place of a fenced Goal. Other hosts may still select that
 // Goal, and would start a second history if its fence row were opened.
@@ -38,11 +42,44 @@ const refenceCandidateSQL = `SELECT loopx_control_plane.loopx_migrate_turn($1, $
 		AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS q
 			WHERE q.tenant_id = $1 AND q.goal_id = $2 AND q.state = 'fenced')`
 
+// restoreEarlierFenceSQL replaces a fence whose own rows are in the quarantine with the fence of the copy that is
+// to be brought back. The server brings a copy back only under its own fence.
+const restoreEarlierFenceSQL = `SELECT loopx_control_plane.loopx_migrate_turn($1, $2, 'fenced', q.fence_id, $4, $5, $6, $7)
+	FROM loopx_control_plane.loopx_migrate_lead($1, $2, $4, $6, $7) AS f
+		JOIN loopx_control_plane.loopx_migrate_quarantine AS q USING (tenant_id, goal_id)
+	WHERE q.quarantine_id = $3 AND q.restored_at IS NULL AND q.state = 'fenced' AND f.state = 'fenced' AND f.fence_id <> q.fence_id
+		AND EXISTS (SELECT 1 FROM loopx_control_plane.loopx_migrate_quarantine AS later
+			WHERE later.tenant_id = $1 AND later.goal_id = $2 AND later.fence_id = f.fence_id AND later.restored_at IS NULL)`
+
+// fenceChangeBefore has the statement that precedes each function in its transaction.
+var fenceChangeBefore = map[string]string{setAsideFunction: refenceCandidateSQL, bringBackFunction: restoreEarlierFenceSQL}
+
+var _ capability.QuarantineLister = (*Store)(nil)
+
+// ListQuarantine returns the quarantine id and the fence id of each fenced copy of the Goal in the quarantine. A copy
+// under the Goal's current fence comes first, and then the newest.
+func (s *Store) ListQuarantine(ctx context.Context) (quarantineIDs, fenceIDs []string, err error) {
+	err = s.runner.withRolledBackTx(ctx, snapshotTx, func(in *session) error {
+		quarantineIDs = nil
+		fenceIDs = nil
+		in.queueQueryWithVisitor(func(values [][]byte) error {
+			quarantineIDs = append(quarantineIDs, string(values[0]))
+			fenceIDs = append(fenceIDs, string(values[1]))
+			return nil
+		}, `SELECT q.quarantine_id, q.fence_id
+			FROM loopx_control_plane.loopx_migrate_quarantine AS q JOIN loopx_control_plane.loopx_migrate_fences AS f USING (tenant_id, goal_id)
+			WHERE q.tenant_id = $1 AND q.goal_id = $2 AND q.state = 'fenced' AND q.restored_at IS NULL
+			ORDER BY q.fence_id = f.fence_id DESC, q.moved_at DESC`, in.tenant, in.goal)
+		return in.flush(ctx)
+	})
+	return quarantineIDs, fenceIDs, s.wrapError("quarantine", err, defaultReadError)
+}
+
 // BringBack moves a quarantined Goal back to LoopX's tables, where the Goal must be empty. It restores
 // the fence state and fence id from the time of SetAside, and returns that fence id. It does nothing if
-// the Goal was already brought back.
+// the Goal was already brought back. A fence that a later SetAside has left is replaced.
 func (s *Store) BringBack(ctx context.Context, quarantineID string) (string, error) {
-	id, err := s.callQuarantineFunction(ctx, "bring back", quarantineID, "loopx_migrate_bring_back", quarantineID)
+	id, err := s.callQuarantineFunction(ctx, "bring back", quarantineID, bringBackFunction, quarantineID)
 	return id, s.wrapError("quarantine", err, defaultWriteError)
 }
 
@@ -61,9 +98,7 @@ func (s *Store) callQuarantineFunction(ctx context.Context, label, id, function,
 			if !in.installed {
 				in.requireTriggers()
 			}
-			if function == setAsideFunction {
-				in.queue(refenceCandidateSQL, in.tenant, in.goal, id, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)
-			}
+			in.queue(fenceChangeBefore[function], in.tenant, in.goal, id, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)
 			in.queueScan([]any{&result}, "SELECT loopx_control_plane."+function+"($1, $2, $3, $4, $5, $6, $7)",
 				in.tenant, in.goal, argument, in.lead.Root, in.lead.Name, int64(in.lead.Epoch), in.lead.Step)
 			return in.queryRow(ctx, []any{&in.epoch}, `SELECT f.epoch FROM loopx_control_plane.loopx_migrate_fences AS f
