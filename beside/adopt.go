@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/storename"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -121,10 +122,11 @@ type adoption struct {
 	repair         reconcile.Repair // the zero value unless a copy is damaged
 	closesManifest bool             // the manifest will no longer describe the Goal
 
-	// closedCopy is the server's copy if it is never the default; see setAsideClosedServerCopy.
-	closedCopy        reconcile.Copy
-	givesUpServerCopy bool // the server has work that the chosen copy lacks
-	revivesCopy       bool // the only copy left is one that an earlier adoption took out of use
+	// closedCopies are the server's copies that are never the default; see setAsideClosedServerCopies.
+	closedCopies []reconcile.Copy
+	unread       reconcile.UnreadServers
+	givenUp      []record.FencedHead // the copies in servers that have work which the Goal will lack
+	revivesCopy  bool                // the only copy left is one that an earlier adoption took out of use
 
 	lost           *reconcile.LostServer // the server that is given up, if any
 	savedStateFile string                // where a copy of the state file was saved
@@ -165,6 +167,7 @@ func planAdoption(ctx context.Context, f *cutover.Flow, r cutover.Request) (a ad
 	if err != nil {
 		return a, err
 	}
+	a.reportUnreadServers()
 	if len(a.plan.Holds) == 0 && !slices.Contains([]adoptAction{actionJoin, actionFollow, actionCloseServer, actionReturn}, a.action) {
 		return a, a.nothingToAdoptError(ctx)
 	}
@@ -203,7 +206,7 @@ func (a *adoption) compareStoresWithRecords(ctx context.Context) error {
 	p := status.Position
 	a.hasConflict = p.Refusal(a.req) != nil
 	a.mustCompareCopies = p.Refusal(cutover.Request{Command: cutover.CommandCutover}) != nil ||
-		slices.ContainsFunc(status.Next, func(w cutover.Way) bool { return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == "" })
+		slices.ContainsFunc(slices.Concat(status.Next, p.Ways()), func(w cutover.Way) bool { return w.Do.Command == a.req.Command && !w.Do.Detach && w.Ends == "" })
 	a.resuming = p.Row().ID == "adopt_interrupted"
 	a.damaged = p.A.Damaged || p.B.Damaged
 	if a.req.Detach {
@@ -262,6 +265,10 @@ func (a *adoption) recordedLead(server authority.Glance) *manifest.Lead {
 // first, because only the owner may choose between the server's copy and the others.
 func (a *adoption) planServerAdoption(ctx context.Context, here bool) (err error) {
 	if a.serverState, err = a.flow.Stores.Glance(ctx, a.serverRef); err != nil {
+		if here && ctx.Err() == nil && a.mayRecoverWithoutServer() {
+			a.unread.Err = err
+			return a.planWithoutServer(ctx)
+		}
 		return err
 	}
 	state := a.serverState
@@ -388,11 +395,10 @@ func (a *adoption) planAcceptNewIdentity(ctx context.Context, current authority.
 func (a *adoption) mayAdoptInSecondDatabase() bool {
 	root, copied, err := a.flow.Folder.Root()
 	m, owner := a.snap.Manifest, a.serverState.Lead
-	if err != nil || copied || m == nil || m.Intent != nil || a.observed.Verdict.Blocked || a.selectorNamesServer() {
+	if err != nil || copied || m == nil || a.observed.Verdict.Blocked && !a.mustCompareCopies || a.selectorNamesServer() {
 		return false
 	}
-	hasLeft := m.Phase.Closed() && m.Source.Tenant == "" || m.Phase == manifest.PhasePromoted && m.Target.Tenant == ""
-	return hasLeft && owner != "" && (a.req.TakeLead || owner == root.ID)
+	return hasLeftServer(m) && owner != "" && (a.req.TakeLead || owner == root.ID)
 }
 
 // updateSelectorIdentity writes the database's new identity to the selector, if the selector still

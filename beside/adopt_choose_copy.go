@@ -10,8 +10,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/screen"
-	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -29,9 +27,10 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	copies = a.setAsideClosedServerCopy(copies)
+	a.findUnreadServers(copies)
+	copies = a.setAsideClosedServerCopies(copies)
 	if len(copies) == 0 {
-		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left; restore its store from a backup")
+		return a.noCopyLeftError()
 	}
 	var damaged []reconcile.Copy
 	a.copies, damaged = reconcile.Separate(a.snap.Manifest, copies)
@@ -52,40 +51,12 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	if err := a.addHoldIfRecordedCommitsLost(ctx); err != nil {
 		return err
 	}
-	a.reportClosedServerCopy()
+	a.reportClosedServerCopies()
+	a.reportReturnToFormerServer()
 	if len(a.plan.Holds) == 0 {
 		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the store's newest commit")
 	}
 	return nil
-}
-
-// setAsideClosedServerCopy returns the copies without the server's, if the owner has given that one up or may have. The
-// latter is so if an adoption closed it, or the Goal's previous owner, whose decisions a hand-over does not carry.
-func (a *adoption) setAsideClosedServerCopy(copies []reconcile.Copy) []reconcile.Copy {
-	i := slices.IndexFunc(copies, func(c reconcile.Copy) bool { return c.Ref.Tenant != "" && !c.Selected && !c.Damaged })
-	if i < 0 || a.serverState.Fence == "" {
-		return copies
-	}
-	byAdoption := reconcile.GivenUpServer{Now: a.serverState}.IsClosedByAdoption()
-	byPreviousOwner := a.takesOver && (a.host.Place == nil || a.host.Place.ID != a.serverState.Lead) && record.CameByHandOver(a.flow.Folder)
-	if reconcile.IsServerCopyGivenUp(a.flow.Goal(), a.serverState) || len(copies) > 1 && (byAdoption || byPreviousOwner) {
-		a.closedCopy = copies[i]
-		return slices.Delete(copies, i, i+1)
-	}
-	return copies
-}
-
-// reportClosedServerCopy names the work that stays behind in a.closedCopy. That needs a hold, unless this runtime root
-// has recorded that it was given up.
-func (a *adoption) reportClosedServerCopy() {
-	if !reconcile.IsServerCopyGivenUp(a.flow.Goal(), a.serverState) {
-		a.addDivergenceHold(a.closedCopy)
-		return
-	}
-	a.noteLostOperationsAndEpochs(nil, a.closedCopy.Epochs)
-	if work := a.closedCopy.WorkAfter(a.closedCopy.Shared(a.chosen.History)); len(work) > 0 {
-		a.addNote("Server", "its copy was given up, and is not used; it has "+screen.Count(len(work), "other commit"))
-	}
 }
 
 // chooseCopy picks the undamaged copy to continue with, and returns the indexes of the copies that
@@ -98,6 +69,7 @@ func (a *adoption) chooseCopy() (diverged []int) {
 	for i, c := range a.copies {
 		if c.Ref.Tenant != "" && a.trustsServerCopy() {
 			trusted = i
+			break // the newest
 		}
 	}
 	a.chosen = reconcile.Choose(a.copies, trusted)
@@ -145,13 +117,13 @@ func (a *adoption) readCopies(ctx context.Context) ([]reconcile.Copy, error) {
 		a.revivesCopy = true
 		return reconcile.LastKeptByAdoption(ctx, g)
 	}
-	if err == nil {
-		var inServer reconcile.Copy
-		inServer, err = reconcile.ReadServer(ctx, g, a.serverRef, a.serverState)
-		inServer.Selected = a.selectorNamesServer()
-		if inServer.End() > 0 || inServer.Damaged {
-			copies = append(copies, inServer)
-		}
+	if err != nil {
+		return nil, err
+	}
+	served, err := reconcile.ReadServerCopies(ctx, g, a.snap.Manifest, a.serverRef, a.serverState)
+	for _, c := range served {
+		c.Selected = a.selectorNamesServer()
+		copies = append(copies, c)
 	}
 	rank := func(c reconcile.Copy) int {
 		inServer := c.Ref.Tenant != ""
@@ -186,7 +158,9 @@ func (a *adoption) addDivergenceHold(c reconcile.Copy) {
 	if len(work) == 0 {
 		return
 	}
-	a.givesUpServerCopy = a.givesUpServerCopy || c.Ref.Tenant != ""
+	if c.Ref.Tenant != "" {
+		a.giveUpServerCopy(c)
+	}
 	a.addHold(hold.OtherCommits, c.End().String(), fmt.Sprintf("%s has %d commit(s) after cursor %s that are not in %s; agents may hold receipts for them",
 		a.describeCopy(c), len(work), shared, a.describeCopy(a.chosen)), "leave those commits in the unused copy; nothing is merged")
 }

@@ -3,6 +3,7 @@ package beside
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -127,8 +128,12 @@ func (a *adoption) addLostServerFacts(facts map[string]string) {
 			facts["commits_left_in_server"] = strconv.Itoa(a.leftInServer.OnlyServer)
 		}
 	}
-	if a.action == actionCloseServer || a.givesUpServerCopy {
+	if a.action == actionCloseServer || slices.ContainsFunc(a.givenUp, func(h record.FencedHead) bool { return h.Fence == a.serverFenceID() }) {
 		facts[reconcile.FactGivenUpFence] = a.serverFenceID()
+	}
+	if len(a.givenUp) > 0 {
+		text, _ := json.Marshal(a.givenUp) // these fields always encode
+		facts[reconcile.FactGivenUpCopies] = string(text)
 	}
 	if a.savedStateFile != "" {
 		facts["saved_state_file"] = a.savedStateFile

@@ -77,6 +77,7 @@ func (a *adoption) planReturnToServer(ctx context.Context, server reconcile.Give
 		return hold.Refuse(hold.KindRefused, "nothing_to_adopt", "that server has no commits of the Goal")
 	}
 	a.resetSeen, a.closesManifest = true, true
+	a.findUnreadServers(nil)
 	a.plan.Source = cutover.PlanSide{Kind: a.observed.Verdict.Kind, Place: a.plan.Source.Place}
 	a.plan.Target = cutover.PlanSide{Kind: authority.KindPostgreSQL, Identity: server.Identity, Tenant: server.Tenant}
 	a.addPlanEffect("fence this host's copy, and keep it in the quarantine with a copy of the state file")
@@ -227,6 +228,7 @@ func (a *adoption) closeReturnedServer(ctx context.Context) error {
 	default:
 		a.leftInServer = reconcile.CompareWithAuthority(ctx, a.flow.Goal(), closed, a.observed.Authority())
 		a.noteLostOperationsAndEpochs(nil, closed.Epochs)
+		a.giveUpServerCopy(closed)
 	}
 	if err := a.withServer(ctx, a.quarantineServerCopy); !errors.Is(err, authority.ErrMissing) {
 		return err

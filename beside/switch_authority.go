@@ -109,6 +109,11 @@ func (a *adoption) serverFenceID() string {
 func (a *adoption) unfenceServer(ctx context.Context, server side.Standing) (err error) {
 	id := cmp.Or(a.serverState.Fence, a.serverState.Candidate)
 	if quarantineID := a.chosen.Ref.Quarantine; quarantineID != "" {
+		if a.serverState.Candidate != "" { // an unfinished return is in the way
+			if _, err := server.SetAside(ctx, id); err != nil {
+				return err
+			}
+		}
 		if id, err = server.BringBack(ctx, quarantineID); err != nil {
 			return err
 		}

@@ -197,6 +197,11 @@ func (f *Flow) observeGoalOnce(ctx context.Context, snap manifest.Snapshot, err 
 		}
 	}
 	seen.AdoptedServer = record.Manifest == nil && a.Tenant != "" && reconcile.OwnsGoalIn(g, nil, a)
+	if seen.Root.ID != "" { // only a root that has used a server has an id
+		for _, former := range reconcile.ListFormerServers(g, record.Manifest) {
+			seen.FormerServer = max(seen.FormerServer, former.Cursor)
+		}
+	}
 	seen.Begin = f.suggestedMigration(a)
 	return record, seen, nil
 }

@@ -47,7 +47,9 @@ func statesOfDamagedStore() []Row {
 			s := p.damagedStore()
 			adopt, restore := newNextStep(CommandAdopt, ""), newNextStep(commandStatus, "").withPrerequisite(s.recoveryAdviceWithRestore())
 			switch {
-			case p.repair == "", p.Lead == LeadAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
+			case p.repair == "":
+				return p.addAdoptIfServerHasCopy(restore)
+			case p.Lead == LeadAnother, p.repair == RepairAsIs && !p.hasNoAuthority() && !p.inDowntime() && p.interrupted == "":
 				return []Way{restore}
 			case p.repair == RepairWhole && (s.How != HowDamaged || p.inDowntime() && !p.Incident): // otherwise the store may have had later commits
 				return []Way{adopt}

@@ -50,6 +50,9 @@ type Sight struct {
 	// AdoptedServer is set if there is no manifest, and this runtime root's records show that adopt made
 	// it the owner of the Goal in the selected server.
 	AdoptedServer bool
+	// FormerServer is the last cursor of a copy that the Goal has left in PostgreSQL, and that was not given up. It is
+	// zero if there is none, and matters only if the authority is lost or damaged.
+	FormerServer authority.Cursor
 }
 
 // Glance is the result of a quick query of one store, which does not verify its history.
@@ -130,6 +133,7 @@ func Locate(record Record, seen Sight) Position {
 	p.seenCursor, p.seenDamaged = seen.Seen.Cursor, seen.SeenDamaged
 	p.transfer = seen.Transfer
 	p.adoptedServer = seen.AdoptedServer
+	p.formerServer = seen.FormerServer
 	return p
 }
 

@@ -1,6 +1,8 @@
 package position
 
 import (
+	"slices"
+
 	"github.com/loopx-project/loopx-migrate/hold"
 )
 
@@ -126,6 +128,9 @@ func statesOfLostAuthority() []Row {
 				if p.Leg == LegForward && !s.inServer && s.otherIdentity && s.lastCursor == 0 {
 					return nextStepsIfStoreTruncated(p)
 				}
+				if s.lastCursor == 0 {
+					return p.addAdoptIfServerHasCopy(s.nextStepsIfReplaced()...)
+				}
 				return s.nextStepsIfReplaced()
 			}},
 		{ID: "selector_lost", Name: "live by record, selector gone or unreadable",
@@ -172,9 +177,23 @@ func nextStepsIfStoreTruncated(p Position) []Way {
 	case p.Leg == LegBack && s.isMissing() && p.B.Where == WhereAside: // the quarantined target has the commits up to the rollback
 		return []Way{backup, newNextStep(CommandAdopt, "").withPrerequisite("make sure that no backup is newer than the rollback")}
 	case p.Leg != LegForward:
-		return s.addAdoptIfCommitsLost(backup)
+		return p.addAdoptIfServerHasCopy(s.addAdoptIfCommitsLost(backup)...)
 	}
-	return []Way{backup, newNextStep(CommandRollback, p.A.Kind).withAcceptedHold(hold.TargetRewound, s.lastCursorText())}
+	rollback := newNextStep(CommandRollback, p.A.Kind).withAcceptedHold(hold.TargetRewound, s.lastCursorText())
+	if p.rollbackPruned || !p.A.inServer && p.A.isUnusable() {
+		return append(p.addAdoptIfServerHasCopy(backup), rollback)
+	}
+	return []Way{backup, rollback}
+}
+
+// addAdoptIfServerHasCopy appends adopt to the steps for a lost local store, if the Goal has left a copy in PostgreSQL.
+func (p Position) addAdoptIfServerHasCopy(steps ...Way) []Way {
+	offered := slices.ContainsFunc(steps, func(w Way) bool { return w.Do.Command == CommandAdopt })
+	if p.formerServer == 0 || offered || p.inProgress() || p.selectedStore().inServer {
+		return steps
+	}
+	need := "make sure that no backup is newer than the copy that the Goal left in PostgreSQL, at cursor " + p.formerServer.String()
+	return append(steps, newNextStep(CommandAdopt, "").withPrerequisite(need))
 }
 
 // statesOfOtherwiseBlockedGoal returns the state that applies if no other does: LoopX finds no
@@ -191,7 +210,7 @@ func statesOfOtherwiseBlockedGoal() []Row {
 				return s.nextStepsIfReplaced()
 			}
 			if s.Kind != "" && s.isUnusable() {
-				return []Way{status.withPrerequisite(s.recoveryAdviceWithRestore())}
+				return p.addAdoptIfServerHasCopy(status.withPrerequisite(s.recoveryAdviceWithRestore()))
 			}
 			return []Way{status.withPrerequisite("repair what LoopX needs: " + p.Authority.Detail)}
 		}}}

@@ -46,7 +46,8 @@ type Position struct {
 	leftServer     manifest.Left    // the server that this host used until the owner moved the Goal out of it
 	lastResult     *commandResult   // the result of the command that just ran; see After
 
-	adoptedServer bool // see Sight.AdoptedServer
+	adoptedServer bool             // see Sight.AdoptedServer
+	formerServer  authority.Cursor // see Sight.FormerServer
 
 	repair      Repair
 	transfer    string // see Sight.Transfer

@@ -10,7 +10,7 @@ func init() {
 		failure("backup_lacks_goal", 3, "The backup has no Goal of that id.", "Give one of the ids that the message lists.").adviseNothing(),
 		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",
 			"Use another backup. `export --to backup:FILE` backs up a Goal in any store.").adviseNothing(),
-		failure("backup_outdated", 3, "A store on this host has every commit of the backup, and more.",
+		failure("backup_outdated", 3, "A store on this host, or a server that the Goal has left, has every commit of the backup, and more.",
 			"Follow `status`, or write that store to an archive with `export --from` and restore the archive. `--take backup:history` gives its later commits up.").adviseCommand("status"),
 		failure("goal_exists", 3, "The Goal is already here and no part of it is missing, or another project uses its id.",
 			"Where a part differs, `--take backup:PART` takes the backup's. To look at the backup, restore it in another folder with another `--runtime-root`.").adviseCommand("status"),

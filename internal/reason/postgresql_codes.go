@@ -32,8 +32,8 @@ func init() {
 			"Connect as the tables' owner."),
 		failure("database_copy", 5,
 			"The database was restored from a dump.",
-			"Run `pg rotate-identity`; after pg_upgrade, `pg install --same-database`.").
-			adviseRetryAfter("have the owner of the tables run pg rotate-identity; or pg install --same-database after pg_upgrade"),
+			"Run `pg rotate-identity`. After an upgrade, or if the dump has a fenced Goal, run `pg install --same-database`.").
+			adviseRetryAfter("have the owner of the tables run pg rotate-identity; or pg install --same-database after an upgrade, or if the dump has a fenced Goal"),
 		failure("goal_live", 5,
 			"The Goal in the server is open and has newer commits.",
 			"Run `status` on the host that owns it."),
@@ -51,7 +51,7 @@ func init() {
 			"Finish or abort it; see `status`, or `pg goals` for a database."),
 		failure("loopx_migrate_in_use", 3,
 			"Fenced, candidate or quarantined Goals remain.",
-			"Finish their migrations; see `pg goals`.").adviseCommand("pg goals"),
+			"They outlast a finished migration. Leave the schema installed, or drop a trial database in which `pg goals` shows no live Goal.").adviseCommand("pg goals"),
 		note("adopted_seals",
 			"Checksums were added after these rows were committed.",
 			"None; earlier edits cannot be detected."),

@@ -37,6 +37,9 @@ type Copy struct {
 	// Damaged marks a copy that does not verify. History then has the rows that were verified before the
 	// first defect, and Loads is set for a database whose head can still be read.
 	Damaged, Loads bool
+	// Fence is the id under which a copy in a server is closed, or "". GivenUp is set if the owner has given that copy up.
+	Fence   string
+	GivenUp bool
 
 	rewritten bool // see Separate
 }

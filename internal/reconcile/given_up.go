@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"encoding/json"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,26 +22,67 @@ import (
 // A copy that the owner has given up may have a higher cursor than the authority, and even all of its commits, so no
 // comparison can tell it from a newer one. This file finds such copies in the records of restores and adoptions.
 
-// FactGivenUpFence is set in the outcome of an adoption that gave up the Goal's rows in a server. Its value is the
-// fence under which they were quarantined.
-const FactGivenUpFence = "given_up_fence"
+// These facts are in the outcome of an adoption that gave up the Goal's rows in a server.
+const (
+	// FactGivenUpCopies is a JSON list with the fence and head of each such copy.
+	FactGivenUpCopies = "given_up_copies"
+	// FactGivenUpFence is the fence that the adoption left in the server. It decides only in an outcome without
+	// FactGivenUpCopies: one of release 0.8.0, or about rows that could not be read.
+	FactGivenUpFence = "given_up_fence"
+)
 
-// IsServerCopyGivenUp reports whether the owner has given up the Goal's rows in a server, whose state is now. It is
-// false once they have been opened, or have grown.
+// IsServerCopyGivenUp reports whether the owner has given up the rows under the Goal's current fence in a server, whose
+// state is now. It is false once they have been opened, or have grown.
 func IsServerCopyGivenUp(g *side.Goal, now authority.Glance) bool {
 	if now.Fence == "" {
 		return false
 	}
+	quarantined := now.End.Cursor == 0 // such rows cannot grow
+	named := slices.ContainsFunc(listGivenUpHeads(g), func(h record.FencedHead) bool {
+		return h.Fence == now.Fence && (quarantined || h.Cursor == now.End.Cursor)
+	})
+	return named || isGivenUpWithoutHead(g, now)
+}
+
+// isCopyGivenUp is IsServerCopyGivenUp for a copy that was read, whose digest can be compared too.
+func isCopyGivenUp(g *side.Goal, c Copy) bool {
+	state := authority.Glance{Identity: c.Ref.Identity, Fence: c.Fence}
+	if c.Ref.Quarantine == "" {
+		state.End.Cursor = c.Claimed
+	}
+	return c.Fence != "" && (slices.Contains(listGivenUpHeads(g), c.FencedHead()) || isGivenUpWithoutHead(g, state))
+}
+
+// listGivenUpHeads returns the copies that finished restores and adoptions have named.
+func listGivenUpHeads(g *side.Goal) (heads []record.FencedHead) {
+	for _, restored := range restoresWithLoss(g) {
+		heads = append(heads, restored.GivenUp...)
+	}
+	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
+	for _, o := range outcomes {
+		var named []record.FencedHead
+		if json.Unmarshal([]byte(o.Facts[FactGivenUpCopies]), &named) == nil {
+			heads = append(heads, named...)
+		}
+	}
+	return heads
+}
+
+// isGivenUpWithoutHead applies the records that name no head. Before release 0.9.0, a restore with a loss gave up
+// whatever this runtime root had left in a server until then.
+func isGivenUpWithoutHead(g *side.Goal, now authority.Glance) bool {
 	quarantined := now.End.Cursor == 0
 	outcomes, _ := g.Folder.Outcomes() // an unreadable outcome is no evidence
-	if quarantined && slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool { return o.Facts[FactGivenUpFence] == now.Fence }) {
+	if quarantined && slices.ContainsFunc(outcomes, func(o manifest.Outcome) bool {
+		return o.Facts[FactGivenUpFence] == now.Fence && o.Facts[FactGivenUpCopies] == ""
+	}) {
 		return true
 	}
 	head, fencedAt := findFencedHead(g, now.Fence)
-	if head.Identity != now.Identity || !quarantined && now.End.Cursor != head.Cursor {
+	if head.Tenant == "" || head.Identity != now.Identity || !quarantined && now.End.Cursor != head.Cursor {
 		return false
 	}
-	return hasRestoredWithLossSince(g, fencedAt)
+	return slices.ContainsFunc(restoresWithLoss(g), func(r *record.Record) bool { return r.GivenUp == nil && r.At.After(fencedAt) })
 }
 
 func hasRestoredWithLossSince(g *side.Goal, at time.Time) bool {
@@ -130,11 +172,19 @@ func quarantinedStores(g *side.Goal, folders string) (refs []side.Ref) {
 // HoldForGivenUpWork makes the holds say that a command brings back work which the owner gave up. It adds the detail to
 // a hold for the commits that are lost in exchange, since that is one decision, or else adds a hold for the record.
 func HoldForGivenUpWork(holds []hold.Hold, record, detail string) []hold.Hold {
-	for i, h := range holds {
-		if h.Code == hold.OtherCommits || h.Code == hold.CommitsMissing || h.Code == reason.ServerLost {
-			holds[i].Detail += "; " + detail
-			return holds
-		}
+	if AddToHoldForLoss(holds, detail) {
+		return holds
 	}
 	return append(holds, hold.Hold{Code: hold.OtherCommits, Record: record, Detail: detail, Acceptable: true})
+}
+
+// AddToHoldForLoss adds a clause to the first hold that gives up commits, and reports whether there is one.
+func AddToHoldForLoss(holds []hold.Hold, clause string) bool {
+	for i, h := range holds {
+		if slices.Contains([]string{hold.OtherCommits, hold.CommitsMissing, reason.ServerLost}, h.Code) {
+			holds[i].Detail += "; " + clause
+			return true
+		}
+	}
+	return false
 }

@@ -102,7 +102,7 @@ func (r Repair) Rebuild(ctx context.Context, home side.Ref, dir string) error {
 
 // requireIntactStoreUnchanged refuses to replace an intact store that has taken commits since it was compared.
 func (r Repair) requireIntactStoreUnchanged(ctx context.Context) error {
-	if r.Ref.Kind == "" || Traits(r.g, r.Ref.Kind).Files {
+	if r.Ref.Kind == "" || r.Ref.Quarantine != "" || Traits(r.g, r.Ref.Kind).Files {
 		return nil
 	}
 	now, err := r.g.Stores.Glance(ctx, r.Ref)

@@ -39,6 +39,9 @@ func (x *restore) compareHistories(ctx context.Context) error {
 		return err
 	}
 	x.addHoldForMissingCommits()
+	if err := x.compareWithFormerServers(ctx); err != nil {
+		return err
+	}
 	x.addHoldIfHandedOver()
 	if x.revived > 0 {
 		x.plan.Holds = reconcile.HoldForGivenUpWork(x.plan.Holds, end.String(), "the backup brings back work that was given up: "+screen.Count(x.revived, "commit"))
@@ -196,6 +199,9 @@ func (x *restore) addHoldForMissingCommits() {
 	case !x.hasHold(hold.OtherCommits) && x.mayLackSeenCommit():
 		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup is of another store than the lost one, and may lack its commits up to cursor %s; "+
 			"agents may hold receipts for them", d.seen.Cursor))
+	case !x.hasHold(hold.OtherCommits) && x.lacksSeenCommit():
+		x.addHold(hold.CommitsMissing, end.String(), fmt.Sprintf("the backup has another commit at cursor %s than this host saw; "+
+			"agents may hold receipts for the commits that it lacks", d.seen.Cursor))
 	case d.damaged:
 		x.addNote("Warning", "commits that only the damaged store has cannot be counted")
 	}
@@ -210,6 +216,12 @@ func (x *restore) mayLackSeenCommit() bool {
 	compared := d.seen.Cursor <= d.recordedHead.Cursor || d.liveStore() != nil ||
 		slices.ContainsFunc(d.copies, func(c reconcile.Copy) bool { return c.Ref.Identity == d.seen.Identity && c.End() >= d.seen.Cursor })
 	return !compared && x.history.Identity != d.seen.Identity && !gateway.Joined(x.f.Place)
+}
+
+// lacksSeenCommit reports whether the backup is of the lost store, but of another history than this host last saw in it.
+func (x *restore) lacksSeenCommit() bool {
+	d := &x.here
+	return x.history.differsFromSeen && x.history.Identity == d.seen.Identity && d.liveStore() == nil && !gateway.Joined(x.f.Place)
 }
 
 func (x *restore) addHoldIfHandedOver() {

@@ -55,6 +55,7 @@ type destination struct {
 	epochs        map[string]int64
 
 	lostServer *reconcile.LostServer // the Goal's server, if it is gone and the restore gives it up
+	lastServer manifest.Binding      // where the Goal is or was in PostgreSQL, if this host knows
 }
 
 func (d *destination) noteCursorAndEpochs(cursor authority.Cursor, epochs map[string]int64) {
@@ -141,6 +142,7 @@ func (x *restore) examineDestination(ctx context.Context, open *record.Record) (
 		return err
 	}
 	d.recordedHead = x.findRecordedHead()
+	d.lastServer = side.InServer(x.f.Goal(), d.status.Manifest)
 	d.noteCursorAndEpochs(max(d.seen.Cursor, d.recordedHead.Cursor, reconcile.ShownCursor(d.state)), d.seen.Epochs)
 	d.noteCursorAndEpochs(0, reconcile.EpochsInLeaseFiles(x.f.Place, x.stateFile))
 	return x.checkNotFrozen()
@@ -319,7 +321,8 @@ func AfterRefusal(f *cutover.Flow, result cutover.Result) cutover.Result {
 	return result
 }
 
-// readCopies reads and verifies this host's copies of the Goal, the same ones that adopt would compare.
+// readCopies reads and verifies this host's copies of the Goal, the same ones that adopt would compare. Those in a
+// former server are read later, and only if the history is to be replaced.
 func (x *restore) readCopies(ctx context.Context) error {
 	d, g := &x.here, x.f.Goal()
 	if d.server != nil {

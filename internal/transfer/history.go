@@ -33,6 +33,8 @@ type backupHistory struct {
 	// digests and operations are kept only if this host has something to compare them with.
 	digests    reconcile.History
 	operations []string
+	// differsFromSeen is set if the backup has another commit at the last cursor that this host saw.
+	differsFromSeen bool
 	// imported is the manifest of the import in the stage, if the backup is of Markdown files.
 	imported *manifest.Manifest
 }
@@ -149,11 +151,12 @@ func (r *historyReader) recordRow(row authority.Row) error {
 			break
 		}
 	}
-	if len(x.here.copies) > 0 || x.here.highestCursor > 0 {
+	if len(x.here.copies) > 0 || x.here.highestCursor > 0 || x.here.lastServer.Tenant != "" {
 		r.rows.Add(row)
 		h.digests = append(h.digests, r.rows.Digest())
 		h.operations = append(h.operations, row.OperationID)
 	}
+	h.differsFromSeen = h.differsFromSeen || reconcile.DiffersFromSeen(row, x.here.seen)
 	if !reconcile.IsEpochCommit(row.OperationID) {
 		h.workEnd = row.Cursor
 	}

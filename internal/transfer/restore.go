@@ -49,6 +49,8 @@ type restore struct {
 	// givesUp describes the work that --take backup:history leaves behind, after the cursor givesUpAfter, or is "".
 	givesUp      string
 	givesUpAfter authority.Cursor
+	// givenUpInServers lists the copies in former servers that the hold for the loss names.
+	givenUpInServers []record.FencedHead
 	// revived counts the backup's commits that the owner has given up before.
 	revived int
 	// head is the authority's head after the restore. It is nil for Markdown files.
@@ -84,6 +86,8 @@ type restore struct {
 	// serverToAdopt is the server that has the Goal, if the restore was refused because this host has not selected
 	// it.
 	serverToAdopt *manifest.Binding
+	// betterRecovery leads to a former server's copy, if the restore was refused because that has more commits.
+	betterRecovery []cutover.Way
 
 	// open is the restore's record, from the moment that it may be on disk. Until then the stage is disposable.
 	open *record.Record
@@ -127,6 +131,9 @@ func Restore(ctx context.Context, f *cutover.Flow, r cutover.Request, file *back
 	}
 	if x.serverToAdopt != nil {
 		result.Next = adoptServerCommand(f, *x.serverToAdopt)
+	}
+	if x.betterRecovery != nil {
+		result.Next = x.betterRecovery
 	}
 	if x.writesNothing {
 		return x.adviseOtherBackups(x.explainNothingMissing(result)), err
@@ -401,6 +408,7 @@ func (x *restore) execute(ctx context.Context, op cutover.Operation) (cutover.Re
 			}
 		}
 		open := x.intentRecord(op, store)
+		open.GivenUp = append([]record.FencedHead{}, x.givenUpInServers...) // nil would mean an earlier release
 		if away := x.here.handedOver; away != nil {
 			open.Ends = away.ID
 			if err := away.Keep(x.f.Folder, record.Returned); err != nil {

@@ -21,14 +21,15 @@ import (
 
 const openName = "transfer.json"
 
-// A record is written in the oldest version that can hold all its fields. An open restore uses the newest, since
+// A record is written in the oldest version that can hold all its fields. An open restore uses at least version 3, since
 // an earlier release would finish it without some of the Goal's parts.
 const (
 	schemaV1 = "loopx_migrate_transfer_v1"
 	schemaV2 = "loopx_migrate_transfer_v2"
+	schemaV3 = "loopx_migrate_transfer_v3"
 )
 
-var format = versioned.Format{Schema: "loopx_migrate_transfer_v3", Older: []string{schemaV1, schemaV2}, Encoding: versioned.Sealed}
+var format = versioned.Format{Schema: "loopx_migrate_transfer_v4", Older: []string{schemaV1, schemaV2, schemaV3}, Encoding: versioned.Sealed}
 
 // The states of an open record. Each is saved before the changes that lead to the next state.
 const (
@@ -96,6 +97,16 @@ type Record struct {
 	Instructions []Instruction `json:"instructions,omitempty"`
 	// Before is the host's earlier state, from which a restore can be undone.
 	Before *Before `json:"before,omitempty"`
+	// GivenUp lists the copies in PostgreSQL that a restore's accepted holds have named. It is empty if they named none,
+	// and nil if the store stayed or a release before 0.9.0 began the restore.
+	GivenUp []FencedHead `json:"given_up,omitzero"`
+}
+
+// FencedHead identifies a closed copy of a Goal in PostgreSQL.
+type FencedHead struct {
+	Fence  string           `json:"fence_id"`
+	Cursor authority.Cursor `json:"cursor"`
+	Digest authority.Digest `json:"logical_digest"`
 }
 
 // Before is what a host had when a restore began.
@@ -212,7 +223,7 @@ func readRecord(path string) (*Record, error) {
 }
 
 func (r Record) write(path, state string) error {
-	r.SchemaVersion, r.State = format.Schema, state
+	r.SchemaVersion, r.State = schemaV3, state
 	if state != Restoring {
 		r.Overwrites, r.Removes, r.OtherVersions, r.Instructions, r.Before = nil, nil, nil, nil, nil
 		r.ProjectRecord, r.Offers = "", ""
@@ -220,6 +231,9 @@ func (r Record) write(path, state string) error {
 		if r.FileID == "" {
 			r.SchemaVersion = schemaV1
 		}
+	}
+	if r.GivenUp != nil {
+		r.SchemaVersion = format.Schema
 	}
 	return format.Write(path, r)
 }

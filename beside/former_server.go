@@ -1,0 +1,127 @@
+package beside
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+)
+
+// A Goal that leaves PostgreSQL leaves a closed copy there. It replaces a lost store, unless the owner has given it up.
+
+// setAsideClosedServerCopies returns the copies without those in the server that the owner has given up, or may have. The
+// latter is so if an adoption closed one, or the Goal's previous owner, whose decisions a hand-over does not carry.
+func (a *adoption) setAsideClosedServerCopies(copies []reconcile.Copy) (usable []reconcile.Copy) {
+	hasLocal := slices.ContainsFunc(copies, func(c reconcile.Copy) bool { return c.Ref.Tenant == "" })
+	byPreviousOwner := a.takesOver && (a.host.Place == nil || a.host.Place.ID != a.serverState.Lead) && record.CameByHandOver(a.flow.Folder)
+	for _, c := range copies {
+		byAdoption := reconcile.GivenUpServer{Now: authority.Glance{Fence: c.Fence}}.IsClosedByAdoption()
+		givenUp := c.GivenUp && (hasLocal || !c.Selected)
+		inDoubt := c.Fence != "" && !c.Selected && hasLocal && (byAdoption || byPreviousOwner)
+		if !c.Damaged && (givenUp || inDoubt) {
+			a.closedCopies = append(a.closedCopies, c)
+		} else {
+			usable = append(usable, c)
+		}
+	}
+	return usable
+}
+
+// reportClosedServerCopies names the work that stays behind in a.closedCopies. That needs a hold, unless this runtime
+// root has recorded that it was given up.
+func (a *adoption) reportClosedServerCopies() {
+	for _, c := range a.closedCopies {
+		a.noteLostOperationsAndEpochs(nil, c.Epochs)
+		switch work := c.WorkAfter(c.Shared(a.chosen.History)); {
+		case len(work) == 0:
+		case c.GivenUp:
+			a.addNote("Server", "its copy was given up, and is not used; it has "+screen.Count(len(work), "other commit"))
+		default:
+			a.addDivergenceHold(c)
+			if a.canReturnTo(c) {
+				a.plan.Holds[len(a.plan.Holds)-1].Detail += "; to continue with that copy instead, run adopt --to afterwards"
+			}
+		}
+	}
+}
+
+// canReturnTo reports whether adopt --to would find a copy once it is given up.
+func (a *adoption) canReturnTo(c reconcile.Copy) bool {
+	return c.Fence == a.serverState.Fence && !strings.HasPrefix(c.Fence, "loopx-migrate:handover-")
+}
+
+// reportReturnToFormerServer says what it means that a closed copy in the server was chosen.
+func (a *adoption) reportReturnToFormerServer() {
+	c := a.chosen
+	if c.Fence == "" {
+		return
+	}
+	if !c.Selected {
+		a.addNote("Server", "the Goal is in PostgreSQL again afterwards; cutover moves it out")
+	}
+	// A restored root has lost its records, so there the absence of one means nothing.
+	unrecorded := !c.Selected && !a.mustClaim && !reconcile.WasLeftByThisRoot(a.flow.Goal(), a.snap.Manifest, c)
+	if c.GivenUp || unrecorded {
+		a.noteLostOperationsAndEpochs(nil, a.lastSeen.Epochs)
+		a.plan.Holds = reconcile.HoldForGivenUpWork(a.plan.Holds, c.End().String(),
+			"the copy in PostgreSQL may have work that was given up, which comes back, and it lacks all work done since it was closed")
+	}
+}
+
+// giveUpServerCopy notes a copy for the adoption's outcome.
+func (a *adoption) giveUpServerCopy(c reconcile.Copy) {
+	c.Fence = cmp.Or(c.Fence, a.serverFenceID())
+	a.givenUp = append(a.givenUp, c.FencedHead())
+}
+
+// mayRecoverWithoutServer reports whether a local store needs recovery, and this runtime root's records show that a
+// finished move has taken the Goal out of the server.
+func (a *adoption) mayRecoverWithoutServer() bool {
+	m := a.snap.Manifest
+	if !a.mustCompareCopies || a.req.TakeLead || a.selectorNamesServer() || a.observed.Observation.Selector.Frozen != nil {
+		return false
+	}
+	return (!m.Served() || hasLeftServer(m)) && len(reconcile.ListFormerServers(a.flow.Goal(), m)) > 0
+}
+
+// hasLeftServer reports whether a migration has ended with the Goal in a local store.
+func hasLeftServer(m *manifest.Manifest) bool {
+	return m.Intent == nil && (m.Phase.Closed() && m.Source.Tenant == "" || m.Phase == manifest.PhasePromoted && m.Target.Tenant == "")
+}
+
+func (a *adoption) findUnreadServers(read []reconcile.Copy) {
+	asked := manifest.Binding{Identity: a.serverState.Identity, Tenant: a.serverRef.Tenant}
+	if a.lost != nil { // it has its own hold
+		asked = manifest.Binding{Identity: a.lost.Identity, Tenant: a.lost.Tenant}
+	}
+	a.unread.Servers = reconcile.FindUnreadServers(a.flow.Goal(), a.snap.Manifest, asked, read)
+}
+
+// reportUnreadServers must run after all holds have been added.
+func (a *adoption) reportUnreadServers() {
+	givenUp, notes := a.unread.NameInHolds(a.plan.Holds, a.chosen.History)
+	a.givenUp = append(a.givenUp, givenUp...)
+	for _, note := range notes {
+		a.addNote("Old server", note)
+	}
+}
+
+// noCopyLeftError refuses an adoption that has nothing to continue with, and names a copy that the owner could still get.
+func (a *adoption) noCopyLeftError() error {
+	const none = "no readable copy of the Goal is left"
+	switch {
+	case a.unread.Err != nil:
+		outage := *hold.AsRefusal(a.unread.Err)
+		outage.Sentence = "this host has no copy of the Goal; " + a.unread.Servers[0].String() + ": " + a.unread.Remedy()
+		return &outage
+	case len(a.unread.Servers) > 0:
+		return hold.Refuse(hold.KindUnproved, "store_missing", "%s; %s: %s", none, a.unread.Servers[0], a.unread.Remedy())
+	}
+	return hold.Refuse(hold.KindUnproved, "store_missing", "%s; restore its store from a backup", none)
+}

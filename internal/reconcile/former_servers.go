@@ -1,0 +1,127 @@
+package reconcile
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/lostserver"
+	"github.com/loopx-project/loopx-migrate/internal/ownership"
+	"github.com/loopx-project/loopx-migrate/internal/transfer/record"
+	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/side"
+)
+
+// FormerServer is this runtime root's record of the copy that the Goal left in a database.
+type FormerServer struct {
+	record.FencedHead
+	Identity authority.Identity
+	Tenant   string
+
+	at time.Time
+}
+
+// ListFormerServers returns the databases in which the Goal has left a copy that was not given up. It asks no server.
+// m may be nil.
+func ListFormerServers(g *side.Goal, m *manifest.Manifest) (former []FormerServer) {
+	moves := listServerMoves(g, m)
+	for i, s := range moves {
+		superseded := slices.ContainsFunc(moves[:i], func(later FormerServer) bool { return later.Identity == s.Identity && later.Tenant == s.Tenant })
+		if superseded || s.Fence == "" || lostserver.HasIdentity(g.Folder, s.Identity, s.Tenant) {
+			continue
+		}
+		if !IsServerCopyGivenUp(g, authority.Glance{Identity: s.Identity, Fence: s.Fence}) {
+			former = append(former, s)
+		}
+	}
+	return former
+}
+
+// listServerMoves returns the finished moves into and out of a server, newest first. A move into one has no fence.
+func listServerMoves(g *side.Goal, current *manifest.Manifest) (moves []FormerServer) {
+	add := func(server manifest.Binding, fenceID string, head manifest.Binding, at time.Time) {
+		left := record.FencedHead{Fence: fenceID, Cursor: head.Cursor, Digest: head.LogicalDigest}
+		moves = append(moves, FormerServer{FencedHead: left, Identity: server.Identity, Tenant: server.Tenant, at: at})
+	}
+	transfers := record.History(g.Folder)
+	if open, _ := record.Open(g.Folder); open != nil { // status reports an unreadable record
+		transfers = append(transfers, open)
+	}
+	for _, r := range transfers {
+		if r.Store.Tenant != "" && (r.State == record.HandedOver || r.State == record.Returned) {
+			add(r.Store, r.FenceID(), r.Store, r.At)
+		}
+	}
+	for _, m := range ownership.Manifests(g.Folder, current) {
+		fenceID := "loopx-migrate:" + m.MigrationID
+		rolledBack := m.Rollback != nil && !m.Rollback.RestoredAt.IsZero() // closing a manifest overwrites its phase
+		switch at := ownership.LastUsed(m); {
+		case !m.Served() || m.Promotion == nil:
+		case m.Source.Tenant != "" && !rolledBack:
+			add(m.Source, fenceID, m.Source, at)
+		case m.Target.Tenant != "" && rolledBack:
+			add(m.Target, fenceID+":rollback", m.Rollback.RolledBackFrom, at)
+		default:
+			add(ownership.ServerOf(m), "", manifest.Binding{}, at)
+		}
+	}
+	slices.SortStableFunc(moves, func(a, b FormerServer) int { return b.at.Compare(a.at) })
+	return moves
+}
+
+// WasLeftByThisRoot reports whether this runtime root's own migration or hand-over closed a copy in a server. Only then
+// would its records show a decision to give that copy up. m may be nil.
+func WasLeftByThisRoot(g *side.Goal, m *manifest.Manifest, c Copy) bool {
+	if m != nil && c.Fence == "loopx-migrate:"+m.MigrationID {
+		return true
+	}
+	return c.Fence != "" && slices.ContainsFunc(listServerMoves(g, m), func(s FormerServer) bool { return s.Fence == c.Fence })
+}
+
+// UnreadServers are the former servers whose copies a recovery could not compare.
+type UnreadServers struct {
+	Servers []FormerServer
+	// Err is why the server whose URL this host has could not be read, or nil.
+	Err error
+}
+
+// FindUnreadServers returns the former servers other than the one at asked, from which the copies were read. m may be nil.
+func FindUnreadServers(g *side.Goal, m *manifest.Manifest, asked manifest.Binding, copies []Copy) []FormerServer {
+	return slices.DeleteFunc(ListFormerServers(g, m), func(s FormerServer) bool {
+		read := slices.ContainsFunc(copies, func(c Copy) bool { return c.Fence == s.Fence }) // its identity may have been rotated
+		return read || s.Identity == asked.Identity && s.Tenant == asked.Tenant
+	})
+}
+
+// String describes the copy as a clause.
+func (s FormerServer) String() string {
+	return fmt.Sprintf("a PostgreSQL server that the Goal has left had its commits through cursor %s (tenant %s), and was not read", s.Cursor, s.Tenant)
+}
+
+// Remedy says why the servers were not read, and what would change that.
+func (u UnreadServers) Remedy() string {
+	if u.Err != nil {
+		return diagnosis.Describe(u.Err)
+	}
+	return "give that server's URL in --postgres, and its tenant in --tenant"
+}
+
+// NameInHolds names in the hold for a loss each server whose recorded head the continuing history lacks, and returns
+// those heads. notes has a sentence about every server.
+func (u UnreadServers) NameInHolds(holds []hold.Hold, continues History) (givenUp []record.FencedHead, notes []string) {
+	for _, s := range u.Servers {
+		switch {
+		case continues.Has(s.Cursor, s.Digest):
+			notes = append(notes, s.String()+"; none of them is lost")
+		case AddToHoldForLoss(holds, s.String()+"; its copy is given up"):
+			givenUp = append(givenUp, s.FencedHead)
+			notes = append(notes, "its commits may still be saved: "+u.Remedy())
+		default:
+			notes = append(notes, s.String()+": "+u.Remedy())
+		}
+	}
+	return givenUp, notes
+}
