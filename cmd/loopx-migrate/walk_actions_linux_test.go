@@ -34,6 +34,8 @@ type walk struct {
 	hasReceipt  map[string]bool // the work that has never been in Markdown files, which keep no commits
 	canRollBack bool            // a rollback is certain to be possible
 
+	retired []string // the work in the local store that such a rollback returns to
+
 	action walkAction
 }
 
@@ -41,6 +43,7 @@ type walk struct {
 type walkAction struct {
 	killAt       int
 	prefersAbort bool
+	owner        *walkMachine // before the action
 	killed       bool
 	accepted     []hold.Hold
 	choices      [][]string // the work of each copy that the owner has asked for
@@ -82,7 +85,7 @@ func (w *walk) play(actions string) {
 		w.played = append(w.played, word)
 		w.transcript = append(w.transcript, "== "+word)
 		action, kill, isKilled := strings.Cut(word, "@")
-		w.action = walkAction{}
+		w.action = walkAction{owner: w.owner}
 		if isKilled {
 			kill, w.action.prefersAbort = strings.CutSuffix(kill, "-abort")
 			w.action.killAt = parseNumber(w.t, kill)
@@ -109,6 +112,7 @@ func (w *walk) act(verb, object string) {
 		w.rollBack()
 	case "prune":
 		w.require(w.execute(w.owner, []string{w.program, "--output=json", "prune", "--all", "--yes", "--accept=rollback_given_up", "--reason=space"}))
+		w.retired = nil
 		w.canRollBack = false
 	case "backup":
 		w.backUp()
@@ -208,6 +212,7 @@ func (w *walk) cutOver(target string) {
 	if r.Exit != 0 && s != nil && r.mentions("adopt --take-the-lead") {
 		w.withoutKill(func() {
 			w.require(w.perform(w.owner, "adopt", "--take-the-lead", "--tenant=harbour", "--postgres", s.urlFor(pgtest.Admin)))
+			s.leftBy = nil
 		})
 		r = w.perform(w.owner, args...)
 	}

@@ -108,6 +108,7 @@ type walkServer struct {
 	hadGoal   bool         // it has been the authority
 	work      []string     // the Todos that agents had added when it last took writes
 	givenUpBy *walkMachine // nil again once it is closed, or is the authority
+	leftBy    *walkMachine // the machine that moved the Goal out, until the owner gives that copy up
 }
 
 // server returns a database, and creates it on first use.

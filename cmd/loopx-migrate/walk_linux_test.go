@@ -104,6 +104,7 @@ func (w *walk) possibleActions(random *rand.Rand) (actions []string) {
 	add(2, live && w.live != "legacy", "hand-over", "hand-over", "take-back")
 	add(3, (w.live == "file" || w.live == "sqlite") && (hasBackup || w.canRollBack), "delete")
 	for _, s := range w.usedServers() {
+		add(12, (w.live == "file" || w.live == "sqlite") && s.leftBy == w.owner, "delete")
 		add(1, s.answers(), "down:"+s.name)
 		add(4, w.live == s.name, "down:"+s.name, "down:"+s.name, "deny:"+s.name)
 		add(2, !s.answers(), "up:"+s.name)

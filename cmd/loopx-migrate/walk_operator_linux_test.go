@@ -207,6 +207,11 @@ func (w *walk) recoveryCommands(r walkResult) (commands [][]string) {
 			commands = append(commands, way.Argv)
 		}
 	}
+	for _, s := range w.usedServers() {
+		if r.mentions("server's URL in --postgres") && s.leftBy == w.owner {
+			commands = append(commands, w.argv("adopt", "--postgres", s.url))
+		}
+	}
 	if len(w.backups) > 0 && (r.printed("restore") != nil || r.mentions("restore FILE")) {
 		newest := w.backups[len(w.backups)-1]
 		w.action.choices = append(w.action.choices, newest.work)

@@ -20,6 +20,10 @@ func (w *walk) checkProperties() {
 	}
 	content := w.readStore(now)
 	w.checkOwnerChose(content.work)
+	if w.live == "" {
+		w.checkNoCopyWasOverlooked(content.work)
+	}
+	w.noteCopiesLeftBehind(now, content.work)
 	if now != w.store {
 		w.previous = w.store
 	}
@@ -48,6 +52,9 @@ func (w *walk) checkOneStoreTakesWrites() string {
 		switch {
 		case !s.hadGoal || s.name == now || now == "" && s.name == w.store:
 		case s.observer().standing() != "open":
+			if gaveUp && now != "" && w.owner != w.action.owner { // a hand-back has given up the server that it could not reach
+				s.leftBy = nil
+			}
 			s.givenUpBy = nil
 		case s.name == w.store && gaveUp:
 			s.givenUpBy = w.owner
@@ -91,6 +98,44 @@ func (w *walk) checkOwnerChose(work []string) {
 		w.t.Fatalf("%v left the authority, and the holds deny it: %v", lost, holds)
 	case len(returned) > 0 && !chosen && !slices.ContainsFunc(holds, admitsReturn):
 		w.t.Fatalf("%v had been given up, and returned without a hold that says so: %v", returned, holds)
+	}
+}
+
+// checkNoCopyWasOverlooked requires that a recovery keeps the work that a reachable copy still has, unless an accepted
+// hold names that copy.
+func (w *walk) checkNoCopyWasOverlooked(work []string) {
+	holds := w.acceptedLossHolds()
+	for _, s := range w.usedServers() {
+		if lost := missingFrom(work, s.work); len(lost) > 0 && s.leftBy == w.owner && s.answers() && !w.hasAcceptedLossOfServerCopy() {
+			w.t.Fatalf("%v left the authority although %s has them, and no hold names it: %v", lost, s.name, holds)
+		}
+	}
+	namesStore := slices.ContainsFunc(holds, func(h hold.Hold) bool { return h.Code == "other_commits" })
+	if lost := missingFrom(work, w.retired); len(lost) > 0 && !namesStore {
+		w.t.Fatalf("%v left the authority although the retired store has them, and no hold names it: %v", lost, holds)
+	}
+}
+
+func (w *walk) hasAcceptedLossOfServerCopy() bool {
+	return slices.ContainsFunc(w.acceptedLossHolds(), func(h hold.Hold) bool { return strings.Contains(h.Detail, "PostgreSQL") })
+}
+
+// noteCopiesLeftBehind records which closed copies could replace the authority, which is now and has this work.
+func (w *walk) noteCopiesLeftBehind(now string, work []string) {
+	moved := now != w.store && w.live != ""
+	for _, s := range w.usedServers() {
+		if moved && s.name == w.store {
+			s.leftBy = w.action.owner
+		}
+		if s.name == now || len(missingFrom(work, s.work)) > 0 || w.hasAcceptedLossOfServerCopy() {
+			s.leftBy = nil
+		}
+	}
+	if moved || !w.canRollBack {
+		w.retired = nil
+	}
+	if moved && w.canRollBack && (w.store == "file" || w.store == "sqlite") {
+		w.retired = work
 	}
 }
 

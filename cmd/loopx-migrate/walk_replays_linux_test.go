@@ -26,6 +26,12 @@ func TestReplayedWalks(t *testing.T) {
 		"a rollback finds its source after an aborted move to another database": "file cutover:db1 cutover:sqlite cutover:db2@7-abort rollback",
 		"a deleted store is not rolled back to an unreachable server":           "file cutover:db1 cutover:sqlite down:db1 delete rollback",
 		"a Goal is handed back while its former server refuses the login":       "file cutover:db1 hand-over deny:db1 hand-over",
+		"an older backup leads to the server's retired rows":                    "file cutover:db1 write backup write cutover:sqlite delete restore:1",
+		"an older backup leads to the server's quarantine":                      "sqlite cutover:db1 write backup write rollback delete restore:1",
+		"a former server replaces a deleted journal":                            "file cutover:db1 write rollback write delete rollback",
+		"a former server replaces a deleted store after prune":                  "file cutover:db1 write cutover:sqlite cutover:file prune delete rollback",
+		"a former server's rows are found behind an aborted return":             "file cutover:db1 write cutover:sqlite cutover:db1@8-abort delete rollback",
+		"a former server is named after an aborted move to another database":    "sqlite cutover:db1 write rollback cutover:db2@7-abort delete rollback",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
