@@ -16,7 +16,7 @@ func (e *env) pgGoalsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "goals", Usage: "every tenant's Goals in that database", Action: e.newAction(e.pgGoals),
 		Description: "--postgres names the owner of the tables, or a superuser. The state is open, fenced, candidate or\n" +
-			"quarantined. The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
+			"set aside (in quarantine). The size is what the values of a Goal's rows take as they are stored, compressed, with\n" +
 			"checksums and quarantine; indexes and free space are not in it. Nothing is changed.",
 	}
 }

@@ -74,7 +74,9 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 // uncheckedDescriptions explains the entries of not_checked that most rehearsals have. Scripts select entries by these
 // names, so the result keeps them.
 var uncheckedDescriptions = map[string]string{
-	"handoff mode legacy": "the old rules for claims, which the move replaces",
+	"LoopX on the file copy of arm source":                       "LoopX's reading of the journal",
+	"LoopX on the file copy of arm file":                         "LoopX's reading of the journal",
+	"handoff mode legacy":                                        "the old rules for claims, which the move replaces",
 	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
 	"work of LoopX on arm legacy":                                "LoopX's writes to Markdown",
 }

@@ -20,6 +20,13 @@ func TestCanaryUsesTheConfiguredPasswordAndTheGoalsTenant_Slow(t *testing.T) {
 	m.Expect("loopx-migrate canary --goal-id harbour-crane --todos 2", 0, "proved")
 }
 
+func TestSoakUsesTheConfiguredPassword_Slow(t *testing.T) {
+	t.Parallel()
+	m := newServerUser(t)
+	m.Sh("loopx-migrate pg install --yes")
+	m.Expect("loopx-migrate soak start --store postgresql --tenant soak --days 1 --pace 1h --accelerate 20000", 0, "found exactly once")
+}
+
 func TestOnlyWorkersOfThatServerAndRoleGetItsPassword(t *testing.T) {
 	const configured = "postgres://ana:hunter2@workers.invalid/shop"
 	t.Setenv("LOOPX_MIGRATE_POSTGRES", configured)
