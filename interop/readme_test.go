@@ -204,8 +204,10 @@ func TestREADMEOpening(t *testing.T) {
 	if !isExcerpt(shown, screen) {
 		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, screen)
 	}
-	if whole := firstBlock(t, "docs/migrate.md", "text", "Handoff mode?"); screen != "$ "+typed+"\n"+whole+"\n$" {
-		t.Errorf("the manual shows\n%s\nand the terminal\n%s", whole, screen)
+	whole, err := os.ReadFile(filepath.Join("testdata", "cutover-all.txt"))
+	clitest.Must(t, err)
+	if screen != "$ "+typed+"\n"+string(whole)+"$" {
+		t.Errorf("want the screen\n%s\nand the terminal shows\n%s", whole, screen)
 	}
 	for project, kept := range map[string]string{"blog": "Write the outline", "shop": longText, "thesis": "Call the library"} {
 		o.loopx(installed.loopx, project, todoAddWords("Go on")...)

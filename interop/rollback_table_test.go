@@ -12,7 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 )
 
-// These tests run the rows of the table that opens docs/rollback.md, one after another on the same Goal. The rows for a
+// These tests run a rollback and the table that opens docs/recovery.md, one after another on the same Goal. The rows for a
 // lost server, a returned one and a killed command have their own files.
 
 // continuesWith fails unless LoopX lists the chosen Todos, status succeeds, an agent can write, and the Goal can be

@@ -15,8 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 )
 
-// shownCommands returns the loopx-migrate commands of a page, or of one section: PAGE#Heading.
-func shownCommands(t *testing.T, section string) (commands []string) {
+// readManual returns a page, or one section: PAGE#Heading.
+func readManual(t *testing.T, section string) string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
 	content, err := os.ReadFile(filepath.Join(fixture.Root(t), "docs", page))
@@ -28,6 +28,13 @@ func shownCommands(t *testing.T, section string) (commands []string) {
 		_, text, _ = strings.Cut(text, "# "+heading+"\n")
 		text, _, _ = strings.Cut(text, "\n## ")
 	}
+	return text
+}
+
+// shownCommands returns the loopx-migrate commands of a page or section.
+func shownCommands(t *testing.T, section string) (commands []string) {
+	t.Helper()
+	text := readManual(t, section)
 	for _, match := range regexp.MustCompile(`(?m)^(?: *\$ |    )(loopx-migrate [a-z-].*)$`).FindAllStringSubmatch(text, -1) {
 		commands = append(commands, match[1])
 	}
@@ -53,7 +60,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 }
 
 // The task pages are followed in a shell, in the project's directory. --yes and flags stand in
-// for the answers to --confirm.
+// for the answers to --confirm. TestPagesOfTheThreeJobs_Slow answers at a terminal.
 func TestManualTasks_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
@@ -62,11 +69,10 @@ func TestManualTasks_Slow(t *testing.T) {
 		goal, answers, endsIn string
 		sections              []string
 	}{
-		{"goal-file-v1", "", "JSON journal", []string{"../README.md#Migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#Rollback"}},
-		{"goal-file-v1", "", "JSON journal", []string{"migrate.md#One Goal", "migrate.md#All Goals of a machine"}},
+		{"goal-file-v1", "", "JSON journal", []string{"../README.md#Migrate", "troubleshooting.md", "evidence.md", "administration.md", "rollback.md#After a finished migration"}},
+		{"goal-file-v1", "", "JSON journal", []string{"command-line.md#All Goals at once"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
-		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Following a live Goal"}},
-		{"goal-file-v1", "", "SQLite", []string{"rehearsal.md"}},
+		{"goal-file-v1", "", "SQLite", []string{"migration-reference.md#Following a live Goal"}},
 		{"goal-file-v1", " --accept needs_service_runtime --accept rehearsal_missing --reason test", "PostgreSQL", []string{"postgresql.md#Use three roles", "hook.md#Run a command"}},
 		{"legacy/small", legacyAnswers, "SQLite", []string{"migrate-legacy.md"}},
 	} {
@@ -75,7 +81,7 @@ func TestManualTasks_Slow(t *testing.T) {
 			project := filepath.Join(fixture.Copy(t, task.goal), "project")
 			user := clitest.New(t).In(project).With("LOOPX_MIGRATE_REGISTRY=" + project + "/.loopx/registry.json")
 			user.Timeout = 5 * time.Minute // a page may show a command that never ends
-			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s", " rehearse --out", " rehearse --operations 20 --out",
+			edits := []string{"--confirm", "--yes", "--for 8h", "--for 1s",
 				" cutover", " cutover" + task.answers, "-- loopx ", "-- echo "}
 			if task.endsIn == "PostgreSQL" {
 				db := pgtest.New(t)
