@@ -185,6 +185,41 @@ func TestTakingTheBackupsHistoryNamesTheServersCopyAndGivesItUp(t *testing.T) {
 	m.expectHealthyWith(t, "!second")
 }
 
+func TestACopyThatAnotherRootOwnsIsNamedAndBlocksNoRestore(t *testing.T) {
+	m := leaveServer(t, rollback)
+	m.db.Exec(t, setFence+"lead = 'another root'")
+	m.loseStore()
+	assert.Contains(t, m.expectHolds(m.backup, "commits_missing:5").Holds[0].Detail, "PostgreSQL")
+}
+
+func TestADamagedServerCopyCanBeGivenUp(t *testing.T) {
+	m := leaveServer(t, toSQLite)
+	m.db.Exec(t, "UPDATE loopx_control_plane.loopx_migrate_seals SET seal = sha256('other') WHERE cursor = 6")
+	m.loseStore()
+	require.NoError(t, m.restore(m.backup, "commits_missing:5"))
+	m.expectHealthyWith(t, "!second")
+}
+
+func TestAServerThatOnlySkippedLeaseEpochsRaisesNoAlarm(t *testing.T) {
+	m := leaveServer(t)
+	complete := m.export(false)
+	require.NoError(t, m.direct(m.server, "loopx-migrate:lease-epochs:1"))
+	m.runAll(toSQLite)
+	m.loseStore()
+	require.NoError(t, m.restore(complete, "commits_missing:6"))
+	m.expectHealthyWith(t, "second")
+}
+
+func TestRowsFromBeforeAFinishedReturnAreNotCompared(t *testing.T) {
+	m := leaveServer(t, rollback)
+	require.NoError(t, m.restoreWith(takingHistory(m.backup, "commits_missing:5")))
+	m.runAll(toServer, rollback)
+	require.NoError(t, os.RemoveAll(filepath.Join(m.place.Migration(), "transfers"))) // as if a previous owner had decided
+	m.loseStore()
+	m.runAll(adopt)
+	m.expectServerContinuesWith(t, "first")
+}
+
 func TestADecisionNeedsNeitherTheClockNorTheDatabasesIdentity(t *testing.T) {
 	d := pgtest.New(t)
 	m, _, _ := afterGivingUpAWreck(t, d, rollback)
