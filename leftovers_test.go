@@ -93,9 +93,9 @@ func TestABlockingHoldLeadsAndNamesItsFile(t *testing.T) {
 		cause func(bakery)
 		place string
 	}{
-		"todo_id_twice":       {func(b bakery) { b.edit(ovenRow, ovenRow+ovenRow) }, "project/.codex/goals/bakery/ACTIVE_GOAL_STATE.md:14]"},
-		"lease_malformed":     {func(b bakery) { b.writeFile(filepath.Join(b.LeaseDir, "todo_oven.json"), "{") }, "runtime/goals/bakery/task-leases/todo_oven.json]"},
-		"event_log_overrides": {func(b bakery) { b.writeFile(filepath.Join(b.StateFile, "..", "events.jsonl"), "{}") }, "project/.codex/goals/bakery/events.jsonl]"},
+		"todo_id_twice":       {func(b bakery) { b.edit(ovenRow, ovenRow+ovenRow) }, "project/.codex/goals/bakery/ACTIVE_GOAL_STATE.md:14"},
+		"lease_malformed":     {func(b bakery) { b.writeFile(filepath.Join(b.LeaseDir, "todo_oven.json"), "{") }, "runtime/goals/bakery/task-leases/todo_oven.json"},
+		"event_log_overrides": {func(b bakery) { b.writeFile(filepath.Join(b.StateFile, "..", "events.jsonl"), "{}") }, "project/.codex/goals/bakery/events.jsonl"},
 	} {
 		b, _ := bakeryWithoutMode(t)
 		c.cause(b)

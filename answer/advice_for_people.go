@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/position"
@@ -18,15 +19,18 @@ var confirmableCommands = []string{cutover.CommandCutover, cutover.CommandFreeze
 // the command needs, and the calling program must satisfy Way.Need. A person gets --confirm
 // instead, which asks questions, because only the operator can attest that the writers are stopped.
 func (l Lines) adaptCommandForPeople(argv []string) []string {
-	at := slices.IndexFunc(argv, func(word string) bool { return !strings.HasPrefix(word, "-") })
+	command := commandOf(argv)
 	mistyped := len(l.Words) == 0 // a command that could not be parsed is only corrected
-	if at < 0 || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
+	if command == "" || mistyped || slices.Contains(argv, "--execute") || slices.Contains(argv, "--help") {
 		return argv
 	}
-	command := argv[at]
+	repeats := command == commandOf(l.Words)
+	if repeats {
+		argv = l.withServerAsTyped(argv)
+	}
 	attests := slices.Contains(argv, "--writers-stopped") && !l.wasTyped("--writers-stopped")
-	startsCutover := command == cutover.CommandCutover && !l.wasTyped(command)
-	confirming := l.wasTyped("--confirm") && (l.wasTyped(command) || slices.Contains(confirmableCommands, command))
+	startsCutover := command == cutover.CommandCutover && !repeats
+	confirming := l.wasTyped("--confirm") && (repeats || slices.Contains(confirmableCommands, command))
 	if command == cutover.CommandCompare && l.wasTyped(cutover.CommandPromote) && !confirming {
 		return append(slices.Clone(argv), "--yes") // promote needs a recorded comparison, and a preview records none
 	}
@@ -63,11 +67,13 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 }
 
 // matchStyleOfTypedCommand makes a next command resemble the one that the operator typed. A repeated command
-// keeps its --yes, unless it guesses a target or accepts a loss: the operator must read those in a
+// keeps its --yes, unless it guesses a Goal or a target, or accepts a loss: the operator must read those in a
 // preview. "--to sqlite:" and "--to file:" lose the colon, as people type them.
 func (l Lines) matchStyleOfTypedCommand(command string, argv []string) []string {
 	argv = slices.Clone(argv)
-	yes := l.wasTyped("--yes") && l.wasTyped(command) && (l.wasTyped("--to") || !slices.Contains(argv, "--to")) &&
+	guessesTarget := l.changesKindOfTarget(argv)
+	guessesGoal := hasWord(argv, "--goal-id") && !l.wasTyped("--all")
+	yes := l.wasTyped("--yes") && command == commandOf(l.Words) && !guessesTarget && !guessesGoal &&
 		!slices.ContainsFunc(argv, func(word string) bool {
 			return word == "--yes" || word == "--confirm" || word == "--" || word == "--without-record"
 		})
@@ -89,6 +95,36 @@ func (l Lines) matchStyleOfTypedCommand(command string, argv []string) []string 
 }
 
 // wasTyped reports whether the operator's command contains word, alone or as word=VALUE.
-func (l Lines) wasTyped(word string) bool {
-	return slices.ContainsFunc(l.Words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
+func (l Lines) wasTyped(word string) bool { return hasWord(l.Words, word) }
+
+func hasWord(words []string, word string) bool {
+	return slices.ContainsFunc(words, func(w string) bool { return w == word || strings.HasPrefix(w, word+"=") })
+}
+
+// withServerAsTyped puts "postgres" back in place of the configured URL that it stood for, so that the command sees a
+// correction of that URL.
+func (l Lines) withServerAsTyped(argv []string) []string {
+	to := slices.Index(argv, "--to") + 1
+	if to == 0 || to == len(argv) || !strings.HasPrefix(argv[to], "postgres") {
+		return argv
+	}
+	for _, name := range []string{"postgres", "postgresql"} {
+		if l.wasTyped("--to="+name) || l.wasTyped("--to="+name+":") {
+			return slices.Replace(slices.Clone(argv), to, to+1, name)
+		}
+	}
+	return argv
+}
+
+// changesKindOfTarget reports whether a next command moves to a local store that the operator did not name.
+func (l Lines) changesKindOfTarget(argv []string) bool {
+	to := slices.Index(argv, "--to") + 1
+	if to == 0 || to == len(argv) {
+		return false
+	}
+	kind, _, _ := strings.Cut(argv[to], ":")
+	if kind != string(authority.KindSQLite) && kind != string(authority.KindFile) {
+		kind = ""
+	}
+	return !slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--to="+kind) })
 }

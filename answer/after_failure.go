@@ -6,6 +6,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
@@ -14,78 +15,83 @@ import (
 // failed command supplies one.
 var Final = reason.Select(func(e reason.Entry) bool { return e.Advice.Step == reason.None })
 
-// After chooses the next command for a failed answer that has none. If that command needs no global
-// flags, After sets Answer.Alone to omit them, since one of them may have caused the failure.
+// After completes the next steps of a failed answer. If no command helps, it gives JSON output status or explain, which
+// the screen omits. Answer.Alone is set if the step needs no global flags, since one of them may have caused the failure.
 func (l Lines) After(a *Answer) {
+	chosen := advice.For(a.Refusal)
 	l.trimAdviceAfterUsageError(a)
-	if len(a.Next) > 0 {
-		return
+	if len(a.Next) == 0 {
+		a.Alone = false
+		a.Follow(l.chooseStepWithoutGoal(a, chosen))
+	} else if len(a.Ways) == 0 || !slices.Equal(a.Next, a.Ways[0].Argv) {
+		a.Follow(Way{Argv: a.Next})
 	}
-	a.Alone = false
+	first := &a.Ways[0]
+	if first.Need == "" && slices.Equal(Previewed(first.Argv), Previewed(l.Words)) && !a.Alone {
+		first.Need = chosen.BeforeRetry()
+	}
+	// status has more to say only if the Goal is blocked or its state is unknown.
+	isStateKnown := a.Refusal.Kind != hold.KindUnproved && a.Refusal.Kind != hold.KindOther
+	if slices.Equal(first.Argv, []string{"status"}) && first.Need == "" && isStateKnown && !a.Alone && a.Command != "status" {
+		first.hidden = true
+	}
+	if first.hidden { // JSON has no other place for it
+		first.Need = a.Refusal.Remedy
+	}
+}
+
+// chooseStepWithoutGoal returns the next step of a command that failed without examining a Goal's state.
+func (l Lines) chooseStepWithoutGoal(a *Answer, chosen advice.Advice) Way {
 	r := a.Refusal
-	advice := reason.Advise(r.Reason)
 	_, tenant := l.Served()
 	switch {
 	case r.Reason == string(pgstore.ReasonTenant) && l.Tenant == "" && tenant != "":
-		a.Next = slices.Concat([]string{"--tenant=" + tenant}, l.Words)
-	case advice.Step == reason.None:
+		return Way{Argv: slices.Concat([]string{"--tenant=" + tenant}, l.Words)}
 	case r.Reason == Unowned:
-		a.Next = ToFill(l.Words)
-	case advice.Step == reason.Repeat:
-		a.Next = slices.Concat(l.Words, advice.Flags)
+		return Way{Argv: ToFill(l.Words)}
+	case r.Reason == "plan_required":
+		return Way{Argv: Previewed(l.Words)}
+	case r.Reason == "terminal_required" && l.wasTyped("--confirm"):
+		return Way{Argv: replaceFlag(l.Words, "--confirm", "--yes"), isVerbatim: true}
 	case r.Reason == "soak_running":
+		a.Alone = true
 		folder := slices.DeleteFunc(slices.Clone(l.Words), func(word string) bool { return !strings.HasPrefix(word, "--dir=") })
-		a.Next, a.Alone = append([]string{"soak", "status"}, folder...), true
-	case r.Kind == hold.KindUsage || advice.Step == reason.Help:
-		a.Next, a.Alone = append(strings.Fields(a.Command), "--help"), true
-	case advice.Step == reason.Run && (l.Placed || strings.HasPrefix(advice.Command, "pg ")): // pg commands need no Goal
-		a.Next = strings.Fields(advice.Command)
-	case advice.Need != "":
-		a.Follow(Way{Argv: Previewed(l.Words), Need: advice.Need})
-	case r.Kind == hold.KindConflict:
-		a.Next = Previewed(l.Words)
-	case r.Kind == hold.KindUnreachable || r.Kind == hold.KindInterrupted:
-		a.Next = l.Words
-	default:
-		a.Next, a.Alone = l.chooseDiagnosticCommand(a)
+		return Way{Argv: append([]string{"soak", "status"}, folder...)}
+	case chosen.Step == reason.Repeat:
+		return Way{Argv: slices.Concat(l.Words, chosen.Flags)}
+	case r.Kind == hold.KindUsage, chosen.Step == reason.Help, chosen.Step == reason.None:
+	case chosen.Step == reason.Run && (l.Placed || strings.HasPrefix(chosen.Command, "pg ")): // pg commands need no Goal
+		return Way{Argv: strings.Fields(chosen.Command)}
+	case chosen.MayPass && r.Kind.Decided(): // the same operation would only get its stored outcome
+		return Way{Argv: Previewed(l.Words)}
+	case chosen.MayPass:
+		return Way{Argv: l.Words}
+	case l.Placed && a.Command == "status":
+		return Way{Argv: []string{"inspect"}}
+	case l.Placed && !l.wasTyped("--left"):
+		return Way{Argv: []string{"status"}}
 	}
+	a.Alone = true
+	return Way{Argv: []string{"explain", r.Reason}, hidden: true}
 }
 
-// chooseDiagnosticCommand returns the command that explains a failure which a retry would only
-// repeat. That is inspect after holds or a failed status or verify, and status otherwise. If
-// neither can help, as when no Goal is known, it is explain or --help, and alone is then true: the
-// command omits the global flags.
-func (l Lines) chooseDiagnosticCommand(a *Answer) (next []string, alone bool) {
-	command, _, _ := strings.Cut(a.Command, " ")
-	byURL := slices.ContainsFunc(l.Words, func(word string) bool { return strings.HasPrefix(word, "--left") })
-	switch {
-	case !l.Placed || byURL || command == "inspect" || command == "evidence":
-		if _, listed := reason.Lookup(a.Refusal.Reason); listed {
-			return []string{"explain", a.Refusal.Reason}, true
+// replaceFlag returns words with another word in place of a flag and its attached value.
+func replaceFlag(words []string, flag, replacement string) []string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		if name, _, _ := strings.Cut(word, "="); name == flag {
+			words[i] = replacement
 		}
-		return append(strings.Fields(a.Command), "--help"), true
-	case len(a.Refusal.Holds) > 0 || command == "status" || command == "verify":
-		return []string{"inspect"}, false
 	}
-	return []string{"status"}, false
+	return words
 }
 
-// trimAdviceAfterUsageError removes the next steps from a usage error: an operator who forgot a
-// flag of cutover is not helped by the advice to run freeze. If the target is missing, it keeps the
-// steps that complete the typed command, and if the plan is missing, it advises a preview. It
-// changes nothing if the error is that no Goal was named.
+// trimAdviceAfterUsageError keeps only the next steps that complete or correct the typed command: an operator who
+// forgot a flag of cutover is not helped by the advice to run freeze.
 func (l Lines) trimAdviceAfterUsageError(a *Answer) {
 	if a.Refusal.Kind != hold.KindUsage || a.Refusal.Reason == goals.GoalOpen || len(a.Ways) == 0 {
 		return
 	}
-	ways := slices.DeleteFunc(a.Ways, func(w Way) bool { return w.Argv[0] != a.Command })
-	a.Ways, a.Next = nil, nil
-	switch a.Refusal.Reason {
-	case "plan_required":
-		a.Next = Previewed(l.Words)
-	case "target_required":
-		if len(ways) > 0 {
-			a.Follow(ways...)
-		}
-	}
+	isCorrectable := slices.Contains([]string{"target_required", "acceptance_without_hold", "flag_without_effect"}, a.Refusal.Reason)
+	a.Follow(slices.DeleteFunc(a.Ways, func(w Way) bool { return !isCorrectable || w.Argv[0] != a.Command })...)
 }

@@ -50,6 +50,7 @@ type Answer struct {
 	Color  string
 
 	sentenceFirst    bool // Sentence is printed before the tables
+	wasPreview       bool // the command could not have changed anything
 	authorityChanged bool // the command made another store the authority
 }
 
@@ -59,6 +60,7 @@ type Way struct {
 	Argv       []string
 	Need, Ends string
 	hidden     bool // an optional step that only JSON output lists
+	isVerbatim bool // the screen shows Argv as it is
 }
 
 // Fact adds facts for JSON output, given as alternating names and values. It skips nil, "" and an
@@ -108,7 +110,7 @@ func (a *Answer) Exit() int {
 // entry has the word for Answer.Status and the default text that says what a failure changed.
 var exitKinds = map[hold.Kind]struct{ status, unchanged string }{
 	hold.KindDone:        {Done, ""},
-	hold.KindOther:       {"failed", "Run status to see the state of the Goal."},
+	hold.KindOther:       {"failed", ""},
 	hold.KindUsage:       {"usage", "Nothing was changed."},
 	hold.KindRefused:     {"refused", "Nothing was changed."},
 	hold.KindDiffers:     {"differs", "No Goal or store was changed."},

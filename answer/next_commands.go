@@ -1,9 +1,11 @@
 package answer
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -50,10 +52,24 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	if a.Alone {
 		return slices.Concat(l.Program, arguments)
 	}
+	if a.Refusal != nil && a.Refusal.Reason == "timeout" {
+		l.Globals = withLongerTimeout(l.Globals)
+	}
 	return l.Line(arguments)
 }
 
-// nextStepsText formats the next steps for people, each command preceded by what the operator must
+// withLongerTimeout returns the global flags with a --timeout that has room for the command that exceeded it.
+func withLongerTimeout(globals []string) []string {
+	for _, word := range globals {
+		value, is := strings.CutPrefix(word, "--timeout=")
+		if limit, err := time.ParseDuration(value); is && err == nil {
+			return replaceFlag(globals, "--timeout", fmt.Sprintf("--timeout=%.0fm", max(10, 10*limit.Minutes())))
+		}
+	}
+	return globals
+}
+
+// nextStepsText formats the next steps after a success, each command preceded by what the operator must
 // do first. That text is wrapped only if to is a terminal.
 func (l Lines) nextStepsText(a *Answer, to io.Writer) []string {
 	if len(a.Ways) == 0 {

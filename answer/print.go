@@ -2,22 +2,16 @@ package answer
 
 import (
 	"bytes"
-	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
@@ -88,7 +82,7 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 	} else if summarize && a.sentenceFirst {
 		fmt.Fprintln(out, screen.Prose(p.Stdout, a.Sentence))
 	}
-	if err := screen.Tables(out, a.Tables, p.Stdout, screen.WantColor(a.Color, terminal)); err != nil || !summarize {
+	if err := screen.Tables(out, a.tablesToPrint(), p.Stdout, screen.WantColor(a.Color, terminal)); err != nil || !summarize {
 		return err
 	}
 	if a.Sentence != "" && !a.sentenceFirst && a.Headline == "" {
@@ -129,72 +123,6 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	}
 }
 
-// printFailure prints to Stderr what failed and why, whether agents can work, and what to do next.
-// Unlike JSON output, it may include paths, because it goes to the operator's own terminal.
-func (p Printer) printFailure(a *Answer) error {
-	r := a.Refusal
-	if r == nil || a.Night != nil || a.isStatusOfSeveralGoals() {
-		return nil
-	}
-	if r.Kind == hold.KindInterrupted {
-		parts := []string{view.Sentence(r.Sentence), a.Effect, a.sayWhetherAgentsCanWork()}
-		if a.Facts["effect"] != nil { // the refusal's sentence already includes the effect
-			parts[1] = ""
-		}
-		_, err := io.WriteString(p.Stderr, screen.Wrap(strings.Join(strings.Fields(strings.Join(parts, " ")), " "), screen.Width)+"\n"+p.describeHowToContinue(a))
-		return err
-	}
-	problem := screen.Problem{Action: wording.Failure(a.Command, a.Goal), Cause: r.Sentence, Code: r.Reason,
-		State: a.describeStateAndRemedy(), Wrap: screen.Terminal(p.Stderr)}
-	switch {
-	case r.Reason == "goals_blocked", r.Reason == "timeout" && r.Kind == hold.KindUnproved:
-		problem.Action = "Incomplete"
-	case a.Command == cutover.CommandCompare && r.Kind == hold.KindDiffers:
-		problem.Action = strings.TrimSpace("Compared " + a.Goal)
-	case a.authorityChanged, r.Reason == "loopx_check_failed" && wording.Moves(a.Command):
-		problem.Action = "Moved " + a.Goal + ", but a check failed"
-	}
-	causes := causeMessages(r.Err)
-	if cause := diagnosis.Of(r.Err); cause.Condition != "" && !slices.Contains(causes, cause.What) {
-		causes = append([]string{cause.What}, causes...)
-	}
-	problem.Details = slices.DeleteFunc(causes, func(text string) bool { return strings.Contains(r.Sentence, text) })
-	if where := formatErrorLocation(a); where != "" {
-		problem.Details = append(problem.Details, "at "+screen.Clean(where))
-	}
-	if len(a.Tables) == 0 {
-		for _, row := range view.Holds(r.Holds, false).Rows {
-			problem.Details = append(problem.Details, screen.Clean(strings.Join(row.Cells, " ")))
-		}
-	}
-	if len(a.Next) > 0 {
-		problem.Next = p.Lines.nextStepsText(a, p.Stderr)
-	}
-	text := problem.Text(screen.WantColor(a.Color, problem.Wrap))
-	if len(a.Tables) > 0 {
-		text = "\n" + text
-	}
-	_, err := io.WriteString(p.Stderr, text)
-	return err
-}
-
-// causeMessages returns the messages of the error that caused a refusal. A store's error is split
-// into its parts, because its full text is meant for logs and repeats the code and location that
-// printFailure prints anyway.
-func causeMessages(err error) []string {
-	if err == nil {
-		return nil
-	}
-	store, is := errors.AsType[*authority.Error](err)
-	if !is || store.Error() != err.Error() {
-		return []string{err.Error()}
-	}
-	if cause := diagnosis.Of(err); cause.What != "" { // the cause and its remedy are printed separately
-		return []string{strings.ReplaceAll(store.Err.Error(), ": "+cause.Error(), "")}
-	}
-	return append([]string{store.Detail}, causeMessages(store.Err)...)
-}
-
 // sayWhetherAgentsCanWork says whether agents can work. It returns "" if the command did not
 // examine that.
 func (a *Answer) sayWhetherAgentsCanWork() string {
@@ -203,39 +131,4 @@ func (a *Answer) sayWhetherAgentsCanWork() string {
 		return ""
 	}
 	return screen.Clean(view.Sentence(h.Summary))
-}
-
-// describeStateAndRemedy says what a failed command changed and whether agents can work, and adds the
-// error catalogue's advice.
-func (a *Answer) describeStateAndRemedy() string {
-	parts := []string{cmp.Or(a.Effect, exitKinds[a.Refusal.Kind].unchanged)}
-	if a.Refusal.Kind == hold.KindUsage { // a usage error already says what to correct
-		return parts[0]
-	}
-	parts = append(parts, a.sayWhetherAgentsCanWork())
-	if cause := diagnosis.Of(a.Refusal.Err); cause.Condition != "" && cause.Remedy != "" {
-		parts = append(parts, view.Sentence(cause.Remedy))
-	} else if entry, listed := reason.Lookup(a.Refusal.Reason); listed && len(a.Refusal.Holds) == 0 { // each hold's row has its own advice
-		parts = append(parts, entry.Remedy)
-	}
-	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
-}
-
-// describeHowToContinue tells the operator how to continue an interrupted command.
-func (p Printer) describeHowToContinue(a *Answer) string {
-	if len(a.Next) == 0 {
-		return ""
-	}
-	return "to continue:\n  " + strings.Join(p.Lines.nextStepsText(a, p.Stderr), "\n  ") + "\n"
-}
-
-func formatErrorLocation(a *Answer) string {
-	var parts []string
-	where, _ := a.Facts["where"].(map[string]any)
-	for _, key := range []string{"store", "cursor", "operation_id", "field", "holder_pid"} {
-		if value, there := where[key]; there {
-			parts = append(parts, fmt.Sprintf("%s %v", strings.ReplaceAll(key, "_", " "), value))
-		}
-	}
-	return strings.Join(parts, ", ")
 }

@@ -11,19 +11,24 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // Result builds the answer for the preview or the outcome of a command that changes a Goal. With
 // details it lists each hold, step and check.
 func (l Lines) Result(r cutover.Request, result cutover.Result, details bool) *Answer {
-	a := &Answer{Command: r.Command, Status: result.Status}
+	a := &Answer{Command: r.Command, Status: result.Status, wasPreview: !r.Execute}
 	l.Lead(a, result.Next, result.Idle)
 	a.Fact("operation_id", r.OperationID, "migration_id", result.MigrationID, "phase", string(result.Phase))
 	if result.Report != nil {
 		a.Fact("report", *result.Report)
-		a.Show(comparisonTables(*result.Report, details)...)
+		// A comparison that passed says nothing about a move that failed afterwards.
+		if details || !wording.Moves(r.Command) || result.Report.Verdict != parity.Qualified {
+			a.Show(comparisonTables(*result.Report, details)...)
+		}
 	}
 	if result.LoopX != nil {
 		a.Fact("loopx", result.LoopX)

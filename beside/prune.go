@@ -99,7 +99,7 @@ func (p *pruning) resumeAfterKill(ctx context.Context, op cutover.Operation) (*c
 		return nil, nil
 	}
 	if step.Fingerprint != op.Fingerprint {
-		return nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "operation %s was a %s with other content", op.OperationID, step.Command)
+		return nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "the operation id %s was already used for a different %s", op.OperationID, step.Command)
 	}
 	p.req.Free = strings.Fields(step.Facts["removed"])
 	if err := p.selectLeftovers(ctx); err != nil {

@@ -3,6 +3,8 @@ package cutover
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -30,4 +32,50 @@ func allowedInPhase(command string, phase manifest.Phase) bool {
 func startsMigration(command string, phase manifest.Phase) bool {
 	begins := command == CommandFreeze || command == CommandImport || command == CommandCutover
 	return begins && (phase.Closed() || phase == manifest.PhasePromoted)
+}
+
+// wrongPhaseError says why a command does not apply to migration m, which may be nil.
+func wrongPhaseError(command string, m *manifest.Manifest) error {
+	refusal := hold.Refuse(hold.KindRefused, "wrong_phase", "%s", describePhase(command, m))
+	isPromoted := m != nil && m.Phase == manifest.PhasePromoted
+	switch {
+	case isPromoted && command == CommandAbort && !m.Final():
+		refusal.Remedy = "`rollback` would undo that migration, and return the Goal to " + m.Source.Kind.Called()
+	case m == nil && command == CommandRollback:
+		refusal.Remedy = "there is nothing to undo; only `cutover` can move it to another store"
+	case (m == nil || m.Phase.Closed()) && (command == CommandCompare || command == CommandPromote):
+		refusal.Remedy = "to migrate stage by stage, begin with `freeze --to STORE`"
+	}
+	return refusal
+}
+
+func describePhase(command string, m *manifest.Manifest) string {
+	if m == nil {
+		return "no migration to its present store is recorded"
+	}
+	move := "its move to " + m.Target.Kind.Called()
+	switch {
+	case m.Phase == manifest.PhasePromoted && m.Promotion != nil:
+		return "no move is open; " + move + " was completed on " + formatMigrationDate(m)
+	case m.Phase == manifest.PhaseRolledBack:
+		return move + " was already rolled back"
+	case m.Phase == manifest.PhaseAborted:
+		return move + " was already aborted"
+	case m.Rollback != nil:
+		return "a rollback has begun"
+	case command == CommandRollback:
+		return "it has not moved, because " + move + " is unfinished"
+	case command == CommandFreeze || command == CommandCutover:
+		return "it is already frozen for " + move + ", which continues stage by stage"
+	case m.Phase == manifest.PhasePlanned:
+		return move + " is unfinished, and it is not frozen"
+	case m.Phase == manifest.PhaseFrozen:
+		return "its history has not been imported into " + m.Target.Kind.Called() + " yet"
+	}
+	return "no comparison of the copy with its source is recorded yet"
+}
+
+// formatMigrationDate says when a promoted migration moved the Goal, in local time.
+func formatMigrationDate(m *manifest.Manifest) string {
+	return m.Promotion.PublishedAt.Local().Format(screen.TimeLayout)
 }

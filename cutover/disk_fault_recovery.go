@@ -50,7 +50,7 @@ func (r *run) abortWithoutSavingManifest(ctx context.Context, plan Plan, saveErr
 		return errors.Join(saveErr, err)
 	}
 	return &hold.Refusal{Kind: hold.KindUnproved, Reason: cause.Reason, Err: saveErr,
-		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + "); repeat it once that is corrected"}
+		Sentence: "the Goal is back in " + kind.Called() + ", but the abort could not be recorded (" + cause.Sentence + ")"}
 }
 
 // checkNotUnfrozenByAbort refuses to resume an import, compare or promote after abortWithoutSavingManifest
@@ -68,5 +68,5 @@ func (r *run) checkNotUnfrozenByAbort(ctx context.Context) error {
 	if err != nil || now.Authority().Blocked {
 		return err
 	}
-	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on; abort closes the migration", r.request.Command)
+	return hold.Refuse(hold.KindUnproved, "fence_lost", "the Goal is no longer frozen, so the %s cannot go on", r.request.Command)
 }

@@ -21,15 +21,17 @@ func (r *run) explainFullDisk(err error) error {
 		size = max(size, r.oldVerified.Bytes)
 	}
 	sentence := "the disk is full"
+	remedy := ""
 	space, unknown := diskspace.Check(side.Nearest(r.f.Folder.Dir()), diskspace.ForMigration(size))
 	switch {
 	case unknown != nil:
 	case space.Short():
 		sentence += ": " + space.String()
 	default:
-		sentence = "a disk was full, or a quota or the inodes ran out; the runtime root's disk now shows " + space.String()
+		sentence = "a disk was full, or a quota or the inodes ran out"
+		remedy = "check the quota, the inodes and the disk for temporary files, since the runtime root's disk has room now"
 	}
-	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence, Err: diskError{err}}
+	return &hold.Refusal{Kind: hold.KindUnreachable, Reason: "no_space", Sentence: sentence, Remedy: remedy, Err: diskError{err}}
 }
 
 // diskError wraps an error from a full disk and hides its text, which may wrongly advise checking

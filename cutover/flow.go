@@ -140,8 +140,8 @@ func (f *Flow) Recordless(m *manifest.Manifest) error {
 	if v.State != fence.SelectorFrozen || m != nil && m.MigrationID == v.Frozen.MigrationID {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "record_missing", "the manifest of migration %s, which froze the Goal, is missing; "+
-		"put it back into %s: agents cannot write until then", v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
+	return hold.Refuse(hold.KindUnproved, "record_missing", "the Goal is frozen by migration %s, whose manifest is missing from %s",
+		v.Frozen.MigrationID, f.Place.Rel(f.Folder.Dir()))
 }
 
 // authorityTraits returns the traits of the store that is the authority.

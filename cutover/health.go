@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -255,6 +256,9 @@ func (x examination) suggestNextStep(remedy string, nextCommand Request) {
 	step, row := x.Position.Remedy(remedy, nextCommand), x.Position.Row()
 	if row.Idle || row.ID == "not_migrated" || !x.Position.Live() {
 		x.Next = nil
+	}
+	if len(x.Next) > 2 { // freeze is only a slower form of cutover, whereas abort has no substitute
+		x.Next = slices.DeleteFunc(x.Next, func(w Way) bool { return w.Do.Command == CommandFreeze })
 	}
 	x.Next, x.Idle = append(x.Next[:min(2, len(x.Next))], step), false
 }

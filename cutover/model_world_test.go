@@ -352,7 +352,7 @@ func (p pair) sight(w world) position.Sight {
 	if w.b.harm == doubled && w.book.phase == "" {
 		holds = append(
 			holds,
-			manifest.Hold{Code: "target_in_the_way", Record: "B", Detail: "move away the file at B"},
+			manifest.Hold{Code: "target_in_the_way", Record: "B", Remedy: "move away the file at B"},
 		)
 	}
 	return position.Sight{

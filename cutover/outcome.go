@@ -77,7 +77,7 @@ func (op Operation) replayOutcome(ctx context.Context) (Result, bool, error) {
 	}
 	if stored.Fingerprint != op.Fingerprint || stored.Command != op.Kind {
 		return Result{}, true, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
-			"operation %s was a %s with other content", op.OperationID, stored.Command)
+			"the operation id %s was already used for a different %s", op.OperationID, stored.Command)
 	}
 	m, err := op.loadManifestOfOutcome(stored)
 	if err == nil && stored.Exit == 0 {

@@ -101,12 +101,19 @@ func Held(p Plan) error {
 	if len(left) == 0 {
 		return nil
 	}
-	sentence, named := "the plan needs an answer to %s", left
+	named := left
 	blocking := slices.DeleteFunc(slices.Clone(left), func(h hold.Hold) bool { return h.Acceptable || reason.Of(h.Code).Question })
 	if len(blocking) > 0 {
-		sentence, named = "the plan is blocked by %s", blocking
+		named = blocking
 	}
-	r := hold.Refuse(hold.KindRefused, named[0].Code, sentence, screen.Count(len(named), "hold"))
+	groups := hold.ByKind(left)
+	sentence := groups[0].Means()
+	if len(groups) > 1 && len(blocking) > 0 {
+		sentence = "the plan is blocked by " + screen.Count(len(hold.ByKind(blocking)), "hold")
+	} else if len(groups) > 1 {
+		sentence = "the plan needs an answer to " + screen.Count(len(groups), "hold")
+	}
+	r := hold.Refuse(hold.KindRefused, named[0].Code, "%s", sentence)
 	r.Holds = left
 	return r
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -36,7 +38,7 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 		}
 		p, err = pl.planImportFromLiveSource(ctx)
 	} else {
-		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m))
+		p, err = pl.newPlan(), errors.Join(side.CannotFollow(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())
 	}
 	p.Effects = append(pl.describeEffects(p.Source.Kind, p.Target.Kind), p.Effects...)
 	if pl.r.Follow {
@@ -59,7 +61,7 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 	p.Holds = pl.addFolderAndLockHolds(p.Holds, m)
 	source, target := g.Store(m, side.Source), g.Store(m, side.Target)
 	if at := g.Stands(ctx, m, side.Target); at.Err == nil && (len(at.At) == 0 || at.At[0] == side.Quarantine) {
-		return p, hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone, or an abort has quarantined it")
+		return p, hold.Refuse(hold.KindUnproved, "candidate_missing", "the copy that was compared is gone")
 	}
 	taken, err := target.Taken(ctx)
 	if err != nil {
@@ -138,7 +140,7 @@ func (pl planner) planCutover(ctx context.Context) (Plan, error) {
 func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	p, m := pl.newPlan(), pl.seen.Snapshot.Manifest
 	if intentAcceptsHold(m, hold.TargetRewound) {
-		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted; resume finishes that")
+		return p, hold.Refuse(hold.KindRefused, "already_given_up", "the migration is already being aborted")
 	}
 	ends, err := pl.f.lastCursorLostByAbort(ctx, m)
 	if err != nil {
@@ -158,9 +160,9 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 		// A rollback to Markdown files counts as published once it has restored the selector, even if it has
 		// not yet lifted the writer fence.
 		lifting := source.Files && m.Phase == manifest.PhaseExported && isOriginalSelector(pl.seen.Observation.Selector, m) && v.Reason == "authority_missing"
-		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the source is already the authority again")
+		return p, refuseIfPublished(!v.Blocked && v.Kind == m.Source.Kind || lifting, "already_restored", "the rollback has already returned it to "+m.Source.Kind.Called())
 	}
-	restore, back := "leave the selector as it is", "put the journal back if a promotion had moved it"
+	restore, back := "leave the selector as it is", "put "+m.Source.Kind.Called()+" back if a promotion had moved it"
 	if m.Fence != nil {
 		restore = describeSelectorRestore(m.Selector)
 	}
@@ -170,7 +172,7 @@ func (pl planner) planAbort(ctx context.Context) (Plan, error) {
 	p.Effects = []string{back, "move the unfinished copy to quarantine", restore, "keep the source as the authority"}
 	// The selector can name the target even if the target is missing.
 	named := m.Fence != nil && selectorNamesTarget(pl.seen.Observation.Selector, m) || !v.Blocked && v.Identity == m.Target.Identity
-	return p, refuseIfPublished(named, "already_published", "the target is already the authority")
+	return p, refuseIfPublished(named, "already_published", "it has already moved to "+m.Target.Kind.Called()+", and only a rollback can undo that once the move is finished")
 }
 
 // refuseIfPublished refuses an abort once the new store is published, because LoopX may be writing
@@ -193,6 +195,9 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 	p, m, g := pl.newPlan(), pl.seen.Snapshot.Manifest, pl.f.Goal()
 	if !selectorNamesTarget(pl.seen.Observation.Selector, m) {
 		return p, pl.targetNotAuthorityError()
+	}
+	if m.Promotion != nil {
+		p.Notes = append(p.Notes, Note{Label: "Undoes", Text: "the migration of " + formatMigrationDate(m)})
 	}
 	installed, err := pl.f.findLoopX(ctx)
 	if err != nil {
@@ -242,8 +247,11 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 }
 
 func (pl planner) targetNotAuthorityError() error {
+	if unusable := pl.seen.Observation.SelectedErr; damage.Is(unusable) {
+		return hold.Refuse(hold.KindUnproved, "target_not_authority", "%s", diagnosis.Describe(unusable))
+	}
 	return preferReadError(pl.seen.Observation, hold.Refuse(hold.KindUnproved, "target_not_authority",
-		"the target of this migration is not the authority: %s", cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
+		"LoopX does not use the store that the Goal was migrated to: %s", cmp.Or(pl.seen.Verdict.Detail, pl.seen.Verdict.Row)))
 }
 
 // rollbackHolds collects the holds against a rollback, such as open work, writes to the retired
@@ -259,8 +267,7 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 		return nil, err
 	}
 	for _, t := range trips {
-		holds = append(holds, hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true,
-			Detail: describeTrip(t) + "; if you accept this, that store is quarantined and the source is rebuilt from the target"})
+		holds = append(holds, retiredStoreHold(t, m))
 	}
 	long, err := g.TooLong(ctx, g.Live(m.Target, side.AccessUntouched), onto, found.Longest)
 	if err != nil {
@@ -279,11 +286,21 @@ func (pl planner) rollbackHolds(ctx context.Context, m *manifest.Manifest, found
 	return holds, err
 }
 
+// retiredStoreHold returns the hold for a retired source that was written to, changed or removed.
+func retiredStoreHold(t side.Trip, m *manifest.Manifest) hold.Hold {
+	h := hold.Hold{Code: hold.RetiredWritten, Record: t.Where, Cursor: t.Cursor, Acceptable: true}
+	h.Detail = describeTrip(t) + "; if you accept this, the rollback rebuilds it from " + m.Target.Kind.Called() + ", and deletes nothing"
+	if t.OperationID == "" { // no writer is known
+		h.Remedy = "accept it, unless that store had work of its own"
+	}
+	return h
+}
+
 // checkSameTarget refuses a --to that differs from the target of the migration that is already
 // open.
 func (pl planner) checkSameTarget() error {
 	m := pl.seen.Snapshot.Manifest
-	if m == nil || m.Phase != manifest.PhasePlanned || pl.r.To.Kind == "" {
+	if m == nil || startsMigration(pl.r.Command, m.Phase) || pl.r.To.Kind == "" {
 		return nil
 	}
 	host, err := pl.f.Folder.LoadHost()
@@ -294,7 +311,7 @@ func (pl planner) checkSameTarget() error {
 		return nil
 	}
 	return hold.Refuse(hold.KindRefused, "target_differs",
-		"--to differs from the target of migration %s; abort it first, or omit --to", m.MigrationID)
+		"an earlier move to %s is unfinished, and --to names another target", m.Target.Kind.Called())
 }
 
 // isFrozenByMigration reports whether the selector is frozen by migration m.

@@ -70,14 +70,14 @@ func (pl planner) planFromLiveSource(ctx context.Context) (Plan, error) {
 func checkSupportedMove(seen Seen, p Plan) error {
 	switch {
 	case seen.Verdict.Blocked:
-		return preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "no store is the authority now: %s", seen.Verdict.Detail))
+		return preferReadError(seen.Observation, hold.Refuse(hold.KindUnproved, seen.Verdict.Reason, "LoopX has no store to use: %s", seen.Verdict.Detail))
 	case !canonical.ValidID(p.GoalID):
 		return hold.Refuse(hold.KindUsage, "goal_id_not_one_segment",
 			"the Goal id %q begins or ends with white space, which no store accepts; correct it in the registry", p.GoalID)
 	case p.Target.Kind == "":
-		return hold.Refuse(hold.KindUsage, "target_required", "%s needs --to (for example --to sqlite:)", p.Command)
+		return hold.Refuse(hold.KindUsage, "target_required", "%s needs --to with the new store: sqlite, file or postgres", p.Command)
 	case seen.Verdict.Kind == p.Target.Kind:
-		return hold.Refuse(hold.KindRefused, "already_authority", "the %s store is already the authority", p.Target.Kind)
+		return hold.Refuse(hold.KindRefused, "already_authority", "it is already in %s", p.Target.Kind.Called())
 	case p.Target.Elsewhere && p.Command != CommandImport:
 		return notPromotableError()
 	}
@@ -86,7 +86,7 @@ func checkSupportedMove(seen Seen, p Plan) error {
 
 func notPromotableError() error {
 	return hold.Refuse(hold.KindRefused, "target_not_promotable",
-		"a selector cannot name a path: only a store at its default location can be promoted; use --to sqlite:")
+		"LoopX can use a store only at its default location, so --to cannot have a path")
 }
 
 // resolveTargetIdentity sets the target's identity if its location dictates one, as a server and a
@@ -102,7 +102,7 @@ func (pl planner) resolveTargetIdentity(ctx context.Context, to Target, p *Plan)
 	}
 	if m := pl.seen.Snapshot.Manifest; m != nil && m.MigrationID == p.MigrationID && m.Target.Identity != found {
 		return hold.Refuse(hold.KindConflict, "target_identity_changed",
-			"the store identity at the target's location has changed since this migration began; abort it first")
+			"the store identity at the target's location has changed since this migration began")
 	}
 	p.Target.Identity = found
 	return nil
@@ -195,9 +195,9 @@ func (pl planner) rehearsalHolds(ctx context.Context, p Plan, source side.Ref) (
 func adviseRehearsal(p Plan) string {
 	rehearse := "`rehearse --arms " + string(p.Target.Kind) + " --out FILE`"
 	if p.Command == CommandPromote {
-		return "add `--rehearsal FILE` with a result from before the freeze; without one, run `abort` and " + rehearse + ", and freeze again"
+		return "give `--rehearsal FILE` a result from before the freeze; without one, run `abort` and " + rehearse + ", and freeze again"
 	}
-	return "run " + rehearse + ", and add `--rehearsal FILE`"
+	return "run " + rehearse + " with a new FILE, and give that as `--rehearsal FILE`"
 }
 
 // planFromMarkdownFiles plans a command whose source is the live Markdown files. The files have no commits,
@@ -207,7 +207,7 @@ func adviseRehearsal(p Plan) string {
 func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, error) {
 	if pl.r.Command == CommandImport {
 		return p, hold.Refuse(hold.KindRefused, "source_not_frozen",
-			"Markdown files have no history to follow while they are live: freeze them first")
+			"Markdown files can be imported only while the Goal is frozen")
 	}
 	live, err := pl.f.Goal().AdmitFiles()
 	if err != nil {
@@ -251,7 +251,7 @@ func (pl planner) planFromMarkdownFiles(ctx context.Context, p Plan) (Plan, erro
 		return p, err
 	}
 	attested := hold.Hold{Code: hold.WritersRunning, Record: "operator",
-		Detail: "LoopX 0.5, editors and scripts ignore fences"}
+		Detail: "you have not confirmed that old LoopX releases, editors and scripts are stopped; the move cannot lock them out"}
 	if pl.r.WritersStopped {
 		attested.Accepted, attested.Detail = true, "attested with --writers-stopped"
 		p.Accepted = append(p.Accepted, manifest.Accepted{Hold: attested.Code, Record: attested.Record, Owner: pl.f.Principal, Reason: attested.Detail})
@@ -284,7 +284,7 @@ func (pl planner) markdownHolds(goal *legacy.Goal) ([]hold.Hold, error) {
 	for _, m := range earlier {
 		if m != nil && slices.ContainsFunc(m.Accepted, func(a manifest.Accepted) bool { return a.Hold == hold.OldRelease }) {
 			holds = append(holds, hold.Hold{Code: hold.OldRelease, Record: id, Acceptable: true,
-				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write behind a fence: stop or upgrade every such installation"})
+				Detail: "LoopX 1.1.0 or earlier held the lock before an earlier migration, and releases before 1.0.4 can write to a frozen Goal"})
 		}
 	}
 	return hold.OncePerRecord(holds), nil

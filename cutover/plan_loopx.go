@@ -220,7 +220,7 @@ func (pl planner) addLoopXProblemHold(p *Plan, release loopx.Release, problem *l
 	p.Holds = append(p.Holds, hold.Hold{Code: problem.Code, Record: loopXHoldSubject(problem.Code, release, p.GoalID), Detail: problem.Detail, Acceptable: true})
 	if release.IgnoresSelector() && !slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.WritersRunning }) {
 		h := hold.Hold{Code: hold.WritersRunning, Record: "operator",
-			Detail: "LoopX " + string(release) + " can write to a frozen Goal: stop every agent that uses it, then confirm it with --writers-stopped"}
+			Detail: "LoopX " + string(release) + " can write to a frozen Goal", Remedy: "stop every agent that uses it, then add `--writers-stopped`"}
 		if pl.r.WritersStopped {
 			h.Accepted, h.Detail = true, "attested with --writers-stopped"
 			p.Accepted = append(p.Accepted, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: pl.f.Principal, Reason: h.Detail})

@@ -81,7 +81,10 @@ func (pl planner) locateMarkdownHolds(holds []hold.Hold, goal *legacy.Goal) {
 	}
 	for i, h := range holds {
 		if place := places[[2]string{h.Code, h.Record}]; place != "" && h.Code != hold.LeaseActive {
-			holds[i].Local = strings.TrimSpace(h.Local + " [" + place + "]")
+			holds[i].Local = strings.TrimSpace(place + " " + h.Local)
+		}
+		if project := pl.f.Registration.Project; h.Code == legacy.CodeStateMissing && project != "" && !pathname.Exists(project) {
+			holds[i].Remedy = "correct `repo` in the registry if the project was moved or renamed; if it was deleted, `loopx retire-global-goal` removes the Goal"
 		}
 	}
 }

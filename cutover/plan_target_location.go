@@ -31,26 +31,31 @@ func (pl planner) targetLocationHolds(ctx context.Context, p Plan, m *manifest.M
 		if taken == "" {
 			found = hold.Hold{Code: hold.LedElsewhere, Record: m.Target.Tenant}
 		}
-		found.Detail = describeOtherOwner(server)
+		found.Detail, found.Remedy = describeOtherOwner(server)
 		found.Local = "owner: " + server.LeadName
 	case taken == "":
 		return nil, nil
 	case lostserver.HasIdentity(pl.f.Folder, server.Identity, m.Target.Tenant):
-		found.Detail = "this server was given up, and still has its copy of the Goal; run status to compare the two, and adopt to close that copy"
+		found.Detail = "this server was given up, and still has its copy of the Goal"
+		found.Remedy = "run status to compare the two, and adopt to close that copy"
 	default:
 		found.Detail = "there is already a store at the target's location; nothing is ever overwritten"
+		found.Remedy = "find out whose it is, and move it away"
+		if m.Target.Tenant != "" {
+			found.Remedy = "find out whose it is with `pg goals`; if it is another Goal, choose another --tenant"
+		}
 	}
 	return []hold.Hold{found}, nil
 }
 
 // describeOtherOwner says when ownership may be taken. Only the operator can know whether that is so, and the command
 // is therefore never printed as a next step.
-func describeOtherOwner(server authority.Glance) string {
+func describeOtherOwner(server authority.Glance) (cause, remedy string) {
 	if server.Open {
-		return "another runtime root owns the Goal in this server, and has it open. If that is an unrelated Goal, choose another --tenant. " +
+		return "another runtime root owns the Goal in this server, and has it open", "if that is an unrelated Goal, choose another --tenant. " +
 			"If that root gave the server up, run adopt there first. " +
 			"Use adopt --take-the-lead only if that root is gone for good (docs/recovery.md)"
 	}
-	return "another runtime root owns the Goal in this server. Only if that root has handed the Goal over or is gone for good, " +
+	return "another runtime root owns the Goal in this server", "only if that root has handed the Goal over or is gone for good, " +
 		"run adopt --take-the-lead with --tenant, and with the role that owns the tables in --postgres"
 }

@@ -49,7 +49,7 @@ func (pl planner) forecastTurn(ctx context.Context, c check.Checker, p *Plan, la
 		}
 		quote := strconv.Quote(fault.Message)
 		if forecast.LostByMove {
-			p.Holds = append(p.Holds, hold.Hold{Code: "loopx_no_turn", Record: cmp.Or(fault.TodoID, p.GoalID), Acceptable: true, Local: "[" + path + "]",
+			p.Holds = append(p.Holds, hold.Hold{Code: "loopx_no_turn", Record: cmp.Or(fault.TodoID, p.GoalID), Acceptable: true, Local: path,
 				Detail: "after the move, " + c.Name() + " would give agents no turn: " + quote})
 		} else {
 			if strings.Contains(fault.Message, "registered") {

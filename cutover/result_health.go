@@ -49,6 +49,7 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 		}
 		return result, nil
 	}
+	h.Summary = summarizeAfterFailure(s, h, hold.AsRefusal(err))
 	if _, done := errors.AsType[stoppedCheckError](err); done {
 		result.Next = []Way{s.Position.Remedy("", Request{Command: "status", CheckLoopX: true})}
 		return result, err
@@ -71,6 +72,21 @@ func (f *Flow) Conclude(ctx context.Context, r Request, result Result, err error
 			Sentence: "stopped: " + cmp.Or(result.Effect, "nothing was changed")}
 	}
 	return result, err
+}
+
+// summarizeAfterFailure words the Goal's health so that it neither repeats the failure's cause nor reads as a second one.
+func summarizeAfterFailure(s Status, h Health, failure *hold.Refusal) string {
+	switch {
+	case s.Nothing:
+		return "the Goal's state is unknown"
+	case h.Answer == unknown && h.Live && h.LoopX != nil && h.LoopX.Version == "" && h.Cause == h.LoopX.Doubt:
+		return "the Goal is in " + s.Position.Leading().Kind.Called() + " and is not frozen (not checked with LoopX: " + h.Cause + ")"
+	case h.Reason == "fence_lost" && h.Agents == position.AgentsWork:
+		return "agents can write to " + h.goal + ", but its migration is not closed"
+	case h.Answer == no && h.Reason == failure.Reason && len(failure.Holds) > 0:
+		return "agents cannot work on " + h.goal
+	}
+	return h.Summary
 }
 
 // mayShowGivenUpWork reports whether a command has accepted a loss of commits, and the state file shows work that the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -62,6 +63,9 @@ func (f *Flow) planResume(ctx context.Context, r Request) (Plan, error) {
 		return Plan{}, err
 	}
 	repair := current.Mends()
+	if repair == position.MendNothing && m != nil && !m.Phase.Closed() && m.Phase != manifest.PhasePromoted {
+		return Plan{}, hold.Refuse(hold.KindRefused, "nothing_to_resume", "its move to %s is unfinished, but needs its next command and not resume", m.Target.Kind.Called())
+	}
 	if repair == position.MendNothing {
 		return Plan{}, nothingToResumeError()
 	}

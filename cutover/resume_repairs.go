@@ -62,7 +62,7 @@ func (r *run) repairInconsistency(ctx context.Context) error {
 }
 
 func nothingToResumeError() error {
-	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "the Goal has no unfinished command")
+	return hold.Refuse(hold.KindRefused, "nothing_to_resume", "no command is waiting to be resumed")
 }
 
 // closeOutdatedManifest closes a manifest that was restored from a backup taken before a rollback

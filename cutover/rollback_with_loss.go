@@ -18,8 +18,12 @@ import (
 // target had are lost.
 func (pl planner) planRollbackWithLostCommits(p Plan, lastCursor authority.Cursor) Plan {
 	m := pl.seen.Snapshot.Manifest
+	found := "has only " + screen.Count(lastCursor, "commit") + " of the " + m.Target.Cursor.String() + " that were migrated"
+	if lastCursor == 0 {
+		found = "is missing or empty"
+	}
 	p.Holds = []hold.Hold{{Code: hold.TargetRewound, Record: lastCursor.String(), Acceptable: true,
-		Detail: m.Target.Kind.Called() + " has " + screen.Count(lastCursor, "commit") + " of the Goal, and was promoted at cursor " + m.Target.Cursor.String() + ": " +
+		Detail: "the Goal's store in " + m.Target.Kind.Called() + " " + found + ". If you roll back without it: " +
 			reconcile.DescribeLoss(reconcile.LastKnownCursor(pl.f.Goal(), m, m.Target), m.Source.Cursor)}}
 	p.Effects = []string{"freeze the selector", "bring the source back as it was retired, at cursor " + m.Source.Cursor.String(),
 		"set aside what is left of the target (it is kept)", describeSelectorRestore(m.Selector),

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -14,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/ownership"
 	"github.com/loopx-project/loopx-migrate/internal/trial"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
@@ -208,7 +210,7 @@ func (op Operation) executeSteps(ctx context.Context, c stepCommand, r Request) 
 	if step := run.m.StepOf(op.Principal, r.OperationID); step != nil { // an earlier run completed, but did not store the outcome
 		if step.Command != r.Command || step.Fingerprint != op.Fingerprint {
 			return Result{}, hold.Refuse(hold.KindConflict, "operation_identity_mismatch",
-				"operation %s was a %s with other content", r.OperationID, step.Command)
+				"the operation id %s was already used for a different %s", r.OperationID, step.Command)
 		}
 		if err := op.checkStoreNotReplaced(ctx, run.m, step.Facts); err != nil {
 			return Result{}, err
@@ -243,16 +245,9 @@ func (op Operation) storeOrExplainFailure(ctx context.Context, err error, run *r
 	if refusal.Kind == hold.KindInterrupted {
 		return refusal
 	}
-	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Err: err}
-	switch {
-	case refusal.Kind == hold.KindUnproved:
-	case run.oldStoreWritable:
-		left.Sentence = run.request.Command + " did not finish (" + refusal.Sentence + "); the Goal is back in " +
-			run.direction().fromKind.Called() + ", and only the clean-up is left"
-	case refusal.Reason == "candidate_diverged": // the outcome is known, and the sentence says what to do
-		left.Err = refusal.Err
-	default:
-		left.Sentence = run.request.Command + " did not finish (" + refusal.Sentence + "); its outcome is unknown"
+	left := &hold.Refusal{Kind: hold.KindUnproved, Reason: refusal.Reason, Sentence: refusal.Sentence, Holds: refusal.Holds, Remedy: refusal.Remedy, Err: err}
+	if run.oldStoreWritable && refusal.Kind != hold.KindUnproved {
+		left.Sentence = refusal.Sentence + "; the Goal is back in " + run.direction().fromKind.Called() + ", and only the clean-up is left"
 	}
 	return left
 }
@@ -364,8 +359,14 @@ func SamePlan(p Plan, r Request) error {
 	if err != nil || digest == r.PlanDigest {
 		return err
 	}
-	return hold.Refuse(hold.KindConflict, "plan_changed",
-		"the plan is now %s, not the one that was previewed", digest)
+	return hold.Refuse(hold.KindConflict, "plan_changed", "%s", describeOtherDigest(r.PlanDigest))
+}
+
+func describeOtherDigest(given string) string {
+	if wellFormed, _ := regexp.MatchString(`^sha256:[0-9a-f]{64}$`, given); !wellFormed {
+		return "--plan-digest is incomplete or mistyped: a digest is sha256: and 64 hexadecimal digits"
+	}
+	return "the plan is not the one that was previewed: the Goal or the flags have changed"
 }
 
 // checkAuthorityUnchanged refuses to go on if the authority changed while the plan was made.
@@ -392,8 +393,7 @@ func checkIntentIsSameOperation(intent *manifest.Intent, r Request, fingerprint 
 	if intent.OperationID == r.OperationID && intent.Fingerprint == fingerprint {
 		return nil
 	}
-	return hold.Refuse(hold.KindUnproved, "step_unfinished", "%s was begun by operation %s and did not finish",
-		intent.Command, intent.OperationID)
+	return hold.Refuse(hold.KindUnproved, "step_unfinished", "an earlier %s did not finish", position.Noun(intent.Command))
 }
 
 // Unfinished returns a refusal if the manifest records a command that has begun and not finished. m
@@ -412,6 +412,9 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	}
 	m := seen.Snapshot.Manifest
 	if m != nil && m.Intent != nil && r.Command != CommandAbort {
+		if !r.Execute { // an execution holds the lock itself
+			return cmp.Or(f.refuseIfStillRunning(), Unfinished(m))
+		}
 		return Unfinished(m)
 	}
 	// In any phase, abort may undo this migration's freeze or an unfinished rollback.
@@ -419,7 +422,10 @@ func (f *Flow) checkCommandMayBegin(r Request, seen Seen) error {
 	if allowedInPhase(r.Command, seen.Snapshot.Phase()) || r.Command == CommandAbort && undoable {
 		return f.useRecordedStateFile(seen, r)
 	}
-	return hold.Refuse(hold.KindRefused, "wrong_phase", "%s is not possible now: %s", r.Command, seen.Snapshot.Phase().Means())
+	if unknown, _ := f.isUnknownGoal(seen.Observation); unknown && m == nil {
+		return goalNotFoundError()
+	}
+	return wrongPhaseError(r.Command, m)
 }
 
 // recordCompletion appends the finished command to the manifest's chain of steps, clears its mark

@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -43,4 +44,14 @@ func ignoreStoresBeingMoved(record position.Record, seen *position.Sight) {
 	if p.Leads != position.EndB && suspect(p.B) {
 		seen.B = position.Glance{Name: seen.B.Name}
 	}
+}
+
+// refuseIfStillRunning refuses a preview if the manifest's unfinished command was not interrupted, but is running.
+func (f *Flow) refuseIfStillRunning() error {
+	running := f.findRunningCommand()
+	if !runsMigrationSteps(running) {
+		return nil
+	}
+	return hold.Refuse(hold.KindUnreachable, "lock_timeout", "the command %s is running on this Goal, as process %d",
+		running, lockfile.Running(f.Folder.OperatorLock()).PID)
 }

@@ -170,16 +170,16 @@ func (t *stallTimer) explainFailure(err error) error {
 	wait := asServerTimeout(err)
 	switch {
 	case t.expired():
-		what := fmt.Sprintf("the write stall exceeded %d ms", t.limit.Milliseconds())
+		what := fmt.Sprintf("the downtime exceeded its limit of %s", t.limit)
 		if t.limit == 0 {
 			what = fmt.Sprintf("the rollback made no progress for %s", noProgressLimit)
 		}
 		if wait != nil {
 			what += " (" + wait.Error() + ")"
 		}
-		return hold.Refuse(hold.KindRefused, "stall_exceeded", "%s; everything was undone", what)
+		return hold.Refuse(hold.KindRefused, "stall_exceeded", "%s", what)
 	case wait != nil && wait.Blockers != "":
-		return hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v; wait for it, or end it with pg_terminate_backend", wait)
+		return hold.Refuse(hold.KindUnreachable, "lock_timeout", "%v", wait).WithRemedy("wait for that session, or end it with pg_terminate_backend")
 	}
 	return err
 }

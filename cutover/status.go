@@ -104,7 +104,7 @@ func (f *Flow) findWritesToRetiredStore(ctx context.Context, s *Status) ([]side.
 
 func goalNotFoundError() error {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
-		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
+		"the runtime root has no Goal with this id")
 }
 
 // readGoalState reads the Goal's current state.
@@ -252,16 +252,24 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	if len(result.Next) > 0 {
 		return result, err
 	}
-	reason, holds := manifest.Done, []hold.Hold(nil)
+	ending := &hold.Refusal{Reason: manifest.Done}
 	if result.Status == "replayed" {
-		reason = position.ReasonReplayed
+		ending.Reason = position.ReasonReplayed
 	} else if err != nil {
-		refusal := hold.AsRefusal(err)
-		reason, holds = refusal.Reason, refusal.Holds
+		ending = hold.AsRefusal(err)
 	}
+	succeeded := ending.Reason == manifest.Done
 	record, seen, failed := f.observeGoalUntilStable(context.WithoutCancel(ctx))
 	if failed != nil {
 		return result, err // the result is valid without next commands
+	}
+	if ending.Reason == "lock_timeout" && f.findRunningCommand() != "" { // the Goal's state is that command's work in progress
+		p := position.Locate(record, seen)
+		retry := p.Remedy("wait until that process has finished", r)
+		retry.Ends = r.To.Kind
+		result.Agents = p.Agents()
+		result.Next = []Way{retry}
+		return result, err
 	}
 	executed := ""
 	if r.Execute && result.Status != "replayed" {
@@ -269,12 +277,13 @@ func (f *Flow) addNextSteps(ctx context.Context, r Request, result Result, err e
 	}
 	f.findDamageAfterCommand(ctx, executed, err, record, &seen)
 	p := position.Locate(record, seen)
-	if newest := p.Newest(); r.Execute && err == nil && reason == manifest.Done && newest.Cursor != 0 {
+	if newest := p.Newest(); r.Execute && succeeded && newest.Cursor != 0 {
 		_ = side.Remember(context.WithoutCancel(ctx), f.Goal(), newest) // if this fails, a later loss of commits may go unnoticed
 	}
 	adopted := r.Command == CommandAdopt || r.Command == CommandRollback           // a rollback from a lost server runs as an adoption
 	idle := p.Row().Idle || adopted && p.Live() && p.Record == position.RecordNone // do not urge a migration after adopt
 	result.Agents = p.Agents()
-	result.Next, result.Idle = p.After(r, reason, holds...).Ways(), err == nil && reason == manifest.Done && idle
+	result.Next = p.AfterRefusal(r, ending).Ways()
+	result.Idle = succeeded && idle
 	return result, err
 }

@@ -192,7 +192,7 @@ func (r *run) undoAndExplain(ctx context.Context, failure error) error {
 		return writersBlockedError("the "+r.request.Command+" was aborted, but PostgreSQL could not be opened for writes again", wait)
 	case wait != nil && r.oldStoreWritable:
 		return hold.Refuse(hold.KindUnproved, "step_unfinished",
-			"agents can write again, but the copy in PostgreSQL could not be cleaned up: %v; run resume", wait)
+			"agents can write again, but the copy in PostgreSQL could not be cleaned up: %v", wait)
 	case expired && err != nil:
 		return err // not everything was undone
 	}

@@ -96,14 +96,14 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 	for _, target := range append(d.listPathsToLock(), pl.f.Folder.OperatorLock()) {
 		folders = append(folders, filepath.Dir(target))
 		if file := lockfile.Unusable(target); file != "" {
-			add("place_taken", file, "this lock file is a link or a folder, or has a second name: remove it while no agent works")
+			add("place_taken", file, "a lock file is a link or a folder, or has a second name")
 		}
 	}
 	routes, _ := d.listRenameRoutes() // fails only for a target outside the runtime root, which never gets as far as a freeze
 	for _, r := range routes {
 		folders = append(folders, r.from, r.to)
 		if from, to := nearestExistingPath(r.from), nearestExistingPath(r.to); !system.SameMount(from, to) {
-			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+": put both on one file system")
+			add(differentFileSystems, to, "a store cannot be renamed between this folder and "+pl.f.Place.Rel(from)+", which is on another file system")
 		}
 	}
 	// A preview may run on a read-only snapshot, where unwritable folders are expected and cause no hold. An
@@ -112,9 +112,9 @@ func (pl planner) addFolderAndLockHolds(holds []hold.Hold, m *manifest.Manifest)
 	for _, folder := range folders {
 		path := nearestExistingPath(folder)
 		if info, err := os.Stat(path); err != nil || !info.IsDir() {
-			add("place_taken", path, "the migration needs a folder here: move the file or the broken link away")
+			add("place_taken", path, "a file or a broken link is where the move needs a folder")
 		} else if !snapshot && system.Unwritable(path) {
-			add("no_permission", path, "the migration writes to this folder, and this user cannot")
+			add("no_permission", path, "this user cannot write to a folder that the move needs")
 		}
 	}
 	return holds

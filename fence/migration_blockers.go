@@ -43,11 +43,11 @@ func Around(place authority.Place, registered Registration) ([]Remark, error) {
 		remarks = append(remarks, found...)
 	}
 	for _, other := range registered.SharedState {
-		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another goal names the same state file", Local: "[" + registered.Path + "]"})
+		remarks = append(remarks, Remark{Code: "state_file_shared", Record: other, Detail: "another Goal names the same state file", Local: registered.Path})
 	}
 	if registered.Remote {
-		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this goal's authority: migrate it there",
-			Local: "[" + registered.Path + "]"})
+		remarks = append(remarks, Remark{Code: "remote_authority", Record: place.GoalID(), Detail: "the registry says that another host has this Goal's authority",
+			Local: registered.Path})
 	}
 	if registered.StateFile != "" && ReadWriterFence(place).State == WriterFenceAbsent {
 		remarks = slices.Concat(remarks, checkSharedGoalID(place, registered), checkStateFileWatermarks(registered))
@@ -125,7 +125,7 @@ func checkShadowManagement(place authority.Place) ([]Remark, error) {
 		return checkActiveShadow(place)
 	default:
 		return []Remark{{Code: "shadow_management_in_progress", Record: "state.json", Detail: fmt.Sprintf("LoopX's shadow management is %q", status),
-			Local: "[" + filepath.Join(place.ShadowManagement(), "state.json") + "]"}}, nil
+			Local: filepath.Join(place.ShadowManagement(), "state.json")}}, nil
 	}
 }
 
@@ -160,7 +160,7 @@ func checkColdImports(place authority.Place) ([]Remark, error) {
 		return nil, err
 	}
 	return []Remark{{Code: "cold_import_unfinished", Record: plan,
-		Detail: "LoopX's own import of this goal is not completed; finish it with its coordination-shadow recover-import"}}, nil
+		Detail: "LoopX's own import of this Goal is not completed"}}, nil
 }
 
 func checkProviderMigrations(place authority.Place) ([]Remark, error) {
@@ -180,8 +180,8 @@ func checkProviderMigrations(place authority.Place) ([]Remark, error) {
 		if goal, named := record["goal_id"].(string); named && goal != place.GoalID() {
 			continue
 		}
-		remarks = append(remarks, Remark{Code: "loopx_migration_unfinished", Record: name, Detail: "LoopX's own provider migration is not completed; finish it with LoopX",
-			Local: "[" + filepath.Join(place.LocalProvider(), name, "recovery.json") + "]"})
+		remarks = append(remarks, Remark{Code: "loopx_migration_unfinished", Record: name, Detail: "LoopX's own provider migration is not completed",
+			Local: filepath.Join(place.LocalProvider(), name, "recovery.json")})
 	}
 	return remarks, nil
 }
@@ -207,7 +207,7 @@ func checkSecondStateFile(place authority.Place, registered Registration) ([]Rem
 			return nil, err
 		}
 		remarks = append(remarks, Remark{Code: "second_state_file", Record: home + "/goals/" + place.GoalID() + "/ACTIVE_GOAL_STATE.md",
-			Detail: "a second state file that the registry does not name, sha256 " + authority.DigestOf(text).String(), Acceptable: true, Local: "[" + path + "]"})
+			Detail: "a second state file that the registry does not name, sha256 " + authority.DigestOf(text).String(), Acceptable: true, Local: path})
 	}
 	return remarks, nil
 }

@@ -130,7 +130,7 @@ func (r *Registry) RuntimeRoot(override string) string {
 func (r *Registry) Goal(id string) (Registration, error) {
 	entries := r.entriesOf(id)
 	if len(entries) == 0 {
-		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no goal %q", id)}
+		return Registration{}, &RegistryError{Reason: "goal_not_registered", Detail: fmt.Sprintf("the registry has no Goal %q", id)}
 	}
 	entry := entries[0] // LoopX uses the first entry
 	found, err := r.resolveEntryPaths(entry)

@@ -1,8 +1,10 @@
 package hold
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,8 +28,8 @@ func Outside(registration fence.Registration, id string) []Hold {
 	if !registration.Outside() {
 		return nil
 	}
-	return []Hold{{Code: StateOutside, Record: id, Local: "[" + registration.StateFile + "]",
-		Detail: "the state file is outside the project's folder, and a rollback would write it: move it into the project"}}
+	return []Hold{{Code: StateOutside, Record: id, Local: registration.StateFile,
+		Detail: "the state file is outside the project's folder, and a rollback would write it"}}
 }
 
 // Beside returns a hold for each journal, database or selector that exists although the Markdown
@@ -36,8 +38,8 @@ func Outside(registration fence.Registration, id string) []Hold {
 func Beside(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
-		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store would briefly become the authority during a rollback: " +
-			"finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away", Local: "[" + paths[finding] + "]"})
+		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store would briefly become the authority during a rollback",
+			Remedy: "finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away", Local: paths[finding]})
 	}
 	return holds
 }
@@ -46,17 +48,45 @@ func Beside(findings []string, place authority.Place) (holds []Hold) {
 // handoff mode.
 func Files(goal *legacy.Goal, id string, registered fence.Registration) []Hold {
 	holds := handoffModeHolds(goal, registered)
-	for _, finding := range goal.Holds() {
-		holds = append(holds, OfFinding(finding, id))
+	if len(bytes.TrimSpace(goal.Files.State)) == 0 { // the lost file may have had a mode
+		holds = nil
 	}
+	holds = append(holds, findingHolds(goal, id)...)
 	if lastLockedByOldRelease(goal.Files) {
 		holds = append(holds, Hold{Code: OldRelease, Record: id, Acceptable: true,
-			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write behind a fence: stop or upgrade every such installation"})
+			Detail: "the lock's last holder was LoopX 1.1.0 or earlier, and releases before 1.0.4 can write to a frozen Goal"})
 	}
 	if head, err := goal.Projection(); err == nil {
 		holds = append(holds, PlanningLimit(head, id)...)
 	}
 	return OncePerRecord(holds)
+}
+
+// findingHolds converts the findings that block a migration to holds. If an unclosed code fence hides Todos, it omits
+// the missing sections, which are hidden too.
+func findingHolds(goal *legacy.Goal, id string) (holds []Hold) {
+	findings := goal.Holds()
+	opened := slices.IndexFunc(goal.Findings, func(f legacy.Finding) bool { return f.Code == legacy.CodeOpenFence })
+	isInOpenFence := func(f legacy.Finding) bool {
+		return opened >= 0 && f.Code == legacy.CodeHiddenTodo && f.Line > goal.Findings[opened].Line
+	}
+	hidesTodos := slices.ContainsFunc(findings, isInOpenFence)
+	for _, finding := range findings {
+		h := OfFinding(finding, id)
+		if isInOpenFence(finding) {
+			h.Remedy = "close or remove what line " + strconv.Itoa(goal.Findings[opened].Line) + " opens"
+		}
+		if !hidesTodos || finding.Code != legacy.CodeSectionMissing {
+			holds = append(holds, h)
+		}
+	}
+	return holds
+}
+
+// findingRemedies are the remedies for findings whose codes also have other uses.
+var findingRemedies = map[string]string{
+	legacy.CodeTodoIDTwice:  "give one of them another `todo_id`, or delete it",
+	legacy.CodeStateMissing: "restore the file or, if the project was moved or renamed, correct `repo` in the registry",
 }
 
 // OfFinding converts a finding in the Markdown files to a hold. The finding's value is text from the user's
@@ -76,6 +106,10 @@ func OfFinding(finding legacy.Finding, id string) Hold {
 		record += "." + finding.Key
 	}
 	h := Hold{Code: finding.Code, Record: record, Detail: finding.Detail, Acceptable: finding.Weight == legacy.Acceptable}
+	h.Remedy = findingRemedies[finding.Code]
+	if finding.Code == legacy.CodeStateUnreadable && finding.Key == "not_utf8" {
+		h.Remedy = "save the file as UTF-8"
+	}
 	if finding.Code == legacy.CodeSectionMissing && finding.Value != "" {
 		h.Local = strconv.Quote(finding.Value) // the user's own heading, shown only on the terminal
 	}

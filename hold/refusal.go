@@ -90,7 +90,7 @@ func AsRefusal(err error) *Refusal {
 		return classifyMigrationError(err)
 	}
 	if errors.Is(err, context.Canceled) {
-		return &Refusal{Kind: KindInterrupted, Reason: "interrupted", Sentence: "stopped at a safe point; run the same command again to continue", Err: err}
+		return &Refusal{Kind: KindInterrupted, Reason: "interrupted", Sentence: "stopped at a safe point", Err: err}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &Refusal{Kind: KindUnreachable, Reason: "timeout", Sentence: "the time limit set with --timeout was reached", Err: err}
@@ -114,10 +114,15 @@ func classifyGoalError(err error) *Refusal {
 }
 
 func classifyLockError(err error) *Refusal {
-	if _, ok := errors.AsType[*lockfile.BusyError](err); ok {
-		return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Sentence: "another process holds a lock", Err: err}
+	busy, ok := errors.AsType[*lockfile.BusyError](err)
+	if !ok {
+		return nil
 	}
-	return nil
+	holder := "another process"
+	if busy.PID != 0 {
+		holder = fmt.Sprint("process ", busy.PID)
+	}
+	return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Sentence: holder + " holds a lock on the Goal", Err: err}
 }
 
 func classifyMigrationError(err error) *Refusal {
@@ -191,7 +196,7 @@ func classifyDiskError(err error) *Refusal {
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EISDIR), errors.Is(err, system.ErrNotRegular):
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Sentence: "something else occupies the path of one of the Goal's files or folders", Err: err}
 	case errors.Is(err, fs.ErrNotExist):
-		return &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "a required file is missing", Err: err}
+		return &Refusal{Kind: KindRefused, Reason: "file_missing", Sentence: "this file or folder does not exist", Err: err}
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.EFBIG), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.ENAMETOOLONG):
 		return &Refusal{Kind: KindUnreachable, Reason: "system_limit", Sentence: "a limit of the operating system was reached", Err: err}
 	case errors.Is(err, syscall.EIO), errors.Is(err, syscall.ESTALE):

@@ -13,7 +13,7 @@ func Selectable(kind authority.Kind) error {
 		return nil
 	case kind == authority.KindNoKV:
 		return Refuse(KindRefused, "nokv_not_selectable",
-			"LoopX cannot select a NoKV store as the authority; export --to nokv:WORKBENCH makes a copy there, which verify and compare can read")
+			"LoopX cannot select a NoKV store as the authority")
 	}
 	return Refuse(KindUsage, "store_url_invalid", "the kind of the target must be file, sqlite or postgresql")
 }

@@ -24,11 +24,11 @@ func classifyPlatformError(err error) *Refusal {
 		return &Refusal{Kind: KindUnreachable, Reason: "no_space", Sentence: "the disk is full", Err: err}
 	case errors.As(err, &failed):
 		return &Refusal{Kind: KindRefused, Reason: "platform_unsupported", Err: err,
-			Sentence: "the file system of the runtime root failed the test of " + failed.Check + "; move the runtime root to a local disk"}
+			Sentence: "the file system of the runtime root failed the test of " + failed.Check}
 	case errors.As(err, &busy) && busy.Invisible:
 		return &Refusal{Kind: KindUnreachable, Reason: "lock_timeout", Err: err, Sentence: fmt.Sprintf(
-			"process %d holds a lock and is not visible from here, so it may still be writing. Run this command on the host, or in a "+
-				"container with --pid=host. If all agents run in this container, set %s=1", busy.PID, lockfile.NamespaceVariable)}
+			"process %d holds a lock and is not visible from here, so it may still be writing", busy.PID),
+			Remedy: "run this command on the host, or in a container with --pid=host. If all agents run in this container, set " + lockfile.NamespaceVariable + "=1"}
 	case errors.Is(err, lockfile.ErrLost):
 		return &Refusal{Kind: KindUnreachable, Reason: "lock_lost", Sentence: "another process removed a lock that this command held", Err: err}
 	case system.InUse(err) && classifyStoreError(err) == nil:
@@ -46,7 +46,7 @@ func classifyOtherFileError(err error) *Refusal {
 	switch {
 	case errors.Is(err, lockfile.ErrUnsafe):
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err,
-			Sentence: "a lock file is a link or a folder, or has a second name; remove it while no agent works"}
+			Sentence: "a lock file is a link or a folder, or has a second name", Remedy: "remove it while no agent works"}
 	case errors.Is(err, fence.ErrForeignFence):
 		return &Refusal{Kind: KindUnreachable, Reason: "place_taken", Err: err, Sentence: "the Goal has a writer fence that this migration did not engage"}
 	case errors.Is(err, legacy.ErrKept):

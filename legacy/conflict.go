@@ -5,7 +5,7 @@ import "strings"
 // inspectMergeConflict reports the first merge conflict, because LoopX would read both of its sides as one Goal.
 func (g *Goal) inspectMergeConflict() {
 	if line := g.Document.firstConflictLine(); line > 0 {
-		g.addFinding(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "a merge conflict begins here"})
+		g.addFinding(Finding{Code: CodeStateConflict, Weight: Blocking, Line: line, Detail: "the state file has an unresolved merge conflict"})
 	}
 }
 

@@ -18,10 +18,10 @@ func (g *Goal) inspectStateFile() {
 	g.Document = result.Document
 	switch {
 	case g.Files.StateMissing:
-		g.addFinding(Finding{Code: CodeStateMissing, Weight: Blocking, Detail: Moved})
+		g.addFinding(Finding{Code: CodeStateMissing, Weight: Blocking, Detail: "there is no state file where the registry says"})
 		return
 	case len(bytes.TrimSpace(g.Files.State)) == 0:
-		g.addFinding(Finding{Code: CodeStateEmpty, Weight: Blocking, Detail: "the state file is empty: a writer of LoopX 0.5.1 that is killed leaves it empty"})
+		g.addFinding(Finding{Code: CodeStateEmpty, Weight: Blocking, Detail: "the state file is empty"})
 		return
 	}
 	if isLockUnreleased(g.Files.LockHolder) {
@@ -72,7 +72,7 @@ func (g *Goal) inspectTodos() {
 	later, err := g.Document.Read(Later)
 	reading.Wait()
 	if broken, is := errors.AsType[*SyntaxError](err); is {
-		g.addFinding(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.Error()})
+		g.addFinding(Finding{Code: CodeStateUnreadable, Weight: Blocking, Key: broken.Reason, Line: broken.Line, Detail: broken.describe()})
 		return
 	}
 	if line := g.Document.firstLineBetweenMarkers(later.sections, g.Document.isLaterComment); line != 0 {
@@ -112,7 +112,7 @@ func (g *Goal) inspectEncodingAndHandoffMode() {
 	}
 	mode, ok := d.HandoffMode(Later)
 	if !ok {
-		g.addFinding(Finding{Code: CodeModeInvalid, Weight: Blocking, Key: "handoff_mode", Value: mode, Detail: "LoopX does not know this handoff mode"})
+		g.addFinding(Finding{Code: CodeModeInvalid, Weight: Blocking, Key: "handoff_mode", Value: mode, Detail: "the state file has a handoff_mode that LoopX does not know"})
 	}
 	if old, _ := d.HandoffMode(Release051); old != mode {
 		g.addFinding(Finding{Code: CodeModeDiffers, Weight: Acceptable, Key: "handoff_mode", Detail: "LoopX 0.5.1 reads another mode than later releases, as the front matter holds three hyphens inside a value or a value in another spelling"})
@@ -161,9 +161,9 @@ func (g *Goal) inspectRow(row *Row) {
 func checkToken(t Token) (Finding, bool) {
 	switch t.Fate {
 	case "unknown":
-		return Finding{Code: CodeKeyUnknown, Weight: Acceptable, Detail: "LoopX ignores this key and drops it when it rewrites the line"}, true
+		return Finding{Code: CodeKeyUnknown, Weight: Acceptable, Detail: "a Todo's metadata has a key that LoopX ignores, and drops when it rewrites the line"}, true
 	case "invalid":
-		return Finding{Code: CodeValueInvalid, Weight: Acceptable, Detail: "LoopX ignores this value and drops it when it rewrites the line"}, true
+		return Finding{Code: CodeValueInvalid, Weight: Acceptable, Detail: "a Todo's metadata has a value that LoopX ignores, and drops when it rewrites the line"}, true
 	case "overridden":
 		return Finding{Code: CodeKeyRepeated, Detail: "a later value of this key is used"}, true
 	}
@@ -174,7 +174,7 @@ func checkToken(t Token) (Finding, bool) {
 		return Finding{}, false
 	}
 	if canonical.Kind(value) == canonical.Array && len(slices.Collect(canonical.Elements(value))) < len(splitList(token)) {
-		return Finding{Code: CodeValueDropped, Weight: Acceptable, Detail: "LoopX leaves out items of this list"}, true
+		return Finding{Code: CodeValueDropped, Weight: Acceptable, Detail: "a Todo's metadata has a list with items that LoopX leaves out"}, true
 	}
 	return Finding{Code: CodeValueAltered, Detail: "LoopX normalises this value"}, true
 }
@@ -205,7 +205,7 @@ func (g *Goal) inspectSections() {
 	for _, s := range g.Listing.sections {
 		if seen[s.role] {
 			g.addFinding(Finding{Code: CodeSectionRepeated, Weight: Acceptable, Line: s.start + 1, Key: string(s.role),
-				Detail: "a second section of this role: its Todos are read, but LoopX's editors do not find them and its projection refuses the file"})
+				Detail: "the state file has a second section for the same kind of Todos; LoopX reads them, but cannot update them"})
 		}
 		seen[s.role] = true
 		for i := s.start + 1; i < s.bodyEnd; i++ {
@@ -263,7 +263,10 @@ func (d *Document) todoLookAlikeFinding(i int, t task, old *Row) Finding {
 	hidden := d.kinds[i] == kindProse || d.inDoubtfulFence[i] || d.unclosedLine >= 0 && i > d.unclosedLine
 	if hidden {
 		f.Code, f.Weight = CodeHiddenTodo, Blocking
-		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it: move it into its section"
+		f.Detail = "LoopX 0.5.1 lists and changes this Todo, later releases cannot see it"
+	}
+	if d.unclosedLine >= 0 && i > d.unclosedLine {
+		f.Detail = "line " + decimal(d.unclosedLine+1) + " opens a code fence or comment that is never closed, so LoopX sees no Todo below it"
 	}
 	return f
 }

@@ -112,7 +112,7 @@ func parseLease(goal string, e LeaseEntry) (Lease, *Finding) {
 	}
 	value, err := canonical.Append(nil, e.Bytes)
 	if err != nil || canonical.Kind(value) != canonical.Object {
-		return refuse(CodeLeaseMalformed, "", "not a whole JSON object")
+		return refuse(CodeLeaseMalformed, "", "a lease file is not a whole JSON object")
 	}
 	lease := Lease{File: e.Name, Record: value, TodoID: strings.TrimSuffix(e.Name, ".json")}
 	m := canonical.MapOf(value)
@@ -169,10 +169,10 @@ func activeLeaseFinding(l Lease, now time.Time) *Finding {
 	who := "owner " + l.Owner() + ", key sha256:" + authority.DigestOf([]byte(key)).String()[:12] + ", expires " + l.text("expires_at")
 	clock := ", clock " + now.UTC().Format(time.RFC3339)
 	at, ok := l.Expires()
-	f.Detail = "runs for another " + at.Sub(now).Round(time.Second).String() + ": " + who + clock
+	f.Detail = "a lease runs for another " + at.Sub(now).Round(time.Second).String() + ": " + who + clock
 	switch {
 	case !ok:
-		f.Code, f.Detail = CodeLeaseExpiry, "active, and its end cannot be read: "+who+clock
+		f.Code, f.Detail = CodeLeaseExpiry, "a lease is active, and its end cannot be read: "+who+clock
 	case !at.After(now):
 		f.Code, f.Weight, f.Detail = CodeLeaseExpired, Note, "expired and still marked active: "+who
 	}

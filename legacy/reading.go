@@ -61,12 +61,14 @@ var syntaxTexts = map[string]string{
 }
 
 // Error gives the line and the reason.
-func (e *SyntaxError) Error() string {
+func (e *SyntaxError) Error() string { return e.describe() + " (" + e.Reason + ")" }
+
+func (e *SyntaxError) describe() string {
 	if e.above != 0 {
-		return "line " + decimal(e.above) + " stands between a Todo heading and LoopX's marker; move it out of that section or delete it (" + e.Reason + ")"
+		return "line " + decimal(e.above) + " stands between a Todo heading and LoopX's marker; move it out of that section or delete it"
 	}
 	if e.Line == 0 {
-		return syntaxTexts[e.Reason] + " (" + e.Reason + ")"
+		return syntaxTexts[e.Reason]
 	}
-	return "line " + decimal(e.Line) + ": " + syntaxTexts[e.Reason] + " (" + e.Reason + ")"
+	return "line " + decimal(e.Line) + ": " + syntaxTexts[e.Reason]
 }

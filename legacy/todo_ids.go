@@ -68,15 +68,15 @@ func (g *Goal) inspectTodoIDs() {
 			f.Code, f.Weight = CodeTodoIDTwice, Acceptable
 			f.Detail = "a recurring Todo has one id in lines " + listLines(sameID) + "; its earlier, archived rows are not copied, and only the saved original keeps them"
 		case len(sameID) > 1 && !sameID[0].idReused && !sameID[1].idReused: // at most one row keeps a reused id
-			f.Code, f.Weight, f.Detail = CodeTodoIDTwice, Blocking, "one id stands in lines "+listLines(sameID)+", and neither an active Todo nor a decision can stay behind"
+			f.Code, f.Weight, f.Detail = CodeTodoIDTwice, Blocking, "the Todos in lines "+listLines(sameID)+" have the same id"
 		case row.Derived:
 			f.Code, f.Detail = CodeTodoIDMissing, "this Todo has no written id, and keeps the one that LoopX derives from its place and text"
 		case row.TodoID == "":
 			f.Code, f.Weight, f.Detail = CodeArchivedIdentity, Acceptable, "an archived row without an id is not copied, and "+describeFate(row)
 		case !known && row.Fields["decision_outcome"] != nil:
-			f.Code, f.Weight, f.Detail = CodeArchivedDecision, Acceptable, "this decision would not be copied, and what it revokes would be valid again; add role= to the line"
+			f.Code, f.Weight, f.Detail = CodeArchivedDecision, Acceptable, "this decision would not be copied, and what it revokes would be valid again"
 		case !known:
-			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and "+describeFate(row)+"; add role= to the line"
+			f.Code, f.Weight, f.Detail = CodeArchivedRole, Acceptable, "an archived row of unknown role is not copied, and "+describeFate(row)
 		default:
 			continue
 		}

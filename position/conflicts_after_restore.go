@@ -132,7 +132,8 @@ func (p Position) Refusal(r Request) error {
 	s := p.authorityStore()
 	switch {
 	case p.rollbackPruned && r.Command == CommandRollback:
-		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible; only cutover can move the Goal")
+		return hold.Refuse(hold.KindRefused, "wrong_phase", "prune has made a rollback of this migration impossible").
+			WithRemedy("`cutover` can still move the Goal to another store, with every commit")
 	case p.conflict == rootOrServerRestored, p.conflict == adoptInterrupted:
 		return hold.Refuse(hold.KindRefused, hold.Outdated, "%s", p.Means())
 	case p.conflict == ownedByOtherRoot && r.To.Tenant == "": // a plan whose target is PostgreSQL reports this as a hold

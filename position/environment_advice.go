@@ -4,5 +4,5 @@ package position
 // or a broken LoopX. The operator first carries out the prerequisite, if there is one, and then runs
 // the given command.
 func (p Position) Remedy(prerequisite string, then Request) Way {
-	return Way{Do: then, Need: prerequisite, Ends: p.authorityStore().Kind}
+	return Way{Do: then.asPreview(), Need: prerequisite, Ends: p.authorityStore().Kind}
 }

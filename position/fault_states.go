@@ -92,7 +92,7 @@ func statesOfUnexplainedFence() []Row {
 // the previous authority is intact and at its default location. A Goal in PostgreSQL needs the
 // manifest, which records its ownership.
 func nextStepsWithoutManifest(p Position) []Way {
-	steps := []Way{newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder")}
+	steps := []Way{newNextStep(commandStatus, "").withPrerequisite("restore the whole migration folder from a backup")}
 	if p.A.Kind != "" && p.A.Where == WhereHome && p.A.seemsIntact() && !p.A.inServer {
 		abort := newNextStep(CommandAbort, p.A.Kind)
 		abort.Do.WithoutRecord = true
@@ -211,6 +211,9 @@ func statesOfOtherwiseBlockedGoal() []Row {
 			}
 			if s.Kind != "" && s.isUnusable() {
 				return p.addAdoptIfServerHasCopy(status.withPrerequisite(s.recoveryAdviceWithRestore()))
+			}
+			if p.Authority.Reason == "authority_missing" {
+				return []Way{status.withPrerequisite("repair what LoopX needs: put the runtime root's folder authority back from a backup")}
 			}
 			return []Way{status.withPrerequisite("repair what LoopX needs: " + p.Authority.Detail)}
 		}}}

@@ -46,5 +46,5 @@ func (s Spot) recoveryAdviceWithRestore() string {
 	if s.inServer || s.How == HowAway {
 		return s.recoveryAdvice()
 	}
-	return s.recoveryAdvice() + ", or run restore FILE"
+	return s.recoveryAdvice() + ", or run restore FILE with a file that export wrote"
 }

@@ -45,7 +45,7 @@ func statesOfLiveGoal() []Row {
 			applies:   liveOnTarget,
 			nextSteps: func(p Position) []Way { return []Way{rollback(p)} }},
 		{ID: "on_source", Name: "live and settled on A",
-			Means:     "the migration was aborted or rolled back, and the Goal is in {source}",
+			Means:     "the migration was {undone}, and the Goal is in {source}",
 			Ways:      "`cutover` or `freeze` starts a new migration",
 			Idle:      true,
 			applies:   func(p Position) bool { return !p.inProgress() && p.Leads == EndA && p.seemsWritable() },

@@ -56,8 +56,16 @@ func (p Position) nextStepsIfServerLost() []Way {
 	bringBack := newNextStep(commandStatus, server.Kind)
 	if p.interrupted != "" {
 		bringBack = p.adviseResume()
+	} else if last.failed() && p.canRepeat(last) {
+		bringBack = p.adviseRetry(last)
+		// Once the server is back, no hold gives it up.
+		bringBack.Do.Accept = slices.DeleteFunc(slices.Clone(bringBack.Do.Accept), func(a manifest.Accepted) bool { return a.Hold == reason.ServerLost })
 	}
 	bringBack = bringBack.withPrerequisite(cmp.Or(server.cause.Remedy, "make PostgreSQL reachable, with the database that had the Goal"))
+	if server.refusesClient() && !offered && isMigrationCommand(last.request.Command) && last.reason != "store_missing" {
+		// A wrong password is far likelier than a lost server, so only status says how to give that up.
+		return []Way{bringBack, newNextStep(commandStatus, "")}
+	}
 	giveUp := newNextStep(CommandRollback, "")
 	switch {
 	case offered, restoreNeedsHold:

@@ -62,14 +62,14 @@ func statesBlockedByTarget() []Row {
 	return []Row{
 		{ID: "privilege_missing", Name: "the server refuses a right",
 			Means:   "the database role lacks a privilege that the next step needs",
-			Ways:    "grant it, then `import`, `compare`, `promote` or `resume`; or `abort`",
+			Ways:    "grant it, then `cutover`, `import`, `compare`, `promote` or `resume`; or `abort`",
 			applies: func(p Position) bool { return p.B.missingPrivilege != "" },
 			nextSteps: func(p Position) []Way {
 				return []Way{p.adviseContinuing().withPrerequisite("grant the missing privilege (" + p.B.missingPrivilege + ")"), p.adviseAbort()}
 			}},
 		{ID: "target_unreachable", Name: "server away, B never selected",
 			Means:   "{target unreachable}, and the Goal has not moved",
-			Ways:    "`abort` leaves the copy behind; or reconnect, then `import`, `compare`, `promote` or `resume`",
+			Ways:    "`abort` leaves the copy behind; or reconnect, then `cutover`, `import`, `compare`, `promote` or `resume`",
 			applies: func(p Position) bool { return p.B.How == HowAway },
 			nextSteps: func(p Position) []Way {
 				return []Way{p.adviseAbort(), p.adviseContinuing().withPrerequisite(p.B.recoveryAdvice())}
@@ -126,7 +126,7 @@ func statesOfPausedMigration() []Row {
 				return []Way{newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds), newNextStep(CommandCompare, p.A.Kind), p.adviseAbort()}
 			}},
 		{ID: "copying", Name: "live, copy begun",
-			Means:     "agents work on {source}, and a copy to {target} has started",
+			Means:     "the move to {target} is unfinished, and the Goal is still in {source}",
 			Ways:      "`cutover`, `freeze` or `abort`",
 			applies:   func(p Position) bool { return p.Reached <= ReachedAhead && p.Leads == EndA },
 			nextSteps: func(p Position) []Way { return append(p.adviseCutoverOrFreeze(Target{}), p.adviseAbort()) }},
@@ -136,7 +136,7 @@ func statesOfPausedMigration() []Row {
 			applies:   func(p Position) bool { return p.Reached >= ReachedProved && p.Holds == HeldAcceptable },
 			nextSteps: func(p Position) []Way { return []Way{p.adviseContinuing(), p.adviseAbort()} }},
 		{ID: "frozen", Name: "frozen, at a stop",
-			Means:     "the migration is waiting for its next command",
+			Means:     "the move to {target} is waiting for its next command",
 			Ways:      "`import`, `compare` or `promote`; or `abort`",
 			applies:   func(p Position) bool { return p.inDowntime() },
 			nextSteps: func(p Position) []Way { return []Way{p.adviseContinuing(), p.adviseAbort()} }},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -73,8 +74,10 @@ func (p Position) fillStateDescription(template string) string {
 	if p.interrupted != "" {
 		command = "the " + Noun(p.interrupted)
 	}
+	undone := map[manifest.Phase]string{manifest.PhaseAborted: "aborted", manifest.PhaseRolledBack: "rolled back"}[p.Phase]
 	damaged := cmp.Or(p.damagedStore().Kind.Called(), "a store")
 	return strings.NewReplacer("{damaged}", damaged, "{source}", source, "{target}", target, "{command}", command,
+		"{undone}", cmp.Or(undone, "aborted or rolled back"),
 		"{unreachable}", cmp.Or(p.cause.What, "the selected store is unreachable"),
 		"{target unreachable}", cmp.Or(p.B.cause.What, target+" is unreachable"),
 		"{source lost}", cmp.Or(p.A.cause.What, source+" is unreachable or has lost data since the migration began")).Replace(template)
@@ -120,6 +123,9 @@ func (p Position) Ways() []Way {
 	}
 	if steps == nil {
 		steps = p.Row().nextSteps(p)
+		if p.lastResult != nil && p.lastResult.failed() {
+			steps = p.fitStepsToRequest(steps, *p.lastResult)
+		}
 	}
 	if p.A.viaService { // a joined host cannot move or repair the Goal; status reports the problem
 		if steps = slices.DeleteFunc(steps, func(w Way) bool { return len(w.Do.Accept) == 0 && (w.Do.Command != CommandAdopt || !p.seenDamaged) }); len(steps) == 0 {
@@ -140,8 +146,8 @@ func (w Way) Wanted() bool {
 	return !slices.Contains([]string{CommandFreeze, CommandCutover, commandStatus}, w.Do.Command)
 }
 
-// nextCommand maps each stage of a migration to the command that continues it.
-var nextCommand = map[Reached]string{ReachedLive: CommandFreeze, ReachedAhead: CommandFreeze, ReachedClosed: CommandImport,
+// nextCommand maps each stage of a frozen migration to the command that continues it.
+var nextCommand = map[Reached]string{ReachedClosed: CommandImport,
 	ReachedLoaded: CommandCompare, ReachedProved: CommandPromote, ReachedExchanged: CommandPromote, ReachedOpened: CommandPromote}
 
 // newNextStep returns a next step that runs command without arguments. ends is the kind of store
@@ -152,10 +158,9 @@ func newNextStep(command string, ends authority.Kind) Way {
 
 // withPrerequisite returns the step with one more thing that the operator must do first.
 func (w Way) withPrerequisite(need string) Way {
-	switch w.Need {
-	case "", need:
+	if w.Need == "" {
 		w.Need = need
-	default:
+	} else if need != "" && need != w.Need {
 		w.Need += "; " + need
 	}
 	return w
@@ -181,19 +186,23 @@ func (w Way) adjustedForHolds(holds []manifest.Hold) Way {
 	if w.Do.Command != CommandCutover && w.Do.Command != CommandPromote {
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h manifest.Hold) bool { return hold.OfPromotion(h.Code) })
 	}
+	isBlocked := false
 	for _, kind := range hold.ByKind(hold.Standing(holds)) {
 		if kind.Code == hold.LeaseActive && slices.Contains([]string{CommandCutover, CommandRollback}, w.Do.Command) {
 			w.Do.Wait = cmp.Or(w.Do.Wait, leaseWait)
 			continue
 		}
 		if kind.Code == hold.WritersRunning { // without --writers-stopped the command would be refused again
-			w = w.withPrerequisite("stop every writer of the files: LoopX 0.5, editors and scripts")
+			w = w.withPrerequisite("stop every writer of the files: old LoopX releases, editors and scripts")
 			w.Do.WritersStopped = true
 			continue
 		}
-		if !kind.Holds[0].Acceptable && kind.Code != hold.ModeUnsaid && w.Need == "" {
-			w = w.withPrerequisite(fmt.Sprintf("clear the hold %s of %s: %s", kind.Code, kind.Examples(), kind.Means()))
+		if !kind.Holds[0].Acceptable && kind.Code != hold.ModeUnsaid {
+			isBlocked = true
 		}
+	}
+	if isBlocked {
+		w = w.withPrerequisite(advice.ForHolds(holds))
 	}
 	w.Do.Accept = append(slices.Clone(w.Do.Accept), hold.Acceptances(holds)...)
 	return w
@@ -216,6 +225,9 @@ func (p Position) adviseCutoverOrFreeze(target Target) []Way {
 func (p Position) adviseContinuing() Way {
 	if p.interrupted != "" {
 		return p.adviseResume()
+	}
+	if p.Reached < ReachedClosed {
+		return p.adviseCutoverOrFreeze(Target{})[0] // unlike freeze, cutover limits the downtime
 	}
 	next := newNextStep(nextCommand[p.Reached], "")
 	if next.Ends = p.writableStoreAfter(next.Do); next.Ends != "" {

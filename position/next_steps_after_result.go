@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -15,15 +16,31 @@ type commandResult struct {
 	request Request
 	reason  string
 	holds   []manifest.Hold
+	advice  advice.Advice
 }
+
+func (r commandResult) failed() bool { return r.reason != manifest.Done && r.reason != ReasonReplayed }
 
 // After returns the position with the result of a command attached: the request, the reason code of
 // its refusal (manifest.Done for a success), and the holds that were reported. [Position.Ways] then
 // bases its next steps on that result, and falls back to those of the Goal's state.
 func (p Position) After(r Request, reason string, holds ...manifest.Hold) Position {
-	r.Execute, r.OperationID, r.PlanDigest, r.Through = false, "", "", 0 // a suggested retry starts with a new preview
-	p.lastResult = &commandResult{request: r, reason: reason, holds: holds}
+	return p.AfterRefusal(r, &hold.Refusal{Reason: reason, Holds: holds})
+}
+
+// AfterRefusal is like After, and also takes the remedy from the refusal's cause.
+func (p Position) AfterRefusal(r Request, refusal *hold.Refusal) Position {
+	p.lastResult = &commandResult{request: r.asPreview(), reason: refusal.Reason, holds: refusal.Holds, advice: advice.For(refusal)}
 	return p
+}
+
+// asPreview returns the request without what executes a plan, since a retry starts with a new preview.
+func (r Request) asPreview() Request {
+	r.Execute = false
+	r.OperationID = ""
+	r.PlanDigest = ""
+	r.Through = 0
+	return r
 }
 
 // ReasonReplayed is the reason to pass to [Position.After] if a repeated command returned its
@@ -37,73 +54,137 @@ const (
 	stallExceeded = "stall_exceeded"
 )
 
+// adviseRetry returns the step that gets the command done: the command itself, with corrected flags where the right
+// values are known, or resume if it is unfinished.
+func (p Position) adviseRetry(result commandResult) Way {
+	typed := result.request.Command
+	switch {
+	case p.interrupted != "" && (p.interrupted == CommandAbort || typed != CommandAbort):
+		return p.adviseResume() // no new command can begin while the manifest records an unfinished one
+	case typed == CommandResume && p.isWritableAndIdle() && !resumeUndidMove(result):
+		return newNextStep(commandStatus, p.authorityStore().Kind)
+	case typed == CommandResume && p.Row().ID == "target_unreachable":
+		return p.adviseContinuing()
+	case typed == CommandResume: // it undid the command, so nothing is left to resume
+		return p.Row().nextSteps(p)[0]
+	}
+	retry := Way{Do: result.request, Ends: p.writableStoreAfter(result.request)}
+	if result.reason == hold.ModeUnsaid || result.hasHold(hold.ModeUnsaid) {
+		retry.Do.HandoffMode = p.newMigration.HandoffMode
+	}
+	if result.hasHold(hold.RehearsalOutdated) || result.hasHold(hold.RehearsalMissing) && retry.Do.Demand.Required {
+		retry.Do.Demand.File = "FILE" // the hold's remedy says how to make it
+		retry.Do.Demand.Rehearsed = nil
+	}
+	switch result.reason {
+	case stallTooLong, stallExceeded:
+		retry.Do.MaxStall = max(4*retry.Do.MaxStall, time.Second)
+		if typed == CommandRollback && result.request.MaxStall == 0 { // the default limit applied: 30 s without progress
+			retry.Do.MaxStall = 10 * time.Minute
+		}
+	case "acceptance_without_hold":
+		retry.Do.Accept = nil
+	case "flag_without_effect":
+		retry.Do.UpgradeJournal = false
+		retry.Do.WritersStopped = false
+		retry.Do.HandoffMode = ""
+	case "target_not_promotable":
+		retry.Do.To.Path = ""
+	}
+	return retry
+}
+
+func (r commandResult) hasHold(code string) bool {
+	return slices.ContainsFunc(hold.Standing(r.holds), func(h manifest.Hold) bool { return h.Code == code })
+}
+
+// recovers reports whether the command is itself the recovery from damage or a loss.
+func (r commandResult) recovers() bool {
+	return r.request.Command == CommandAdopt || r.request.Command == commandRestore && len(r.holds) > 0
+}
+
+// commitsAreAtRisk reports whether a store is damaged or commits could be lost. The steps of the Goal's state then say
+// how to save them, whatever was typed.
+func (p Position) commitsAreAtRisk(result commandResult) bool {
+	// A copy that ran out of space cannot be read, but the source has every commit, and resume completes the copy.
+	copyLacksSpace := result.reason == "no_space" && p.Leg == LegForward && p.Reached < ReachedLoaded
+	moveHasDamage := p.inProgress() && (p.A.Damaged || p.B.Damaged && !copyLacksSpace)
+	return result.reason == hold.CommitsLost || p.damagedStore().Damaged || moveHasDamage
+}
+
 // nextStepsAfterCommand returns the next steps that follow from a command's result, or nil if those
 // of the Goal's state apply.
 func (p Position) nextStepsAfterCommand(result commandResult) []Way {
-	advice := reason.Advise(result.reason)
-	retry := Way{Do: result.request, Ends: p.writableStoreAfter(result.request)}
-	if result.reason == hold.ModeUnsaid || slices.ContainsFunc(result.holds, func(h manifest.Hold) bool { return h.Code == hold.ModeUnsaid }) {
-		retry.Do.HandoffMode = p.newMigration.HandoffMode
-	}
-	if result.reason == stallTooLong || result.reason == stallExceeded { // a retry with the same limit would fail again
-		retry.Do.MaxStall = max(4*retry.Do.MaxStall, time.Second)
-		if result.request.Command == CommandRollback && result.request.MaxStall == 0 { // the default limit applied: 30 s without progress
-			retry.Do.MaxStall = 10 * time.Minute
-		}
-	}
-	switch {
-	case p.interrupted != "" && (p.interrupted == CommandAbort || result.request.Command != CommandAbort):
-		retry = p.adviseResume() // no new command can begin while the manifest records an unfinished one
-	case p.isWritableAndIdle() && result.request.Command == CommandResume && !resumeUndidMove(result):
-		retry = newNextStep(commandStatus, p.authorityStore().Kind)
-	case p.interrupted == "" && result.request.Command == CommandResume: // resume undid the command, so nothing is left to resume
-		retry = p.Row().nextSteps(p)[0]
-	}
-	// If a store is damaged or commits could be lost, return nil: the next steps of the Goal's state
-	// say how to save the commits. The exceptions are adopt and restore, which are themselves the
-	// recovery.
-	recovers := result.request.Command == CommandAdopt || result.request.Command == commandRestore && len(result.holds) > 0
-	if !recovers && (result.reason == hold.CommitsLost || p.damagedStore().Damaged || p.inProgress() && (p.A.Damaged || p.B.Damaged)) {
+	if !result.recovers() && p.commitsAreAtRisk(result) {
 		return nil
 	}
-	headCommands := []string{CommandUpgradeHead, CommandRebind} // these change the head, but do not move the Goal
+	typed := result.request.Command
+	retry := p.adviseRetry(result)
+	changedHead := result.reason == manifest.Done && (typed == CommandUpgradeHead || typed == CommandRebind)
+	needsAdoption := slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer)
 	switch {
-	case advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
+	case result.reason == hold.Denied && isMigrationCommand(typed):
+		return []Way{retry.withPrerequisite(cmp.Or(result.advice.Need, reason.Of(hold.Denied).Advice.Need))}
+	case result.advice.Command == commandGrants, result.reason == manifest.Done && result.request.Principal != "":
 		return []Way{newNextStep(commandGrants, p.authorityStore().Kind)}
-	case result.reason == manifest.Done && slices.Contains(headCommands, result.request.Command), result.reason == "already_authority":
+	case changedHead, result.reason == "already_authority":
 		return []Way{newNextStep(commandStatus, p.authorityStore().Kind)}
-	case slices.Contains([]string{hold.NotLed, hold.Outdated, hold.Unsealed}, result.reason) && (p.A.inServer || p.B.inServer) && result.request.Command != CommandAdopt:
+	case needsAdoption && typed != CommandAdopt:
 		return []Way{newNextStep(CommandAdopt, p.authorityStore().Kind)}
-	case len(result.holds) > 0 && recovers: // adopt and restore can run even if another command is unfinished
+	case len(result.holds) > 0 && result.recovers(): // adopt and restore can run even if another command is unfinished
 		return []Way{Way{Do: result.request}.adjustedForHolds(result.holds)}
+	case typed == CommandRollback && p.Leg == LegForward && p.inProgress():
+		return nil // a retry would be resume, which leads forward
 	case result.reason == "insufficient_evidence" && p.Reached <= ReachedAhead && p.Leads == EndA:
 		follow := newNextStep(CommandImport, p.A.Kind).adjustedForHolds(p.holds)
 		follow.Do.Follow = true
-		return []Way{follow, retry}
+		return []Way{follow, retry.withPrerequisite(advice.AfterPreviousStep)}
 	case result.reason == "source_not_frozen":
 		return p.adviseCutoverOrFreeze(result.request.To)
-	case result.reason == "acceptance_without_hold":
-		retry.Do.Accept = nil
+	case result.reason == "acceptance_without_hold", result.reason == "flag_without_effect", result.reason == "target_not_promotable" && !p.inProgress():
 		return []Way{retry}
-	case advice.Step == reason.Abort && p.inProgress():
+	case result.reason == "target_differs" && p.inProgress():
+		return []Way{p.adviseUndo(), retry.withPrerequisite(advice.AfterPreviousStep)}
+	case result.reason == "store_not_as_bound" && p.Row().ID == "candidate_lost": // a copy has no backup, and needs none
 		return []Way{p.adviseUndo()}
-	case len(result.holds) > 0 && p.interrupted != "":
-		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
-	case len(result.holds) > 0 && p.inProgress():
-		return []Way{retry.adjustedForHolds(result.holds), p.adviseAbort()}
-	case slices.ContainsFunc(hold.Standing(result.holds), func(h manifest.Hold) bool { return h.Code == hold.ConsumerBehind }):
-		return []Way{retry.adjustedForHolds(result.holds), newNextStep(commandProject, p.authorityStore().Kind)}
+	case result.advice.Step == reason.Abort && p.inProgress():
+		return []Way{p.adviseUndo().withPrerequisite(reason.Of(result.reason).Advice.Need)}
 	case len(result.holds) > 0:
-		return []Way{retry.adjustedForHolds(result.holds)}
-	case advice.Need != "":
-		return []Way{retry.withPrerequisite(advice.Need)}
-	case advice.Step == reason.Retry, result.reason == ReasonReplayed:
+		return p.nextStepsAfterHolds(result, retry)
+	case result.reason == ReasonReplayed:
 		return []Way{retry}
-	case result.reason != manifest.Done && p.isWritableAndIdle():
-		return p.nextStepsExceptMigrations(result, advice)
+	case result.advice.Step == reason.Retry, result.advice.MayPass && p.isWritableAndIdle():
+		return p.withEndOfDowntime(retry.withPrerequisite(result.advice.BeforeRetry()))
+	case result.failed() && p.isWritableAndIdle():
+		return p.nextStepsExceptMigrations(result)
 	}
 	return nil
 }
+
+func (p Position) nextStepsAfterHolds(result commandResult, retry Way) []Way {
+	retry = retry.adjustedForHolds(result.holds)
+	switch {
+	case p.interrupted != "":
+		return []Way{p.adviseUndo()} // the holds appeared after the preview, and would block resume as well
+	case p.inProgress():
+		return []Way{retry, p.adviseAbort()}
+	case result.hasHold(hold.ConsumerBehind):
+		return []Way{retry, newNextStep(commandProject, p.authorityStore().Kind)}
+	}
+	return []Way{retry}
+}
+
+// withEndOfDowntime returns a step, followed by abort if agents are stopped and that loses nothing.
+func (p Position) withEndOfDowntime(first Way) []Way {
+	steps := p.Row().nextSteps(p)
+	abort := slices.IndexFunc(steps, Way.abortsWithoutLoss)
+	if abort < 0 || !p.inProgress() || !p.hasNoAuthority() || first.Do.Command == CommandAbort {
+		return []Way{first}
+	}
+	return []Way{first, steps[abort]}
+}
+
+func (w Way) abortsWithoutLoss() bool { return w.Do.Command == CommandAbort && len(w.Do.Accept) == 0 }
 
 // isWritableAndIdle reports whether agents can write and no migration, rollback or other command is
 // unfinished.
@@ -120,13 +201,13 @@ func resumeUndidMove(result commandResult) bool {
 // nextStepsExceptMigrations returns the next steps after a command failed on a writable Goal with
 // no migration in progress. The steps of such a state include starting a migration or a rollback.
 // They are left out here, because a failure is no reason to move the Goal.
-func (p Position) nextStepsExceptMigrations(result commandResult, advice reason.Advice) []Way {
+func (p Position) nextStepsExceptMigrations(result commandResult) []Way {
 	steps := slices.DeleteFunc(p.Row().nextSteps(p), func(w Way) bool {
 		completes := result.reason == "target_required" && w.Do.Command == result.request.Command
 		return !completes && slices.Contains([]string{CommandCutover, CommandFreeze, CommandRollback}, w.Do.Command)
 	})
-	if len(steps) > 0 || advice.Step == reason.Help { // do not suggest status: it could fail on the same bad argument
+	if len(steps) > 0 || result.advice.Step == reason.Help { // do not suggest status: it could fail on the same bad argument
 		return steps
 	}
-	return []Way{newNextStep(cmp.Or(advice.Command, commandStatus), p.authorityStore().Kind)}
+	return []Way{newNextStep(cmp.Or(result.advice.Command, commandStatus), p.authorityStore().Kind)}
 }

@@ -101,7 +101,7 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"selector from before the promotion", onB.with(func(s *scene) { s.selector = "frozen" }),
 			"resume -> sqlite"},
 		{"rows short", onB.with(func(s *scene) { s.b = home(idB, 3) }),
-			"[put SQLite back as it was, from a backup, or run restore FILE] status -> sqlite; " +
+			"[put SQLite back as it was, from a backup, or run restore FILE with a file that export wrote] status -> sqlite; " +
 				"rollback accept target_rewound:3 -> file"},
 		{"rows aside", onB.with(func(s *scene) { s.b = aside(b5); s.b.Err = authority.ErrMissing }),
 			"resume -> sqlite; rollback accept target_rewound:5 -> file"},
@@ -122,9 +122,9 @@ func TestWaysOfASettledGoal(t *testing.T) {
 		{"another's fence", scene{selector: "A", a: fencedBy(a5, "dba")},
 			"[have the program that fenced the journal lift its fence] status -> file"},
 		{"record gone", scene{selector: "foreign", a: a5},
-			"[restore the whole migration folder] status; abort without record -> file"},
+			"[restore the whole migration folder from a backup] status; abort without record -> file"},
 		{"record torn", scene{record: errors.New("torn"), phase: "x", selector: "foreign", a: nowhere},
-			"[restore the whole migration folder] status"},
+			"[restore the whole migration folder from a backup] status"},
 		{"LoopX's selector torn", scene{selector: "unreadable", a: a5},
 			"[repair what LoopX needs: the selector: it is torn] status"},
 	} {
@@ -240,11 +240,12 @@ func TestWaysAfterAnAnswer(t *testing.T) {
 		ways    string
 	}{
 		{live, cut, "plan_changed", nil, "cutover to sqlite -> sqlite"},
-		{live, cut, "permission_denied", nil, "grants -> file"},
+		{live, cut, "permission_denied", nil,
+			"[switch to the user who owns the runtime root, or have that user `grant` you access] cutover to sqlite -> sqlite"},
 		{live, cut, "lease_active", []manifest.Hold{lease},
 			"cutover to sqlite wait 10m0s -> sqlite"},
 		{live, position.Request{Command: "freeze", To: cut.To}, "lease_active", []manifest.Hold{lease},
-			"[clear the hold lease_active of todo-1: release or complete it first] freeze to sqlite"},
+			"[wait for it, or release it with the command above] freeze to sqlite"},
 		{live, position.Request{Command: "import", To: cut.To}, "source_not_frozen", nil,
 			"cutover to sqlite -> sqlite; freeze to sqlite"},
 		{live, position.Request{Command: "grant", Principal: "os:x"}, manifest.Done, nil, "grants -> file"},
@@ -256,12 +257,12 @@ func TestWaysAfterAnAnswer(t *testing.T) {
 		{verified, promote, "rehearsal_missing",
 			[]manifest.Hold{{Code: "rehearsal_missing", Record: "sqlite", Acceptable: true}},
 			"promote accept rehearsal_missing:sqlite -> sqlite; abort -> file"},
-		{verified, cut, "target_differs", nil, "abort -> file"},
+		{verified, cut, "target_differs", nil, "abort -> file; [let the previous command finish] cutover to sqlite -> sqlite"},
 		{wrong, position.Request{Command: "abort"}, "commits_lost", []manifest.Hold{lost},
 			"abort accept commits_lost:8 -> file"},
-		{verified, promote, "no_space", nil, "[free some disk space] promote -> sqlite"},
+		{verified, promote, "no_space", nil, "[free some disk space] promote -> sqlite; abort -> file"},
 		{verified.with(func(s *scene) { s.died = "promote" }), promote, "no_space", nil,
-			"[free some disk space] resume -> sqlite"},
+			"[free some disk space] resume -> sqlite; abort -> file"},
 		{verified.with(func(s *scene) { s.died = "promote" }), cut, "step_unfinished", nil,
 			"resume -> sqlite; abort -> file"},
 	} {

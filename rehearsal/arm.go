@@ -74,7 +74,7 @@ func (r *run) createArms(ctx context.Context) error {
 			a.role = control
 		case kind == authority.KindLegacy:
 			return hold.Refuse(hold.KindUsage, "arm_not_possible",
-				"a legacy arm needs a source that is Markdown files; this goal's authority is %s", string(r.kind))
+				"only a Goal in Markdown files has a legacy arm, and this one is in %s", r.kind.Called()).WithRemedy("remove legacy from --arms")
 		case kind == authority.KindPostgreSQL && r.Server == nil:
 			return hold.Refuse(hold.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")

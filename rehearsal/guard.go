@@ -146,9 +146,9 @@ func (g *Guard) checkResolvedPath(real string) error {
 	for _, production := range g.resolvedPaths {
 		switch {
 		case production == real:
-			return (&GuardError{"path", "the folder to work in is the same"}).refusal()
+			return (&GuardError{"path", "the work folder is a production folder"}).refusal()
 		case isInside(real, production):
-			return (&GuardError{"nested_path", "the folder to work in lies inside it"}).refusal()
+			return (&GuardError{"nested_path", "the work folder lies inside a production folder"}).refusal()
 		}
 	}
 	for at := real; ; at = filepath.Dir(at) {

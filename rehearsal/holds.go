@@ -23,7 +23,7 @@ func checkMarkdownHasHead(goal *legacy.Goal) error {
 		return err
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: string(authority.ReasonDefect),
-		Sentence: "the Markdown files cannot be migrated as they are", Holds: hold.Inexpressible(err, goal.Files.Goal)}
+		Sentence: "the Markdown files cannot be migrated as they are", Holds: hold.OncePerRecord(hold.Inexpressible(err, goal.Files.Goal))}
 }
 
 // reportHolds adds the holds that ended an arm to the report. Their paths become those of the source, where the

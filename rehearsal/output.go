@@ -33,7 +33,7 @@ func Vacant(out string) error {
 
 func outputExistsError() error {
 	return hold.Refuse(hold.KindRefused, "place_taken",
-		"the file that --out names already exists; no file is ever replaced")
+		"the file that --out names already exists").WithRemedy("move that file away")
 }
 
 // Save writes the result to a new file. It never replaces an existing one.

@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"time"
 
@@ -41,7 +42,7 @@ func notUsableError(why string, err error) error {
 
 func wrapLoopXError(err error) error {
 	if run, is := errors.AsType[*loopx.RunError](err); is {
-		return notUsableError(loopx.Explain(run), run.Err)
+		return notUsableError(explainRunError(run), run.Err)
 	}
 	return err
 }
@@ -96,4 +97,12 @@ func (c goalCopy) register(source []byte) (loopx.Goal, error) {
 
 func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {
 	return side.Ask(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, side.AccessUntouched), side.History.Load)
+}
+
+// explainRunError omits the error for a path, which the screen shows on a line of its own.
+func explainRunError(run *loopx.RunError) string {
+	if _, hasPath := errors.AsType[*fs.PathError](run); hasPath {
+		return run.Why
+	}
+	return loopx.Explain(run)
 }

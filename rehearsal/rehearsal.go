@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
@@ -214,7 +215,7 @@ func (r *run) runPhase(ctx context.Context, a *arm, name string, do func() error
 	}
 	a.failed = true
 	why, cause := refusal.Reason+": "+refusal.Sentence, ""
-	if refusal.Err != nil && !strings.Contains(why, refusal.Err.Error()) {
+	if refusal.Err != nil && diagnosis.Of(refusal.Err).What == "" && !strings.Contains(why, refusal.Err.Error()) {
 		cause = ": " + refusal.Err.Error()
 	}
 	p.Error = why + cause

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -157,7 +158,7 @@ func ReadWorkload(in io.Reader) (Workload, error) {
 			}
 			var h workloadHeader
 			if err := canonical.DecodeStrict(lines.Bytes(), &h); err != nil || h.Schema != WorkloadSchema && h.Schema != workloadSchemaV1 || h.Name == "" || h.Begins.IsZero() {
-				return w, &WorkloadError{n, "the header is {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}
+				return w, &WorkloadError{n, "the first line must be the header {\"schema_version\":\"" + WorkloadSchema + "\",\"name\":...,\"begins_at\":...}"}
 			}
 			w.Name, w.Begins, w.Delegates = h.Name, h.Begins.UTC(), h.Delegates
 			continue
@@ -211,7 +212,7 @@ func (o Operation) invalidReason(before map[string]bool) string {
 	case RevisionConflict:
 	default:
 		if _, err := o.envelope("goal", 0, coordination.Receipt{LeaseID: "lease", LeaseEpoch: 1}); err != nil {
-			return err.Error()
+			return describeInvalidCommand(o.Verb, err)
 		}
 	}
 	return ""
@@ -233,4 +234,17 @@ func (w Workload) summary() (evidence.Workload, error) {
 	}
 	f.Todos, f.Leases = uint64(len(todos)), uint64(len(leases))
 	return f, err
+}
+
+// describeInvalidCommand words the refusal of an operation in the terms of the workload file, whose members are not
+// those of the command that it becomes.
+func describeInvalidCommand(verb coordination.Verb, err error) string {
+	invalid, is := errors.AsType[*coordination.Refusal](err)
+	switch {
+	case !is || invalid.Field == "":
+		return err.Error()
+	case invalid.Field == "command/type":
+		return fmt.Sprintf("there is no op %q; the manual lists them under Workloads", verb)
+	}
+	return fmt.Sprintf("%s of %s: %s", strings.TrimPrefix(strings.TrimPrefix(invalid.Field, "command/"), "actor/"), verb, invalid.Detail)
 }

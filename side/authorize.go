@@ -17,7 +17,7 @@ func Authorize(g *Goal, principal string) error {
 	owner, err := manifest.OwnerOf(g.Place.Root())
 	if errors.Is(err, fs.ErrNotExist) {
 		return &hold.Refusal{Kind: hold.KindRefused, Reason: "runtime_root_missing", Sentence: "the runtime root does not exist yet",
-			Err: errors.New("create it as the user who runs LoopX: " + mkdirCommand(g.Place.Root()))}
+			Remedy: "mount it, or create it as the user who runs LoopX, with `" + mkdirCommand(g.Place.Root()) + "`"}
 	}
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func Authorize(g *Goal, principal string) error {
 	if err != nil {
 		why = "cannot read the grants on this Goal, which may hold one"
 	}
-	refusal := hold.Refuse(hold.KindRefused, hold.Denied, "the runtime root belongs to %s and %s %s", owner, principal, why)
+	refusal := hold.Refuse(hold.KindRefused, hold.Denied, "the runtime root belongs to %s, and %s %s", owner, principal, why)
 	refusal.Err = err
 	return refusal
 }

@@ -40,7 +40,7 @@ func KeptOpen(ctx context.Context, g *Goal, m *manifest.Manifest, live End) (hol
 	}
 	for _, pid := range stay {
 		holds = append(holds, hold.Hold{Code: "database_open", Record: describeProcess(pid),
-			Detail: "this process keeps the database open, and would prolong the downtime: stop it"})
+			Detail: "another process has the SQLite database open, which would prolong the downtime", Remedy: "stop " + describeProcess(pid)})
 	}
 	return holds
 }

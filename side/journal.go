@@ -99,7 +99,7 @@ func (g *Goal) GivenIdentity(ctx context.Context, b manifest.Binding, path strin
 	case authority.KindPostgreSQL:
 		if b.Tenant == "" {
 			return "", hold.Refuse(hold.KindUsage, "tenant_required",
-				"a PostgreSQL target needs --tenant: without one every table looks empty")
+				"a PostgreSQL target needs --tenant NAME, a name of your choice for your Goals in that database")
 		}
 		b.Identity = ""
 		return Ask(ctx, g.Stores, g.Live(b, AccessUntouched), History.Identity)

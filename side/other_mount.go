@@ -24,7 +24,7 @@ func OtherMount(g *Goal, m *manifest.Manifest) (holds []hold.Hold) {
 		dir := filepath.Dir(store)
 		if real := Nearest(pathname.Resolve(dir, "")); !system.SameMount(real, own) {
 			holds = append(holds, hold.Hold{Code: "different_file_systems", Record: g.Place.Rel(dir), Local: real + " and " + own,
-				Detail: fmt.Sprintf("%s and %s must be on one file system: move the second one to that disk and link to it",
+				Detail: fmt.Sprintf("%s and %s must be on one file system",
 					g.Place.Rel(dir), g.Place.Rel(filepath.Dir(g.Folder.Dir())))})
 		}
 	}

@@ -25,7 +25,7 @@ func StateFileOf(g *Goal, m *manifest.Manifest) (string, error) {
 	}
 	if named != "" && !pathname.Exists(filepath.Dir(named)) && !pathname.Exists(g.Registration.Project) {
 		return named, &hold.Refusal{Kind: hold.KindRefused, Reason: "state_folder_missing", Err: fmt.Errorf("expected %s", named),
-			Sentence: "the folder of the state file is gone: if the project was moved or renamed, correct repo in its registry and give --registry"}
+			Sentence: "the folder of the state file is gone", Remedy: "if the project was moved or renamed, correct repo in its registry and give --registry"}
 	}
 	return named, OtherProject(g, m)
 }
@@ -44,7 +44,7 @@ func OtherProject(g *Goal, m *manifest.Manifest) error {
 		return nil
 	}
 	return &hold.Refusal{Kind: hold.KindRefused, Reason: "two_state_files", Err: fmt.Errorf("imported: %s\nnamed now: %s", host.StateFile, named),
-		Sentence: "the store of this Goal id was made from another project's state file: run the command in that project, or remove that file if it is a leftover copy"}
+		Sentence: "the store of this Goal id was made from another project's state file", Remedy: "run the command in that project, or remove that file if it is a leftover copy"}
 }
 
 // stateFileMayStemFromImport reports whether the state file may be a later version of one that was

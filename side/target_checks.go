@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/diskspace"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -28,11 +29,11 @@ func (g *Goal) Room(target manifest.Binding, source authority.Lineage) ([]hold.H
 	}
 	folder := g.Folder.Dir()
 	if err := g.Stores.Suits(Nearest(folder)); err != nil {
-		holds = append(holds, hold.Hold{Code: "file_system_unsuitable", Record: g.Place.Rel(folder), Detail: hold.FirstLine(err)})
+		holds = append(holds, hold.Hold{Code: "file_system_unsuitable", Record: g.Place.Rel(folder), Local: folder, Detail: diagnosis.Describe(err)})
 	}
 	if target.Kind == authority.KindPostgreSQL {
 		holds = append(holds, hold.Hold{Code: "needs_service_runtime", Record: target.Tenant, Acceptable: true,
-			Detail: "plain LoopX cannot open PostgreSQL; agents stop until loopx-migrate hook is installed, or they run under exec"})
+			Detail: "plain LoopX cannot open PostgreSQL, so agents would stop after the move"})
 	}
 	return holds, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // problemGone is the SideProof.Problem of a store that no longer exists.
-const problemGone = "it is gone, and the manifest records no prune"
+const problemGone = "it is gone"
 
 // RecordProof is the result of verifying a manifest against the stores that it describes.
 type RecordProof struct {
@@ -85,6 +85,11 @@ func (g *Goal) ProveRecord(ctx context.Context) (RecordProof, error) {
 		found, err := verifyAgainstManifest(ctx, g, name, pinned, ref)
 		if err != nil {
 			return proof, err
+		}
+		if found.Problem == problemGone && end == Source && m.Phase == manifest.PhasePromoted && ref.Path != "" {
+			if retired, err := store.Ref(Retired, AccessUntouched); err == nil { // that is where it belongs
+				found.Where = g.Where(retired)
+			}
 		}
 		proof.Sides = append(proof.Sides, found)
 	}
@@ -201,7 +206,7 @@ func verifyAgainstManifest(ctx context.Context, g *Goal, side string, pinned man
 	}
 	found.Later = uint64(max(lineage.End.Cursor, pinned.Cursor) - pinned.Cursor)
 	switch {
-	case lineage.Identity == "" && lineage.End.Cursor == 0:
+	case lineage.End.Cursor == 0 && (lineage.Identity == "" || ref.Path != "" && !pathname.Exists(ref.Path)):
 		found.Problem = problemGone
 	case lineage.Identity != pinned.Identity:
 		found.Problem = "it has another identity than the one that was recorded"

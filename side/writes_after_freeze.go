@@ -145,7 +145,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAl
 	lineage, err := g.Reread(ctx, ref, from, func(row authority.Row) error {
 		if row.Cursor > m.Source.Cursor && first == nil {
 			first = &Trip{Where: where, Cursor: row.Cursor, OperationID: row.OperationID,
-				Detail: "a commit on a store that is fenced or retired"}
+				Detail: "the original store took a commit after it was fenced or retired"}
 		}
 		return nil
 	})
@@ -154,7 +154,7 @@ func (g *Goal) TripAt(ctx context.Context, m *manifest.Manifest, ref Ref, readAl
 	case ctx.Err() != nil: // an interrupted read is no evidence of a write
 		return nil, ctx.Err()
 	case errors.Is(err, authority.ErrMissing) || err == nil && lineage.End.Cursor == 0:
-		return []Trip{{Where: where, Detail: "the store that is fenced or retired is gone"}}, nil
+		return []Trip{{Where: where, Detail: "the original store is gone"}}, nil
 	case damage.Unread(err), isAnotherDatabase(err) && ref.Tenant != "":
 		return nil, err
 	case class == authority.ClassFailed || class == authority.ClassUnavailable:

@@ -48,8 +48,10 @@ func Parse(text string) (Location, error) {
 			return Location{}, invalidURL("a Goal in NoKV is named by its workbench: nokv:WORKBENCH")
 		}
 		return Location{Kind: authority.KindNoKV, Workbench: path}, nil
+	case "archive", "backup":
+		return Location{}, invalidURL("this command needs a store, and takes no archive or backup; verify checks those, and restore loads a backup")
 	default:
-		return Location{}, invalidURL("the scheme of a store is file, sqlite, postgres or nokv")
+		return Location{}, invalidURL("the name of a store must begin with file:, sqlite:, postgres:// or nokv:")
 	}
 	if path == "" {
 		return Location{Kind: kind}, nil
@@ -80,7 +82,7 @@ func parseServerURL(text string) (Location, error) {
 	}
 	if at.HasPassword() {
 		return Location{}, hold.Refuse(hold.KindUsage, "password_on_command_line",
-			"the URL holds a password, and a command line is no place for one: put the URL into LOOPX_MIGRATE_POSTGRES, or use PGPASSFILE, a service file or PGPASSWORD; nothing was connected to")
+			"the URL holds a password, and a command line is no place for one: put the URL into LOOPX_MIGRATE_POSTGRES, and name the store as postgres")
 	}
 	return Location{Kind: authority.KindPostgreSQL, Server: at.Conceal()}, nil
 }

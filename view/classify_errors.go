@@ -105,5 +105,5 @@ func Unfit(inspection cutover.Inspection) error {
 // GoalNotFound returns the error of status and inspect for a Goal of which no file exists.
 func GoalNotFound() *hold.Refusal {
 	return hold.Refuse(hold.KindRefused, "goal_not_found",
-		"the runtime root has no Goal with this id; for a Goal in Markdown files, give --registry or --state-file")
+		"the runtime root has no Goal with this id")
 }

@@ -2,13 +2,14 @@ package view
 
 import (
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
-// Holds shows holds, the blocking ones first: one row for each code or, with details, one row for
+// Holds shows holds, the blocking ones first: grouped by code or, with details, one row for
 // each hold.
 func Holds(holds []hold.Hold, details bool) screen.Table {
 	if !details {
@@ -31,16 +32,23 @@ func Kinds(title string, holds []hold.Hold) screen.Table {
 		if isQuestion {
 			needs = "needs your answer"
 		}
-		table.Mark(!h.Accepted && !isQuestion, h.Code, describeHoldAcceptance(h, "may be accepted", needs)+": "+wording.Hold(kind)+" ("+kind.Examples()+")"+formatHoldAdvice(h))
+		blocks := !h.Accepted && !isQuestion
+		table.Mark(blocks, h.Code, describeHoldAcceptance(h, "may be accepted", needs)+": "+kind.Means())
+		for _, subject := range wording.HoldSubjects(kind) {
+			table.Mark(blocks, "", subject)
+		}
+		if remedy := advice.ForHold(h); remedy != "" {
+			table.Mark(blocks, "", Sentence(remedy))
+		}
 	}
 	return table
 }
 
-// formatHoldAdvice returns the error catalogue's advice for a hold, to be appended to its row. An
+// formatHoldAdvice returns the remedy for a hold, to be appended to its row. An
 // accepted hold gets none.
 func formatHoldAdvice(h hold.Hold) string {
-	if text := reason.Of(h.Code).Remedy; text != "" && !h.Accepted {
-		return ". " + text
+	if remedy := advice.ForHold(h); remedy != "" {
+		return ". " + Sentence(remedy)
 	}
 	return ""
 }

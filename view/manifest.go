@@ -162,11 +162,15 @@ func RecordSides(proof side.RecordProof) (sides []map[string]any, table screen.T
 		}
 		if s.Problem != "" {
 			facts["problem"] = s.Problem
-			problem = s.Side + ": " + s.Problem
+			problem = "the migration's " + s.Side + ", " + s.Kind.Called() + ", does not match the manifest: " + s.Problem
 			intact = "NO: " + s.Problem
 		}
 		sides = append(sides, facts)
-		table.Mark(s.Problem != "", s.Side, "1.."+s.RetainedPrefix.String(), fmt.Sprint(s.Later), intact, s.Where)
+		prefix := "none"
+		if s.RetainedPrefix != 0 {
+			prefix = "1.." + s.RetainedPrefix.String()
+		}
+		table.Mark(s.Problem != "", s.Side, prefix, fmt.Sprint(s.Later), intact, s.Where)
 	}
 	return sides, table, problem
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
+	"github.com/loopx-project/loopx-migrate/internal/wording"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/position"
 )
@@ -60,8 +61,8 @@ func Tonight(goal string, s cutover.Status) Night {
 	} else if h.Answer == "yes" && s.Position.Row().Idle { // a warning is no reason to migrate
 		n.nextSteps = slices.DeleteFunc(slices.Clone(s.Next), func(w position.Way) bool { return !w.Wanted() && w.Need == "" })
 	}
-	if len(n.nextSteps) == 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
-		n.nextSteps = n.nextSteps[:1] // freeze would only start the same migration step by step
+	if len(n.nextSteps) >= 2 && n.nextSteps[0].Do.Command == cutover.CommandCutover && n.nextSteps[1].Do.Command == cutover.CommandFreeze {
+		n.nextSteps = slices.Concat(n.nextSteps[:1], n.nextSteps[2:]) // freeze would only start the same migration step by step
 	}
 	if h.Running.PID != 0 { // a new command would only wait for the running one
 		n.nextSteps = nil
@@ -199,7 +200,7 @@ func (n Night) linesBelowHeadline(commands []string) []string {
 		situation = "Another host serves the Goal, and only that host can move it or back it up."
 	} else if n.health.Display.Elsewhere != "" {
 		situation = "The Markdown files may be only an outdated copy of another store's Todos."
-	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding {
+	} else if n.pos.Live() && !n.health.Live && n.state == stateBlocked && n.pos.Walk == position.WalkStanding && n.pos.Phase != manifest.PhasePlanned {
 		situation = "The Goal is in " + n.pos.Leading().Kind.Called() + "."
 	}
 	if n.pos.Complete() {
@@ -259,70 +260,38 @@ func (n Night) Ways() []position.Way { return n.nextSteps }
 // not be empty.
 func Sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
-// describeNextStep says what a next step does, and which store is the authority afterwards.
+// describeNextStep returns the label of a next step.
 func (n Night) describeNextStep(w position.Way) string {
-	outcome := ""
-	switch {
-	case w.Do.Command == "hook":
+	switch command := w.Do.Command; {
+	case command == "hook":
 		return "repair the hook:"
-	case w.Do.Command == "join" && n.health.Joined:
+	case command == "join" && n.health.Joined:
 		return "repair the project:"
-	case w.Do.Command == "join":
+	case command == "join":
 		return "join the Goal:"
-	case w.Do.Command == "leave":
+	case command == "leave":
 		return "leave the Goal:"
-	case n.health.Joined && w.Do.Command == position.CommandAdopt:
+	case command == "status":
+		return "check again:"
+	case command == position.CommandAdopt && n.health.Joined:
 		return "accept the loss:"
-	case w.Do.Command == "status" || w.Do.Command == "inspect" || w.Do.Command == cutover.CommandProject:
-	case w.Ends != "":
-		outcome = ", ends on " + w.Ends.Called()
-	case w.Do.Command != position.CommandAdopt && w.Do.Command != position.CommandRollback:
-		outcome = ", ends frozen"
+	case command == position.CommandAdopt:
+		return n.adoptNextStepLabel(w.Do) + describeEnd(w) + ":"
+	case command == position.CommandAbort && n.pos.Leads == position.EndOther:
+		return "close the migration:"
+	case command == position.CommandAbort && n.pos.Record == position.RecordNone:
+		return "lift the fence:"
+	case command == position.CommandResume && n.pos.Walk == position.WalkStanding:
+		return "repair" + describeEnd(w) + ":"
 	}
-	return n.describeCommandPurpose(w.Do) + outcome + ":"
+	return wording.Purpose(w.Do.Command, w.Ends) + ":"
 }
 
-func (n Night) describeCommandPurpose(r position.Request) string {
-	switch r.Command {
-	case "status":
-		return "check again"
-	case "inspect":
-		return "find the defect"
-	case cutover.CommandProject:
-		return "update the state file"
-	case position.CommandFreeze:
-		return "migrate step by step"
-	case position.CommandCutover:
-		return "migrate"
-	case position.CommandAdopt:
-		return n.adoptNextStepLabel(r)
-	case "restore":
-		return "restore a backup"
-	case position.CommandRollback:
-		return "roll back"
-	case position.CommandAbort:
-		return n.abortNextStepLabel()
-	case position.CommandResume:
-		if n.pos.Walk == position.WalkTurning {
-			return "finish"
-		}
-		if n.pos.Walk == position.WalkStanding {
-			return "repair"
-		}
+func describeEnd(w position.Way) string {
+	if w.Ends == "" {
+		return ""
 	}
-	return "continue"
-}
-
-func (n Night) abortNextStepLabel() string {
-	switch {
-	case n.pos.Leads == position.EndOther:
-		return "close the migration"
-	case n.pos.Record == position.RecordNone:
-		return "lift the fence"
-	case n.health.Live && n.pos.Reached <= position.ReachedAhead && n.pos.Leads == position.EndA:
-		return "abort"
-	}
-	return "revert"
+	return ", with the Goal in " + w.Ends.Called()
 }
 
 func (n Night) adoptNextStepLabel(r position.Request) string {

@@ -33,7 +33,7 @@ func TestAgentsPage(t *testing.T) {
 		t.Fatalf("the list is\n%s", out)
 	}
 
-	acceptable := regexp.MustCompile(`(?m)^  (\w+) +may be accepted: .*\(([^ )]+)\)\. `)
+	acceptable := regexp.MustCompile(`yes; --accept (\w+):(\S+)`)
 	holds := acceptable.FindAllStringSubmatch(shell(preview, 3), -1)
 	if len(holds) == 0 {
 		t.Fatal("the preview shows no hold with its record")

@@ -72,7 +72,7 @@ func TestAllContinuesAfterAKill_Slow(t *testing.T) {
 	l.write(3, "legacy", unknownKey)
 	l.write(4, "hard_lease", "Keep the mode")
 	before := fixture.TreeHash(t, l.Home)
-	l.expectOutput(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: LoopX ignores this key.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
+	l.expectOutput(3, migrateAll, `g03 .* as soft_claim, if confirmed`, `g03: .* a key that LoopX ignores.*metadata_key_unknown`, `g04 .* migrate\n`, `g05 .* migrate, as soft_claim`, `14 ready, 1 unconfirmed`)
 	l.expectOutput(3, "cutover --all --to sqlite --yes", `15 unconfirmed`)
 	fixture.Unchanged(t, l.Home, before)
 
@@ -122,7 +122,7 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 		"cutover --all --yes":                                 "target_required",
 		"cutover --all --to postgres":                         "store_url_invalid",
 		"cutover --to sqlite --yes --accept text_over_500":    "acceptance_unowned",
-		"rollback --since 2h":                                 "flag_without_effect",
+		"rollback --since yesterday":                          "flag_value",
 		"rollback --all --since yesterday":                    "flag_value",
 		"rollback --all --accept target_rewound:3 --reason x": "hold_accepted_by_record",
 		"explain help":                                        "argument_invalid",

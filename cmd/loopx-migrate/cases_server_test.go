@@ -140,7 +140,7 @@ func TestCase62RestoredDatabaseIncarnation_Slow(t *testing.T) {
 	anchor := inside(t, seen.Stdout, `"anchor": "`, `"`)
 
 	refused := runJSON(t, 3, withArgs(empty.flags(dir, "t1"), "rollback")...)
-	if h := refused.Facts.Holds[0]; refused.ReasonCode != "target_rewound" || h.Record != "0" || !strings.Contains(h.Detail, "at cursor 2") {
+	if h := refused.Facts.Holds[0]; refused.ReasonCode != "target_rewound" || h.Record != "0" || !strings.Contains(h.Detail, "every commit after cursor 2 is lost") {
 		t.Errorf("a dump from before the promotion: %s: %+v", refused.ReasonCode, h)
 	}
 	runJSON(t, 0, withArgs(promoted.flags(dir, "t1"), "verify", promoted.urlForRole(c.operator))...)

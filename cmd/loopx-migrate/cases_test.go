@@ -331,7 +331,7 @@ func TestCase49HeadOfAnOlderContract(t *testing.T) {
 	t.Parallel()
 	dir := fixture.Case(t, "49-head-of-an-older-contract")
 	old := runJSON(t, 3, withArgs(goalFlags(dir, "j-old"), "inspect")...)
-	if len(old.Facts.Holds) != 1 || old.ReasonCode != "journal_not_authority" || !strings.Contains(old.Next.Need, "journal_not_authority") {
+	if len(old.Facts.Holds) != 1 || old.ReasonCode != "journal_not_authority" || !strings.Contains(old.Next.Need, "finish the import") {
 		t.Errorf("a freeze that journal_not_authority refuses: %+v, next %+v", old.Facts.Holds, old.Next)
 	}
 	runJSON(t, 3, withArgs(goalFlags(dir, "j-old"), "freeze", "--to", "sqlite:")...)

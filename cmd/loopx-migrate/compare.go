@@ -45,7 +45,7 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 	case r.Parity.Gated():
 		return nil, usageError("flag_without_effect", "--minimum-operations and --require-event-kind count commits since import --follow began, and do not go with --left and --right")
 	case left == "" || right == "":
-		return nil, usageError("arm_required", "--left and --right go together")
+		return nil, usageError("arm_required", "a comparison of two stores needs both --left and --right")
 	case r.Execute || c.IsSet("operation-id"):
 		return nil, usageError("flag_without_effect", "comparing two stores by URL records nothing: --execute and --operation-id have no place")
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -41,6 +42,7 @@ func changeSQLiteFile(t *testing.T, path, statement string) {
 func assertGoldenComparison(t *testing.T, name string, got clitest.Result) {
 	t.Helper()
 	shown, path := got.Stdout+got.Stderr, filepath.Join("testdata", "compare", name+".txt")
+	shown = regexp.MustCompile(`([=:])/\S*/`).ReplaceAllString(shown, "${1}DIR/")
 	if *update {
 		writeFile(t, path, []byte(shown))
 	}

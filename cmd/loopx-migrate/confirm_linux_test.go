@@ -31,11 +31,16 @@ type conversation struct {
 
 func (l manyGoals) atTerminal(command string) *conversation {
 	l.T.Helper()
-	c := &conversation{t: l.T, cmd: l.With("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none").Command(strings.Fields("loopx-migrate " + command)...)}
+	return startAtTerminal(l.T, l.With("NO_COLOR=1", "LOOPX_MIGRATE_PROGRESS=none").Command(strings.Fields("loopx-migrate "+command)...))
+}
+
+func startAtTerminal(t testing.TB, cmd *exec.Cmd) *conversation {
+	t.Helper()
+	c := &conversation{t: t, cmd: cmd}
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	c.check(err)
 	c.tty = os.NewFile(uintptr(fd), "ptmx")
-	l.T.Cleanup(func() { c.check(c.tty.Close()) })
+	t.Cleanup(func() { c.check(c.tty.Close()) })
 	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	c.check(errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0), c.tty.SetDeadline(time.Now().Add(3*time.Minute))))
 	other, err := os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
@@ -47,7 +52,7 @@ func (l manyGoals) atTerminal(command string) *conversation {
 	c.cmd.Stdin, c.cmd.Stdout, c.cmd.Stderr = other, other, other
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	c.check(errors.Join(c.cmd.Start(), other.Close()))
-	l.T.Cleanup(func() { _ = c.cmd.Process.Kill() }) // it has ended unless the test failed
+	t.Cleanup(func() { _ = c.cmd.Process.Kill() }) // it has ended unless the test failed
 	return c
 }
 

@@ -92,7 +92,7 @@ func TestTheNightlyBackup_Slow(t *testing.T) {
 	h.expectOutput(nil, "export --goal-id shop --to ../shop.tar.gz --yes", 3, "backup:../shop.tar.gz")
 	h.expectOutput(nil, "export --goal-id shop --to backup:../missing/ --yes", 3, "folder_missing")
 	h.expectOutput(nil, "export --goal-id shop --to backup:../one.tar.gz --yes", 0)
-	h.expectOutput(nil, "export --goal-id shop --to backup:../one.tar.gz --yes", 5, "backup:FOLDER", "!next:")
+	h.expectOutput(nil, "export --goal-id shop --to backup:../one.tar.gz --yes", 5, "backup:FOLDER", "!  loopx-migrate ")
 	h.expectOutput(nil, all+"backup:../one.tar.gz --yes", 3, "one file for each Goal")
 	h.expectOutput(nil, all+"backup:../nightly --hand-over --yes", 2)
 	h.expectOutput(nil, all+"backup:../nightly", 0, "preview")

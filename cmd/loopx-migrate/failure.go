@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -24,18 +25,18 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Next, a.Alone = mistaken.Meant, true
 	}
 	if e.comparesRetiredStore(a.Command, err) {
-		err = hold.Refuse(hold.KindRefused, "wrong_phase", "the move is finished, and the old store is retired; manifest verify checks both stores")
+		err = hold.Refuse(hold.KindRefused, "wrong_phase", "its last move is over, and only one of the two stores is still in use")
 		a.Follow(answer.Way{Argv: []string{"manifest", "verify"}})
 	}
 	a.Refuse(err)
-	if e.asSubcommand == nil && planOf(a).Command != "" && canResolveInteractively(holdsOf(a)) {
-		a.Effect = "Nothing was changed. With --confirm, the command asks about each hold."
-	}
 	if a.Refusal.Reason == "registry_unreadable" && e.registryFrom != "" {
 		a.Refusal.Err = errors.Join(a.Refusal.Err, fmt.Errorf("--registry was set by %s", e.registryFrom))
 	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)
+	}
+	if a.Command == "rehearse" && a.Refusal.Reason == "migration_frozen" {
+		a.Follow(answer.Way{Argv: []string{cutover.CommandAbort}}, answer.Way{Argv: e.words, Need: advice.AfterPreviousStep})
 	}
 	e.commandFormatter().After(a)
 	return a

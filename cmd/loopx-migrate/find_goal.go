@@ -50,7 +50,7 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	}
 	a := &answer.Answer{}
 	for _, one := range found[:min(3, len(found))] {
-		a.Ways = append(a.Ways, answer.Way{Argv: slices.Concat([]string{"--goal-id=" + one.Goal}, e.words)})
+		a.Ways = append(a.Ways, answer.Way{Argv: slices.Concat([]string{"--goal-id=" + one.Goal}, withoutFlags(e.words, "yes"))})
 	}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
@@ -74,7 +74,7 @@ func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 		return nil, false
 	}
 	given := slices.DeleteFunc(slices.Clone(e.typedGlobals), func(word string) bool { return strings.HasPrefix(word, "--goal-id=") })
-	return slices.Concat(given, []string{"--goal-id=" + meant}, e.words), true
+	return slices.Concat(given, []string{"--goal-id=" + meant}, withoutFlags(e.words, "yes")), true
 }
 
 // goalIDSuggestions returns a function that lists the possible values of --goal-id: the Goals of the registry

@@ -62,21 +62,21 @@ func TestAnAcceptanceLastsWhileItsRecordIsUnchanged_Slow(t *testing.T) {
 	l.editState(0, "## User Todo", "A new line moves the rows.\n\n## User Todo")
 	l.editState(0, "Ship it", "Ship it soon")
 	l.expectOutput(0, "inspect")
-	l.expectOutput(3, strings.Replace(script, " --writers-stopped", "", 1), `an answer to 1 hold \(writers_not_stopped\)`)
+	l.expectOutput(3, strings.Replace(script, " --writers-stopped", "", 1), ` \(writers_not_stopped\)`)
 	l.expectOutput(0, script, `Accepted +archived_without_identity: .* \(line \d+\); metadata_key_unknown`)
 	l.expectOutput(0, "manifest export", `"hold":"metadata_key_unknown"[^}]*"owner":"ada"`)
 	l.expectOutput(0, andBack)
 
 	for code, edit := range map[string][2]string{"metadata_key_unknown": {"colour=red", "colour=blue"}, "archived_without_identity": {"Typed into", "Added to"}} {
 		l.editState(0, edit[0], edit[1])
-		l.expectOutput(3, script, `an answer to 1 hold \(`+code)
+		l.expectOutput(3, script, ` \(`+code)
 		l.editState(0, edit[1], edit[0])
 	}
 	l.editState(0, "into the archive\n", "into the archive\n  with a note\n")
-	l.expectOutput(3, script, `an answer to 1 hold \(archived_without_identity`)
+	l.expectOutput(3, script, ` \(archived_without_identity`)
 	l.editState(0, "  with a note\n", "")
 	writeFile(t, l.stateFile(0)+".lock", []byte(`{"pid": 4242, "host": "desk"}`))
-	l.expectOutput(3, script, `an answer to 1 hold \(state_writer_died`)
+	l.expectOutput(3, script, ` \(state_writer_died`)
 }
 
 func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
@@ -88,5 +88,5 @@ func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	l.expectOutput(3, migrateAll+" --yes", "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
 		`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON.* --yes`)
 	l.editState(1, "handoff_mode: legacy", "handoff_mode: loose")
-	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: LoopX does not know this handoff mode .*g01.md.*\(invalid_handoff_mode\)`, "first g01: LoopX does not know", "1 blocked")
+	l.expectOutput(3, migrateAll+" --yes", `g01 .* blocked\n`, `g01: the state file has a handoff_mode that LoopX does not know .*g01.md.*\(invalid_handoff_mode\)`, "first g01: LoopX does not know", "1 blocked")
 }

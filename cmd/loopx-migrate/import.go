@@ -41,7 +41,7 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 		return e.runMigrationCommand(ctx, c, g, r)
 	}
 	if c.String("to") == "" {
-		return nil, usageError("target_required", "--from needs --to: where does the copy go?")
+		return nil, usageError("target_required", "--from needs --to with the place for the copy, such as sqlite:copy.sqlite")
 	}
 	g, err := e.selectGoalOfStores(ctx, g, from)
 	if err != nil {
@@ -58,7 +58,7 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 	}
 	if kind, named := storename.Parse(to); named && kind != authority.KindPostgreSQL {
 		return nil, hold.Refuse(hold.KindRefused, "target_not_standalone",
-			"a copy without a migration does not go to LoopX's default location; give a path, as in sqlite:copy.sqlite, or import without --from")
+			"a copy without a migration does not go to LoopX's default location").WithRemedy("give --to a path, such as sqlite:copy.sqlite")
 	}
 	target, err := e.resolveStoreURL(g, to)
 	if err != nil {

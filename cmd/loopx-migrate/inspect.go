@@ -41,6 +41,9 @@ func (e *env) inspect(ctx context.Context, flow *cutover.Flow) (*answer.Answer, 
 		a.Sentence = "The Markdown files are the authority; nothing says where they are (--registry or --state-file). Nothing was changed."
 		seen.Next = nil // every next command needs the location of the files
 	}
+	if seen.Nothing {
+		seen.Next = nil
+	}
 	a.Fact("authority", view.AuthorityFacts(seen.Verdict))
 	a.Fact("writer_fence", map[string]any{"state": seen.Observation.WriterFence.State, "fence_id": seen.Observation.WriterFence.ID,
 		"schema": seen.Observation.WriterFence.Schema})

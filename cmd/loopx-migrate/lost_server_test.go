@@ -49,7 +49,7 @@ func TestALostServerIsGivenUpAndClosedWhenItReturns(t *testing.T) {
 	if !strings.Contains(held.Sentence, "unreachable") || !strings.Contains(held.Next.Need, "reachable") {
 		t.Errorf("%q, and first %+v", held.Sentence, held.Next)
 	}
-	if text := run(t, withArgs(g, "status")...).Stdout; strings.Contains(text, "ends frozen") {
+	if text := run(t, withArgs(g, "status")...).Stdout; strings.Contains(text, "frozen") {
 		t.Errorf("status: %s", text)
 	}
 	runJSON(t, 2, withArgs(g, "rollback", "--accept", "server_lost", "--owner", "ana", "--reason", "gone")...)
@@ -116,7 +116,7 @@ func TestAServerThatMayHaveTheGoalIsNotGivenUp(t *testing.T) {
 
 	mistyped := *c
 	mistyped.Database = &pgtest.Database{Cluster: c.Cluster, Name: "mistyped"}
-	refuses("a mistyped URL", 7, "correct --postgres", mistyped.flags(dir, "t1"))
+	refuses("a mistyped URL", 7, "still answers", mistyped.flags(dir, "t1"))
 
 	otherRole := append(withoutFlags(g, "postgres"), "--postgres="+c.urlForRole("nobody"))
 	refuses("a wrong role", 7, "password", otherRole)
@@ -176,6 +176,10 @@ func TestARefusedLoginIsGivenUpOnlyByTheTypedHold(t *testing.T) {
 				t.Fatalf("%s, with the holds %v and the advice %+v", refused.Sentence, refused.Facts.Holds, refused.Ways)
 			}
 			accepted := refused.Ways[1].Argv[2:]
+			if commandIn(refused.Ways[1].Argv) == "status" { // only status says how to give up such a server
+				choices := runJSON(t, 7, accepted...).Ways
+				accepted = choices[len(choices)-1].Argv[2:]
+			}
 			if preview := run(t, accepted...); !strings.Contains(strings.Join(strings.Fields(preview.Stdout), " "), "may be live") {
 				t.Errorf("the preview does not warn: %s%s", preview.Stdout, preview.Stderr)
 			}

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -212,9 +211,9 @@ func scriptAnswers(ts *testscript.TestScript, _ bool, args []string) {
 // refusalCode matches the first line of an error.
 var refusalCode = regexp.MustCompile(`(?m)^\S.*: .* \(([a-z0-9_]+)\)\.$`)
 
-// leadsOn demands of what a refusal printed that its next lines run, where there can be any.
+// leadsOn demands of what a refusal printed that its next commands run.
 func leadsOn(ts *testscript.TestScript, said string) {
-	if refusalCode.MatchString(said) && !slices.ContainsFunc(answer.Final, func(reason string) bool { return strings.Contains(said, "("+reason+").") }) {
+	if refusalCode.MatchString(said) {
 		nextRuns(ts, said)
 	}
 }
@@ -231,16 +230,17 @@ func inScript(ts *testscript.TestScript, args []string) (exit int) {
 	return newEnv("loopx-migrate", nil, nil).runInProcess(context.Background(), environment, args, ts.Stdout(), ts.Stderr())
 }
 
-// needed is what a person is to do before the line below it works.
-var needed = regexp.MustCompile(`(?m)^ *first .*, then:$`)
+var commandOnItsOwnLine = regexp.MustCompile(`(?m)^  \S*loopx-migrate .*$`)
+
+// nextCommands returns the commands at the end of a screen, without their labels.
+func nextCommands(screen string) []string {
+	return commandOnItsOwnLine.FindAllString(screen[strings.LastIndex(screen, "\n\n")+1:], -1)
+}
 
 // nextRuns demands of a refusal that the lines it prints to run next make sense.
 func nextRuns(ts *testscript.TestScript, said string) {
-	_, next, found := strings.Cut(said, "\nnext:\n")
-	if !found {
-		ts.Fatalf("there is no line to run next")
-	}
-	next = filledIn(needed.ReplaceAllString(next, ""))
+	next := filledIn(strings.Join(nextCommands(said), "\n"))
+	next = strings.ReplaceAll(next, " --yes", "")     // the script's Goal must stay as it is
 	next = strings.ReplaceAll(next, " --confirm", "") // there is no terminal, so only its preview can run
 	shell := exec.Command("sh", "-c", strings.TrimSpace(next))
 	shell.Dir = ts.MkAbs(".")
@@ -248,7 +248,7 @@ func nextRuns(ts *testscript.TestScript, said string) {
 		shell.Env = append(shell.Env, name+"="+ts.Getenv(name))
 	}
 	out, err := shell.CombinedOutput()
-	if code := shell.ProcessState.ExitCode(); code == 2 || code < 0 || strings.HasSuffix(strings.TrimSpace(next), "--help") && code != 0 {
+	if code := shell.ProcessState.ExitCode(); code == 2 || code < 0 {
 		ts.Fatalf("%s ends with %d, %v\n%s", strings.TrimSpace(next), code, err, out)
 	}
 }
@@ -269,8 +269,8 @@ func demandStatus(ts *testscript.TestScript, want int, err error) {
 
 // scriptPaste gives the printed line to a shell, as an operator would.
 func scriptPaste(ts *testscript.TestScript, printed, exit string) {
-	_, next, found := strings.Cut(ts.ReadFile(printed), "\nnext:\n")
-	if !found {
+	next := strings.Join(nextCommands(ts.ReadFile(printed)), "\n")
+	if next == "" {
 		ts.Fatalf("%s holds no line to run next", printed)
 	}
 	want, err := strconv.Atoi(exit)

@@ -60,7 +60,6 @@ var (
 	// What a refusal found, and the sentence of any other answer.
 	foundText = regexp.MustCompile(`(?m)^\S[^:\n]*: (.*) \(([a-z0-9_]+)\)\.$((?:\n  .*)*)`)
 	sentence  = regexp.MustCompile(`(?:^|\n\n)([^\n]+\.)\n(?:  |To execute|\nnext|$)`)
-	nextText  = regexp.MustCompile(`(?s)\nnext:\n(.*)$`)
 	// What is another one each time.
 	unique = regexp.MustCompile(`(op-|mig-|sha256:)[0-9a-f]{16,64}`)
 )
@@ -79,17 +78,12 @@ func told(ts *testscript.TestScript, args []string) mistake {
 		row.said = found[1]
 	}
 	var next []string
-	if found := nextText.FindStringSubmatch(printed); found != nil {
-		for line := range strings.Lines(found[1]) {
-			if line = strings.TrimSpace(line); needed.MatchString(line) {
-				next = append(next, line)
-			} else {
-				next = append(next, code(line))
-			}
-		}
+	for _, command := range nextCommands(printed) {
+		next = append(next, code(strings.TrimSpace(command)))
 	}
 	row.next = strings.Join(next, "<br>")
 	for _, text := range []*string{&row.typed, &row.said, &row.next} {
+		*text = regexp.MustCompile(`\d{4}-\d\d-\d\d [\d:]+ \S+`).ReplaceAllString(*text, "DATE")
 		*text = strings.ReplaceAll(*text, ts.Getenv("GOAL"), "/srv/harbour")
 		*text = strings.ReplaceAll(unique.ReplaceAllString(*text, "$1…"), "|", `\|`)
 	}

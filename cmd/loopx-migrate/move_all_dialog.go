@@ -9,10 +9,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/internal/wording"
+	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // prepareServerForAll asks for the tenant and offers pg install, once for all Goals. If the installation
@@ -210,10 +212,14 @@ func (b *batch) overviewTables() []screen.Table {
 // will explain.
 func (b *batch) holdsTable() screen.Table {
 	var found findings
+	remedies := map[string]string{} // of the first hold with each code, whose sentence is shown
 	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
 		holds := holdsOf(row.answer)
 		if len(holds) == 0 {
 			found.add(row.Goal, row.Reason, row.Sentence)
+		}
+		if len(holds) == 0 && row.answer.Refusal != nil {
+			remedies[row.Reason] = cmp.Or(remedies[row.Reason], advice.For(row.answer.Refusal).Remedy())
 		}
 		for _, group := range hold.ByKind(holds) {
 			switch {
@@ -222,13 +228,18 @@ func (b *batch) holdsTable() screen.Table {
 				found.add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 			default:
 				found.add(row.Goal, group.Code, wording.Hold(group))
+				remedies[group.Code] = cmp.Or(remedies[group.Code], advice.ForHold(group.Holds[0]))
 			}
 		}
 	}
 	t := found.table("Holds")
 	for i, one := range found {
+		remedy := reason.Of(one.code).Remedy
+		if own := remedies[one.code]; own != "" {
+			remedy = view.Sentence(own)
+		}
 		if one.code != hold.RehearsalMissing { // rehearsalCommandsTable has its remedy
-			t.Rows[i].Cells[0] += " " + reason.Of(one.code).Remedy
+			t.Rows[i].Cells[0] += " " + remedy
 		}
 	}
 	return t

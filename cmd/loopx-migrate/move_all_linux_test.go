@@ -38,7 +38,7 @@ func TestAllFitsATerminal_Slow(t *testing.T) {
 	l, dir, registry := inProject(t, "legacy/complex")
 	fixture.Leased(t, dir)
 	c := l.atTerminal(confirmOne+registry+" --all --wait 1s --progress plain").typeAfter("migrate, after", "").typeAfter("[y/N]", "y\n")
-	c.typeAfter("1 waiting for leases", "").expectExit(3, "next:")
+	c.typeAfter("1 waiting for leases", "").expectExit(3, "try again:")
 	for line := range strings.Lines(c.read) {
 		line = strings.TrimSpace(line)
 		isCopied := strings.Contains(line, dir) || strings.HasPrefix(line, "loopx ") // a path or command is never broken

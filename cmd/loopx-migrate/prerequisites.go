@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -34,10 +35,11 @@ func (e *env) showMissingPrerequisites(ctx context.Context, g globals, r cutover
 	if refusal.Reason == reasonNoTenant {
 		add("Tenant", "is a name of your choice for your Goals in this database: --tenant NAME")
 	} else {
-		a.Ways, a.Idle, a.Next = nil, false, []string{"pg", "install"}
+		install := []string{"pg", "install"}
 		if r.To.Server != g.postgres {
-			a.Next = append(a.Next, "--postgres="+r.To.Server)
+			install = append(install, "--postgres="+r.To.Server)
 		}
+		a.Follow(answer.Way{Argv: install}, answer.Way{Argv: e.words, Need: advice.AfterPreviousStep})
 		err = &hold.Refusal{Kind: hold.KindRefused, Reason: reasonNotInstalled, Sentence: refusal.Sentence}
 	}
 	if r.To.Tenant == "" && e.asSubcommand == nil { // a plain preview's usage error contacts no server

@@ -46,6 +46,10 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	found := groupLeftovers(all)
 	a := &answer.Answer{Status: answer.Done, Headline: found.describeFreeableSpace()}
 	a.Sentence = a.Headline + " Nothing was changed."
+	if s := e.asSubcommand; s != nil && s.set == nil && len(found.free)+len(found.rollback) > 0 && slices.Contains(s.parent.words, "--yes") {
+		a.Headline = "Nothing was freed, because --yes needs --free NAME or --all. " + a.Headline
+		a.Sentence = a.Headline
+	}
 	a.Fact("leftovers", append([]beside.Leftover{}, all...))
 	a.Show(leftoverTables(all)...)
 	if e.outputMode != outputJSON && len(found.free)+len(found.rollback) > 0 {

@@ -142,7 +142,7 @@ func (d *dialog) confirmMove(ctx context.Context, question string, leases []hold
 	}
 	if leases != nil {
 		for _, h := range leases {
-			d.printLine("Lease on " + h.Record + ": " + h.Detail + ".")
+			d.printLine("On " + h.Record + ", " + h.Detail + ".")
 		}
 		if slices.Contains(commands[0].words, cutover.CommandCutover) {
 			d.printLine("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")

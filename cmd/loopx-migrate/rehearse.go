@@ -20,6 +20,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failures"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -77,7 +78,7 @@ func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
 		return nil
 	}
 	a := &answer.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
-	a.Follow(answer.Way{Argv: e.words, Need: "correct the cause above"})
+	a.Follow(answer.Way{Argv: e.words, Need: advice.ForHolds(holds)})
 	return a
 }
 
@@ -103,12 +104,13 @@ func (e *env) rehearsalAnswer(report *evidence.Rehearsal, out, kept, server stri
 		a.Follow(rehearsedCutoverCommand(report, out, server)...)
 		return a, nil
 	}
-	again := answer.Way{Argv: e.words, Need: "correct the cause above"}
+	alsoNeeded := ""
 	if out != "" {
-		again.Need += " and move the result file away"
+		alsoNeeded = ", and move the result file away"
 	}
-	a.Follow(again)
+	a.Follow(answer.Way{Argv: e.words, Need: "correct the cause above" + alsoNeeded})
 	if report.Result == evidence.Incomplete && len(report.Holds) > 0 {
+		a.Ways[0].Need = advice.ForHolds(report.Holds) + alsoNeeded
 		a.Tables[0].Title = a.Headline
 		a.Headline = ""
 		a.Tables = slices.Insert(a.Tables, 0, rehearsalHolds(report.Holds))
@@ -268,7 +270,7 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 			kind, known = authority.KindLegacy, true
 		}
 		if !known {
-			return nil, nil, usageError("flag_value", "--arms names %q and may name legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
+			return nil, nil, usageError("flag_value", "there is no arm %q; --arms takes legacy, file, sqlite, postgresql and nokv:WORKBENCH", name)
 		}
 		arms = append(arms, kind)
 	}

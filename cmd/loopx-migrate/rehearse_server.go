@@ -10,6 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/pgserver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -80,5 +82,31 @@ func chooseRehearsalServer(ctx context.Context, given string, config *rehearsal.
 		}
 	}
 	config.Server, stop, err = postgresServers.Choose(ctx, given, config.ID)
-	return stop, err
+	if given == "" {
+		return stop, err
+	}
+	if err == nil {
+		_, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: given})
+	}
+	return stop, explainRehearsalServer(given, err)
+}
+
+// explainRehearsalServer gives an error of the server in --server its own remedy. The usual ones concern the
+// configured server, which is production.
+func explainRehearsalServer(url string, err error) error {
+	cause := diagnosis.Of(err)
+	if cause.Condition == "" {
+		return err
+	}
+	refusal := *hold.AsRefusal(err)
+	refusal.Sentence = "--server cannot be used: " + cause.What
+	switch {
+	case cause.Condition == diagnosis.NoSchema:
+		refusal.Kind = hold.KindRefused
+		refusal.Reason = reasonNotInstalled
+		refusal.Remedy = "prepare that database with `" + installCommand(url, "") + "`"
+	case cause == diagnosis.WrongPassword:
+		refusal.Remedy = "give its password in PGPASSWORD or ~/.pgpass"
+	}
+	return &refusal
 }

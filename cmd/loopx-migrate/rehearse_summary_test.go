@@ -12,23 +12,16 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/reason"
 )
 
-func assertLeadsWithHold(t *testing.T, got clitest.Result, code string) {
-	t.Helper()
-	first, _, _ := strings.Cut(got.Stdout, "\n\n")
-	assert.Equal(t, 1, strings.Count(first, code), "mentions of the hold at the top of\n%s", got)
-	assert.Contains(t, first, reason.Of(code).Remedy)
-}
-
-func TestRehearsalLeadsWithAHoldInTheMarkdown(t *testing.T) {
+func TestRehearsalExplainsAHoldInTheMarkdown(t *testing.T) {
 	t.Parallel()
 	b := fixture.NewBakery(t, strings.Replace(fixture.BakeryState, "todo_flour", "todo_oven", 1))
 
 	got := run(t, "--registry", b.Registry, "rehearse").Want(t, 3)
 
-	assertLeadsWithHold(t, got, "todo_id_twice")
+	assert.Equal(t, 1, strings.Count(got.Text, "have the same id"), "mentions of the cause in\n%s", got)
+	assert.Contains(t, got.Stderr, "another `todo_id`")
 	assert.Contains(t, got.Stderr, "(history_defect)")
 	assert.NotContains(t, got.Stderr, "adopt")
 }
@@ -41,7 +34,9 @@ func TestRehearsalLeadsWithAHoldThatEndsItsArms(t *testing.T) {
 
 	got := run(t, rehearse...).Want(t, 3)
 
-	assertLeadsWithHold(t, got, "journal_not_authority")
+	first, _, _ := strings.Cut(got.Stdout, "\n\n")
+	assert.Equal(t, 1, strings.Count(first, "journal_not_authority"), "mentions of the hold at the top of\n%s", got)
+	assert.Contains(t, first, "Finish the import")
 	assert.Contains(t, got.Stdout, journal, "the file to move is the source's, not a copy's")
 	assert.Contains(t, got.Stderr, "(rehearsal_incomplete)")
 	require.NoError(t, os.Remove(journal))
@@ -64,7 +59,7 @@ func TestRehearsalOfARecurringTodoPasses(t *testing.T) {
 	const archive = "\n## Completed Work Archive\n\n- [x] [P0] Fix the oven timer\n  <!-- loopx:todo todo_id=todo_oven status=done task_class=advancement_task -->\n"
 	b := fixture.NewBakery(t, fixture.BakeryState+archive)
 
-	got := run(t, "--registry", b.Registry, "rehearse", "--arms=sqlite", "--operations=1").Want(t, 0)
+	got := run(t, "--registry", b.Registry, "rehearse", "--arms=sqlite", "--operations=1", "--details").Want(t, 0)
 
 	assert.Contains(t, got.Stdout, "todo_id_twice")
 }

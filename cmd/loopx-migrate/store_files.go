@@ -171,13 +171,13 @@ func checkIdentityFile(ref side.Ref) error {
 	isJournal := ref.Kind == authority.KindFile && err == nil && info.Mode().IsRegular()
 	if isJournal && isMissingFile(ref.IdentityFile) {
 		return refuseStoreFile(ref.Kind, "file_missing", "store_identity",
-			"the file store-identity is missing beside the journal; copy it from the folder that the journal came from")
+			"the file store-identity is missing beside the journal").WithRemedy("copy it from the folder that the journal came from")
 	}
 	return nil
 }
 
 // refuseStoreFile returns a refusal that has the same facts in JSON as a store's own error.
-func refuseStoreFile(kind authority.Kind, reason, field, sentence string) error {
+func refuseStoreFile(kind authority.Kind, reason, field, sentence string) *hold.Refusal {
 	refusal := hold.Refuse(hold.KindRefused, reason, "%s", sentence)
 	refusal.Err = &authority.Error{Verb: "open", Kind: kind, Class: authority.ClassMissing, Field: field, Detail: sentence}
 	return refusal

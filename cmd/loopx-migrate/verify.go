@@ -61,7 +61,7 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	if lineage.End.Cursor == 0 {
 		return nil, hold.Refuse(hold.KindRefused, "store_missing",
-			"there is no transaction of this goal in that store: nothing was verified")
+			"that store does not exist, or has no commit of this Goal")
 	}
 	if err := held.Check(); err != nil {
 		return nil, err

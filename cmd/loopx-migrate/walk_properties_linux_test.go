@@ -85,7 +85,7 @@ func (w *walk) checkOwnerChose(work []string) {
 	choices, holds := w.action.choices, w.acceptedLossHolds()
 	chosen := slices.ContainsFunc(choices, func(choice []string) bool { return slices.Equal(choice, work) })
 	lost, returned := missingFrom(work, w.work), missingFrom(w.work, work)
-	admitsLoss := func(h hold.Hold) bool { return !strings.Contains(h.Detail, "no commit is known to be lost") }
+	admitsLoss := func(h hold.Hold) bool { return !strings.Contains(h.Detail, "their number is unknown") }
 	admitsReturn := func(h hold.Hold) bool { return saysGivenUp.MatchString(h.Detail) }
 	switch {
 	case w.action.mustChoose && !slices.Equal(work, choices[len(choices)-1]):

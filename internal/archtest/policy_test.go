@@ -52,7 +52,8 @@ var layers = []layer{
 	{"internal/parts", "authority internal/registry", "the table of a Goal's parts, which reads and writes nothing"},
 	{"internal/decisions", nouns + base + "legacy fence hold side internal/parts internal/registry internal/screen", "the owner's decisions as files, without the network or LoopX"},
 	{"internal/validation", nouns + base + "legacy internal/parts", "validation commands as files, without the network or LoopX"},
-	{"internal/diagnosis", "authority", "explains the errors of all stores, and so knows none of them"},
+	{"internal/advice", "hold internal/damage", "chooses a remedy from the cause alone, and knows no Goal"},
+	{"internal/diagnosis", "authority internal/damage", "explains the errors of all stores, and so knows none of them"},
 	{"internal/plain", base + "authority hold internal/gateway internal/loopx", "installs the hook in LoopX's environment, and knows no migration"},
 	{"internal/backup", nouns + base + "manifest internal/parts export fence hold internal/registry internal/screen", "reads and writes backups, and opens no store"},
 	{"internal/discovery", nouns + base + "internal/registry internal/transfer/record manifest fence hold goals", "the one search for all Goals of a machine; it changes nothing"},
@@ -88,7 +89,7 @@ var layers = []layer{
 	{"soak", nouns + base + "internal/systemd manifest coordination workload bootstrap export hold side canary canary/arms evidence/page", "endurance of a store: it is handed what opens stores, and knows nothing of migrations"},
 	{"programs", "internal/loopx store/sqlitestore", "asks what is installed here, and of the stores only which SQLite LoopX admits"},
 	{"hold", nouns + base + sources + "internal/diagnosis internal/trial manifest fence bootstrap", "says why a step may not run: it opens no store and changes nothing"},
-	{"position", "internal/storename internal/diagnosis authority manifest fence hold parity internal/damage", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
+	{"position", "internal/advice internal/storename internal/diagnosis authority manifest fence hold parity internal/damage", "says where a Goal stands and what leads on, from facts alone: it can neither look nor change anything"},
 	{"side", nouns + base + sources + "internal/commitdiff internal/jsondiff internal/ownership internal/damage manifest fence bootstrap parity export hold internal/diagnosis internal/lostserver", "what a kind of store does on the line, without knowing who walks it"},
 	{"cutover", nouns + base + sources + "internal/ownership internal/registry internal/plain internal/validation internal/request evidence writer internal/transfer/record internal/ending internal/gateway internal/sharedgoal internal/writable internal/loopx/... internal/damage internal/reconcile internal/screen internal/trial manifest fence bootstrap parity export hold position side internal/lostserver internal/diagnosis", "the flow puts the stages in order"},
 	{"beside", nouns + base + sources + "internal/ownership internal/transfer/record internal/parts internal/storename internal/gateway internal/reconcile internal/registry manifest fence bootstrap export hold side cutover internal/diagnosis internal/lostserver internal/screen", "commands that move no authority go by the flow's protocol"},
@@ -113,8 +114,8 @@ var layers = []layer{
 	{"bench", "", "holds benchmarks alone, and they drive the built program"},
 	{"testdata/fixtures", "", "embeds the Goals that demo copies: data, no code"},
 	{"goals", nouns + "internal/transfer/record manifest fence hold cutover", "finds the Goal that is meant: it reads LoopX's registry and asks the flow, and changes nothing"},
-	{"view", nouns + "internal/commitdiff internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures internal/plain", "puts results into words and tables: it is handed them, and opens nothing"},
-	{"answer", nouns + "internal/commitdiff internal/diagnosis internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
+	{"view", nouns + "internal/advice internal/commitdiff internal/storename internal/versioned internal/ending internal/wording internal/lockfile internal/screen " + sources + "manifest fence bootstrap parity hold position side cutover follow goals evidence canary ladder soak programs qualify store/pgstore internal/failures internal/plain", "puts results into words and tables: it is handed them, and opens nothing"},
+	{"answer", nouns + "internal/advice internal/damage internal/lockfile internal/commitdiff internal/diagnosis internal/request internal/system internal/wording internal/screen manifest fence parity hold position cutover follow goals view store/pgstore", "how a command ends, for people and programs: it is handed what was found, and writes to no store"},
 	{"scripts/...", "", "packs what the build made: it knows no package of the program"},
 	{"fleet", "", "the nouns of a fleet, which knows a Goal by its name alone"},
 	{"fleet/wave", "fleet", "decides what begins next, from facts alone"},
@@ -130,7 +131,7 @@ var layers = []layer{
 	{"cmd/internal/words", "internal/cmdline", "describes the commands of both programs"},
 	{"cmd/loopx-fleet", "internal/build internal/storename fleet fleet/... hold internal/screen internal/cmdline internal/pgserver cmd/internal/words " + base, "the top of a fleet; what a migration is, its agents' programs know"},
 
-	{"cmd/...", "internal/discovery internal/servertarget internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
+	{"cmd/...", "internal/advice internal/discovery internal/servertarget internal/plain internal/transfer internal/backup internal/coprocess internal/demogoal internal/registry internal/request . internal/damage internal/reconcile internal/build internal/gateway internal/loopx/... internal/sharedgoal internal/sharing internal/storename internal/trial internal/wording cmd/internal/words " + nouns + base + "internal/pgserver internal/screen internal/cmdline internal/config " + sources + "manifest fence bootstrap parity export hold position side cutover follow goals programs view answer beside rehearsal evidence evidence/... witness canary canary/arms soak writer demo ladder report qualify store/... testdata/fixtures internal/failures", "the top: it opens the stores and hands them down"},
 }
 
 const (

@@ -176,8 +176,29 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 		if attached {
 			e.Meant = r.replaceWord(at, Flagged(meant, value))
 		}
+	} else {
+		e.Sentence += "; omit it"
+		e.Meant = r.withoutMisplacedFlags(command)
 	}
 	return e
+}
+
+// withoutMisplacedFlags returns the typed words without the flags that the command lacks. It also drops --yes, since
+// one of those flags may have been meant to limit the command.
+func (r *parser) withoutMisplacedFlags(command *Command) []string {
+	words := slices.Clone(r.typed)
+	for i, word := range slices.Backward(r.flags) {
+		name, _, hasValue := strings.Cut(strings.TrimPrefix(word, "--"), "=")
+		if command.findFlag(name) != nil && name != "yes" {
+			continue
+		}
+		at := r.flagsAt[i]
+		if hasValue && !strings.Contains(words[at], "=") && at+1 < len(words) {
+			words = slices.Delete(words, at+1, at+2)
+		}
+		words = slices.Delete(words, at, at+1)
+	}
+	return words
 }
 
 // strayArgumentError returns the error for an argument that the command does not take. If the argument looks
@@ -256,14 +277,14 @@ func checkStore(value string) (wrong, meant string) {
 	if _, named := storename.Parse(value); named {
 		return "", ""
 	}
-	wrong = "must be the URL of a store"
+	wrong = "must name a store"
 	switch lower := strings.ToLower(value); {
 	case strings.Contains(value, ":"):
 		return "", ""
 	case lower == "sqlite3" || strings.HasPrefix(lower, "sqlite") && formatName.MatchString(lower):
-		return wrong + "; sqlite is LoopX's default database", "sqlite:"
+		return wrong + "; did you mean sqlite?", "sqlite:"
 	case lower == "journal" || formatName.MatchString(lower):
-		return wrong + "; file is LoopX's default journal", "file:"
+		return wrong + "; the journal is called file", "file:"
 	case strings.HasPrefix(lower, "postgres") || lower == "pg":
 		return wrong + ", as postgres://HOST/DATABASE", ""
 	case strings.HasSuffix(lower, ".sqlite") || strings.HasSuffix(lower, ".db"):

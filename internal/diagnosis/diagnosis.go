@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/damage"
 )
 
 // Cause explains an error. What is a clause that says what is wrong, and Remedy, which may be empty, says what to
@@ -63,7 +64,9 @@ func diagnoseLocalStore(store *authority.Error) Cause {
 		switch said.Code() & 0xff {
 		case busy, locked:
 			return Cause{What: "another process keeps " + name + " locked", Remedy: "end the process that has the database open"}
-		case corrupt, notADatabase:
+		case notADatabase:
+			return Cause{What: name + " is damaged, or the file is no database", Remedy: "check the path; if it is right, restore the database from a backup"}
+		case corrupt:
 			return Cause{What: name + " is damaged", Remedy: "restore the database from a backup"}
 		case readOnly, cannotOpen:
 			return Cause{What: "this user cannot open " + name + " or the files beside it", Remedy: otherUser}
@@ -90,6 +93,9 @@ func Describe(err error) string {
 		return err.Error()
 	}
 	name := cmp.Or(store.Kind.Called(), "a store")
+	if Of(err).What == "" && damage.Is(err) {
+		return describeDamage(store)
+	}
 	fallback := name + " refused the request"
 	switch store.Class {
 	case authority.ClassUnavailable:
@@ -99,4 +105,13 @@ func Describe(err error) string {
 	default:
 	}
 	return cmp.Or(Of(err).What, store.Detail, fallback)
+}
+
+// describeDamage replaces LoopX's own message, which names the check that failed in the terms of its source code.
+func describeDamage(store *authority.Error) string {
+	name := cmp.Or(store.Kind.Called(), "a store")
+	if store.Cursor == 0 {
+		return name + " is damaged"
+	}
+	return name + " is damaged or was edited at commit " + store.Cursor.String()
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -37,17 +38,20 @@ func (c Condition) Gone() bool {
 // database that was deleted with its role, or whose address now belongs to another server.
 func (c Condition) RefusesClient() bool { return c == Login || c == TLS }
 
+// ReachServer is the remedy for a server that does not answer, if its cause has no other.
+const ReachServer = "make PostgreSQL reachable: check the server, and the host and port in its URL"
+
 // The causes that other packages name or look for.
 var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
 	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role does not exist",
-		"put the role's password into ~/.pgpass, and correct any in the URL or PGPASSWORD", Login}
+		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
 	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
 	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
 		"check the database's name in the URL; loopx-migrate pg install prepares a new one", NoSchema}
 	BadCertificate = Cause{"PostgreSQL's certificate could not be verified",
 		"check the host name in the URL, and name the provider's CA file with sslrootcert", TLS}
-	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host and port in the URL", TLS}
+	NoTLS       = Cause{"PostgreSQL does not offer TLS, which the connection requires", "turn ssl on in the server, or check the host, port and sslmode in the URL", TLS}
 	Unprotected = Cause{"PostgreSQL does not meet channel_binding, require_auth or sslcertmode",
 		"check the host and port in the URL; a pooler may not support what the server does", TLS}
 	TLSFailed = Cause{"the TLS handshake with PostgreSQL failed", "check sslcert, sslkey and sslnegotiation", TLS}
@@ -56,14 +60,14 @@ var (
 )
 
 var (
-	noDatabase         = Cause{"PostgreSQL has no such database", "correct the database's name in --postgres, or restore the database", NoDatabase}
+	noDatabase         = Cause{"PostgreSQL has no such database", "check the database's name in the server's URL", NoDatabase}
 	tooManyConnections = Cause{"PostgreSQL has too many connections", "close some, raise the limit of the server or the role, or use the URL of a pooler", Busy}
 )
 
 // causesBySQLState maps the SQLSTATE codes that operators commonly meet to their causes.
 var causesBySQLState = map[string]Cause{
-	"25006": {"PostgreSQL is read-only", "name the primary server; if it is read-only by default, as when a plan's storage is full, " +
-		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL in --postgres", ReadOnly},
+	"25006": {"PostgreSQL is read-only", "use the primary server's URL. If its default_transaction_read_only is on, as providers set it when storage is full, " +
+		"add the parameter options=-c%20default_transaction_read_only%3Doff to the URL", ReadOnly},
 	"25P03": {"PostgreSQL ended an idle transaction", "retry; if it recurs, raise idle_in_transaction_session_timeout for this role", Cancelled},
 	"25P04": {"PostgreSQL ended the transaction at its transaction_timeout", "raise transaction_timeout for this role", Cancelled},
 	"28000": {"PostgreSQL does not let this role log in", "check that the role exists, has LOGIN, and is allowed by pg_hba.conf", Login},
@@ -173,6 +177,9 @@ func diagnosePostgres(store *authority.Error) Cause {
 		return Cause{What: silent, Condition: Slow}
 	}
 	cause := Cause{What: "PostgreSQL is unreachable: " + firstError(store.Err).Error()} // the store has redacted it
+	if errors.Is(store, fs.ErrNotExist) && unanswered {
+		cause.What = "PostgreSQL is unreachable: no server listens on its socket"
+	}
 	if unanswered {
 		cause.Condition = NoAnswer
 	}

@@ -52,7 +52,7 @@ func (c Copy) buildRegistry(source []byte) ([]byte, error) {
 	}
 	original := parsed.Entry(goal)
 	if original == nil {
-		return nil, &fence.RegistryError{Reason: "goal_not_registered", Detail: "the registry has no goal " + goal}
+		return nil, &fence.RegistryError{Reason: "goal_not_registered", Detail: "the registry has no Goal " + goal}
 	}
 	entry := map[string]any{"repo": c.Project, "state_file": stateFile}
 	for _, key := range copiedEntryKeys {

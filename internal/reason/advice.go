@@ -20,11 +20,8 @@ type Advice struct {
 	Command string
 	Flags   []string
 	Need    string // what a person has to do first
+	Purpose string // what the repeated command does differently
 }
-
-// Advise returns the next step for a code. Package position applies it to a Goal's state,
-// and package answer to commands that failed before they reached a Goal.
-func Advise(code string) Advice { return Of(code).Advice }
 
 func (e Entry) adviseRetry() Entry { e.Advice = Advice{Step: Retry}; return e }
 
@@ -49,3 +46,12 @@ func (e Entry) adviseRepeatWith(flags ...string) Entry {
 
 // adviseNothing marks a code for which no next command helps.
 func (e Entry) adviseNothing() Entry { e.Advice = Advice{Step: None}; return e }
+
+// onScreen sets the remedy that screens show in place of a general one with several branches.
+func (e Entry) onScreen(remedy string) Entry { e.Advice.Need = remedy; return e }
+
+// adviseRetryTo advises the command in a form that avoids the failure. purpose completes "To ...".
+func (e Entry) adviseRetryTo(purpose string) Entry {
+	e.Advice = Advice{Step: Retry, Purpose: purpose}
+	return e
+}

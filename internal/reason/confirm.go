@@ -10,6 +10,7 @@ func init() {
 			"Run the command again when you are ready.").adviseNothing(),
 		failure("goals_blocked", 3,
 			"`--all` left the Goals alone that have a hold.",
-			"Clear or accept their holds, then run the command again."),
+			"Clear or accept their holds, then run the command again.").
+			onScreen("resolve the holds that are listed"),
 	)
 }

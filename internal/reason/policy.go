@@ -22,6 +22,8 @@ type Policy struct {
 	EndsWithLease bool
 	// Question holds are no obstacle: a flag or a reply at the terminal answers them.
 	Question bool
+	// OfWholeGoal holds concern no Todo, file or process. Their record is only a key for --accept, and is not shown.
+	OfWholeGoal bool
 	// PlanFlags are the flags of "loopx-fleet plan" that clear the hold.
 	PlanFlags []string
 }
@@ -45,3 +47,5 @@ func (e Entry) endsWithLease() Entry { e.EndsWithLease = true; return e }
 func (e Entry) clearedByPlanFlags(flags ...string) Entry { e.PlanFlags = flags; return e }
 
 func (e Entry) question() Entry { e.Question = true; return e }
+
+func (e Entry) ofWholeGoal() Entry { e.OfWholeGoal = true; return e }

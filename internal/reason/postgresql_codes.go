@@ -23,7 +23,7 @@ func init() {
 			adviseRetryAfter("run pg install again, with the role of this tool as --operator-role"),
 		acceptableHold("needs_service_runtime",
 			"Plain LoopX cannot open PostgreSQL.",
-			"Install the hook with `hook`, or run agents through `exec`."),
+			"Accept it once agents have the hook (`loopx-migrate hook --confirm`), or run under `exec`.").ofWholeGoal(),
 		failure("tenant_not_bound", 3,
 			"The role is bound to other tenants.",
 			"Use another role, or `pg install --bind`."),

@@ -73,7 +73,8 @@ func AskWhetherLost(ctx context.Context, g *side.Goal, m *manifest.Manifest, sto
 		lost.Cause, host.Postgres)
 	switch {
 	case recorded.What == "":
-		notLost.Sentence += "still answers: correct --postgres"
+		notLost.Sentence += "still answers"
+		notLost.Remedy = "name that server in LOOPX_MIGRATE_POSTGRES or --postgres"
 		return nil, notLost
 	case recorded.Condition.RefusesClient() && !ownerDecided:
 		notLost.Sentence += "refuses this host, and may still have the Goal"
@@ -179,7 +180,7 @@ func (s *LostServer) CountLost(end authority.Cursor) authority.Cursor {
 // Hold returns the hold that the owner accepts to give up the server and continue from a copy that ends at cursor
 // end.
 func (s *LostServer) Hold(end authority.Cursor) hold.Hold {
-	detail := fmt.Sprintf("the Goal continues from cursor %s without its server: %s. Other hosts may still be writing there, and nothing stops them",
+	detail := fmt.Sprintf("if you give up the server, the Goal continues from cursor %s: %s. Other hosts may still be writing there, and nothing stops them",
 		end, DescribeLoss(end+s.CountLost(end), end))
 	if s.refusal.What != "" {
 		detail += ". The server may be live, since it only refuses this host"
@@ -198,7 +199,7 @@ func (s *LostServer) Describe() string {
 // DescribeLoss says what is lost if a Goal that is known to have reached cursor known continues from end.
 func DescribeLoss(known, end authority.Cursor) string {
 	if known <= end {
-		return "no commit is known to be lost, but any that this host has not seen are"
+		return "every commit after cursor " + end.String() + " is lost, and their number is unknown"
 	}
 	return "at least " + screen.Count(known-end, "commit") + " lost, for which agents may hold receipts"
 }

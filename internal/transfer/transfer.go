@@ -109,7 +109,7 @@ func finishIfRecorded(ctx context.Context, f *cutover.Flow, op cutover.Operation
 	case err != nil || known == nil:
 		return nil, nil, err
 	case known.Fingerprint != op.Fingerprint:
-		return nil, nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "operation %s was a %s with other content", op.OperationID, known.Command)
+		return nil, nil, hold.Refuse(hold.KindConflict, "operation_identity_mismatch", "the operation id %s was already used for a different %s", op.OperationID, known.Command)
 	case known.State == record.TakenBack, known.State == record.TakingBack:
 		return nil, nil, hold.Refuse(hold.KindRefused, "hand_over_undone", "the hand-over of operation %s was undone", op.OperationID)
 	case known.State == record.Abandoned:

@@ -4,11 +4,13 @@ package wording
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 )
 
@@ -28,6 +30,8 @@ func Failure(command, goal string) string {
 	switch {
 	case command == "":
 		return "Error"
+	case goal == "" && command == cutover.CommandCompare:
+		return "Cannot compare the stores"
 	case goal == "":
 		return command + " failed"
 	case actions[command] == "":
@@ -63,9 +67,31 @@ func Mode(mode string) string {
 	}[mode]
 }
 
-// Hold explains a group of holds. The text may include a local path, so it is for the terminal only.
+// Hold explains a group of holds on one line. The text may include a local path, so it is for the terminal only.
 func Hold(group hold.Group) string {
-	return strings.TrimSpace(group.Means() + " " + group.Holds[0].Local)
+	if local := group.Holds[0].Local; local != "" {
+		return group.Means() + " [" + local + "]"
+	}
+	return group.Means()
+}
+
+// HoldSubjects returns the lines that say what a group of holds concerns: its Todos, processes or other records, and
+// the first one's path.
+func HoldSubjects(group hold.Group) (lines []string) {
+	first := group.Holds[0]
+	isOnlyAKey := first.Record == "state_file" || reason.Of(group.Code).OfWholeGoal
+	// A path names its file and line better than the record does.
+	isInPath := first.Local != "" && (strings.Contains(first.Local, first.Record) || strings.HasPrefix(first.Record, "line "))
+	if !isOnlyAKey && !isInPath && first.Record != "" {
+		lines = append(lines, "affected: "+nameRecords(group))
+	}
+	if isInPath && len(group.Holds) > 1 {
+		return append(lines, fmt.Sprintf("%s, and %d more (--details)", first.Local, len(group.Holds)-1))
+	}
+	if first.Local != "" {
+		lines = append(lines, first.Local)
+	}
+	return lines
 }
 
 // IsCommand reports whether a note's text is a command of LoopX, which CommandTables shows.
@@ -92,4 +118,11 @@ func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
 		}
 	}
 	return tables
+}
+
+func nameRecords(group hold.Group) string {
+	if more := len(group.Holds) - 2; more > 0 {
+		return fmt.Sprintf("%s, %s and %d more", group.Holds[0].Record, group.Holds[1].Record, more)
+	}
+	return group.Examples()
 }

@@ -153,7 +153,7 @@ func checkTenant(tenant string) error {
 	if isStorableID(tenant) {
 		return nil
 	}
-	return refuse(authority.ClassFailed, ReasonTenant, "a tenant must be named: a non-empty trimmed text without NUL").Field("tenant_id")
+	return refuse(authority.ClassFailed, ReasonTenant, "no valid tenant was given").Field("tenant_id")
 }
 
 // isStorableID reports whether id is a valid LoopX id that PostgreSQL can store as text.

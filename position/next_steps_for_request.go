@@ -1,0 +1,76 @@
+package position
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/internal/advice"
+)
+
+// fitStepsToRequest adapts the steps of a Goal's state to a command that failed in it, so that the first leads where
+// that command was going.
+func (p Position) fitStepsToRequest(steps []Way, result commandResult) []Way {
+	typed := result.request.Command
+	if !isMigrationCommand(typed) || p.transfer != "" {
+		return steps
+	}
+	isUndoing := typed == CommandRollback && p.Leg == LegForward || typed == CommandAbort
+	if isUndoing && p.inProgress() {
+		return p.stepsLeadingBack(steps, typed)
+	}
+	retry := p.adviseRetry(result)
+	for i, step := range steps {
+		if step.Do.Command == commandStatus && step.Need != "" && p.canRepeat(result) {
+			steps[i] = retry.withPrerequisite(step.Need)
+		}
+	}
+	if p.commitsAreAtRisk(result) || !p.inProgress() {
+		return steps
+	}
+	if len(steps) > 1 && steps[0].abortsWithoutLoss() && isMigrationCommand(steps[1].Do.Command) {
+		steps[0], steps[1] = steps[1], steps[0]
+	}
+	if result.advice.MayPass && steps[0].Do.Command != CommandAbort && isMigrationCommand(steps[0].Do.Command) {
+		steps[0] = retry.withPrerequisite(cmp.Or(result.advice.Need, steps[0].Need, result.advice.General))
+	}
+	if len(steps) > 1 && steps[1].Do.Command == CommandFreeze { // it would only be a slower form of the first step
+		steps = slices.Delete(steps, 1, 2)
+	}
+	if typed == CommandRollback && len(steps) == 1 && steps[0].Ends == p.B.Kind {
+		return append(steps, p.adviseRollbackAfterwards())
+	}
+	return steps
+}
+
+func isMigrationCommand(command string) bool {
+	return slices.Contains([]string{CommandFreeze, CommandImport, CommandCompare, CommandPromote, CommandCutover,
+		CommandRollback, CommandAbort, CommandResume}, command)
+}
+
+// canRepeat reports whether the command would apply here once the Goal's fault is removed.
+func (p Position) canRepeat(result commandResult) bool {
+	typed := result.request.Command
+	isOwnedElsewhere := p.Lead == LeadAnother || p.Lead == LeadCopy
+	isOutOfTurn := result.reason == "wrong_phase" || typed == CommandResume && p.interrupted == ""
+	return isMigrationCommand(typed) && !isOutOfTurn && !isOwnedElsewhere
+}
+
+// stepsLeadingBack returns the steps that take an unfinished move back. That is abort if the state offers it, and
+// otherwise what completes the promotion, followed by rollback.
+func (p Position) stepsLeadingBack(steps []Way, typed string) []Way {
+	// resume would finish this undo too, but report it as a failure of the move, and advise moving again.
+	moveWasUndoingItself := p.Row().ID == "abort_interrupted" && p.interrupted != CommandAbort && steps[0].Ends == p.A.Kind
+	switch {
+	case moveWasUndoingItself:
+		return []Way{p.adviseAbort()}
+	case slices.ContainsFunc(steps, Way.abortsWithoutLoss):
+		return slices.DeleteFunc(steps, func(w Way) bool { return w.Do.Command != CommandAbort && isMigrationCommand(w.Do.Command) })
+	case typed == CommandRollback && len(steps) == 1 && steps[0].Do.Command == CommandResume && steps[0].Ends == p.B.Kind:
+		return append(steps, p.adviseRollbackAfterwards())
+	}
+	return steps
+}
+
+func (p Position) adviseRollbackAfterwards() Way {
+	return newNextStep(CommandRollback, p.A.Kind).withPrerequisite(advice.AfterPreviousStep)
+}
