@@ -116,8 +116,6 @@ func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, pl
 	switch {
 	case c.Bool("all") && slices.Contains(commandsWithAll, commandPath(c)):
 		return e.runForAllGoals(ctx, c, g)
-	case c.IsSet("since") && commandPath(c) == cutover.CommandRollback:
-		return nil, usageError("flag_without_effect", "--since goes with --all only")
 	// Scripts rely on prune --yes alone, which only lists.
 	case commandPath(c) == "prune" && !c.IsSet("free") && (c.Bool("confirm") || c.Bool("yes") && c.IsSet("accept")):
 		return e.pruneOne(ctx, c, g)

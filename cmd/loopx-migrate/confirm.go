@@ -93,6 +93,7 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 	d.postponeLeaseWait(s)
 	preview, err := d.prepareServer(ctx, s, s.run(ctx))
 	if err == nil {
+		s, preview = d.offerAbortForRollback(ctx, s, preview)
 		preview, err = d.confirmAndExecute(ctx, s, preview)
 	}
 	e.globals.Choice = s.choice

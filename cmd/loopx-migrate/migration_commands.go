@@ -65,7 +65,7 @@ func (e *env) rollbackCommand() *cli.Command {
 		Usage: "revert a migration, keeping all later commits",
 		Description: "Copies the commits made since the migration to the original store, compares both,\n" +
 			"and only then makes the original the authority again. A failure before that is\n" +
-			"undone automatically. After a kill, run resume or abort.",
+			"undone automatically. After a failed cutover, it says how to go back.",
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
 				Name:  "max-stall",
@@ -73,9 +73,9 @@ func (e *env) rollbackCommand() *cli.Command {
 			},
 			&cli.BoolFlag{Name: "upgrade-journal", Usage: "write a v0 journal in format v1, which is much shorter; needs LoopX 1.2.1 or later"},
 			waitFlag(), writersStoppedFlag(), allFlag(),
-			&cli.StringFlag{Name: "since", Usage: "with --all: only migrations since this `DATE` or age (2026-03-01, 2h, 3d)"},
+			&cli.StringFlag{Name: "since", Usage: "undo only a migration made since this `DATE` or age (2026-03-01, 2h, 3d)"},
 		}, append(throughAndHoldFlags(), executeFlags()...)...),
-		Action: e.newMutatingAction(e.runMigrationCommand),
+		Action: e.newMutatingAction(e.rollback),
 	}
 }
 
