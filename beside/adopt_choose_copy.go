@@ -55,6 +55,7 @@ func (a *adoption) planWhichCopyContinues(ctx context.Context) (err error) {
 	a.reportReturnToFormerServer()
 	if len(a.plan.Holds) == 0 {
 		a.addHold(hold.Outdated, string(a.chosen.Ref.Kind), "the selected store was restored or lost; "+undetectableLossDetail, "record the store's newest commit")
+		a.plan.Holds[0].Remedy = "if a backup is newer than " + a.describeCopy(a.chosen) + ", restore it instead"
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -114,14 +115,19 @@ func (a *adoption) reportUnreadServers() {
 
 // noCopyLeftError refuses an adoption that has nothing to continue with, and names a copy that the owner could still get.
 func (a *adoption) noCopyLeftError() error {
-	const none = "no readable copy of the Goal is left"
-	switch {
-	case a.unread.Err != nil:
-		outage := *hold.AsRefusal(a.unread.Err)
-		outage.Sentence = "this host has no copy of the Goal; " + a.unread.Servers[0].String() + ": " + a.unread.Remedy()
-		return &outage
-	case len(a.unread.Servers) > 0:
-		return hold.Refuse(hold.KindUnproved, "store_missing", "%s; %s: %s", none, a.unread.Servers[0], a.unread.Remedy())
+	if len(a.unread.Servers) == 0 {
+		return hold.Refuse(hold.KindUnproved, "store_missing", "no readable copy of the Goal is left; restore its store from a backup")
 	}
-	return hold.Refuse(hold.KindUnproved, "store_missing", "%s; restore its store from a backup", none)
+	refusal := hold.Refusal{Kind: hold.KindUnproved, Reason: "store_missing"}
+	if a.unread.Err != nil { // scripts wait for an outage to end
+		refusal = *hold.AsRefusal(a.unread.Err)
+	}
+	refusal.Sentence = "this host has no copy of the Goal; " + a.unread.Servers[0].String()
+	if a.lost == nil { // a lost server has its own next steps
+		a.next = []cutover.Way{
+			{Do: cutover.Request{Command: cutover.CommandAdopt}, Need: a.unread.Remedy()},
+			{Do: cutover.Request{Command: "restore", Backup: "BACKUP"}, Need: "find the newest backup", Ends: authority.KindSQLite},
+		}
+	}
+	return &refusal
 }

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -101,10 +102,10 @@ func (s FormerServer) String() string {
 	return fmt.Sprintf("a PostgreSQL server that the Goal has left had its commits through cursor %s (tenant %s), and was not read", s.Cursor, s.Tenant)
 }
 
-// Remedy says why the servers were not read, and what would change that.
+// Remedy says what would let a recovery read the servers.
 func (u UnreadServers) Remedy() string {
 	if u.Err != nil {
-		return diagnosis.Describe(u.Err)
+		return cmp.Or(diagnosis.Of(u.Err).Remedy, "correct this: "+diagnosis.Describe(u.Err))
 	}
 	return "give that server's URL in --postgres, and its tenant in --tenant"
 }
@@ -118,9 +119,9 @@ func (u UnreadServers) NameInHolds(holds []hold.Hold, continues History) (givenU
 			notes = append(notes, s.String()+"; none of them is lost")
 		case AddToHoldForLoss(holds, s.String()+"; its copy is given up"):
 			givenUp = append(givenUp, s.FencedHead)
-			notes = append(notes, "its commits may still be saved: "+u.Remedy())
+			notes = append(notes, "was not read; to save its commits, first "+u.Remedy())
 		default:
-			notes = append(notes, s.String()+": "+u.Remedy())
+			notes = append(notes, s.String()+"; to compare it, "+u.Remedy())
 		}
 	}
 	return givenUp, notes
