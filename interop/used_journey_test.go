@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
@@ -58,6 +59,7 @@ type journey struct {
 	server              *sharedServer
 	announced           string // everything that previews have printed
 	operations          []string
+	rehearsalLostTurns  bool // the first move must then really cost agents their turns
 }
 
 func (j *journey) travel() {
@@ -142,9 +144,28 @@ func (j *journey) rehearse() {
 	if j.server != nil {
 		arms += ",postgresql"
 	}
-	if a := j.migrate("rehearse", "--arms", arms, "--operations", "24", "--out", filepath.Join(j.T.ArtifactDir(), "rehearsal.json")); a.Exit != 0 {
+	out := filepath.Join(j.T.ArtifactDir(), "rehearsal.json")
+	a := j.migrate("rehearse", "--arms", arms, "--operations", "24", "--out", out)
+	j.rehearsalLostTurns = a.Exit == 4 && j.differsOnlyInTurns(out)
+	if a.Exit != 0 && !j.rehearsalLostTurns {
 		j.T.Errorf("the rehearsal ended with %d\n%s", a.Exit, a)
 	}
+}
+
+// differsOnlyInTurns reports whether a rehearsal failed only for LoopX's health and turns after leaving Markdown.
+func (j *journey) differsOnlyInTurns(resultFile string) bool {
+	text, err := os.ReadFile(resultFile)
+	clitest.Must(j.T, err)
+	var result evidence.Rehearsal
+	clitest.Must(j.T, json.Unmarshal(text, &result))
+	explained := 0
+	for _, v := range result.Verdicts {
+		isAboutTurns := v.Check == "loopx_status" || v.Check == "loopx_quota"
+		if v.Total > 0 && isAboutTurns && v.Arms[0] == "legacy" {
+			explained++
+		}
+	}
+	return explained == len(result.Reasons)
 }
 
 func (j *journey) cutOver() {
@@ -178,6 +199,9 @@ func (j *journey) cutOver() {
 		j.underExec = j.startExec()
 	}
 	after := j.observe()
+	if lostTurns := before.isHealthy && !after.isHealthy; isFirst && j.rehearsalLostTurns && !lostTurns {
+		j.T.Errorf("the rehearsal failed, but LoopX decides %v before the move and %v after it", before.turns, after.turns)
+	}
 	if strings.Contains(strings.Join(execute, " "), "loopx_no_turn") {
 		if reflect.DeepEqual(before.turns, after.turns) {
 			j.T.Errorf("the preview held the move, and LoopX decides %v as before", after.turns)
