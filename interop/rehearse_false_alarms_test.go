@@ -46,7 +46,7 @@ func TestRehearsalWithARepeatedSectionPassesWithANote_Slow(t *testing.T) {
 			stateFile := filepath.Join(owner.Dir, ".codex", "goals", "bakery", "ACTIVE_GOAL_STATE.md")
 			replaceIn(t, stateFile, "## Next Action", second+"## Next Action")
 			replaceIn(t, stateFile, "user_action", "user_action goal_bound=true") // the copies have a second agent
-			owner.Expect(rehearsesCase, 0, c.note, "section_repeated", "get the same turns")
+			owner.Expect(rehearsesCase, 0, c.note, "two sections", "get the same turns")
 		})
 	}
 }

@@ -17,7 +17,7 @@ const (
 	WithoutStateFile        // one store, with its state file and without
 )
 
-// The exceptions: the only reasons for which answers may differ. docs/rehearsal.md lists them.
+// The exceptions: the only reasons for which answers may differ. docs/rehearsal-reference.md lists them.
 const (
 	exceptClock            = "times: no two commands run at the same moment"
 	exceptStore            = "the store's name and revision"
