@@ -174,3 +174,16 @@ func TestResumedPromotionNoticesAnAlteredCopy(t *testing.T) {
 	r.do(cutover.Request{Command: cutover.CommandAbort})
 	r.authority(authority.KindFile)
 }
+
+func TestPromoteAdvisesAbortForAnEditedCopy(t *testing.T) {
+	t.Parallel()
+	r := newRigWithComparedCopy(t)
+	r.alterSQLiteCopy("UPDATE commits SET receipts = '[]' WHERE cursor = 5")
+
+	result, err := r.try(cutover.Request{Command: cutover.CommandPromote})
+
+	require.ErrorContains(t, err, "store_not_as_bound")
+	assert.Contains(t, hold.AsRefusal(err).Remedy, "abort")
+	require.NotEmpty(t, result.Next)
+	assert.Equal(t, cutover.CommandAbort, result.Next[0].Do.Command)
+}
