@@ -8,6 +8,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -55,6 +56,9 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 		return nil, err
 	}
 	if err := pgstore.CheckUninstall(ctx, server); err != nil {
+		if refusal := hold.AsRefusal(err); refusal.Reason == string(pgstore.ReasonInUse) {
+			err = refusal.WithRemedy("leave the schema installed, or drop a trial database in which no Goal is live (docs/postgresql.md)")
+		}
 		return nil, err
 	}
 	return e.previewOrExecuteSQL(r, pgstore.UninstallPlan(), []string{"pg", "uninstall"}, func() error { return pgstore.Uninstall(ctx, server) },
