@@ -229,7 +229,7 @@ func requireREADMEScreen(t *testing.T, term terminal, command string) {
 		term.tmux("send", "y", "Enter")
 	}
 	printed := strings.TrimSuffix(term.await("\n$"), "\n$")
-	varies := regexp.MustCompile(`[\d.]+ (m?s|[kM]B)\b|\s+\(\S*/loopx\)| --max-stall \S+`) // times, sizes and LoopX's path
+	varies := regexp.MustCompile(`[\d.]+ (m?s|[kM]B)\b|\s+\(\S*/loopx\)| --max-stall \S+|\d{4}-\d\d-\d\d .*`) // times, sizes and LoopX's path
 	if varies.ReplaceAllString(printed, "") != varies.ReplaceAllString(shown, "") {
 		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, printed)
 	}

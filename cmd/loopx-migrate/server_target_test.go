@@ -87,6 +87,7 @@ func TestDirectMoveBetweenDatabasesIsRefusedAndLeadsThroughSQLite_Slow(t *testin
 		}
 		m.Expect("loopx-migrate cutover --all --yes --to "+target, 3, "through SQLite")
 	}
+	assert.NotContains(t, m.Expect("loopx-migrate cutover --yes --to "+installed, 3, "--to sqlite"), "--yes", "nobody has agreed to that move")
 	m.Run(m.ask("cutover --to " + installed).Next(t)...).OK(t)
 	m.Sh("loopx-migrate cutover --to sqlite --max-stall 5m --yes")
 	m.Expect("loopx-migrate cutover --tenant acme --to "+installed+waiveAndMove, 0, "has another address than --to", "Migrated")
