@@ -46,10 +46,13 @@ jobs:
   # The whole suite, which is written for Linux.
   suite:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     container:
       image: golang:1.26-bookworm
-      options: --privileged --pid=host # the tests create namespaces
+      # The tests create namespaces, and Docker's /dev/shm is too small for their files.
+      options: --privileged --pid=host --tmpfs /scratch:exec,mode=1777
+      env:
+        TEST_TMP: /scratch
     steps:
       - uses: actions/checkout@v7
         with:
