@@ -59,7 +59,7 @@ func TestACommandIsInterrupted(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	for line, want := range map[string]string{
-		"/nowhere/loopx-migrate": "program_missing", "/bin/true": "answer_unreadable",
+		"/nowhere/loopx-migrate": "program_missing", "true": "answer_unreadable",
 	} {
 		if a := (Program{}).Execute(t.Context(), []string{line}); a.Code != want || a.Exit == 0 || strings.Contains(a.Sentence, "nowhere") {
 			t.Errorf("%s: %+v", line, a)

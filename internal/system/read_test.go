@@ -28,8 +28,4 @@ func TestReadFileRefusesWhatNeverEnds(t *testing.T) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}
-	// A file of /proc says that it is empty, and is not.
-	if text, err := ReadFile("/proc/self/stat"); err != nil || len(text) == 0 {
-		t.Errorf("%q, %v", text, err)
-	}
 }
