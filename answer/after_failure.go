@@ -24,7 +24,7 @@ func (l Lines) After(a *Answer) {
 		a.Alone = false
 		a.Follow(l.chooseStepWithoutGoal(a, chosen))
 	} else if len(a.Ways) == 0 || !slices.Equal(a.Next, a.Ways[0].Argv) {
-		a.Follow(Way{Argv: a.Next})
+		a.Follow(Way{Argv: a.Next, isVerbatim: a.Alone && !l.wasTyped("--confirm")}) // other global flags may select another Goal
 	}
 	first := &a.Ways[0]
 	if first.Need == "" && slices.Equal(Previewed(first.Argv), Previewed(l.Words)) && !a.Alone {

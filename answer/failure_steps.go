@@ -60,7 +60,7 @@ func (a *Answer) remedyBesideSteps(steps []Way) string {
 
 // labelStep returns the text above a command: what must be done first, and what the command is for.
 func (l Lines) labelStep(a *Answer, step Way, isAlternative bool) string {
-	if a.Refusal.Kind == hold.KindUsage && step.Need == "" {
+	if (a.Refusal.Kind == hold.KindUsage || a.Alone) && step.Need == "" {
 		return "Try:"
 	}
 	need := step.Need

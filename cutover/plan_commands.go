@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -197,7 +198,7 @@ func (pl planner) planRollback(ctx context.Context) (Plan, error) {
 		return p, pl.targetNotAuthorityError()
 	}
 	if m.Promotion != nil {
-		p.Notes = append(p.Notes, Note{Label: "Undoes", Text: "the migration of " + formatMigrationDate(m)})
+		p.Notes = append(p.Notes, Note{Label: screen.UndoesLabel, Text: "the migration of " + formatMigrationDate(m)})
 	}
 	installed, err := pl.f.findLoopX(ctx)
 	if err != nil {

@@ -125,7 +125,7 @@ func (r *run) checkPredictedStall(ctx context.Context, sampleRepeats int, sample
 	r.facts["predicted_stall_ms"] = strconv.FormatInt(predicted.Milliseconds(), 10)
 	if predicted > r.request.MaxStall {
 		return hold.Refuse(hold.KindRefused, "stall_too_long",
-			"the downtime would be about %d ms, and --max-stall allows %d ms",
+			"the downtime would be about %d ms, which is too long for the limit of %d ms",
 			predicted.Milliseconds(), r.request.MaxStall.Milliseconds())
 	}
 	return r.saveManifest()

@@ -65,7 +65,8 @@ func Accept(holds []Hold, requested []manifest.Accepted) ([]manifest.Accepted, e
 			return nil, Refuse(KindUsage, "acceptance_without_hold", "--accept names %s, and there is no such hold", Spelled(a))
 		}
 		if !acceptable {
-			return nil, Refuse(KindUsage, "hold_not_acceptable", "the hold %s cannot be accepted", a.Hold)
+			return nil, Refuse(KindUsage, "hold_not_acceptable", "the hold %s cannot be accepted", a.Hold).
+				WithRemedy("omit --accept for it; the preview then says how to resolve it")
 		}
 	}
 	return accepted, nil

@@ -156,7 +156,7 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 	case result.advice.Step == reason.Retry, result.advice.MayPass && p.isWritableAndIdle():
 		return p.withEndOfDowntime(retry.withPrerequisite(result.advice.BeforeRetry()))
 	case result.failed() && p.isWritableAndIdle():
-		return p.nextStepsExceptMigrations(result)
+		return p.fitStepsToRequest(p.nextStepsExceptMigrations(result), result)
 	}
 	return nil
 }

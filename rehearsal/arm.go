@@ -96,7 +96,8 @@ func (r *run) createArms(ctx context.Context) error {
 	}
 	if len(r.migratedArms()) == 0 {
 		return hold.Refuse(hold.KindUsage, "arm_required",
-			"no arm would be migrated: add file, sqlite or postgresql to --arms, whichever differs from the source; a NoKV arm is only copied")
+			"no arm would be migrated: --arms names no store that the Goal can move to from %s", r.kind.Called()).
+			WithRemedy("add another of file, sqlite and postgresql to --arms")
 	}
 	return nil
 }

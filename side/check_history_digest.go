@@ -48,10 +48,10 @@ func (a *Anchor) Check() error {
 	if a.cursor == 0 || a.seen == a.cursor && a.through.Digest() == a.digest {
 		return nil
 	}
-	found := "its rows through cursor " + a.cursor.String() + " do not match the anchor"
+	found := "was rewritten: its rows through cursor " + a.cursor.String() + " do not match the anchor"
 	if a.seen < a.cursor {
-		found = "it ends at cursor " + a.seen.String() + ", before the anchor's cursor " + a.cursor.String()
+		found = "is an older copy, or was rewound: it ends at cursor " + a.seen.String() + ", before the anchor's cursor " + a.cursor.String()
 	}
 	return hold.Refuse(hold.KindRefused, "anchor_differs",
-		"the store is consistent, but was rewritten or rewound: %s", found)
+		"the store is consistent, but %s", found)
 }

@@ -53,7 +53,7 @@ func ProveLive(ctx context.Context, g *Goal, inPlace Ref, onto manifest.Binding,
 			"the history ends at cursor %s, before the pinned cursor %s", end.Cursor, through)
 	}
 	if end.Cursor == 0 {
-		return found, hold.Refuse(hold.KindRefused, "source_empty", "the source has no commits")
+		return found, hold.Refuse(hold.KindRefused, "source_empty", "the source store does not exist, or has no commit of this Goal")
 	}
 	found.Fields = head.FieldManifest(found.Head)
 	return found, nil

@@ -34,6 +34,9 @@ func Parse(text string) (Location, error) {
 		return parseServerURL(text)
 	}
 	scheme, path, found := strings.Cut(text, ":")
+	if name := strings.ToLower(text); !found && (name == "markdown" || name == "legacy" || strings.HasSuffix(name, ".md")) {
+		return Location{}, invalidURL("Markdown files cannot be named as a store: `rollback` returns a Goal to them, and `status` compares them with its store")
+	}
 	if !found && !strings.EqualFold(text, "sqlite") && !strings.EqualFold(text, "file") {
 		return Location{}, invalidURL("unknown store; use sqlite, file, postgres, or a URL such as file:DIR")
 	}

@@ -270,6 +270,7 @@ func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 func (b *batch) notesOf(row *goalRow) []cutover.Note {
 	notes, _ := row.Facts["notes"].([]cutover.Note)
 	notes = slices.DeleteFunc(slices.Clone(notes), wording.IsCommand)
+	notes = slices.DeleteFunc(notes, func(n cutover.Note) bool { return n.Label == screen.UndoesLabel }) // the Goal's row has the date
 	if !b.details {
 		notes = wording.GroupNotes(notes)
 	}

@@ -60,8 +60,7 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, err
 	}
 	if lineage.End.Cursor == 0 {
-		return nil, hold.Refuse(hold.KindRefused, "store_missing",
-			"that store does not exist, or has no commit of this Goal")
+		return nil, emptyStoreError(ref)
 	}
 	if err := held.Check(); err != nil {
 		return nil, err
@@ -73,6 +72,15 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	a.Fact("store", facts, "anchor", now)
 	a.Show(view.Lineage("STORE "+string(ref.Kind), filepath.Base(ref.Path), lineage), screen.Pairs("ANCHOR", "keep it elsewhere", now))
 	return a, nil
+}
+
+func emptyStoreError(ref side.Ref) error {
+	if ref.Kind == authority.KindPostgreSQL {
+		return hold.Refuse(hold.KindRefused, "store_missing", "this database has no commit of %s in the tenant %s", ref.Goal, ref.Tenant).
+			WithRemedy("check --tenant and the URL; `pg goals` lists the tenants and their Goals")
+	}
+	return hold.Refuse(hold.KindRefused, "store_missing", "that store does not exist, or has no commit of %s", ref.Goal).
+		WithRemedy("name another store; `status` says which one has the Goal")
 }
 
 // markPossiblyDamaged makes status verify the Goal's stores from now on. It does nothing if the migration

@@ -50,7 +50,7 @@ var otherFormats = []struct {
 	{regexp.MustCompile(`^version https://git-lfs`), "a Git LFS pointer; fetch the backup with git lfs pull"},
 	{regexp.MustCompile(`(?i)^\s*<(!doctype )?html`), "a web page; download the backup itself"},
 	{regexp.MustCompile(`(?s)^\{.*"(archive_path|backup_id|` + manifestSchema + `)"`), "only the manifest of a backup; give the tar.gz, or the folder that it was unpacked into"},
-	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database; write it to an archive with export --from sqlite:FILE --to archive:ARCHIVE"},
+	{regexp.MustCompile(`^SQLite format 3\x00`), "a SQLite database and no backup; decompress it if need be. verify takes it as sqlite:FILE, and export --from sqlite:FILE --to archive:ARCHIVE converts it for restore"},
 }
 
 // unknownFormatError returns the refusal of a file that begins with head, and names its format if it is

@@ -169,7 +169,7 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 	if name == "execute" || name == "confirm" || name == "yes" {
 		e.Sentence += ", since it changes nothing"
 		e.Meant = r.replaceWord(at)
-	} else if meant := Nearest(name, flagNames(command.Flags)); meant != "" {
+	} else if meant := nearestOwnFlag(command, name); meant != "" {
 		e.Sentence += "; did you mean --" + meant + "?"
 		_, value, attached := strings.Cut(r.typed[at], "=")
 		e.Meant = r.replaceWord(at, "--"+meant)
@@ -181,6 +181,15 @@ func (r *parser) misplacedFlagError(command *Command, name string, at int) *Erro
 		e.Meant = r.withoutMisplacedFlags(command)
 	}
 	return e
+}
+
+func nearestOwnFlag(command *Command, name string) string {
+	for _, pair := range [][2]string{{"to", "arms"}, {"to", "right"}, {"from", "left"}} {
+		if name == pair[0] && command.findFlag(pair[1]) != nil {
+			return pair[1]
+		}
+	}
+	return Nearest(name, flagNames(command.Flags))
 }
 
 // withoutMisplacedFlags returns the typed words without the flags that the command lacks. It also drops --yes, since
@@ -213,8 +222,23 @@ func (r *parser) strayArgumentError(command *Command, value string, at int) *Err
 	} else if !r.seen[goalFlag] && slices.ContainsFunc(r.values(goalFlag), func(c Candidate) bool { return c.Word == value }) {
 		e.Sentence += "; a Goal is named by --" + goalFlag
 		e.Meant = r.replaceWord(at, "--"+goalFlag, value)
+	} else if at >= 2 && (r.typed[at-2] == "--reason" || r.typed[at-2] == "--owner" || r.typed[at-2] == "--since") {
+		e.Sentence += "; the value of " + r.typed[at-2] + " needs quotes"
+		end := r.endOfArguments(at)
+		e.Meant = slices.Concat(r.typed[:at-1], []string{strings.Join(r.typed[at-1:end], " ")}, r.typed[end:])
+	} else if command.findFlag("left") != nil && r.endOfArguments(at) == at+2 {
+		e.Sentence += "; the stores are named by --left and --right"
+		e.Meant = slices.Concat(r.typed[:at], []string{"--left", value, "--right"}, r.typed[at+1:])
 	}
 	return e
+}
+
+// endOfArguments returns the index of the first flag after the word at index at, or else the number of words.
+func (r *parser) endOfArguments(at int) int {
+	for at < len(r.typed) && !strings.HasPrefix(r.typed[at], "-") {
+		at++
+	}
+	return at
 }
 
 // goalFlag is the flag that selects a Goal. People often omit it and give the id as an argument.

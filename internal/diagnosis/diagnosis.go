@@ -57,6 +57,8 @@ func diagnoseLocalStore(store *authority.Error) Cause {
 	switch {
 	case errors.Is(store, fs.ErrPermission):
 		return Cause{What: "this user has no permission for " + name, Remedy: otherUser}
+	case errors.Is(store, fs.ErrNotExist) && store.Class == authority.ClassMissing:
+		return Cause{What: "the file does not exist"}
 	case errors.Is(store, syscall.ENOSPC):
 		return Cause{What: "the disk of " + name + " is full", Remedy: "free some space on that disk"}
 	}
@@ -65,6 +67,9 @@ func diagnoseLocalStore(store *authority.Error) Cause {
 		case busy, locked:
 			return Cause{What: "another process keeps " + name + " locked", Remedy: "end the process that has the database open"}
 		case notADatabase:
+			if store.Reason == "foreign_store" { // it was to be created here
+				return Cause{What: "another file is already at that path, and is never overwritten", Remedy: "choose another path"}
+			}
 			return Cause{What: name + " is damaged, or the file is no database", Remedy: "check the path; if it is right, restore the database from a backup"}
 		case corrupt:
 			return Cause{What: name + " is damaged", Remedy: "restore the database from a backup"}

@@ -112,7 +112,10 @@ var tlsRequired = Cause{"PostgreSQL does not admit this role from this host with
 func OfAnswer(sqlState, message string) Cause {
 	message = strings.ToLower(message)
 	switch {
-	case sqlState == "28000" && (strings.Contains(message, "no encryption") || strings.Contains(message, "connection is insecure")):
+	case sqlState == "28000" && strings.Contains(message, "no encryption"): // the server does not say whether TLS would have helped
+		return Cause{"PostgreSQL's pg_hba.conf does not admit this role from this host, at least not without TLS",
+			"add an entry to pg_hba.conf and reload it or, if the server has TLS, set sslmode=require in the URL", TLS}
+	case sqlState == "28000" && strings.Contains(message, "connection is insecure"):
 		return tlsRequired
 	case sqlState == "40001" && strings.Contains(message, "conflict with recovery"):
 		return Standby

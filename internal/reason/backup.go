@@ -5,7 +5,8 @@ func init() {
 		failure("backup_unreadable", 3, "The backup cannot be opened or read.", "Check its path and permissions.").adviseNothing(),
 		failure("backup_invalid", 3, "The file is no backup, is damaged, or has a member that is unsafe to unpack.", "Copy the file again, or use another backup.").adviseNothing(),
 		failure("backup_form", 3, "The backup is in a form that cannot be restored as it is, such as zip, xz or an encrypted file.",
-			"Do what the message says, and give the result.").adviseNothing(),
+			"Do what the message says, and give the result.").adviseNothing().
+			onScreen("then repeat the command with that file"),
 		failure("backup_unwritable", 7, "The drive or pipe that the backup goes to does not take it.", "Make it writable, or choose another destination.").adviseNothing(),
 		failure("backup_lacks_goal", 3, "The backup has no Goal of that id.", "Give one of the ids that the message lists.").adviseNothing(),
 		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",

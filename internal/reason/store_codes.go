@@ -5,7 +5,7 @@ func init() {
 		failure("store_missing existing_authority_missing authority_missing", 3,
 			"The store does not have this Goal.",
 			"Check the Goal id, tenant and path.").alsoExits(6).
-			onScreen("check which store and Goal you named; `status` says where the Goal is"),
+			onScreen("check the path of the store, and the Goal id"),
 		failure("foreign_store", 3,
 			"The location holds another store.",
 			"Choose another location or tenant.").alsoExits(5).adviseHelp(),
@@ -21,7 +21,7 @@ func init() {
 			"Find out who restored or edited the store.").alsoExits(5, 6).adviseAbort(),
 		failure("anchor_differs", 3,
 			"The history differs from the one that the anchor was made of.",
-			"Find out who restored or edited the store.").alsoExits(5, 6).adviseCommand("inspect"),
+			"If this is the store that the anchor was made of, find out who restored or edited it.").alsoExits(5, 6).adviseHelp(),
 		failure("provider_read_unavailable store_identity_unavailable authority_unavailable", 7,
 			"The store cannot be read.",
 			"Check the disk or server, then retry.").

@@ -11,3 +11,6 @@ const (
 
 // TodoLabels lists those labels. A screen shows one row for each.
 var TodoLabels = []string{BoxLabel, NoTurnLabel, OldLeaseLabel, AwaitedLabel, DiffersLabel}
+
+// UndoesLabel is the label of the note that dates the migration which a rollback undoes.
+const UndoesLabel = "Undoes"
