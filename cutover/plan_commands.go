@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/damage"
 	"github.com/loopx-project/loopx-migrate/internal/deadline"
 	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/screen"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -81,8 +82,11 @@ func (pl planner) planPromote(ctx context.Context) (Plan, error) {
 		return p, err
 	}
 	for _, t := range trips {
-		p.Holds = append(p.Holds, hold.Hold{Code: "source_written", Record: t.Where, Cursor: t.Cursor,
-			Detail: describeTrip(t), Remedy: "stop that writer; then abort, which keeps the change, and migrate again"})
+		remedy := "stop that writer; then abort, which keeps the change, and migrate again"
+		if path := pl.f.Registration.StateFile; source.Traits().Files && path != "" && !pathname.Exists(path) {
+			remedy = "put the file back, and repeat the command"
+		}
+		p.Holds = append(p.Holds, hold.Hold{Code: "source_written", Record: t.Where, Cursor: t.Cursor, Detail: describeTrip(t), Remedy: remedy})
 	}
 	if !slices.ContainsFunc(m.Fence.Probes, func(p manifest.Probe) bool { return p.Refused }) {
 		p.Holds = append(p.Holds, hold.Hold{Code: "fence_not_probed", Record: m.Fence.ID, Detail: "the manifest records no test write that this fence refused"})

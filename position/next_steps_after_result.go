@@ -7,6 +7,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/advice"
+	"github.com/loopx-project/loopx-migrate/internal/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -147,6 +148,8 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 		return []Way{p.adviseUndo(), retry.withPrerequisite(advice.AfterPreviousStep)}
 	case result.reason == "store_not_as_bound" && p.Row().ID == "candidate_lost": // a copy has no backup, and needs none
 		return []Way{p.adviseUndo()}
+	case result.failed() && typed != CommandAbort && p.copyIsNotInDatabase(): // pg install would not bring the copy back
+		return []Way{p.adviseAbort(), retry.withPrerequisite("if the URL is wrong, name the database that has the copy")}
 	case result.advice.Step == reason.Abort && p.inProgress():
 		return []Way{p.adviseUndo().withPrerequisite(reason.Of(result.reason).Advice.Need)}
 	case len(result.holds) > 0:
@@ -159,6 +162,11 @@ func (p Position) nextStepsAfterCommand(result commandResult) []Way {
 		return p.fitStepsToRequest(p.nextStepsExceptMigrations(result), result)
 	}
 	return nil
+}
+
+// copyIsNotInDatabase reports whether an open migration's target has no tables any more, as after it was recreated.
+func (p Position) copyIsNotInDatabase() bool {
+	return p.B.cause.Condition == diagnosis.NoSchema && p.Row().ID == "target_unreachable"
 }
 
 func (p Position) nextStepsAfterHolds(result commandResult, retry Way) []Way {

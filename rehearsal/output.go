@@ -9,9 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
-// Vacant returns an error if the result file out already exists, or its folder does not. Call it before the
+// Vacant returns an error if the result file out already exists, or cannot be written. Call it before the
 // rehearsal, so that neither the new result nor an older one is lost at the end.
 func Vacant(out string) error {
 	if out == "" {
@@ -22,6 +23,9 @@ func Vacant(out string) error {
 			Sentence: "--out names a file in a folder that does not exist"}
 	} else if err != nil {
 		return err
+	}
+	if system.Unwritable(filepath.Dir(out)) {
+		return hold.Unreachable("no_permission", "this user cannot write to the folder of --out", nil).WithRemedy("make that folder writable")
 	}
 	if _, err := os.Lstat(out); err == nil {
 		return outputExistsError()

@@ -82,6 +82,12 @@ func Unqualified(report *parity.Report) error {
 		return hold.Refuse(hold.KindDiffers, "parity_differs", "the Markdown files were changed after the freeze").
 			WithRemedy("undo the change and compare again, or keep it: abort, and migrate again")
 	}
+	for _, d := range report.Check(parity.CheckHead).Differences {
+		if d.Code == "arm_empty" {
+			return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ: the %s store has no commit of this Goal", d.Arm).
+				WithRemedy("check its path or tenant, or import the Goal there first")
+		}
+	}
 	return hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ")
 }
 

@@ -112,6 +112,9 @@ func (s markdownStore) findChangesSinceFreeze() (*markdownChange, error) {
 		return nil, nil
 	}
 	change := newMarkdownChange("legacy files", "Todos or leases were written despite the fence")
+	if live.StateMissing {
+		change.Detail = "the state file was removed after the freeze"
+	}
 	if change.cause = cmp.Or(errBefore, errNow); change.cause == nil {
 		change.values = commitdiff.BetweenStates(before, now)
 	}

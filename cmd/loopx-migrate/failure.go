@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -38,6 +39,9 @@ func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.
 		a.Refusal.Remedy = "give --registry a project's .loopx/registry.json, or omit it in the project's folder"
 		a.Next = slices.Concat(withoutFlags(e.typedGlobals, "registry"), withoutFlags(e.words, "yes"))
 		a.Alone = true
+	}
+	if missing, is := errors.AsType[*fs.PathError](err); is && a.Refusal.Reason == "file_missing" && strings.Contains(missing.Path, "/~/") {
+		a.Refusal.Remedy = "write $HOME in place of ~, which the shell expands only at the start of a word"
 	}
 	if reason := a.Refusal.Reason; len(a.Next) == 0 && (reason == "goal_not_found" || reason == "goal_not_registered") {
 		a.Next, a.Alone = e.suggestSimilarGoal(e.globals.GoalID)

@@ -13,6 +13,7 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/goals"
@@ -321,6 +322,9 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 		}
 		if a.Next == nil {
 			a.Next = first.commandForGoal(withoutFlags(first.command.words, "accept", "owner", "reason")...)
+			if b.request.HandoffMode == "auto" && first.store == authority.KindLegacy { // unlike a named mode, it changes no chosen one
+				a.Next = append(withoutFlags(a.Next, "handoff-mode"), "--handoff-mode=auto")
+			}
 		}
 		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
 	}

@@ -44,7 +44,7 @@ const ReachServer = "make PostgreSQL reachable: check the server, and the host a
 // The causes that other packages name or look for.
 var (
 	Standby       = Cause{"the URL names a standby of PostgreSQL, which takes no writes and may lag behind", "give the URL of the primary", ReadOnly}
-	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role does not exist",
+	WrongPassword = Cause{"PostgreSQL's password is missing or wrong, or the role has expired or does not exist",
 		"correct the password in LOOPX_MIGRATE_POSTGRES, PGPASSWORD or ~/.pgpass", Login}
 	Starting = Cause{"PostgreSQL is starting, stopping or recovering", "wait until PostgreSQL accepts connections", Closed}
 	Empty    = Cause{"this PostgreSQL database has no LoopX tables",
