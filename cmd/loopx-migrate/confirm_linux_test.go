@@ -13,9 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -77,6 +79,25 @@ func (c *conversation) typeAfter(text, keys string) *conversation {
 	_, err := c.tty.WriteString(keys)
 	c.check(err)
 	return c
+}
+
+// agreeToEverything answers each question with yes or its default, until the program ends.
+func (c *conversation) agreeToEverything() clitest.Result {
+	buffer := make([]byte, 4096)
+	for {
+		n, ended := c.tty.Read(buffer)
+		if ended != nil {
+			require.NotErrorIs(c.t, ended, os.ErrDeadlineExceeded, c.read)
+			_ = c.cmd.Wait() // the result has the exit status
+			return clitest.NewResult(c.cmd.Args, c.cmd.ProcessState.ExitCode(), strings.ReplaceAll(c.read, "\r", ""), "")
+		}
+		c.read += string(buffer[:n])
+		if strings.HasSuffix(c.read, "[y/N] ") {
+			c.typeAfter("", "y\n")
+		} else if strings.HasSuffix(c.read, "] ") {
+			c.typeAfter("", "\n")
+		}
+	}
 }
 
 func (c *conversation) expectExit(exit int, text string) {

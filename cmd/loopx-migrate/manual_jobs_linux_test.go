@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -71,27 +70,10 @@ func (m serverUser) followSection(t *testing.T, section string) {
 	for _, block := range regexp.MustCompile("(?s)```console(\n.*?)```").FindAllStringSubmatch(readManual(t, section), -1) {
 		for _, example := range strings.Split(block[1], "\n$ loopx-migrate ")[1:] {
 			command, shown, _ := strings.Cut(example, "\n")
-			printed := manyGoals{m.Host}.atTerminal(command).agreeToEverything()
+			printed := manyGoals{m.Host}.atTerminal(command).agreeToEverything().OK(t).Text
 			if !strings.Contains(readManual(t, "../README.md"), example) { // README's screens are compared with real LoopX
 				requireLinesInOrder(t, shown, printed)
 			}
-		}
-	}
-}
-
-// agreeToEverything answers yes until the command has succeeded, and returns the screen.
-func (c *conversation) agreeToEverything() string {
-	for buffer := make([]byte, 4096); ; {
-		n, err := c.tty.Read(buffer)
-		c.read += string(buffer[:n])
-		if err != nil {
-			require.NotErrorIs(c.t, err, os.ErrDeadlineExceeded, c.read)
-			require.NoError(c.t, c.cmd.Wait(), c.read)
-			return c.read
-		}
-		if strings.HasSuffix(c.read, "[y/N] ") {
-			_, err = c.tty.WriteString("y\n")
-			c.check(err)
 		}
 	}
 }
@@ -139,7 +121,7 @@ func TestGoalWorksAndMovesAfterItsTrialDatabaseIsDropped_Slow(t *testing.T) {
 	user := newServerUser(t)
 	trial, drop := user.db.Copy(t)
 	user.Host = user.With("LOOPX_MIGRATE_POSTGRES=" + user.own(t, trial).URL(user.role, 0))
-	manyGoals{user.Host}.atTerminal("freeze --to postgres --tenant acme --confirm").agreeToEverything() // it offers pg install
+	manyGoals{user.Host}.atTerminal("freeze --to postgres --tenant acme --confirm").agreeToEverything().OK(t) // it offers pg install
 	user.Sh("loopx-migrate import --yes && loopx-migrate compare --yes")
 	user.Expect("loopx-migrate promote", 3, "from before the freeze", "rehearse --arms postgresql")
 	user.Sh("loopx-migrate promote --accept rehearsal_missing --reason trial --yes && loopx-migrate rollback --yes")
