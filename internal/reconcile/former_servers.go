@@ -105,7 +105,7 @@ func (s FormerServer) String() string {
 // Remedy says what would let a recovery read the servers.
 func (u UnreadServers) Remedy() string {
 	if u.Err != nil {
-		return cmp.Or(diagnosis.Of(u.Err).Remedy, "correct this: "+diagnosis.Describe(u.Err))
+		return cmp.Or(diagnosis.Of(u.Err).Remedy, "make that server reachable")
 	}
 	return "give that server's URL in --postgres, and its tenant in --tenant"
 }
