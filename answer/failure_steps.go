@@ -85,13 +85,16 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 	command := commandOf(step.Argv)
 	purpose := wording.Purpose(command, authority.Kind(step.Ends))
 	adds := func(flag string) bool { return hasWord(step.Argv, flag) && !l.wasTyped(flag) }
+	acceptsMore := countAcceptances(step.Argv) > countAcceptances(l.Words)
 	switch {
 	case hasWord(step.Argv, "--without-record"):
 		return "unfreeze the Goal without its manifest"
 	case adds("--follow"):
 		return "copy new commits while agents work, until you press Ctrl-C"
-	case adds("--accept") || len(a.Refusal.Holds) > 0 && slices.Contains(step.Argv, ReasonToFill):
+	case acceptsMore && strings.Contains(strings.Join(step.Argv, " "), ReasonToFill):
 		return "accept this as it is and " + purpose + ", fill in and run"
+	case acceptsMore:
+		return "accept this as it is and " + purpose
 	case command == cutover.CommandAbort && a.Command == cutover.CommandRollback && step.Need == "":
 		return purpose + ", which loses nothing"
 	case command != a.Command, step.Need == advice.AfterPreviousStep:
@@ -112,6 +115,15 @@ func (l Lines) describePurpose(a *Answer, step Way) string {
 		return "try again"
 	}
 	return cmp.Or(reason.Of(a.Refusal.Reason).Advice.Purpose, purpose)
+}
+
+func countAcceptances(argv []string) (n int) {
+	for _, word := range argv {
+		if flag, _, _ := strings.Cut(word, "="); flag == "--accept" {
+			n++
+		}
+	}
+	return n
 }
 
 // commandOf returns the name of the command in a step's arguments, such as "cutover" or "pg install".

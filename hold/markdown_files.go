@@ -38,8 +38,8 @@ func Outside(registration fence.Registration, id string) []Hold {
 func Beside(findings []string, place authority.Place) (holds []Hold) {
 	paths := map[string]string{"journal_not_authority": place.Journal(), "database_not_authority": place.Database() + "*", "provider_preselected": place.Selector()}
 	for _, finding := range findings {
-		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store would briefly become the authority during a rollback",
-			Remedy: "finish the import that LoopX prepared, or move " + place.Rel(paths[finding]) + " away", Local: paths[finding]})
+		holds = append(holds, Hold{Code: finding, Record: place.GoalID(), Detail: "a leftover store, " + place.Rel(paths[finding]) + ", would briefly become the authority during a rollback",
+			Remedy: "finish the import that LoopX prepared, or move that file away", Local: paths[finding]})
 	}
 	return holds
 }

@@ -189,7 +189,7 @@ func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
 	if got := run(t, withArgs(g, "inspect")...); got.Exit != 3 || !strings.Contains(got.Stdout, "Markdown files") {
 		t.Errorf("exit %d\n%s%s", got.Exit, got.Stdout, got.Stderr)
 	}
-	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "create the runtime root") {
+	if got := runJSON(t, 3, withArgs(g, "inspect")...); got.ReasonCode != "runtime_root_missing" || !strings.Contains(got.Next.Need, "mkdir -p") {
 		t.Errorf("no runtime root: %s, next %+v", got.ReasonCode, got.Next)
 	}
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

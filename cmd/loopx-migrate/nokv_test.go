@@ -320,7 +320,7 @@ func TestNoKVIsNoAuthority(t *testing.T) {
 	before := fixture.TreeHash(t, root)
 	for _, command := range []string{"freeze", "cutover", "import"} {
 		a, exit := u.runJSON("--runtime-root="+filepath.Join(root, "runtime"), command, "--to", "nokv:loopx")
-		if exit != 3 || a.Reason != "nokv_not_selectable" || !strings.Contains(strings.Join(a.Next.Argv, " "), "inspect") {
+		if exit != 3 || a.Reason != "nokv_not_selectable" || !strings.Contains(strings.Join(a.Next.Argv, " "), "explain") {
 			t.Errorf("%s: exit %d, %+v", command, exit, a)
 		}
 	}

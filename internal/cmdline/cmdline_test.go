@@ -68,7 +68,7 @@ func TestMeant(t *testing.T) {
 		"status --goal_id=a":                     "unknown_flag: status --goal-id=a",
 		"status --json":                          "unknown_flag: status --output=json",
 		"status --execute":                       "unknown_flag: status",
-		"status --to sqlite:":                    "unknown_flag: ",
+		"status --to sqlite:":                    "unknown_flag: status",
 		"cutover --dry-run --to sqlite:":         "unknown_flag: cutover --to sqlite:",
 		"cutover --exceute --to=sqlite:":         "unknown_flag: cutover --execute --to=sqlite:",
 		"cutover --execute --dry-run":            "unknown_flag: ",

@@ -103,7 +103,7 @@ func TestNoTurnWhileTheOwnersStopCannotFollow(t *testing.T) {
 		"the owner's registry is damaged":   {func(r *serviceRig, _ follower) { put(r.T, filepath.Join(r.root, "registry.json"), "{") }, "on the serving host"},
 		"the owner's gate cannot be read":   {func(r *serviceRig, _ follower) { directoryAt(r.T, runs(r.root)) }, "the operator gate: it cannot be read on the serving host"},
 		"the registry is missing":           {func(_ *serviceRig, f follower) { must(f.T, os.Remove(f.registry)) }, DecisionsPending},
-		"the registry lacks the Goal":       {func(_ *serviceRig, f follower) { put(f.T, f.registry, `{"goals": []}`) }, "has no goal"},
+		"the registry lacks the Goal":       {func(_ *serviceRig, f follower) { put(f.T, f.registry, `{"goals": []}`) }, "has no Goal"},
 		"the registry is locked":            {func(_ *serviceRig, f follower) { holdLock(f.T, f.registry, "loopx") }, "the policy: "},
 		"the registry cannot be locked":     {func(_ *serviceRig, f follower) { directoryAt(f.T, f.registry+".lock") }, "the policy: "},
 		"the machine's registry is damaged": {func(_ *serviceRig, f follower) { put(f.T, filepath.Join(f.place.Root(), "registry.global.json"), "{") }, "the policy: "},

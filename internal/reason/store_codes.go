@@ -15,7 +15,7 @@ func init() {
 		failure("provider_protocol_violation history_defect store_identity_invalid", 3,
 			"The store is damaged.",
 			"Run `adopt` to rebuild it from other copies, or restore a backup.").
-			onScreen("put back an intact copy of the store, from a backup"),
+			onScreen("restore the store from a backup; if a migration has left other copies, `adopt` can rebuild it from them"),
 		failure("history_rewritten", 3,
 			"History that was verified earlier has changed.",
 			"Find out who restored or edited the store.").alsoExits(5, 6).adviseAbort(),
