@@ -57,7 +57,7 @@ linters:
         source: 'err(or)? [!=]= io\.EOF'
       # It has failed the test by then; what it returns is for those who look further.
       - linters: [errcheck]
-        source: '(requireRefusal|requireReason|r\.refused|\.refusedUnchanged)\('
+        source: '(requireRefusal|requireRefusalWithoutChange|requireReason|r\.refused)\('
       # What a test read through a handle has been checked; closing it decides nothing.
       - linters: [errcheck]
         path: _test\.go

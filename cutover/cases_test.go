@@ -29,7 +29,7 @@ func TestCase69WayBackProvenBeforeTheWayForth(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := fixture.TreeHash(t, r.flow.Place.Root())
-		_, err := r.try(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
+		_, err := r.tryRun(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
 		if refusal := hold.AsRefusal(err); refusal.Kind != hold.KindUnreachable || refusal.Reason != "place_taken" {
 			t.Errorf("%v", err)
 		}
@@ -40,11 +40,11 @@ func TestCase69WayBackProvenBeforeTheWayForth(t *testing.T) {
 	t.Run("the disk fills up on the way back", func(t *testing.T) {
 		r := newRig(t, "goal-file-v1")
 		r.onSmallDisk("16m")
-		r.forward()
-		r.commits(authority.KindSQLite, "later", 3)
+		r.migrateToSQLite()
+		r.appendCommits(authority.KindSQLite, "later", 3)
 		filler := filepath.Join(r.flow.Place.Root(), "filler")
 		fill(t, filler)
-		if _, err := r.try(onlyRollback()); hold.AsRefusal(err).Kind != hold.KindUnproved && hold.AsRefusal(err).Kind != hold.KindUnreachable {
+		if _, err := r.tryRun(rollbackRequest()); hold.AsRefusal(err).Kind != hold.KindUnproved && hold.AsRefusal(err).Kind != hold.KindUnreachable {
 			t.Fatalf("a rollback on a full disk: %v", err)
 		}
 		if v := fence.ReadSelector(r.flow.Place); v.State == fence.SelectorAbsent {
@@ -53,14 +53,14 @@ func TestCase69WayBackProvenBeforeTheWayForth(t *testing.T) {
 		if err := os.Remove(filler); err != nil {
 			t.Fatal(err)
 		}
-		if r.manifest().Intent != nil {
-			r.do(cutover.Request{Command: cutover.CommandResume})
+		if r.readManifest().Intent != nil {
+			r.run(cutover.Request{Command: cutover.CommandResume})
 		} else {
-			r.do(onlyRollback())
+			r.run(rollbackRequest())
 		}
-		r.authority(authority.KindFile)
-		r.receipts(authority.KindFile, "goal-file-v1")
-		if head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background()); err != nil || head.Cursor != authority.Cursor(r.rows+3) {
+		r.requireAuthority(authority.KindFile)
+		r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+		if head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background()); err != nil || head.Cursor != authority.Cursor(r.rows+3) {
 			t.Errorf("head %s, %v", head.Cursor, err)
 		}
 	})
@@ -84,7 +84,7 @@ func (r *rig) onSmallDisk(size string) {
 	if err := os.CopyFS(filepath.Join(mount, "runtime"), os.DirFS(r.flow.Place.Root())); err != nil {
 		r.Fatal(err)
 	}
-	r.moveTo(filepath.Join(mount, "runtime"))
+	r.useRoot(filepath.Join(mount, "runtime"))
 }
 
 // fill writes until the disk is full.
@@ -110,9 +110,9 @@ func TestCase71CommitsAfterPromotionThenRollback(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
-	r.forward()
+	r.migrateToSQLite()
 	note := `"a \"quoted\" note, 100% long ` + strings.Repeat("and longer ", 200) + `ending in \u2028"`
-	s := r.open(authority.KindSQLite, side.AccessWrite)
+	s := r.openStore(authority.KindSQLite, side.AccessWrite)
 	head, err := s.Load(context.Background())
 	if err != nil {
 		t.Fatal(err)
@@ -134,8 +134,8 @@ func TestCase71CommitsAfterPromotionThenRollback(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	r.do(onlyRollback())
-	journal := r.open(authority.KindFile, side.AccessUntouched)
+	r.run(rollbackRequest())
+	journal := r.openStore(authority.KindFile, side.AccessUntouched)
 	after, err := journal.Load(context.Background())
 	if err != nil || string(after.Projection) != string(before.Projection) || after.Cursor != authority.Cursor(r.rows+1) {
 		t.Errorf("the head came back otherwise: cursor %s, %v", after.Cursor, err)

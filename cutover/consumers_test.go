@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -20,7 +22,7 @@ import (
 // after is what a consumer gets from a store that goes on behind its cursor.
 func (r *rig) after(kind authority.Kind, cursor authority.Cursor) (operations []string) {
 	r.Helper()
-	s := r.open(kind, side.AccessUntouched)
+	s := r.openStore(kind, side.AccessUntouched)
 	page, err := s.Scan(context.Background(), cursor, 100)
 	if err = errors.Join(err, s.Close()); err != nil {
 		r.Fatal(err)
@@ -37,15 +39,15 @@ func (r *rig) after(kind authority.Kind, cursor authority.Cursor) (operations []
 func TestConsumersGoOn_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
 	are := func(display, planned authority.Cursor) {
 		t.Helper()
 		want := []manifest.Consumer{{Name: side.Display, Cursor: display}}
 		if planned != 0 {
 			want = append(want, manifest.Consumer{Name: side.RunHistory, Cursor: planned})
 		}
-		m := r.manifest()
+		m := r.readManifest()
 		if !slices.Equal(m.Fence.Consumers, want) || !slices.Equal(m.Promotion.Consumers, want) {
 			t.Fatalf("the record has %+v at the freeze and %+v at the promotion, want %+v", m.Fence.Consumers, m.Promotion.Consumers, want)
 		}
@@ -65,8 +67,8 @@ func TestConsumersGoOn_Slow(t *testing.T) {
 	}
 	project()
 
-	s := r.sqlite(side.AccessWrite)
-	r.mutate(s, "unseen", 3)
+	s := r.openSQLite(side.AccessWrite)
+	r.commitTodoChanges(s, "unseen", 3)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -75,16 +77,16 @@ func TestConsumersGoOn_Slow(t *testing.T) {
 	if err := os.MkdirAll(filepath.Dir(runs), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	put(t, runs, []byte(`{"goal_id":"a"}`+"\n"+`{"todo_source":{"cursor":"2","provider_revision":"sqlite:0:2"}}`+"\n"+`{"goal_id":"a"}`+"\n"))
+	writeFile(t, runs, []byte(`{"goal_id":"a"}`+"\n"+`{"todo_source":{"cursor":"2","provider_revision":"sqlite:0:2"}}`+"\n"+`{"goal_id":"a"}`+"\n"))
 	before := r.after(authority.KindSQLite, 2)
-	r.forwardToFile()
+	r.migrateToJournal()
 	are(1, 2)
 	if now := r.after(authority.KindFile, 2); len(now) != 2 || !slices.Equal(now, before) {
 		t.Errorf("behind cursor 2 the journal has %q, the database had %q", now, before)
 	}
 
-	r.onServer()
-	refused, err := r.try(toServer(r.rig, cutover.CommandFreeze))
+	r.addServer()
+	refused, err := r.tryRun(requestToServer(r.rig, cutover.CommandFreeze))
 	if left := hold.Standing(hold.AsRefusal(err).Holds); len(left) != 1 || left[0].Code != hold.ConsumerBehind || left[0].Record != side.Display || !left[0].Acceptable {
 		t.Errorf("it is held by %+v", left)
 	}
@@ -92,41 +94,41 @@ func TestConsumersGoOn_Slow(t *testing.T) {
 		t.Errorf("the ways on are %+v", next)
 	}
 	project()
-	r.forwardToServer()
+	r.migrateToServer()
 	are(4, 2)
 }
 
 // A state file that has not been written since its import shows that import, even after that
 // migration's manifest is closed.
 func TestFileOfAnEarlierImportStaysBehind(t *testing.T) {
-	r := newFilesRig(t)
-	r.forward()
-	s := r.sqlite(side.AccessWrite)
-	r.mutate(s, "unseen", 1)
-	must(t, s.Close())
-	r.do(freezeToFile())
-	if got, want := r.manifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 1}}; !slices.Equal(got, want) {
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	s := r.openSQLite(side.AccessWrite)
+	r.commitTodoChanges(s, "unseen", 1)
+	require.NoError(t, s.Close())
+	r.run(freezeToFile())
+	if got, want := r.readManifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 1}}; !slices.Equal(got, want) {
 		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
 	}
 }
 
 // The search through earlier migrations grows with their number, so it must be over when agents start to wait.
 func TestConsumersOfAQuietGoalAreReadBeforeTheFreeze(t *testing.T) {
-	r := newFilesRig(t)
-	r.forward()
-	r.inTheStall(func() error { return os.RemoveAll(filepath.Join(r.flow.Folder.Dir(), "closed")) })
-	r.do(cutoverTo(authority.KindFile))
-	if got, want := r.manifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 1}}; !slices.Equal(got, want) {
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	r.duringStall(func() error { return os.RemoveAll(filepath.Join(r.flow.Folder.Dir(), "closed")) })
+	r.run(cutoverTo(authority.KindFile))
+	if got, want := r.readManifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 1}}; !slices.Equal(got, want) {
 		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
 	}
 }
 
 func TestConsumersAreReadAgainAfterALateCommit(t *testing.T) {
-	r := newFilesRig(t)
-	r.forward()
-	r.asSoonAs(r.underWay(cutover.CommandCutover), func() { r.commits(authority.KindSQLite, "late", 1) }) // it changes no Todo
-	r.do(cutoverTo(authority.KindFile))
-	if got, want := r.manifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 2}}; !slices.Equal(got, want) {
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	r.asSoonAs(r.hasBegun(cutover.CommandCutover), func() { r.appendCommits(authority.KindSQLite, "late", 1) }) // it changes no Todo
+	r.run(cutoverTo(authority.KindFile))
+	if got, want := r.readManifest().Fence.Consumers, []manifest.Consumer{{Name: side.Display, Cursor: 2}}; !slices.Equal(got, want) {
 		t.Errorf("the record has %+v at the freeze, want %+v", got, want)
 	}
 }

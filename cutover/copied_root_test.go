@@ -1,14 +1,12 @@
 package cutover_test
 
 import (
-	"context"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
@@ -18,63 +16,25 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
-
-// copied is a second operator's copy of the runtime root, which names the same server.
-func (r *rig) copied() *rig {
-	r.Helper()
-	root := filepath.Join(r.TempDir(), "runtime")
-	if err := os.CopyFS(root, os.DirFS(r.flow.Place.Root())); err != nil {
-		r.Fatal(err)
-	}
-	c := &rig{T: r.T, ops: 100}
-	c.moveTo(root)
-	c.flow.Server = r.flow.Server
-	return c
-}
 
 // cloned is a copy that cannot tell that it is one, as after a copy of the whole disk.
 func (r *rig) cloned() *rig {
 	r.Helper()
-	c := r.copied()
+	c := r.copyRoot()
 	fixture.SamePlace(r, c.flow.Place.Root())
 	return c
-}
-
-// stored is everything the server holds of the Goal, and whose it is.
-func (r *rig) stored() (authority.Identity, authority.Cursor, authority.Digest) {
-	r.Helper()
-	s := r.open(authority.KindPostgreSQL, side.AccessUntouched)
-	lineage, err := s.Audit(context.Background(), nil, nil)
-	if err != nil {
-		r.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		r.Fatal(err)
-	}
-	return lineage.Identity, lineage.End.Cursor, lineage.Logical
-}
-
-// leavesAlone runs something in a copy: it must not touch what the server has of the original.
-func (r *rig) leavesAlone(inCopy func()) {
-	r.Helper()
-	identity, end, logical := r.stored()
-	inCopy()
-	if i, e, l := r.stored(); i != identity || e != end || l != logical {
-		r.Errorf("the Goal was changed: it ends at %s, before at %s", e, end)
-	}
 }
 
 // refusesAll tries every command that could change the Goal in the server.
 func (r *rig) refusesAll(kind hold.Kind, reason string, requests ...cutover.Request) {
 	r.Helper()
-	tree := r.tree()
+	tree := r.hashRoot()
 	for _, request := range requests {
-		_ = r.refused(request, kind, reason)
+		_ = r.requireRefusal(request, kind, reason)
 	}
-	if changed := tree.Diff(r.tree()); len(changed) != 0 {
+	if changed := tree.Diff(r.hashRoot()); len(changed) != 0 {
 		r.Errorf("the copy changed: %v", changed)
 	}
 }
@@ -85,44 +45,44 @@ func TestACopiedRootChangesNothing(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	all := []cutover.Request{{Command: cutover.CommandAbort}, onlyRollback(), {Command: cutover.CommandPromote, Accept: unrehearsed()},
-		{Command: cutover.CommandImport}, {Command: cutover.CommandResume}, toServer(r, cutover.CommandFreeze), toServer(r, cutover.CommandCutover)}
+	r.addServer()
+	all := []cutover.Request{{Command: cutover.CommandAbort}, rollbackRequest(), {Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()},
+		{Command: cutover.CommandImport}, {Command: cutover.CommandResume}, requestToServer(r, cutover.CommandFreeze), requestToServer(r, cutover.CommandCutover)}
 	var copies []*rig
-	keep := func() { copies = append(copies, r.copied()) }
-	r.do(toServer(r, cutover.CommandFreeze))
+	keep := func() { copies = append(copies, r.copyRoot()) }
+	r.run(requestToServer(r, cutover.CommandFreeze))
 	keep()
-	r.do(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandImport})
 	keep()
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	keep()
 	copies[2].refusesAll(hold.KindRefused, "led_elsewhere", all...) // the original is idle
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
 	keep()
-	r.commits(authority.KindPostgreSQL, "live", 3)
-	r.leavesAlone(func() {
+	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	r.assertServerUnchangedBy(func() {
 		for _, c := range copies {
 			c.refusesAll(hold.KindRefused, "led_elsewhere", all...)
 		}
 	})
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "after-the-copies", 1)
-	r.dies(onlyRollback())
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "after-the-copies", 1)
+	r.killBehindFence(rollbackRequest())
 	keep()
 	copies[4].refusesAll(hold.KindRefused, "led_elsewhere", all...)
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindFile)
 	keep()
-	r.commits(authority.KindFile, "home", 1)
-	before := r.serverHas()
+	r.appendCommits(authority.KindFile, "home", 1)
+	before := r.describeServer()
 	for _, c := range copies[3:5] {
 		c.refusesAll(hold.KindRefused, "led_elsewhere", all...)
 	}
-	copies[5].refusesAll(hold.KindRefused, "led_elsewhere", toServer(r, cutover.CommandFreeze), toServer(r, cutover.CommandCutover))
-	if after := r.serverHas(); after != before || strings.Contains(before, "Open:true") {
+	copies[5].refusesAll(hold.KindRefused, "led_elsewhere", requestToServer(r, cutover.CommandFreeze), requestToServer(r, cutover.CommandCutover))
+	if after := r.describeServer(); after != before || strings.Contains(before, "Open:true") {
 		t.Errorf("the server had %s, and has %s", before, after)
 	}
-	r.commits(authority.KindFile, "home-again", 1)
+	r.appendCommits(authority.KindFile, "home-again", 1)
 }
 
 // A copy of the whole disk does not know that it is one. The server does, as soon as the original
@@ -131,23 +91,23 @@ func TestAClonedDiskIsToldByTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.verifiedOnServer()
+	r.addServer()
+	r.runThroughCompareOnServer()
 	verified := r.cloned()
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
 	promoted := r.cloned()
-	r.commits(authority.KindPostgreSQL, "live", 3)
-	r.leavesAlone(func() {
-		_ = verified.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
+	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	r.assertServerUnchangedBy(func() {
+		_ = verified.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
 	})
-	r.do(onlyRollback())
-	again := toServer(r, cutover.CommandCutover)
+	r.run(rollbackRequest())
+	again := requestToServer(r, cutover.CommandCutover)
 	again.MaxStall = time.Minute
-	r.do(again)
-	r.commits(authority.KindPostgreSQL, "live-again", 3)
-	r.leavesAlone(func() { _ = promoted.refused(onlyRollback(), hold.KindRefused, "record_outdated") })
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "after-the-clones", 1)
+	r.run(again)
+	r.appendCommits(authority.KindPostgreSQL, "live-again", 3)
+	r.assertServerUnchangedBy(func() { _ = promoted.requireRefusal(rollbackRequest(), hold.KindRefused, "record_outdated") })
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "after-the-clones", 1)
 }
 
 // A copy that is detached lives alone, and the original goes on to the server.
@@ -155,23 +115,23 @@ func TestADetachedCopyLivesAlone_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.verifiedOnServer()
-	c := r.copied()
+	r.addServer()
+	r.runThroughCompareOnServer()
+	c := r.copyRoot()
 	root, _, err := r.flow.Folder.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.do(cutover.Request{Command: cutover.CommandAdopt, Detach: true,
+	c.run(cutover.Request{Command: cutover.CommandAdopt, Detach: true,
 		Accept: []manifest.Accepted{{Hold: hold.LedElsewhere, Record: root.ID, Owner: "ops", Reason: "it is for staging"}}})
-	r.leavesAlone(func() { c.do(cutover.Request{Command: cutover.CommandAbort}) })
-	c.authority(authority.KindFile)
-	c.commits(authority.KindFile, "staging", 2)
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "live", 2)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
+	r.assertServerUnchangedBy(func() { c.run(cutover.Request{Command: cutover.CommandAbort}) })
+	c.requireAuthority(authority.KindFile)
+	c.appendCommits(authority.KindFile, "staging", 2)
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "live", 2)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
 }
 
 // A Goal that LoopX or an earlier release put into the server has no owner, and its rows have no
@@ -180,41 +140,26 @@ func TestAGoalThatNobodyLeads_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
-	r.inServer("SELECT set_config('loopx_migrate.turning', 'yes', FALSE)",
+	r.addServer()
+	r.migrateToServer()
+	r.execSQL("SELECT set_config('loopx_migrate.turning', 'yes', FALSE)",
 		"UPDATE loopx_control_plane.loopx_migrate_fences SET lead = '', lead_name = '', epoch = 0, step = ''",
 		"DELETE FROM loopx_control_plane.loopx_migrate_seals")
-	r.refusesAll(hold.KindRefused, "not_led", onlyRollback(), freezeToSQLite())
+	r.refusesAll(hold.KindRefused, "not_led", rollbackRequest(), freezeToSQLite())
 	adopt := cutover.Request{Command: cutover.CommandAdopt}
-	preview, err := r.try(adopt)
+	preview, err := r.tryRun(adopt)
 	if err == nil || len(preview.Next) == 0 {
 		t.Fatalf("an adoption that accepts nothing: %v, next %v", err, preview.Next)
 	}
-	r.do(preview.Next[0].Do)
-	if said := r.log(); said[len(said)-1] != "adopt done" {
+	r.run(preview.Next[0].Do)
+	if said := r.readServerLog(); said[len(said)-1] != "adopt done" {
 		t.Errorf("the server says: %v", said)
 	}
-	r.commits(authority.KindPostgreSQL, "adopted", 2)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
-	_ = r.refused(adopt, hold.KindRefused, "nothing_to_adopt")
-}
-
-// inServer runs statements as the owner of everything there.
-func (r *rig) inServer(statements ...string) {
-	r.Helper()
-	conn, err := pgx.Connect(context.Background(), r.flow.Server)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer conn.Close(context.Background())
-	for _, text := range statements {
-		if _, err := conn.Exec(context.Background(), text); err != nil {
-			r.Fatalf("%s: %v", text, err)
-		}
-	}
+	r.appendCommits(authority.KindPostgreSQL, "adopted", 2)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	_ = r.requireRefusal(adopt, hold.KindRefused, "nothing_to_adopt")
 }
 
 // A dump is restored into a second database, which gets an identity of its own, as the manual says.
@@ -223,10 +168,10 @@ func TestARotatedIdentityIsAdopted_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
-	r.inServer("UPDATE loopx_control_plane.loopx_migrate_home SET place = 'where it was dumped'")
-	r.refusesAll(hold.KindRefused, "database_copy", onlyRollback(), freezeToSQLite())
+	r.addServer()
+	r.migrateToServer()
+	r.execSQL("UPDATE loopx_control_plane.loopx_migrate_home SET place = 'where it was dumped'")
+	r.refusesAll(hold.KindRefused, "database_copy", rollbackRequest(), freezeToSQLite())
 	server := pgstore.Server{DSN: r.flow.Server}
 	old, err := pgstore.InstalledIdentity(t.Context(), server)
 	if err == nil {
@@ -239,26 +184,26 @@ func TestARotatedIdentityIsAdopted_Slow(t *testing.T) {
 	if err != nil || !status.Verdict.Blocked || status.Next[0].Do.Command != cutover.CommandAdopt {
 		t.Fatalf("after the rotation: %+v, %v, next %+v", status.Verdict, err, status.Next)
 	}
-	preview, err := r.try(status.Next[0].Do)
+	preview, err := r.tryRun(status.Next[0].Do)
 	if err == nil || len(preview.Next) == 0 {
 		t.Fatalf("an adoption that accepts nothing: %v", err)
 	}
 	before := fence.ReadSelector(r.flow.Place).Selection
-	r.do(preview.Next[0].Do)
+	r.run(preview.Next[0].Do)
 	// A run that was killed before its last write left the selector unchanged; the same command
 	// finishes it.
 	if err := fence.Select(r.flow.Place, *before); err != nil {
 		t.Fatal(err)
 	}
-	if preview, err = r.try(status.Next[0].Do); err == nil || len(preview.Next) == 0 {
+	if preview, err = r.tryRun(status.Next[0].Do); err == nil || len(preview.Next) == 0 {
 		t.Fatalf("an adoption that died cannot be ended: %v", err)
 	}
-	r.do(preview.Next[0].Do)
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "rotated", 2)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
+	r.run(preview.Next[0].Do)
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "rotated", 2)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // A clone from before a promotion cannot take the Goal away, even if nothing was committed since.
@@ -266,15 +211,15 @@ func TestACloneOfAnIdleGoalIsToldByTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.verifiedOnServer()
+	r.addServer()
+	r.runThroughCompareOnServer()
 	clone := r.cloned()
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-	r.leavesAlone(func() {
-		_ = clone.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+	r.assertServerUnchangedBy(func() {
+		_ = clone.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "record_outdated")
 	})
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "live", 1)
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "live", 1)
 }
 
 // An earlier release, which recorded no owner, began a migration. The runtime root that finishes it
@@ -283,8 +228,8 @@ func TestAnEarlierReleasesMigrationIsLed_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.verifiedOnServer()
+	r.addServer()
+	r.runThroughCompareOnServer()
 	host, err := r.flow.Folder.LoadHost()
 	if err != nil {
 		t.Fatal(err)
@@ -301,11 +246,11 @@ func TestAnEarlierReleasesMigrationIsLed_Slow(t *testing.T) {
 	if _, err := r.flow.Folder.Save(snap, snap.Manifest); err != nil {
 		t.Fatal(err)
 	}
-	r.inServer("SELECT set_config('loopx_migrate.turning', 'yes', FALSE)",
+	r.execSQL("SELECT set_config('loopx_migrate.turning', 'yes', FALSE)",
 		"UPDATE loopx_control_plane.loopx_migrate_fences SET lead = '', lead_name = '', epoch = 0, step = ''")
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-	r.commits(authority.KindPostgreSQL, "live", 1)
-	r.do(onlyRollback())
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+	r.appendCommits(authority.KindPostgreSQL, "live", 1)
+	r.run(rollbackRequest())
 }
 
 // The owning root is lost after a rollback. Its copy takes ownership, and migrates into the server
@@ -314,38 +259,40 @@ func TestTheLeadOfAClosedPlaceIsTaken_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
-	r.do(onlyRollback())
+	r.addServer()
+	r.migrateToServer()
+	r.run(rollbackRequest())
 	root, _, err := r.flow.Folder.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, other := r.copied(), r.copied()
+	c, other := r.copyRoot(), r.copyRoot()
 	take := cutover.Request{Command: cutover.CommandAdopt, OperationID: "op-take", TakeLead: true,
 		Accept: []manifest.Accepted{{Hold: hold.LedElsewhere, Record: root.ID, Owner: "ops", Reason: "it is gone"}}}
 	host, err := c.flow.Folder.LoadHost()
-	must(t, err)
+	require.NoError(t, err)
 	host.Postgres = strings.Replace(host.Postgres, pgtest.Admin, "operator", 1)
-	must(t, c.flow.Folder.SaveHost(host))
-	seen, err := c.beside(beside.Adopt)(t.Context(), take)
+	require.NoError(t, c.flow.Folder.SaveHost(host))
+	seen, err := c.bindCommand(beside.Adopt)(t.Context(), take)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The command that this preview printed gives ownership to no other copy.
-	if _, err := other.beside(beside.Adopt)(t.Context(), seen.Next[0].Do); hold.AsRefusal(err).Reason != "plan_changed" {
+	if _, err := other.bindCommand(beside.Adopt)(t.Context(), seen.Next[0].Do); hold.AsRefusal(err).Reason != "plan_changed" {
 		t.Fatalf("another copy: %v", err)
 	}
-	c.do(take)
+	c.run(take)
 	if kept, err := c.flow.Folder.LoadHost(); err != nil || !strings.Contains(kept.Postgres, "operator") {
 		t.Errorf("agents would connect as the owner of the tables: %s, %v", kept.Postgres, err)
 	}
-	again := toServer(c, cutover.CommandCutover)
+	again := requestToServer(c, cutover.CommandCutover)
 	again.MaxStall = time.Minute
-	c.do(again)
-	c.authority(authority.KindPostgreSQL)
-	c.leavesAlone(func() { r.refusesAll(hold.KindRefused, "target_in_the_way", toServer(r, cutover.CommandFreeze), again) }) // it is there after all
-	c.commits(authority.KindPostgreSQL, "live", 1)
+	c.run(again)
+	c.requireAuthority(authority.KindPostgreSQL)
+	c.assertServerUnchangedBy(func() {
+		r.refusesAll(hold.KindRefused, "target_in_the_way", requestToServer(r, cutover.CommandFreeze), again)
+	}) // it is there after all
+	c.appendCommits(authority.KindPostgreSQL, "live", 1)
 }
 
 // The owning root is lost for good during a rollback, while the server is fenced or later. A backup
@@ -354,14 +301,14 @@ func TestABackupTakesTheLeadOfARollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	t.Run("died", func(t *testing.T) {
-		r, c := backupTakesTheLead(t, (*rig).dies)
+		r, c := backupTakesTheLead(t, (*rig).killBehindFence)
 		leads, _, err := c.flow.Folder.Root()
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.leavesAlone(func() { // the former owner still exists after all
+		c.assertServerUnchangedBy(func() { // the former owner still exists after all
 			for _, command := range []string{cutover.CommandResume, cutover.CommandAbort, cutover.CommandRollback} {
-				told := r.refused(cutover.Request{Command: command}, hold.KindRefused, "led_elsewhere")
+				told := r.requireRefusal(cutover.Request{Command: command}, hold.KindRefused, "led_elsewhere")
 				if !strings.Contains(told.Sentence, leads.Name+", whose last step there was on 2") {
 					t.Errorf("%s is told: %s", command, told.Sentence)
 				}
@@ -370,7 +317,7 @@ func TestABackupTakesTheLeadOfARollback_Slow(t *testing.T) {
 		c.goesHome()
 	})
 	t.Run("done", func(t *testing.T) {
-		_, c := backupTakesTheLead(t, func(r *rig, back cutover.Request) { r.do(back) })
+		_, c := backupTakesTheLead(t, func(r *rig, back cutover.Request) { r.run(back) })
 		c.goesHome()
 	})
 }
@@ -378,27 +325,27 @@ func TestABackupTakesTheLeadOfARollback_Slow(t *testing.T) {
 // goesHome takes the Goal from the server back to its journal, with what came since.
 func (r *rig) goesHome() {
 	r.Helper()
-	r.commits(authority.KindPostgreSQL, "later", 2)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
+	r.appendCommits(authority.KindPostgreSQL, "later", 2)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 func backupTakesTheLead(t *testing.T, rollback func(*rig, cutover.Request)) (r, c *rig) {
 	t.Helper()
 	r = newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
-	c = r.copied()
-	r.commits(authority.KindPostgreSQL, "live", 3)
-	rollback(r, onlyRollback())
+	r.addServer()
+	r.migrateToServer()
+	c = r.copyRoot()
+	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	rollback(r, rollbackRequest())
 	root, _, err := c.flow.Folder.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
 	take := cutover.Request{Command: cutover.CommandAdopt, TakeLead: true,
 		Accept: []manifest.Accepted{{Hold: hold.LedElsewhere, Record: root.ID, Owner: "ops", Reason: "the host burnt down"}}}
-	c.do(take)
+	c.run(take)
 	for range 3 {
 		status, err := c.flow.Status(t.Context())
 		if err != nil {
@@ -407,10 +354,10 @@ func backupTakesTheLead(t *testing.T, rollback func(*rig, cutover.Request)) (r, 
 		if status.Position.Live() {
 			break
 		}
-		c.do(status.Next[0].Do)
+		c.run(status.Next[0].Do)
 	}
-	c.authority(authority.KindPostgreSQL)
-	c.everyCommit([]string{"live-0", "live-1", "live-2"})
+	c.requireAuthority(authority.KindPostgreSQL)
+	c.assertOnlyWritableStoreHas([]string{"live-0", "live-1", "live-2"})
 	return r, c
 }
 
@@ -420,15 +367,15 @@ func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.do(freezeToSQLite())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	c := r.copied()
+	r.run(freezeToSQLite())
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	c := r.copyRoot()
 	for _, one := range []*rig{r, c} {
-		one.do(cutover.Request{Command: cutover.CommandCompare})
-		one.do(cutover.Request{Command: cutover.CommandPromote})
+		one.run(cutover.Request{Command: cutover.CommandCompare})
+		one.run(cutover.Request{Command: cutover.CommandPromote})
 	}
-	r.commits(authority.KindSQLite, "production", 2)
-	c.commits(authority.KindSQLite, "staging", 2)
+	r.appendCommits(authority.KindSQLite, "production", 2)
+	c.appendCommits(authority.KindSQLite, "staging", 2)
 	status, err := r.flow.Status(t.Context())
 	if err == nil {
 		err = r.flow.Folder.Remember(status.Position.Newest())
@@ -443,14 +390,14 @@ func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
 	if err != nil || status.Position.Live() || status.Position.Row().Name != "the selected store's identity changed" {
 		t.Fatalf("status says %q, %v", status.Position.Row().Name, err)
 	}
-	_ = r.refused(onlyRollback(), hold.KindUnproved, "selected_store_mismatch")
-	preview, _ := r.try(status.Next[0].Do)
+	_ = r.requireRefusal(rollbackRequest(), hold.KindUnproved, "selected_store_mismatch")
+	preview, _ := r.tryRun(status.Next[0].Do)
 	if len(preview.Next) == 0 {
 		t.Fatal("an adoption that accepts nothing names no line")
 	}
-	r.do(preview.Next[0].Do)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
+	r.run(preview.Next[0].Do)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
 }
 
 // A rollback is tried on a copy, and the command that its preview printed is run on the original by
@@ -458,11 +405,11 @@ func TestACopysDatabaseAtProductionsPlace(t *testing.T) {
 func TestTheLineOfACopyIsNotForTheOriginal(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	back := onlyRollback()
-	plan := r.copied().previewed(back, "op-back")
-	if _, err := r.executed(back, "op-back", plan); hold.AsRefusal(err).Reason != "plan_changed" {
+	r.migrateToSQLite()
+	back := rollbackRequest()
+	plan := r.copyRoot().previewDigest(back, "op-back")
+	if _, err := r.tryExecute(back, "op-back", plan); hold.AsRefusal(err).Reason != "plan_changed" {
 		t.Errorf("the original: %v", err)
 	}
-	r.authority(authority.KindSQLite)
+	r.requireAuthority(authority.KindSQLite)
 }

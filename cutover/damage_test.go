@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -21,32 +23,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-var spoilers = map[string]spoiler{"a byte": damagetest.Byte, "a rewritten row": damagetest.Rewrite}
-
-// commitsOf describes each commit of a store, which must verify.
-func (r *rig) commitsOf(kind authority.Kind) (commits []string) {
-	r.Helper()
-	store := r.open(kind, side.AccessUntouched)
-	defer store.Close()
-	_, err := store.Audit(r.Context(), nil, func(row authority.Row) error {
-		commits = append(commits, fmt.Sprintf("%s %s %s %s", row.OperationID, row.Events, row.Receipts, row.StateDigest))
-		return nil
-	})
-	must(r.T, err)
-	return commits
-}
+var spoilers = map[string]damageFunc{"a byte": damagetest.Byte, "a rewritten row": damagetest.Rewrite}
 
 // followsStatus runs the first printed command that needs nothing of a person, until the Goal is live. Each must
 // succeed. It returns the commands, each with the holds that it had to accept.
 func (r *rig) followsStatus() string {
 	r.Helper()
 	var ran []string
-	for s := r.status(); !s.Position.Live() || s.State == "planned" && s.Position.B.Damaged; s = r.status() {
+	for s := r.runStatus(); !s.Position.Live() || s.State == "planned" && s.Position.B.Damaged; s = r.runStatus() {
 		i := slices.IndexFunc(s.Next, func(w cutover.Way) bool { return w.Need == "" })
 		if i < 0 || len(ran) == 3 {
-			r.Fatalf("after %v: %s; status prints %s", ran, s.Position.Means(), words(s.Next))
+			r.Fatalf("after %v: %s; status prints %s", ran, s.Position.Means(), formatNextSteps(s.Next))
 		}
-		holds, err := r.accepting(s.Next[i].Do)
+		holds, err := r.tryRunAcceptingHolds(s.Next[i].Do)
 		if ran = append(ran, strings.Join(append([]string{s.Next[i].Do.Command}, holds...), " ")); err != nil {
 			r.Fatalf("%v, printed for %s: %v", ran, s.Position.Row().ID, err)
 		}
@@ -57,77 +46,62 @@ func (r *rig) followsStatus() string {
 // recovers fails unless the printed commands are these, and lead to a store of that kind with exactly these commits.
 func (r *rig) recovers(commands string, kind authority.Kind, commits []string) {
 	r.Helper()
-	if s := r.status(); s.Position.Complete() && s.Position.A.Damaged {
+	if s := r.runStatus(); s.Position.Complete() && s.Position.A.Damaged {
 		r.Error("status calls a damaged store intact")
 	}
 	if got := r.followsStatus(); got != commands {
 		r.Errorf("the printed commands were %q, want %q", got, commands)
 	}
-	r.authority(kind)
-	if got := r.commitsOf(kind); !slices.Equal(got, commits) {
+	r.requireAuthority(kind)
+	if got := r.listCommits(kind); !slices.Equal(got, commits) {
 		r.Errorf("%s has\n%s\nwant\n%s", kind, strings.Join(got, "\n"), strings.Join(commits, "\n"))
 	}
-	r.commits(kind, fmt.Sprint("recovered", len(commits)), 1)
-}
-
-func (r *rig) staged() side.Ref {
-	ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Ref(side.Staged, side.AccessUntouched)
-	must(r.T, err)
-	return ref
-}
-
-func (r *rig) compared(to authority.Kind) {
-	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: to}})
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.appendCommits(kind, fmt.Sprint("recovered", len(commits)), 1)
 }
 
 // eachDamage runs a test on a Goal in each local kind of store, for each kind of damage.
-func eachDamage(t *testing.T, test func(r *rig, from, to authority.Kind, how spoiler)) {
+func eachDamage(t *testing.T, test func(r *rig, from, to authority.Kind, how damageFunc)) {
 	for name, how := range spoilers {
 		for from, to := range map[authority.Kind]authority.Kind{authority.KindFile: authority.KindSQLite, authority.KindSQLite: authority.KindFile} {
 			t.Run(fmt.Sprintf("%s, from %s", name, from), func(t *testing.T) {
 				t.Parallel()
-				r := tinyRig(t)
+				r := newTinyRig(t)
 				if from == authority.KindSQLite {
-					r.do(cutoverTo(from))
+					r.run(cutoverTo(from))
 				}
-				r.commits(from, "before", 3)
+				r.appendCommits(from, "before", 3)
 				test(r, from, to, how)
 			})
 		}
 	}
 }
 
-// damagedRow is one of those that eachDamage commits, and not the last.
-const damagedRow = 6
-
 // The damage comes between the comparison and the reading after the publication, and so do two commits.
 func (r *rig) publishesDamaged(request cutover.Request, kind authority.Kind, spoil func()) (commits []string) {
 	r.Helper()
 	r.afterPublication(kind, func() {
-		r.commits(kind, "published", 2)
-		commits = r.commitsOf(kind)
+		r.appendCommits(kind, "published", 2)
+		commits = r.listCommits(kind)
 		spoil()
 	})
-	if _, err := r.try(request); hold.AsRefusal(err).Kind != hold.KindUnproved {
+	if _, err := r.tryRun(request); hold.AsRefusal(err).Kind != hold.KindUnproved {
 		r.Fatalf("%s: %v", request.Command, err)
 	}
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident") // undoing the move would lose the two
-	r.selectorIs(fence.SelectorFrozen)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "incident") // undoing the move would lose the two
+	r.requireSelectorState(fence.SelectorFrozen)
 	return commits
 }
 
 func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, _, to authority.Kind, how spoiler) {
-		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.spoil(how, r.home(to), damagedRow) })
-		r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
-		damaged, err := os.ReadFile(r.home(to).Path)
-		must(r.T, err)
+	eachDamage(t, func(r *rig, _, to authority.Kind, how damageFunc) {
+		commits := r.publishesDamaged(cutoverTo(to), to, func() { r.damageRow(how, r.storeRef(to), damagedRow) })
+		r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "incident")
+		damaged, err := os.ReadFile(r.storeRef(to).Path)
+		require.NoError(r.T, err)
 		r.recovers("adopt store_damaged", to, commits)
-		kept, _ := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(r.home(to).Path)))
+		kept, _ := filepath.Glob(filepath.Join(r.flow.Folder.Quarantine("adopt-*"), filepath.Base(r.storeRef(to).Path)))
 		if len(kept) != 1 {
 			r.Fatalf("the quarantine has %v", kept)
 		}
@@ -140,10 +114,10 @@ func TestCommitsSincePublicationSurviveADamagedTarget(t *testing.T) {
 func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
-		r.do(cutoverTo(to))
-		r.commits(to, "moved", 1)
-		commits := r.publishesDamaged(onlyRollback(), from, func() { r.spoil(how, r.home(from), damagedRow) })
+	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
+		r.run(cutoverTo(to))
+		r.appendCommits(to, "moved", 1)
+		commits := r.publishesDamaged(rollbackRequest(), from, func() { r.damageRow(how, r.storeRef(from), damagedRow) })
 		r.recovers("adopt store_damaged", from, commits)
 	})
 }
@@ -151,18 +125,18 @@ func TestCommitsSincePublicationSurviveADamagedRollback_Slow(t *testing.T) {
 func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
-		commits := r.commitsOf(from)
-		before, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, authority.Bookmark{})
-		must(r.T, err)
-		r.compared(to)
-		r.spoil(how, r.home(from), damagedRow)
-		if result, err := r.try(cutover.Request{Command: cutover.CommandPromote}); err == nil || words(result.Next) != words(r.status().Next) {
-			r.Errorf("promote: %v, and prints %s", err, words(result.Next))
+	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
+		commits := r.listCommits(from)
+		before, err := r.flow.Goal().Prove(r.Context(), r.storeRef(from), nil, authority.Bookmark{})
+		require.NoError(r.T, err)
+		r.runThroughCompare(to)
+		r.damageRow(how, r.storeRef(from), damagedRow)
+		if result, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote}); err == nil || formatNextSteps(result.Next) != formatNextSteps(r.runStatus().Next) {
+			r.Errorf("promote: %v, and prints %s", err, formatNextSteps(result.Next))
 		}
-		_, _ = r.try(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not block the recovery
+		_, _ = r.tryRun(cutover.Request{Command: cutover.CommandAbort}) // it cannot finish, and must not block the recovery
 		r.recovers("adopt store_damaged", from, commits)
-		after, err := r.flow.Goal().Prove(r.Context(), r.home(from), nil, before.End)
+		after, err := r.flow.Goal().Prove(r.Context(), r.storeRef(from), nil, before.End)
 		if err != nil || after.Format != before.Format || after.Identity != before.Identity {
 			r.Errorf("the rebuilt store is %s in format %s, and was %s in format %s: %v", after.Identity, after.Format, before.Identity, before.Format, err)
 		}
@@ -172,37 +146,37 @@ func TestDamagedFrozenSourceIsRebuiltFromItsCopy(t *testing.T) {
 func TestDamagedCopyIsGivenUp_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	eachDamage(t, func(r *rig, from, to authority.Kind, how spoiler) {
-		commits := r.commitsOf(from)
-		r.compared(to)
-		r.spoil(how, r.staged(), damagedRow)
+	eachDamage(t, func(r *rig, from, to authority.Kind, how damageFunc) {
+		commits := r.listCommits(from)
+		r.runThroughCompare(to)
+		r.damageRow(how, r.stagedRef(), damagedRow)
 		r.recovers("abort", from, commits)
-		commits = r.commitsOf(from)
-		r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: to}})
-		r.spoil(how, r.staged(), damagedRow)
+		commits = r.listCommits(from)
+		r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: to}})
+		r.damageRow(how, r.stagedRef(), damagedRow)
 		r.recovers("abort", from, commits)
 	})
 }
 
 func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
-	r := tinyRig(t)
-	commits := r.commitsOf(authority.KindFile)
+	r := newTinyRig(t)
+	commits := r.listCommits(authority.KindFile)
 	r.flow.Watch = func(side.Progress) {
 		if there, _ := side.Exists(r.flow.Place.Database()); there {
-			panic(dying{})
+			panic(killSignal{})
 		}
 	}
-	r.dead(func() { _, _ = r.try(cutoverTo(authority.KindSQLite)) })
+	r.runUntilKilled(func() { _, _ = r.tryRun(cutoverTo(authority.KindSQLite)) })
 	r.flow.Watch = nil
-	must(t, filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(r.flow.Place.Root(), func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".ts-effect.lock") { // its holder is this process, which lives on
 			return os.Remove(path)
 		}
 		return err
 	}))
-	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
-	if r.manifest().Promotion != nil {
+	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "store_not_as_bound")
+	if r.readManifest().Promotion != nil {
 		t.Error("the damaged copy was published")
 	}
 	r.recovers("abort", authority.KindFile, commits)
@@ -210,12 +184,12 @@ func TestResumedCutoverVerifiesItsCopy(t *testing.T) {
 
 // Each store has the row that is damaged in the other, and only the live one has the newest commits.
 func TestTwoDamagedStoresFillEachOthersGaps(t *testing.T) {
-	r := tinyRig(t)
-	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
-	r.commits(authority.KindFile, "since", 2)
-	commits := r.commitsOf(authority.KindFile)
-	r.spoil(damagetest.Byte, r.home(authority.KindFile), 2)
-	r.spoil(damagetest.Byte, r.staged(), 4)
+	r := newTinyRig(t)
+	r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.appendCommits(authority.KindFile, "since", 2)
+	commits := r.listCommits(authority.KindFile)
+	r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), 2)
+	r.damageRow(damagetest.Byte, r.stagedRef(), 4)
 	r.recovers("adopt store_damaged", authority.KindFile, commits)
 }
 
@@ -233,11 +207,11 @@ func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 		"the last of a database": {authority.KindFile, authority.KindSQLite, 6, "adopt store_damaged commits_lost", 5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := tinyRig(t)
+			r := newTinyRig(t)
 			if c.from == authority.KindSQLite {
-				r.do(cutoverTo(c.from))
+				r.run(cutoverTo(c.from))
 			}
-			commits := r.publishesDamaged(cutoverTo(c.to), c.to, func() { r.spoil(damagetest.Byte, r.home(c.to), c.row) })
+			commits := r.publishesDamaged(cutoverTo(c.to), c.to, func() { r.damageRow(damagetest.Byte, r.storeRef(c.to), c.row) })
 			r.recovers(c.commands, c.to, commits[:c.kept])
 		})
 	}
@@ -247,44 +221,44 @@ func TestOnlyCommitsThatVerifyNowhereAreLost(t *testing.T) {
 func TestDatabaseWithoutAnotherCopyIsKeptAsItIs(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.do(cutoverTo(authority.KindSQLite))
-	r.commits(authority.KindSQLite, "later", 3)
-	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}})
-	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), damagedRow)
-	if need := r.status().Next[0].Need; !strings.Contains(need, "backup") {
+	r := newTinyRig(t)
+	r.run(cutoverTo(authority.KindSQLite))
+	r.appendCommits(authority.KindSQLite, "later", 3)
+	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}})
+	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), damagedRow)
+	if need := r.runStatus().Next[0].Need; !strings.Contains(need, "backup") {
 		t.Errorf("the first advice needs %q", need)
 	}
 	if got := r.followsStatus(); got != "adopt store_damaged" {
 		t.Errorf("the printed commands were %q", got)
 	}
-	if head := r.head(authority.KindSQLite); head.Cursor != 7 {
+	if head := r.readHead(authority.KindSQLite); head.Cursor != 7 {
 		t.Errorf("the head is at cursor %s", head.Cursor)
 	}
-	must(t, r.write(authority.KindSQLite))
+	require.NoError(t, r.tryCommit(authority.KindSQLite))
 }
 
 // Status does not read a live Goal in full unasked, but does after a command has met damage, until it is gone.
 func TestStatusRemembersDamage(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.do(cutoverTo(authority.KindSQLite))
-	r.commits(authority.KindSQLite, "later", 2)
-	commits, back := r.commitsOf(authority.KindSQLite), r.printed(onlyRollback(), "back")
+	r := newTinyRig(t)
+	r.run(cutoverTo(authority.KindSQLite))
+	r.appendCommits(authority.KindSQLite, "later", 2)
+	commits, back := r.listCommits(authority.KindSQLite), r.previewRequest(rollbackRequest(), "back")
 	restore := r.backUpFile(r.flow.Place.Database())
-	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
-	r.answers(back, hold.KindRefused, "provider_protocol_violation")
-	if row := r.status().Position.Row().ID; row != "store_damaged" {
+	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
+	r.requireOutcome(back, hold.KindRefused, "provider_protocol_violation")
+	if row := r.runStatus().Position.Row().ID; row != "store_damaged" {
 		t.Fatalf("status says %s", row)
 	}
 	restore()
-	if row := r.status().Position.Row().ID; row != "migrated" {
+	if row := r.runStatus().Position.Row().ID; row != "migrated" {
 		t.Fatalf("after the restore status says %s", row)
 	}
-	r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 2)
+	r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 2)
 	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
-	r.do(onlyRollback())
+	r.run(rollbackRequest())
 }
 
 // Any byte of a file may be hit, also one that frames the rows.
@@ -294,16 +268,16 @@ func TestAnyDamagedByteOfAFrozenSource_Slow(t *testing.T) {
 	for seed := range fixture.Scale(uint64(12), 600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			rng, r := rand.New(rand.NewPCG(seed, 0)), tinyRig(t)
+			rng, r := rand.New(rand.NewPCG(seed, 0)), newTinyRig(t)
 			from, to := authority.KindFile, authority.KindSQLite
 			if seed%2 == 1 {
-				r.do(cutoverTo(to))
+				r.run(cutoverTo(to))
 				from, to = to, from
 			}
-			r.commits(from, "before", 2)
-			commits := r.commitsOf(from)
-			r.compared(to)
-			damagetest.Edit(t, r.home(from).Path, func(file []byte) []byte {
+			r.appendCommits(from, "before", 2)
+			commits := r.listCommits(from)
+			r.runThroughCompare(to)
+			damagetest.Edit(t, r.storeRef(from).Path, func(file []byte) []byte {
 				at := rng.IntN(len(file))
 				for file[at] == 0 { // most of a small database is free space
 					at = rng.IntN(len(file))
@@ -313,20 +287,11 @@ func TestAnyDamagedByteOfAFrozenSource_Slow(t *testing.T) {
 				return file
 			})
 			r.followsStatus()
-			if live := r.status().Verdict.Kind; !slices.Equal(r.commitsOf(live), commits) {
+			if live := r.runStatus().Verdict.Kind; !slices.Equal(r.listCommits(live), commits) {
 				t.Errorf("%s has other commits", live)
 			}
 		})
 	}
-}
-
-func (r *rig) spoilOnServer(cursor int) {
-	const each = `DO $$ DECLARE name text; BEGIN FOR name IN SELECT tgname FROM pg_trigger WHERE NOT tgisinternal
-		AND tgrelid = 'loopx_control_plane.authority_receipts'::regclass LOOP
-		EXECUTE 'ALTER TABLE loopx_control_plane.authority_receipts %s TRIGGER ' || quote_ident(name); END LOOP; END $$`
-	r.inServer(fmt.Sprintf(each, "DISABLE"),
-		fmt.Sprintf(`UPDATE loopx_control_plane.authority_receipts SET receipt = '{"rot":true}' WHERE cursor = %d`, cursor),
-		fmt.Sprintf(each, "ENABLE ALWAYS"))
 }
 
 func TestDamageInPostgreSQL_Slow(t *testing.T) {
@@ -335,16 +300,16 @@ func TestDamageInPostgreSQL_Slow(t *testing.T) {
 	const pg = authority.KindPostgreSQL
 	served := func(t *testing.T) *rig {
 		t.Parallel()
-		r := tinyRig(t)
-		r.onServer()
-		r.commits(authority.KindFile, "before", 3)
+		r := newTinyRig(t)
+		r.addServer()
+		r.appendCommits(authority.KindFile, "before", 3)
 		return r
 	}
 	t.Run("the published target", func(t *testing.T) {
 		r := served(t)
-		request := toServer(r, cutover.CommandCutover)
+		request := requestToServer(r, cutover.CommandCutover)
 		request.MaxStall = cutoverTo(pg).MaxStall
-		commits := r.publishesDamaged(request, pg, func() { r.spoilOnServer(damagedRow) })
+		commits := r.publishesDamaged(request, pg, func() { r.damageServerRow(damagedRow) })
 		r.recovers("adopt store_damaged", authority.KindFile, commits)
 		if now, err := r.flow.Stores.Glance(t.Context(), r.flow.Goal().Live(manifest.Binding{Kind: pg, Tenant: tenant}, side.AccessUntouched)); err != nil || now.Open {
 			t.Errorf("the damaged server takes writes: %v", err)
@@ -352,25 +317,25 @@ func TestDamageInPostgreSQL_Slow(t *testing.T) {
 	})
 	t.Run("the copy", func(t *testing.T) {
 		r := served(t)
-		commits := r.commitsOf(authority.KindFile)
-		r.verifiedOnServer()
-		r.spoilOnServer(damagedRow)
+		commits := r.listCommits(authority.KindFile)
+		r.runThroughCompareOnServer()
+		r.damageServerRow(damagedRow)
 		r.recovers("abort", authority.KindFile, commits)
 	})
 	t.Run("the frozen journal", func(t *testing.T) {
 		r := served(t)
-		commits := r.commitsOf(authority.KindFile)
-		r.verifiedOnServer()
-		r.spoil(damagetest.Byte, r.home(authority.KindFile), damagedRow)
+		commits := r.listCommits(authority.KindFile)
+		r.runThroughCompareOnServer()
+		r.damageRow(damagetest.Byte, r.storeRef(authority.KindFile), damagedRow)
 		r.recovers("adopt store_damaged", authority.KindFile, commits)
 	})
 	t.Run("the frozen server", func(t *testing.T) {
 		r := served(t)
-		r.forwardToServer()
-		r.commits(pg, "moved", 2)
-		commits := r.commitsOf(pg)
-		r.compared(authority.KindSQLite)
-		r.spoilOnServer(8)
+		r.migrateToServer()
+		r.appendCommits(pg, "moved", 2)
+		commits := r.listCommits(pg)
+		r.runThroughCompare(authority.KindSQLite)
+		r.damageServerRow(8)
 		r.recovers("adopt store_damaged", authority.KindSQLite, commits)
 	})
 }
@@ -379,10 +344,10 @@ func TestDamageInPostgreSQL_Slow(t *testing.T) {
 func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	request := freezeFiles()
+	r := newMarkdownRig(t)
+	request := freezeMarkdown()
 	request.Command, request.MaxStall = cutover.CommandCutover, cutoverTo(authority.KindSQLite).MaxStall
-	commits := r.publishesDamaged(request, authority.KindSQLite, func() { r.spoil(damagetest.Byte, r.home(authority.KindSQLite), 1) })
+	commits := r.publishesDamaged(request, authority.KindSQLite, func() { r.damageRow(damagetest.Byte, r.storeRef(authority.KindSQLite), 1) })
 	r.recovers("adopt store_damaged", authority.KindSQLite, commits)
 }
 
@@ -390,16 +355,16 @@ func TestCommitsSincePublicationSurviveADamagedImport(t *testing.T) {
 func TestRebuiltDatabaseIsFoundAfterAKill(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
-	r.commits(authority.KindSQLite, "late", 2)
-	commits, database := r.commitsOf(authority.KindSQLite), r.flow.Place.Database()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "late", 2)
+	commits, database := r.listCommits(authority.KindSQLite), r.flow.Place.Database()
 	verified := filepath.Join(r.flow.Folder.Quarantine("adopt-1"), "verified")
-	must(t, os.MkdirAll(verified, 0o700))
-	must(t, os.Rename(database, filepath.Join(verified, filepath.Base(database))))
-	must(t, r.flow.Folder.BeginAdoption())
+	require.NoError(t, os.MkdirAll(verified, 0o700))
+	require.NoError(t, os.Rename(database, filepath.Join(verified, filepath.Base(database))))
+	require.NoError(t, r.flow.Folder.BeginAdoption())
 	r.followsStatus()
-	if got := r.commitsOf(authority.KindSQLite); !slices.Equal(got, commits) {
+	if got := r.listCommits(authority.KindSQLite); !slices.Equal(got, commits) {
 		t.Errorf("commits %q, want %q", got, commits)
 	}
 }

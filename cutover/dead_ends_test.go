@@ -5,11 +5,11 @@ import (
 	"database/sql"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -21,100 +21,41 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// dying is a writer whose try is the last thing that a process does.
-type dying struct{}
-
-func (dying) Probe(context.Context) (manifest.Probe, error) { panic(dying{}) }
-
-// dies runs a command that ends behind its fence as a killed process does: nothing is taken
-// back, and its kernel lock goes with its file.
-func (r *rig) dies(request cutover.Request) {
-	r.Helper()
-	r.killed(func() {
-		_, err := r.try(request)
-		r.Logf("%s ended with %v", request.Command, err)
-	})
-}
-
-// killed is a command that ends where its writer is to try.
-func (r *rig) killed(command func()) {
-	r.Helper()
-	good := r.flow.Probes
-	r.flow.Probes = func(authority.Kind) fence.Prober { return dying{} }
-	r.dead(command)
-	r.flow.Probes = good
-}
-
-// dead runs a command in which something panics with dying.
-func (r *rig) dead(command func()) {
-	r.Helper()
-	func() {
-		defer func() {
-			if _, died := recover().(dying); !died {
-				r.Fatal("the command did not come to where it was to die")
-			}
-		}()
-		command()
-	}()
-	for range 3 { // the file of the lock is closed when nothing refers to it
-		runtime.GC()
-		time.Sleep(time.Millisecond)
-	}
-}
-
-func freezeToSQLite() cutover.Request {
-	return cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}}
-}
-
-// backup keeps a file as it is and returns what puts it back.
-func (r *rig) backup(path string) func() {
-	r.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return func() {
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			r.Fatal(err)
-		}
-	}
-}
-
 // An interrupted freeze refuses to resume if the journal has lost commits meanwhile: the history no
 // longer contains the commit that the plan pinned.
 func TestResumedFreezeKeepsThePlansPlace(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	restore := r.backup(r.flow.Place.Journal())
-	r.commits(authority.KindFile, "later", 2)
-	r.dies(freezeToSQLite())
+	restore := r.backUpFile(r.flow.Place.Journal())
+	r.appendCommits(authority.KindFile, "later", 2)
+	r.killBehindFence(freezeToSQLite())
 	restore()
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "history_rewritten")
 }
 
 // Abort lifts no fence if the source has lost the pinned history.
 func TestAbortProvesTheSource(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	restore := r.backup(r.flow.Place.Journal())
-	r.commits(authority.KindFile, "later", 2)
-	whole := r.backup(r.flow.Place.Journal())
-	r.do(freezeToSQLite())
+	restore := r.backUpFile(r.flow.Place.Journal())
+	r.appendCommits(authority.KindFile, "later", 2)
+	whole := r.backUpFile(r.flow.Place.Journal())
+	r.run(freezeToSQLite())
 	restore()
-	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "store_not_as_bound")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "store_not_as_bound")
 	if v := fence.ReadSelector(r.flow.Place); v.State != fence.SelectorFrozen {
 		t.Fatalf("the selector is %s", v.State)
 	}
 	whole()
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindFile)
 }
 
 // A candidate that was edited after the comparison is not published.
 func TestEditedCandidateIsNotPublished(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	r.do(freezeToSQLite())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
-	staged := filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), filepath.Base(r.flow.Place.Database()))
+	r.run(freezeToSQLite())
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+	staged := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), filepath.Base(r.flow.Place.Database()))
 	db, err := sql.Open("sqlite", staged)
 	if err != nil {
 		t.Fatal(err)
@@ -125,18 +66,18 @@ func TestEditedCandidateIsNotPublished(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	r.refused(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "store_not_as_bound")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindUnproved, "store_not_as_bound")
 	if v := fence.ReadSelector(r.flow.Place); v.State != fence.SelectorFrozen {
 		t.Fatalf("the selector is %s", v.State)
 	}
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
 }
 
 // The id of one command does not answer for another.
 func TestOperationIDOfAnotherCommand(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	r.do(freezeToSQLite()) // op-1
+	r.run(freezeToSQLite()) // op-1
 	outcomes, err := filepath.Glob(filepath.Join(r.flow.Folder.Dir(), "outcomes", "*.json"))
 	if err != nil || len(outcomes) != 1 {
 		t.Fatalf("%v %v", outcomes, err)
@@ -158,7 +99,7 @@ func TestOperationIDOfAnotherCommand(t *testing.T) {
 // A selector that was removed by hand is reported, and abort recovers the Goal.
 func TestSelectorRemovedByHand(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
-	r.do(freezeToSQLite())
+	r.run(freezeToSQLite())
 	if err := os.Remove(r.flow.Place.Selector()); err != nil {
 		t.Fatal(err)
 	}
@@ -166,9 +107,9 @@ func TestSelectorRemovedByHand(t *testing.T) {
 	if err != nil || status.State != "fence_lost" {
 		t.Fatalf("status %+v, %v", status.State, err)
 	}
-	r.refused(cutover.Request{Command: cutover.CommandImport}, hold.KindUnproved, "fence_lost")
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindFile)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandImport}, hold.KindUnproved, "fence_lost")
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
 }
 
 // An abort of an interrupted rollback does not take the authority from the store that has it now.
@@ -176,8 +117,8 @@ func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.dies(onlyRollback())
+	r.migrateToSQLite()
+	r.killBehindFence(rollbackRequest())
 	selection, err := fence.SelectionText(fence.Selection{Provider: authority.KindFile, GoalID: goal, StoreIdentity: "file:0123456789abcdef0123456789abcdef"})
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +126,7 @@ func TestUndoLeavesAnotherAuthorityAlone(t *testing.T) {
 	if err := os.WriteFile(r.flow.Place.Selector(), selection, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.do(cutover.Request{Command: cutover.CommandAbort})
+	r.run(cutover.Request{Command: cutover.CommandAbort})
 	if text, err := os.ReadFile(r.flow.Place.Selector()); err != nil || string(text) != string(selection) {
 		t.Errorf("the selector was changed: %s %v", text, err)
 	}
@@ -196,15 +137,15 @@ func TestGivenUpPreCopyKeepsTheWayBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forward()
-	r.commits(authority.KindSQLite, "x", 2)
-	r.do(toServer(r, cutover.CommandImport))
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "2" {
+	r.addServer()
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "x", 2)
+	r.run(requestToServer(r, cutover.CommandImport))
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "2" {
 		t.Errorf("exported %s", got)
 	}
-	r.authority(authority.KindFile)
+	r.requireAuthority(authority.KindFile)
 }
 
 // A hold that comes up while a cutover copies is found behind the fence, and the fence is taken
@@ -216,38 +157,13 @@ func TestHoldDuringThePreCopy(t *testing.T) {
 			return
 		}
 		r.changed = true
-		r.bound()
+		r.commitForeignBinding()
 	}
-	r.refused(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}},
+	r.requireRefusal(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}},
 		hold.KindRefused, "store_binding")
-	r.authority(authority.KindFile)
-	if err := r.write(authority.KindFile); err != nil {
+	r.requireAuthority(authority.KindFile)
+	if err := r.tryCommit(authority.KindFile); err != nil {
 		t.Errorf("the source takes no commit: %v", err)
-	}
-}
-
-// bound commits a head to the journal that names another store, which causes a hold that cannot be
-// accepted.
-func (r *rig) bound() {
-	r.rewritten("bound-elsewhere", `"todo_read_model":`, `"store_binding":"file:another","todo_read_model":`)
-}
-
-// rewritten commits the journal's head with one text in place of another.
-func (r *rig) rewritten(operation, from, to string) {
-	r.Helper()
-	s := r.open(authority.KindFile, side.AccessWrite)
-	head, err := s.Load(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	changed := strings.Replace(string(head.Projection), from, to, 1)
-	if changed == string(head.Projection) {
-		r.Fatalf("the head has no %s", from)
-	}
-	_, err = s.Commit(context.Background(), authority.CommitRequest{Expected: head.Revision, OperationID: operation,
-		Events: []byte("[]"), Projection: []byte(changed), Receipts: []byte("[]")})
-	if err != nil {
-		r.Fatal(err)
 	}
 }
 
@@ -255,24 +171,10 @@ func (r *rig) rewritten(operation, from, to string) {
 func TestAnotherTargetIsRefused(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	elsewhere := cutover.Target{Kind: authority.KindSQLite, Path: filepath.Join(t.TempDir(), "a.sqlite")}
-	r.do(cutover.Request{Command: cutover.CommandImport, To: elsewhere})
-	r.refused(freezeToSQLite(), hold.KindRefused, "target_differs")
+	r.run(cutover.Request{Command: cutover.CommandImport, To: elsewhere})
+	r.requireRefusal(freezeToSQLite(), hold.KindRefused, "target_differs")
 	other := cutover.Target{Kind: authority.KindSQLite, Path: filepath.Join(t.TempDir(), "b.sqlite")}
-	r.refused(cutover.Request{Command: cutover.CommandImport, To: other}, hold.KindRefused, "target_differs")
-}
-
-// unread is a store that cannot be read again right after it was published.
-type unread struct {
-	side.Stores
-	home string
-	how  side.Access
-}
-
-func (s unread) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if ref.Path == s.home && ref.Access == s.how {
-		return nil, context.Canceled
-	}
-	return s.Stores.Open(ctx, ref)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandImport, To: other}, hold.KindRefused, "target_differs")
 }
 
 // A source that was published again, and lost before it was read in full, may have taken commits:
@@ -281,19 +183,19 @@ func TestSourceLostAfterItsReturn(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
+	r.migrateToSQLite()
 	good := r.flow.Stores
-	r.flow.Stores = unread{good, r.flow.Place.Journal(), side.AccessUntouched}
-	r.refused(onlyRollback(), hold.KindInterrupted, "interrupted")
+	r.flow.Stores = unopenableStores{good, r.flow.Place.Journal(), side.AccessUntouched}
+	r.requireRefusal(rollbackRequest(), hold.KindInterrupted, "interrupted")
 	r.flow.Stores = good
-	r.authority(authority.KindFile)
-	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_restored")
-	must(t, os.Remove(r.flow.Place.Journal()))
-	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "commits_lost")
-	r.do(cutover.Request{Command: cutover.CommandAbort, Accept: []manifest.Accepted{{Hold: "commits_lost", Record: "0",
+	r.requireAuthority(authority.KindFile)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_restored")
+	require.NoError(t, os.Remove(r.flow.Place.Journal()))
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "commits_lost")
+	r.run(cutover.Request{Command: cutover.CommandAbort, Accept: []manifest.Accepted{{Hold: "commits_lost", Record: "0",
 		Owner: "ops", Reason: "the disk is gone"}}})
-	r.authority(authority.KindSQLite)
-	r.commits(authority.KindSQLite, "on", 1)
+	r.requireAuthority(authority.KindSQLite)
+	r.appendCommits(authority.KindSQLite, "on", 1)
 }
 
 // A target that was published, and lost before it was read in full, is not given up: the selector
@@ -302,18 +204,18 @@ func TestTargetLostAfterItsPublication(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.do(freezeToSQLite())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(freezeToSQLite())
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	good, home := r.flow.Stores, r.flow.Place.Database()
 	r.flow.Stores = blind{good, home}
-	r.refused(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
 	r.flow.Stores = good
-	must(t, os.Rename(home, home+".lost"))
-	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_published")
-	must(t, os.Rename(home+".lost", home))
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.authority(authority.KindSQLite)
+	require.NoError(t, os.Rename(home, home+".lost"))
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindRefused, "already_published")
+	require.NoError(t, os.Rename(home+".lost", home))
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindSQLite)
 }
 
 // blind is a store whose identity cannot be read once it is at its default location.
@@ -334,19 +236,19 @@ func TestMendingWaitsForTheLocks(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	must(t, os.Remove(r.flow.Place.Selector()))
+	r.migrateToSQLite()
+	require.NoError(t, os.Remove(r.flow.Place.Selector()))
 	held, err := fence.Lock(context.Background(), r.flow.Place, fence.LockRequest{Wait: time.Second, Operation: "a writer of LoopX"})
-	must(t, err)
+	require.NoError(t, err)
 	r.flow.LockWait = 1
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
 	if state := fence.ReadSelector(r.flow.Place).State; state != fence.SelectorAbsent {
 		t.Errorf("the selector is %s", state)
 	}
-	must(t, held.Release())
+	require.NoError(t, held.Release())
 	r.flow.LockWait = 2 * time.Second
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.authority(authority.KindSQLite)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindSQLite)
 }
 
 // leaks is a writer whose write goes through.
@@ -363,18 +265,18 @@ func TestPromotionAfterAnIncident(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	good := r.flow.Probes
 	r.flow.Probes = func(authority.Kind) fence.Prober { return leaks{} }
-	r.refused(freezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
+	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "fence_does_not_hold")
 	r.flow.Probes = good
-	if len(r.manifest().Incidents) == 0 {
+	if len(r.readManifest().Incidents) == 0 {
 		t.Fatal("no incident is on record")
 	}
-	r.do(freezeToSQLite())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(freezeToSQLite())
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	stores := r.flow.Stores
-	r.flow.Stores = unread{stores, r.flow.Place.Database(), side.AccessLive}
-	r.refused(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
+	r.flow.Stores = unopenableStores{stores, r.flow.Place.Database(), side.AccessLive}
+	r.requireRefusal(cutover.Request{Command: cutover.CommandPromote}, hold.KindInterrupted, "interrupted")
 	r.flow.Stores = stores
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.authority(authority.KindSQLite)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireAuthority(authority.KindSQLite)
 }

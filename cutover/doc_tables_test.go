@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "rewrite the tables of docs/states.md an
 // lineTable returns the table of steps, with the commands that end after each.
 func lineTable() string {
 	ends := map[string][]string{}
-	for _, stop := range stops {
+	for _, stop := range commandEnds {
 		ends[stop.after] = append(ends[stop.after], "`"+stop.command+"`")
 	}
 	var b strings.Builder

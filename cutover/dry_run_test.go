@@ -2,7 +2,6 @@ package cutover_test
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,38 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
-
-const (
-	acceptsAll = `echo '{"ok":true}'`
-	refusesAll = `echo '{"ok":false,"error":"No module named yaml"}'; exit 1`
-)
-
-// registeredRig is a journal with the registry through which LoopX finds it.
-func registeredRig(t *testing.T) *rig {
-	r := wholeRig(t, "promoted-1.2.4")
-	r.flow.Registration.Path = filepath.Join(r.flow.Place.Root(), "..", "project", ".loopx", "registry.json")
-	return r
-}
-
-// askingLoopX installs a LoopX that status asks. It returns what reads the commands that it was given.
-func (r *rig) askingLoopX(release, body string) (commands func() string) {
-	log := filepath.Join(r.TempDir(), "log")
-	r.installLoopX(release, `echo "$*" >>'`+log+"'\n"+body)
-	r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
-	return func() string {
-		text, _ := os.ReadFile(log) // it is missing if LoopX was not run
-		return string(text)
-	}
-}
-
-func (r *rig) health() cutover.Health {
-	r.Helper()
-	s, err := r.flow.Status(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
-	return s.Health
-}
 
 func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 	t.Parallel()
@@ -56,9 +23,9 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 		`echo '{"ok":false,"error_code":"provider_read_unavailable"}'; exit 1`:                                                                                 "no",
 		`case "$*" in *quota*) exit 2;; esac; mkdir "$0.once" || exec echo '{"ok":true}'; echo '{"ok":false,"error_code":"authority_source_changed"}'; exit 1`: "yes",
 	} {
-		r := registeredRig(t)
-		commands := r.askingLoopX("2.1.1", body)
-		h := r.health()
+		r := newRegisteredRig(t)
+		commands := r.installRecordingLoopX("2.1.1", body)
+		h := r.readHealth()
 		if h.Answer != want || (h.Err() == nil) != (want == "yes") || !strings.Contains(commands(), "todo add --dry-run") {
 			t.Errorf("%s: %s, %v, after %q", body, h.Summary, h.Err(), commands())
 		}
@@ -74,25 +41,25 @@ func TestStatusAnswersAsTheDryRunDoes(t *testing.T) {
 func TestStatusRecordsAPassAndNoFailure(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := registeredRig(t)
-	r.do(cutoverAccepting())
-	r.askingLoopX("2.1.1", `[ -e "$0.mended" ] && exec `+acceptsAll+"\n"+refusesAll)
+	r := newRegisteredRig(t)
+	r.run(cutoverAccepting())
+	r.installRecordingLoopX("2.1.1", `[ -e "$0.mended" ] && exec `+acceptsAll+"\n"+refusesAll)
 	listed := func() cutover.Health {
 		defer func() { r.flow.LoopX.DryRuns = loopx.DryRunEachGoal }()
 		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-		return r.health()
+		return r.readHealth()
 	}
-	if asked, then := r.health(), listed(); asked.Answer != "no" || then.Answer != "yes" || !then.LoopX.CheckedAt.IsZero() {
+	if asked, then := r.readHealth(), listed(); asked.Answer != "no" || then.Answer != "yes" || !then.LoopX.CheckedAt.IsZero() {
 		t.Errorf("after a failure: %s; then %s, %+v", asked.Summary, then.Summary, then.LoopX)
 	}
 	if err := os.WriteFile(r.flow.LoopX.Program+".mended", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if asked, then := r.health(), listed(); asked.Answer != "yes" || then.LoopX.CheckedAt.IsZero() {
+	if asked, then := r.readHealth(), listed(); asked.Answer != "yes" || then.LoopX.CheckedAt.IsZero() {
 		t.Errorf("after a pass: %s; then %+v", asked.Summary, then.LoopX)
 	}
 	// This LoopX passes a dry run, and lists nothing. Only a listing can clear that failure.
-	if s, err := r.flow.Check(t.Context()); err != nil || s.Health.Answer != "no" || r.health().Answer != "no" || listed().Answer != "no" {
+	if s, err := r.flow.Check(t.Context()); err != nil || s.Health.Answer != "no" || r.readHealth().Answer != "no" || listed().Answer != "no" {
 		t.Errorf("a failed listing was forgotten: %v", err)
 	}
 }
@@ -107,12 +74,12 @@ func TestStatusMakesNoDryRunWhereItTellsNothing(t *testing.T) {
 		"the fleet":         {"2.1.1", "yes", func(r *rig) { r.flow.LoopX = r.flow.LoopX.ForFleet().With(loopx.DryRunEachGoal) }},
 		"--no-loopx-check":  {"2.1.1", "yes", func(r *rig) { r.flow.LoopX.SkipCheck = true }},
 		"a release too old": {"1.2.0", "no", func(*rig) {}},
-		"a frozen Goal":     {"2.1.1", "no", func(r *rig) { r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutoverAccepting().To}) }},
+		"a frozen Goal":     {"2.1.1", "no", func(r *rig) { r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutoverAccepting().To}) }},
 	} {
-		r := registeredRig(t)
-		commands := r.askingLoopX(c.release, refusesAll)
+		r := newRegisteredRig(t)
+		commands := r.installRecordingLoopX(c.release, refusesAll)
 		c.prepare(r)
-		if h := r.health(); h.Answer != c.answer || commands() != "" {
+		if h := r.readHealth(); h.Answer != c.answer || commands() != "" {
 			t.Errorf("%s: %s, after %q", name, h.Summary, commands())
 		}
 	}
@@ -126,12 +93,12 @@ func TestStatusKeepsTheEvidenceInALock(t *testing.T) {
 		release, holder string
 		dryRun          bool
 	}{{"1.2.0", "", true}, {"1.2.0", recent, true}, {"1.2.0", old, false}, {"1.2.0", died, false}, {"1.0.5", old, true}, {"1.0.5", recent, false}, {"1.0.5", "", false}} {
-		r := newFilesRig(t)
+		r := newMarkdownRig(t)
 		if err := os.WriteFile(r.flow.Registration.StateFile+".lock", []byte(c.holder), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		commands := r.askingLoopX(c.release, refusesAll)
-		if h := r.health(); h.Answer != "no" || strings.Contains(commands(), "todo list") == c.dryRun || strings.Contains(commands(), "todo add") != c.dryRun {
+		commands := r.installRecordingLoopX(c.release, refusesAll)
+		if h := r.readHealth(); h.Answer != "no" || strings.Contains(commands(), "todo list") == c.dryRun || strings.Contains(commands(), "todo add") != c.dryRun {
 			t.Errorf("%+v: %s, after %q", c, h.Summary, commands())
 		}
 	}
@@ -150,10 +117,10 @@ func TestStatusAsksForATurn(t *testing.T) {
 		{`echo '{"ok":false,"envelope":{}}'; exit 1`, refusesAll, "yes", "passed a dry run"},
 		{"echo usage; exit 2", refusesAll, "yes", "passed a dry run"},
 	} {
-		r := registeredRig(t)
+		r := newRegisteredRig(t)
 		plan := strings.ReplaceAll(c.plan, "GOAL", r.flow.Place.GoalID())
-		commands := r.askingLoopX("2.1.1", `case " $* " in *" plan "*) `+plan+`;; *" status "*) `+c.status+`;; *) `+acceptsAll+`;; esac`)
-		if h := r.health(); h.Answer != c.answer || !strings.Contains(h.LoopX.Summary, c.says) || strings.Contains(commands(), "should-run") {
+		commands := r.installRecordingLoopX("2.1.1", `case " $* " in *" plan "*) `+plan+`;; *" status "*) `+c.status+`;; *) `+acceptsAll+`;; esac`)
+		if h := r.readHealth(); h.Answer != c.answer || !strings.Contains(h.LoopX.Summary, c.says) || strings.Contains(commands(), "should-run") {
 			t.Errorf("%s: %s; %s", c.plan, h.Summary, h.LoopX.Summary)
 		}
 	}
@@ -163,13 +130,13 @@ func TestSlowLoopXIsUnknown(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, slow := range []string{"todo", "quota"} {
-		r := registeredRig(t)
-		r.askingLoopX("2.1.1", `case " $* " in *" `+slow+` "*) sleep 600;; esac; `+acceptsAll)
+		r := newRegisteredRig(t)
+		r.installRecordingLoopX("2.1.1", `case " $* " in *" `+slow+` "*) sleep 600;; esac; `+acceptsAll)
 		if _, err := r.flow.LoopX.Find(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		r.flow.LoopX.Timeout = time.Second
-		if h := r.health(); h.Answer != "unknown" || h.Err() == nil || hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || !strings.Contains(h.Summary, "--loopx-timeout") {
+		if h := r.readHealth(); h.Answer != "unknown" || h.Err() == nil || hold.AsRefusal(h.Err()).Kind != hold.KindUnproved || !strings.Contains(h.Summary, "--loopx-timeout") {
 			t.Errorf("a slow %s: %s, %v", slow, h.Summary, h.Err())
 		}
 	}
@@ -177,10 +144,10 @@ func TestSlowLoopXIsUnknown(t *testing.T) {
 
 func TestRefusalBehindOurFreezeIsNoFailure(t *testing.T) {
 	t.Parallel()
-	r := registeredRig(t)
+	r := newRegisteredRig(t)
 	selector := r.flow.Place.Selector()
-	r.askingLoopX("2.1.1", `echo '{}' >'`+selector+"'\n"+refusesAll)
-	if h := r.health(); h.Reason == loopx.CheckFailed {
+	r.installRecordingLoopX("2.1.1", `echo '{}' >'`+selector+"'\n"+refusesAll)
+	if h := r.readHealth(); h.Reason == loopx.CheckFailed {
 		t.Error(h.Summary)
 	}
 }
@@ -189,10 +156,10 @@ func TestMoveIsFollowedByADryRun(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for policy, want := range map[loopx.DryRuns]bool{loopx.DryRunAfterMove: true, loopx.NoDryRun: false} {
-		r := registeredRig(t)
-		commands := r.askingLoopX("2.1.1", refusesAll)
+		r := newRegisteredRig(t)
+		commands := r.installRecordingLoopX("2.1.1", refusesAll)
 		r.flow.LoopX.DryRuns = policy
-		if _, err := r.try(cutoverAccepting()); err == nil || strings.Contains(commands(), "--dry-run") != want {
+		if _, err := r.tryRun(cutoverAccepting()); err == nil || strings.Contains(commands(), "--dry-run") != want {
 			t.Errorf("policy %d: %v, after %q", policy, err, commands())
 		}
 	}
@@ -200,7 +167,7 @@ func TestMoveIsFollowedByADryRun(t *testing.T) {
 
 func TestAMoveSaysNoMoreAboutTurnsThanWasChecked(t *testing.T) {
 	t.Parallel()
-	r := registeredRig(t)
+	r := newRegisteredRig(t)
 	r.installLoopX("2.1.1", acceptsAll)
 	for want, turn := range map[string]loopx.Turn{
 		"agents can work on":      {Given: true},

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -24,8 +26,8 @@ import (
 func (r *rig) leased(s side.History) (at authority.Head, head map[string]any, leases map[string]map[string]any) {
 	r.Helper()
 	at, err := s.Load(context.Background())
-	must(r.T, err)
-	must(r.T, json.Unmarshal(at.Projection, &head))
+	require.NoError(r.T, err)
+	require.NoError(r.T, json.Unmarshal(at.Projection, &head))
 	leases = map[string]map[string]any{}
 	for _, record := range head["leases"].([]any) {
 		lease := record.(map[string]any)
@@ -37,9 +39,9 @@ func (r *rig) leased(s side.History) (at authority.Head, head map[string]any, le
 // epochs are those of the leases in the store that has the Goal.
 func (r *rig) epochs(kind authority.Kind) map[string]float64 {
 	r.Helper()
-	s := r.open(kind, side.AccessUntouched)
+	s := r.openStore(kind, side.AccessUntouched)
 	_, _, leases := r.leased(s)
-	must(r.T, s.Close())
+	require.NoError(r.T, s.Close())
 	epochs := map[string]float64{}
 	for todo, lease := range leases {
 		epochs[todo] = lease["lease_epoch"].(float64)
@@ -50,7 +52,7 @@ func (r *rig) epochs(kind authority.Kind) map[string]float64 {
 // gives has a Todo leased three times more, and one that never was for the first time. It returns their epochs.
 func (r *rig) gives(kind authority.Kind) map[string]float64 {
 	r.Helper()
-	s := r.open(kind, side.AccessWrite)
+	s := r.openStore(kind, side.AccessWrite)
 	at, head, leases := r.leased(s)
 	again := slices.Sorted(maps.Keys(leases))[0]
 	first := ""
@@ -74,13 +76,13 @@ func (r *rig) gives(kind authority.Kind) map[string]float64 {
 		records = append(records, leases[todo])
 	}
 	changed := map[string]json.RawMessage{}
-	must(r.T, json.Unmarshal(at.Projection, &changed))
+	require.NoError(r.T, json.Unmarshal(at.Projection, &changed))
 	changed["leases"] = fixture.Canonical(records)
 	text, err := json.Marshal(changed)
-	must(r.T, err)
+	require.NoError(r.T, err)
 	_, err = s.Commit(context.Background(), authority.CommitRequest{Expected: at.Revision, OperationID: "leases-given",
 		Events: []byte("[]"), Projection: text, Receipts: []byte("[]")})
-	must(r.T, errors.Join(err, s.Close()))
+	require.NoError(r.T, errors.Join(err, s.Close()))
 	return map[string]float64{again: epoch, first: 1}
 }
 
@@ -93,7 +95,7 @@ func (r *rig) above(kind authority.Kind, given map[string]float64) {
 			r.Errorf("%s had a lease of epoch %v, and its next one gets %v", todo, epoch, now[todo]+1)
 		}
 	}
-	r.commits(kind, "on", 1)
+	r.appendCommits(kind, "on", 1)
 }
 
 // unanswered are stores in which a candidate takes its rows, and the answer is lost.
@@ -115,25 +117,25 @@ func (s silent) Seal(ctx context.Context) error {
 func TestEpochsAboveThoseOfARewoundTarget_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := wholeRig(t, "goal-file-v1")
-	r.do(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
-	backup, err := os.ReadFile(filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), filepath.Base(r.flow.Place.Database())))
-	must(t, err)
-	r.commits(authority.KindFile, "more", 2)
-	r.forward()
+	r := newFullRig(t, "goal-file-v1")
+	r.run(cutover.Request{Command: cutover.CommandImport, To: cutover.Target{Kind: authority.KindSQLite}})
+	backup, err := os.ReadFile(filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), filepath.Base(r.flow.Place.Database())))
+	require.NoError(t, err)
+	r.appendCommits(authority.KindFile, "more", 2)
+	r.migrateToSQLite()
 	given := r.gives(authority.KindSQLite)
 	seen, err := r.flow.Status(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	newest := seen.Position.Newest()
-	must(t, side.Remember(t.Context(), r.flow.Goal(), newest))
+	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), newest))
 	busy := r.flow.Goal() // a later look finds one commit more, and cannot read the leases
-	busy.Stores = unread{busy.Stores, r.flow.Place.Database(), side.AccessUntouched}
+	busy.Stores = unopenableStores{busy.Stores, r.flow.Place.Database(), side.AccessUntouched}
 	newest.Cursor++
-	must(t, side.Remember(t.Context(), busy, newest))
-	must(t, os.WriteFile(r.flow.Place.Database(), backup, 0o600))
+	require.NoError(t, side.Remember(t.Context(), busy, newest))
+	require.NoError(t, os.WriteFile(r.flow.Place.Database(), backup, 0o600))
 
-	r.do(cutover.Request{Command: cutover.CommandRollback, Accept: []manifest.Accepted{{Hold: hold.TargetRewound, Record: "231", Owner: "ops", Reason: "there is no newer backup"}}})
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandRollback, Accept: []manifest.Accepted{{Hold: hold.TargetRewound, Record: "231", Owner: "ops", Reason: "there is no newer backup"}}})
+	r.requireAuthority(authority.KindFile)
 	r.above(authority.KindFile, given)
 }
 
@@ -144,23 +146,23 @@ func TestEpochsAboveThoseThatWereGivenUp_Slow(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		t.Run(string(kind), func(t *testing.T) {
-			r := wholeRig(t, "goal-file-v1")
+			r := newFullRig(t, "goal-file-v1")
 			older, err := os.ReadFile(r.flow.Place.Journal())
-			must(t, err)
+			require.NoError(t, err)
 			if kind == authority.KindPostgreSQL {
-				r.onServer()
-				r.forwardToServer()
+				r.addServer()
+				r.migrateToServer()
 			} else {
-				r.forward()
+				r.migrateToSQLite()
 			}
-			r.commits(kind, "kept", 1)
+			r.appendCommits(kind, "kept", 1)
 			var given map[string]float64
-			r.whenBack(originalState(r), func() {
-				must(t, os.WriteFile(r.flow.Place.Journal(), older, 0o600))
-				r.stranger(r.flow.Place.Journal())
+			r.beforeJournalReread(originalSelectorState(r), func() {
+				require.NoError(t, os.WriteFile(r.flow.Place.Journal(), older, 0o600))
+				r.commitIgnoringFence(r.flow.Place.Journal())
 				given = r.gives(authority.KindFile)
 			})
-			r.refused(onlyRollback(), hold.KindUnproved, "incident")
+			r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
 			if len(given) != 2 {
 				t.Fatal("the published journal was not read")
 			}
@@ -168,13 +170,13 @@ func TestEpochsAboveThoseThatWereGivenUp_Slow(t *testing.T) {
 			if kind == authority.KindPostgreSQL { // it dies when the server has the epochs, and has not opened the Goal
 				good := r.flow.Stores
 				r.flow.Stores = unanswered{good}
-				if _, err := r.try(giveUp); err == nil {
+				if _, err := r.tryRun(giveUp); err == nil {
 					t.Fatal("an abort went through that did not end")
 				}
 				r.flow.Stores, giveUp = good, cutover.Request{Command: cutover.CommandResume}
 			}
-			r.do(giveUp)
-			r.authority(kind)
+			r.run(giveUp)
+			r.requireAuthority(kind)
 			if fence.ReadSelector(r.flow.Place).State != fence.SelectorSelection {
 				t.Error("the selector names nothing")
 			}

@@ -3,8 +3,6 @@ package cutover_test
 import (
 	"bytes"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,38 +16,12 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// installLoopX installs a script that reports a release. Without a body it is
-// not run on the Goal. Package interop tests with the real releases.
-func (r *rig) installLoopX(release, body string) {
-	r.Helper()
-	path := filepath.Join(r.TempDir(), "loopx")
-	// A child writes it: a parallel test's fork would inherit our descriptor and make the file busy.
-	write := exec.Command("sh", "-c", `cat >"$0" && chmod +x "$0"`, path)
-	write.Stdin = strings.NewReader("#!/bin/sh\n[ \"$1\" = --version ] && { echo loopx " + release + "; exit; }\n" + body + "\n")
-	if err := write.Run(); err != nil {
-		r.Fatal(err)
-	}
-	r.flow.LoopX = &loopx.Installation{Program: path, SkipCheck: body == ""}
-	if _, err := r.flow.LoopX.In(r.flow.Registration.Project).Find(r.Context()); err != nil {
-		r.Fatal(err)
-	}
-}
-
-func cutoverAccepting(holds ...string) cutover.Request {
-	request := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}
-	for _, code := range holds {
-		request.Accept = append(request.Accept, manifest.Accepted{Hold: code, Owner: "ops", Reason: "known"})
-	}
-	return request
-}
-
 func (r *rig) heldWith(request cutover.Request, code, detail string) {
 	r.Helper()
-	_, err := r.try(request)
+	_, err := r.tryRun(request)
 	if err == nil || !slices.ContainsFunc(hold.AsRefusal(err).Holds, func(h hold.Hold) bool { return h.Code == code && strings.Contains(h.Detail, detail) }) {
 		r.Fatalf("%s: want %s with %q, got %#v", request.Command, code, detail, err)
 	}
@@ -67,22 +39,22 @@ func (r *rig) headIn(kind authority.Kind) authority.Head {
 func TestResumeKeepsTheFormatsOfThePlan(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	r.installLoopX("1.1.0", "")
 	request := cutoverAccepting()
 	request.WritersStopped = true
-	r.dies(request)
+	r.killBehindFence(request)
 	r.flow.LoopX = nil
-	r.do(cutover.Request{Command: cutover.CommandResume})
+	r.run(cutover.Request{Command: cutover.CommandResume})
 	fields := canonical.Texts(canonical.Member(canonical.Member(r.headIn(authority.KindSQLite).Projection, "todo_read_model"), "contract_fields"))
 	if schema := fence.ReadWriterFence(r.flow.Place).Schema; schema != "loopx_legacy_coordination_writer_fence_v0" || len(fields) != 66 {
 		t.Errorf("fence %s, %d fields", schema, len(fields))
 	}
 	r.installLoopX("2.2.0", "")
-	r.heldWith(onlyRollback(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
+	r.heldWith(rollbackRequest(), loopx.LegacyReadOnly, "LoopX 2.2.0 neither reads nor writes")
 	r.installLoopX("1.4.2", "")
-	r.do(onlyRollback())
-	r.authority(authority.KindLegacy)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindLegacy)
 }
 
 func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
@@ -91,13 +63,13 @@ func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 	for _, c := range []struct{ fixture, release, schema string }{
 		{"promoted-1.2.0", "1.2.0", "v0"}, {"promoted-1.2.0", "1.2.1", "v1"}, {"promoted-1.2.4", "1.2.0", "v0"},
 	} {
-		r := wholeRig(t, c.fixture)
+		r := newFullRig(t, c.fixture)
 		before := r.headIn(authority.KindFile)
-		r.do(cutoverAccepting())
+		r.run(cutoverAccepting())
 		r.installLoopX(c.release, "")
-		r.dies(onlyRollback())
+		r.killBehindFence(rollbackRequest())
 		r.flow.LoopX = nil
-		r.do(cutover.Request{Command: cutover.CommandResume})
+		r.run(cutover.Request{Command: cutover.CommandResume})
 		text, err := os.ReadFile(r.flow.Place.Journal())
 		if err != nil || !bytes.Contains(text, []byte("loopx_file_authority_store_"+c.schema)) || r.headIn(authority.KindFile).Revision != before.Revision {
 			t.Errorf("%+v: another format or revision, %v", c, err)
@@ -108,22 +80,22 @@ func TestJournalReturnsInTheInstalledFormat_Slow(t *testing.T) {
 func TestPromotionJudgesAReplacedLoopX(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	r.installLoopX("2.1.1", "")
-	r.do(freezeFiles())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(freezeMarkdown())
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	r.installLoopX("1.3.0", "")
 	r.heldWith(cutover.Request{Command: cutover.CommandPromote}, loopx.TooOld, "upgrade LoopX to 1.4.0")
 }
 
 func TestUnsuitableNodeHoldsTheMove(t *testing.T) {
 	t.Parallel()
-	r := wholeRig(t, "promoted-1.2.4")
+	r := newFullRig(t, "promoted-1.2.4")
 	r.installLoopX("2.1.1", "exit 1")
 	r.flow.LoopX.AdmitsSQLite = func(string) bool { return false }
 	r.heldWith(cutoverAccepting(), loopx.NodeTooOld, "Node.js")
-	if report := r.do(cutoverAccepting(loopx.NodeTooOld)).LoopX; report.Status != loopx.NotChecked || !strings.Contains(report.Summary, "was accepted") {
+	if report := r.run(cutoverAccepting(loopx.NodeTooOld)).LoopX; report.Status != loopx.NotChecked || !strings.Contains(report.Summary, "was accepted") {
 		t.Errorf("%+v", report)
 	}
 }
@@ -137,25 +109,25 @@ func TestCheckThatFails(t *testing.T) {
 		`echo '{"ok":false,"error_code":"store_locked"}'; exit 1`: "store_locked",
 		`echo '{"ok":true,"todos":[]}'`:                           "Markdown files instead of the store",
 	} {
-		r := newFilesRig(t)
+		r := newMarkdownRig(t)
 		if r.installLoopX("2.1.1", body); body == "sleep 600" {
 			r.flow.LoopX.Timeout = 50 * time.Millisecond
 		}
 		request := cutoverAccepting()
 		request.WritersStopped = true
-		result, err := r.try(request)
+		result, err := r.tryRun(request)
 		if err == nil || hold.AsRefusal(err).Reason != loopx.CheckFailed || !strings.Contains(err.Error(), want) ||
 			result.Status == "done" || result.Idle || result.Next[0].Do.Command != cutover.CommandRollback {
 			t.Errorf("%s: %+v, %v", body, result, err)
 		}
-		r.authority(authority.KindSQLite)
+		r.requireAuthority(authority.KindSQLite)
 	}
 }
 
 func TestUnknownTodoFieldTravelsUnchanged(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := wholeRig(t, "promoted-1.2.4")
+	r := newFullRig(t, "promoted-1.2.4")
 	at := r.headIn(authority.KindFile)
 	h := heads.Of(bytes.Replace(at.Projection, []byte(`"updated_at","superseded_by"`), []byte(`"updated_at","reviewers","superseded_by"`), 1))
 	todo := canonical.MapOf(h.Todos[0].Text)
@@ -172,9 +144,9 @@ func TestUnknownTodoFieldTravelsUnchanged(t *testing.T) {
 	r.heldWith(cutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
 	r.installLoopX("2.4.0", "")
 	r.heldWith(cutoverAccepting(), "contract_unknown", "newer LoopX")
-	r.do(cutoverAccepting("contract_unknown"))
+	r.run(cutoverAccepting("contract_unknown"))
 	moved := r.headIn(authority.KindSQLite).Projection
-	r.do(onlyRollback())
+	r.run(rollbackRequest())
 	if !bytes.Equal(moved, newer) || !bytes.Equal(r.headIn(authority.KindFile).Projection, newer) {
 		t.Error("the head changed on its way")
 	}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -46,62 +48,62 @@ func (r *rig) loseNextChange(path string) {
 
 func (r *rig) failsWith(request cutover.Request, text string) {
 	r.Helper()
-	if _, err := r.try(request); err == nil || !strings.Contains(err.Error(), text) {
+	if _, err := r.tryRun(request); err == nil || !strings.Contains(err.Error(), text) {
 		r.Fatalf("%s: got %v, want %q", request.Command, err, text)
 	}
 }
 
 func TestFreezeIsUndoneWhenTheFrozenSelectorIsLost(t *testing.T) {
-	r := tinyRig(t)
-	commits := r.commitsOf(authority.KindFile)
+	r := newTinyRig(t)
+	commits := r.listCommits(authority.KindFile)
 	r.loseNextChange(r.flow.Place.Selector())
 	r.failsWith(freezeToSQLite(), "publish selector")
-	r.writableWith(authority.KindFile, commits)
+	r.requireWritableWith(authority.KindFile, commits)
 }
 
 func TestFreezeIsUndoneWhenTheWriterFenceIsLost(t *testing.T) {
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	r.loseNextChange(r.flow.Place.WriterFence())
-	r.failsWith(freezeFiles(), "engage the writer fence")
-	r.filesAreTheAuthority()
+	r.failsWith(freezeMarkdown(), "engage the writer fence")
+	r.requireMarkdownAuthority()
 }
 
 // Without the writer fence, a LoopX that ignores the selector would write to a Goal that is still frozen.
 func TestAbortKeepsTheWriterFenceWhileTheFrozenSelectorIsStillThere(t *testing.T) {
-	r := newFilesRig(t)
-	r.do(freezeFiles())
-	writerFence := r.text(r.flow.Place.WriterFence())
+	r := newMarkdownRig(t)
+	r.run(freezeMarkdown())
+	writerFence := r.readText(r.flow.Place.WriterFence())
 	r.loseNextChange(r.flow.Place.Selector())
 	r.failsWith(cutover.Request{Command: cutover.CommandAbort}, "remove selector")
-	r.selectorIs(fence.SelectorFrozen)
-	r.stands(r.flow.Place.WriterFence(), writerFence)
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.filesAreTheAuthority()
+	r.requireSelectorState(fence.SelectorFrozen)
+	r.requireFileText(r.flow.Place.WriterFence(), writerFence)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.requireMarkdownAuthority()
 }
 
 func TestRollbackIsUndoneWhenTheNewStateFileIsLost(t *testing.T) {
-	r := movedAndChanged(t)
-	commits := r.commitsOf(authority.KindSQLite)
-	r.loseNextChange(r.state())
-	r.refused(backToFiles(), hold.KindUnproved, "read_back_differs")
-	r.writableWith(authority.KindSQLite, commits)
+	r := newMigratedMarkdownRig(t)
+	commits := r.listCommits(authority.KindSQLite)
+	r.loseNextChange(r.statePath())
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "read_back_differs")
+	r.requireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestProjectFailsWhenTheNewStateFileIsLost(t *testing.T) {
-	r := movedAndChanged(t)
-	execute, err := r.projectRequest()
-	must(t, err)
-	r.loseNextChange(r.state())
+	r := newMigratedMarkdownRig(t)
+	execute, err := r.previewProject()
+	require.NoError(t, err)
+	r.loseNextChange(r.statePath())
 	if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "read_back_differs" {
 		t.Errorf("got %v, want read_back_differs", err)
 	}
 }
 
 func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
-	r, folder := tinyRig(t), t.TempDir()
-	_, err := r.exportArchive(folder + "/older")
-	must(t, err)
-	r.commits(authority.KindFile, "later", 1)
+	r, folder := newTinyRig(t), t.TempDir()
+	_, err := r.tryExportArchive(folder + "/older")
+	require.NoError(t, err)
+	r.appendCommits(authority.KindFile, "later", 1)
 	faultio.Interpose(func(e faultio.Effect) error {
 		err := e.Do()
 		if err == nil && e.Kind == "sync" && strings.HasPrefix(e.Label, folder+"/newer.partial") {
@@ -110,17 +112,17 @@ func TestExportPublishesNoArchiveThatReadsBackAsAnother(t *testing.T) {
 		return err
 	})
 	defer faultio.Interpose(nil)
-	if _, err := r.exportArchive(folder + "/newer"); err == nil || !strings.Contains(err.Error(), "read back") {
+	if _, err := r.tryExportArchive(folder + "/newer"); err == nil || !strings.Contains(err.Error(), "read back") {
 		t.Errorf("got %v, want a failed read-back", err)
 	}
-	r.lacksFile(folder + "/newer")
+	r.requireNoFile(folder + "/newer")
 }
 
 func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
-	r := movedAndChanged(t)
-	store := r.sqlite(side.AccessWrite)
-	r.mutate(store, "leases", 8)
-	must(t, store.Close())
+	r := newMigratedMarkdownRig(t)
+	store := r.openSQLite(side.AccessWrite)
+	r.commitTodoChanges(store, "leases", 8)
+	require.NoError(t, store.Close())
 	var fault func() error
 	faultio.Interpose(func(e faultio.Effect) error {
 		if e.Kind == "syncdir" && e.Label == r.flow.Place.LeaseDir() {
@@ -131,12 +133,12 @@ func TestResumedRollbackNeedsTheSyncOfItsLeaseFiles(t *testing.T) {
 	defer faultio.Interpose(nil)
 	lost := false
 	fault = func() error { lost = true; return nil }
-	r.diesAsSoonAs(func() bool { return lost }, backToFiles())
+	r.killAsSoonAs(func() bool { return lost }, rollbackToMarkdown())
 	fault = func() error { return syscall.EIO }
-	if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); !errors.Is(err, syscall.EIO) {
+	if _, err := r.tryRun(cutover.Request{Command: cutover.CommandResume}); !errors.Is(err, syscall.EIO) {
 		t.Errorf("got %v, want the error of the sync", err)
 	}
-	if phase := r.manifest().Phase; phase == manifest.PhaseRolledBack {
+	if phase := r.readManifest().Phase; phase == manifest.PhaseRolledBack {
 		t.Error("the rollback finished over lease files that a power cut could take back")
 	}
 }

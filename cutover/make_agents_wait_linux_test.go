@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -23,8 +25,8 @@ func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	journal := func(t *testing.T) *rig { return newRig(t, "goal-file-v1") }
-	database := func(t *testing.T) *rig { r := journal(t); r.do(patientCutover(authority.KindSQLite)); return r }
-	markdown := func(t *testing.T) *rig { return newFilesRig(t).rig }
+	database := func(t *testing.T) *rig { r := journal(t); r.run(patientCutover(authority.KindSQLite)); return r }
+	markdown := func(t *testing.T) *rig { return newMarkdownRig(t).rig }
 	fromMarkdown := patientCutover(authority.KindSQLite)
 	fromMarkdown.WritersStopped = true
 	freeze := cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}}
@@ -37,8 +39,8 @@ func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
 	}{
 		{"cutover", journal, patientCutover(authority.KindSQLite), false, true, authority.KindSQLite},
 		{"cutover undone, no selector before", journal, patientCutover(authority.KindSQLite), true, true, authority.KindFile},
-		{"rollback, no selector before", database, onlyRollback(), false, true, authority.KindFile},
-		{"rollback undone", database, onlyRollback(), true, true, authority.KindSQLite},
+		{"rollback, no selector before", database, rollbackRequest(), false, true, authority.KindFile},
+		{"rollback undone", database, rollbackRequest(), true, true, authority.KindSQLite},
 		{"cutover to a journal", database, patientCutover(authority.KindFile), false, true, authority.KindFile},
 		{"from Markdown", markdown, fromMarkdown, false, true, authority.KindSQLite},
 		{"from Markdown, undone", markdown, fromMarkdown, true, true, ""},
@@ -48,7 +50,7 @@ func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
 			t.Parallel()
 			r := c.goal(t)
 			var content <-chan string
-			r.inTheStall(func() error {
+			r.duringStall(func() error {
 				var waits bool
 				content, waits = fixture.ReadWaiting(r.flow.Place.Selector())
 				locked := lockfile.Running(r.flow.Place.TodoWriterLock()).PID == os.Getpid()
@@ -63,18 +65,18 @@ func TestWhatAReaderInTheStallGets_Slow(t *testing.T) {
 				}
 				return nil
 			})
-			if _, err := r.try(c.request); (err != nil) != c.undone || content == nil {
+			if _, err := r.tryRun(c.request); (err != nil) != c.undone || content == nil {
 				t.Fatalf("the move ended with %v", err)
 			}
 			text := <-content
 			var got fence.Selection
-			must(t, json.Unmarshal([]byte(text), &got))
+			require.NoError(t, json.Unmarshal([]byte(text), &got))
 			want := fence.Selection{SchemaVersion: fence.FrozenSchema, GoalID: r.flow.Place.GoalID()}
 			if c.gets != "" {
-				r.authority(c.gets)
-				store := r.open(c.gets, side.AccessLive)
+				r.requireAuthority(c.gets)
+				store := r.openStore(c.gets, side.AccessLive)
 				identity, err := store.Identity(t.Context())
-				must(t, errors.Join(err, store.Close()))
+				require.NoError(t, errors.Join(err, store.Close()))
 				want.SchemaVersion, want.Provider, want.StoreIdentity = fence.SelectorSchema, c.gets, identity
 			}
 			if got != want {
@@ -93,9 +95,9 @@ func TestAReadInFlightFindsTheOldStore(t *testing.T) {
 	const read = `until [ -e "$2" ]; do :; done; i=0; while [ $i -lt 40000 ]; do i=$((i+1)); done; [ -e "$3" ] && [ ! -e "$4" ]`
 	place := r.flow.Place
 	reader := exec.CommandContext(t.Context(), "/bin/sh", "-c", read, "effect_runtime_server.ts", "--info", place.Selector(), place.Journal(), place.Database())
-	must(t, reader.Start())
+	require.NoError(t, reader.Start())
 	r.flow.Probes = nil
-	r.do(patientCutover(authority.KindSQLite))
+	r.run(patientCutover(authority.KindSQLite))
 	if err := reader.Wait(); err != nil {
 		t.Errorf("the stores moved under a read in flight: %v", err)
 	}

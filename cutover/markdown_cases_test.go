@@ -24,29 +24,29 @@ import (
 func TestFilesToPostgreSQLAndBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.onServer()
+	r := newMarkdownRig(t)
+	r.addServer()
 	for _, name := range []string{"one", "two"} {
-		request := toServer(r.rig, cutover.CommandFreeze)
+		request := requestToServer(r.rig, cutover.CommandFreeze)
 		request.WritersStopped = true
-		r.do(request)
+		r.run(request)
 		for _, command := range []string{cutover.CommandImport, cutover.CommandCompare} {
-			r.do(cutover.Request{Command: command})
+			r.run(cutover.Request{Command: command})
 		}
-		r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-		r.authority(authority.KindPostgreSQL)
-		s, err := r.flow.Stores.Open(context.Background(), side.Ref{Kind: authority.KindPostgreSQL, Goal: filesGoal, Server: r.flow.Server, Tenant: tenant, Access: side.AccessWrite})
+		r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+		r.requireAuthority(authority.KindPostgreSQL)
+		s, err := r.flow.Stores.Open(context.Background(), side.Ref{Kind: authority.KindPostgreSQL, Goal: markdownGoal, Server: r.flow.Server, Tenant: tenant, Access: side.AccessWrite})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.mutate(s, name, 40)
+		r.commitTodoChanges(s, name, 40)
 		last, err := s.Load(context.Background())
 		if err = errors.Join(err, s.Close()); err != nil {
 			t.Fatal(err)
 		}
-		r.do(backToFiles())
-		r.authority(authority.KindLegacy)
-		r.readsAs(last.Projection)
+		r.run(rollbackToMarkdown())
+		r.requireAuthority(authority.KindLegacy)
+		r.assertMarkdownMatches(last.Projection)
 	}
 }
 
@@ -55,16 +55,16 @@ func TestFilesToPostgreSQLAndBack_Slow(t *testing.T) {
 func TestFilesCutover(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	request := freezeFiles()
+	r := newMarkdownRig(t)
+	request := freezeMarkdown()
 	request.Command, request.MaxStall = cutover.CommandCutover, time.Microsecond
-	r.refused(request, hold.KindRefused, "stall_too_long")
-	r.authority(authority.KindLegacy)
+	r.requireRefusal(request, hold.KindRefused, "stall_too_long")
+	r.requireAuthority(authority.KindLegacy)
 	good := r.flow.Probes
-	r.flow.Probes = func(authority.Kind) fence.Prober { return neverEnds{} }
+	r.flow.Probes = func(authority.Kind) fence.Prober { return hangingProber{} }
 	request.MaxStall = 3 * time.Second
-	r.refused(request, hold.KindRefused, "stall_exceeded")
-	r.authority(authority.KindLegacy)
+	r.requireRefusal(request, hold.KindRefused, "stall_exceeded")
+	r.requireAuthority(authority.KindLegacy)
 	for _, path := range []string{r.flow.Place.WriterFence(), r.flow.Place.Selector()} {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s is there after the undo: %v", filepath.Base(path), err)
@@ -72,63 +72,63 @@ func TestFilesCutover(t *testing.T) {
 	}
 	request.MaxStall = time.Minute
 	for range 2 { // each interrupted attempt is undone, and does not block the next
-		r.flow.Probes = broken
-		if _, err := r.try(request); err == nil {
+		r.flow.Probes = newBrokenProber
+		if _, err := r.tryRun(request); err == nil {
 			t.Fatal("a cutover without a probe went through")
 		}
-		r.authority(authority.KindLegacy)
-		r.edit(r.state(), "[P3] Wait for the", "[P3] Wait for the the")
+		r.requireAuthority(authority.KindLegacy)
+		r.editFile(r.statePath(), "[P3] Wait for the", "[P3] Wait for the the")
 	}
 	r.flow.Probes = good
-	r.do(request)
-	r.authority(authority.KindSQLite)
-	if m := r.manifest(); len(m.Verdicts) != 1 || !m.Verdicts[0].Passed || !m.Promotion.FullReread {
+	r.run(request)
+	r.requireAuthority(authority.KindSQLite)
+	if m := r.readManifest(); len(m.Verdicts) != 1 || !m.Verdicts[0].Passed || !m.Promotion.FullReread {
 		t.Errorf("verdicts %+v, promotion %+v", m.Verdicts, m.Promotion)
 	}
 }
 
 // A Goal that LoopX 0.5.1 worked on last is held until the operator says that it is gone.
 func TestFilesOfAnOldRelease(t *testing.T) {
-	r := newFilesRig(t)
-	holder := fixture.Read(t, "legacy", "small", "project", ".codex", "goals", filesGoal, "ACTIVE_GOAL_STATE.md.lock")
-	if err := os.WriteFile(r.state()+".lock", holder, 0o600); err != nil {
+	r := newMarkdownRig(t)
+	holder := fixture.Read(t, "legacy", "small", "project", ".codex", "goals", markdownGoal, "ACTIVE_GOAL_STATE.md.lock")
+	if err := os.WriteFile(r.statePath()+".lock", holder, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.refused(freezeFiles(), hold.KindRefused, "loopx_0_5_1_seen")
-	request := freezeFiles()
-	request.Accept = []manifest.Accepted{{Hold: "loopx_0_5_1_seen", Record: filesGoal, Owner: "ops", Reason: "upgraded"}}
-	r.do(request)
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	if strings.Contains(string(r.read(r.state()+".lock")), string(holder)) {
+	r.requireRefusal(freezeMarkdown(), hold.KindRefused, "loopx_0_5_1_seen")
+	request := freezeMarkdown()
+	request.Accept = []manifest.Accepted{{Hold: "loopx_0_5_1_seen", Record: markdownGoal, Owner: "ops", Reason: "upgraded"}}
+	r.run(request)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	if strings.Contains(string(r.readFile(r.statePath()+".lock")), string(holder)) {
 		t.Fatal("the record of the old release was not overwritten")
 	}
-	r.refused(freezeFiles(), hold.KindRefused, "loopx_0_5_1_seen")
+	r.requireRefusal(freezeMarkdown(), hold.KindRefused, "loopx_0_5_1_seen")
 	seen, err := r.flow.Inspect(context.Background())
 	if err != nil || len(seen.Holds) != 1 || seen.Holds[0].Code != "loopx_0_5_1_seen" || !seen.Holds[0].Acceptable {
 		t.Errorf("inspect after the abort: %v, %+v", err, seen.Holds)
 	}
-	r.do(request)
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.refused(freezeFiles(), hold.KindRefused, "loopx_0_5_1_seen") // it is in an earlier manifest too
+	r.run(request)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireRefusal(freezeMarkdown(), hold.KindRefused, "loopx_0_5_1_seen") // it is in an earlier manifest too
 
 	later := strings.Replace(string(holder), `"pid":`, `"host":"h","pid":`, 1)
-	if err := os.WriteFile(r.state()+".lock", []byte(later), 0o600); err != nil {
+	if err := os.WriteFile(r.statePath()+".lock", []byte(later), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if seen, err = r.flow.Inspect(context.Background()); err != nil || len(seen.Holds) != 0 {
 		t.Errorf("after a later LoopX: %v, %+v", err, seen.Holds)
 	}
-	r.do(freezeFiles())
+	r.run(freezeMarkdown())
 }
 
 // A file at a store's default location would become the authority after a rollback to Markdown
 // files, so it causes a hold.
 func TestFilesBesideAStore(t *testing.T) {
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	if err := errors.Join(os.MkdirAll(r.flow.Place.FileDir(), 0o700), os.WriteFile(r.flow.Place.Journal(), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	r.refused(freezeFiles(), hold.KindRefused, "journal_not_authority")
+	r.requireRefusal(freezeMarkdown(), hold.KindRefused, "journal_not_authority")
 }
 
 // A file that a crash or an editor left: either the freeze refuses, says why and changes
@@ -150,14 +150,14 @@ func TestFilesNothingIsDropped(t *testing.T) {
 		"second section": {func(s string) string { return s + second }, ""},
 		"CRLF":           {func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }, ""},
 	} {
-		r := newFilesRig(t)
-		state := c.change(string(r.read(r.state())))
-		if err := os.WriteFile(r.state(), []byte(state), 0o600); err != nil {
+		r := newMarkdownRig(t)
+		state := c.change(string(r.readFile(r.statePath())))
+		if err := os.WriteFile(r.statePath(), []byte(state), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if c.refused != "" {
 			before := fixture.TreeHash(t, r.dir)
-			_, err := r.try(freezeFiles())
+			_, err := r.tryRun(freezeMarkdown())
 			refusal := hold.AsRefusal(err)
 			ownerDecides := name == "cut" // it looks like a Goal that never had a Todo
 			blocks := func(h hold.Hold) bool { return h.Code == c.refused && h.Record != "" && h.Acceptable == ownerDecides }
@@ -167,8 +167,8 @@ func TestFilesNothingIsDropped(t *testing.T) {
 			fixture.Unchanged(t, r.dir, before)
 			continue
 		}
-		r.acceptedFreeze()
-		head := r.restOfTheWay()
+		r.freezeAcceptingHolds()
+		head := r.finishMigration()
 		for _, found := range regexp.MustCompile(`todo_id=(\w+)`).FindAllStringSubmatch(state, -1) {
 			if !strings.Contains(head, `"todo_id":"`+found[1]+`"`) {
 				t.Errorf("%s: %s is not in the head", name, found[1])
@@ -178,53 +178,21 @@ func TestFilesNothingIsDropped(t *testing.T) {
 }
 
 // onCase makes the flow one over a Goal of testdata/cases.
-func onCase(t *testing.T, name, id string) *filesRig {
+func onCase(t *testing.T, name, id string) *markdownRig {
 	t.Helper()
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	r.dir = fixture.Case(t, name)
 	if err := os.MkdirAll(filepath.Join(r.dir, "runtime"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r.use(id)
+	r.useGoal(id)
 	return r
-}
-
-// acceptedFreeze freezes with every hold accepted that may be, and says which there were.
-func (r *filesRig) acceptedFreeze() (codes []string) {
-	r.Helper()
-	request := freezeFiles()
-	request.OperationID = "look"
-	preview, err := r.flow.Run(context.Background(), request)
-	if preview.Plan == nil {
-		r.Fatal(err)
-	}
-	for _, h := range preview.Plan.Holds {
-		if h.Acceptable {
-			codes = append(codes, h.Code+" "+h.Record)
-			request.Accept = append(request.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "seen"})
-		}
-	}
-	request.OperationID = ""
-	r.do(request)
-	return codes
-}
-
-func (r *filesRig) restOfTheWay() string {
-	r.Helper()
-	for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.do(cutover.Request{Command: command})
-	}
-	head, err := r.sqlite(side.AccessUntouched).Load(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	return string(head.Projection)
 }
 
 func TestCase12Flow(t *testing.T) {
 	r := onCase(t, "12-archived-revocation-must-travel", "revoke-goal")
-	r.acceptedFreeze()
-	head := r.restOfTheWay()
+	r.freezeAcceptingHolds()
+	head := r.finishMigration()
 	if strings.Count(head, `"schema_version":"todo_item_v0"`) != 3 || strings.Count(head, `"decision_outcome":"reject"`) != 1 || strings.Count(head, `"archive_state":"archive"`) != 1 {
 		t.Errorf("head %s", head)
 	}
@@ -235,31 +203,31 @@ func TestCase14Flow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := onCase(t, "14-unknown-and-invalid-metadata", "meta-goal")
-	refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }())
+	refusal := hold.AsRefusal(func() error { _, err := r.tryRun(freezeMarkdown()); return err }())
 	if refusal.Kind != hold.KindRefused {
 		t.Fatalf("%v", refusal)
 	}
-	codes := strings.Join(r.acceptedFreeze(), "\n")
+	codes := strings.Join(r.freezeAcceptingHolds(), "\n")
 	for _, want := range []string{"metadata_key_unknown todo_x_new.future_field", "metadata_value_invalid todo_x_bad.status", "metadata_value_invalid todo_x_bad.action_kind"} {
 		if !strings.Contains(codes, want) {
 			t.Errorf("%s is not among the holds:\n%s", want, codes)
 		}
 	}
-	r.restOfTheWay()
-	r.do(func() cutover.Request {
-		back := onlyRollback()
+	r.finishMigration()
+	r.run(func() cutover.Request {
+		back := rollbackRequest()
 		back.Accept = []manifest.Accepted{{Hold: "legacy_read_only_in_loopx_2_1", Record: "meta-goal", Owner: "ops", Reason: "known"}}
 		return back
 	}())
-	if !strings.Contains(string(r.read(r.flow.Registration.StateFile)), "future_field=abc") {
+	if !strings.Contains(string(r.readFile(r.flow.Registration.StateFile)), "future_field=abc") {
 		t.Error("the unknown token is lost")
 	}
 }
 
 func TestCase17Flow(t *testing.T) {
 	r := onCase(t, "17-text-longer-than-500", "long-goal")
-	r.acceptedFreeze()
-	head := r.restOfTheWay()
+	r.freezeAcceptingHolds()
+	head := r.finishMigration()
 	if strings.Contains(head, "…") || len([]rune(head)) < 1400 {
 		t.Errorf("a text was cut: %d characters", len([]rune(head)))
 	}
@@ -269,9 +237,9 @@ func TestCase23Flow(t *testing.T) {
 	r := onCase(t, "23-lease-expired-but-active-status", "exp-goal")
 	before := fixture.TreeHash(t, r.dir)
 	for _, attested := range []bool{false, true} {
-		request := freezeFiles()
+		request := freezeMarkdown()
 		request.WritersStopped = attested
-		refusal := hold.AsRefusal(func() error { _, err := r.try(request); return err }())
+		refusal := hold.AsRefusal(func() error { _, err := r.tryRun(request); return err }())
 		named := ""
 		for _, h := range refusal.Holds {
 			named += h.Code + " " + h.Record + ": " + h.Detail + "\n"
@@ -293,7 +261,7 @@ func TestCase25Flow(t *testing.T) {
 	if err := os.Symlink("/nowhere/lease.json", filepath.Join(r.flow.Place.LeaseDir(), "todo_dr_link.json")); err != nil && !errors.Is(err, os.ErrExist) {
 		t.Fatal(err)
 	}
-	refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }())
+	refusal := hold.AsRefusal(func() error { _, err := r.tryRun(freezeMarkdown()); return err }())
 	named := ""
 	for _, h := range refusal.Holds {
 		named += h.Code + " " + h.Record + "\n"
@@ -311,7 +279,7 @@ func TestCase25Flow(t *testing.T) {
 // Undrained capture holds with the names of its entries, and is left alone.
 func TestCase35Flow(t *testing.T) {
 	r := onCase(t, "35-shadow-capture-still-open", "out-goal")
-	refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }())
+	refusal := hold.AsRefusal(func() error { _, err := r.tryRun(freezeMarkdown()); return err }())
 	named := ""
 	for _, h := range refusal.Holds {
 		named += h.Code + " " + h.Record + "\n"
@@ -322,7 +290,7 @@ func TestCase35Flow(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(r.dir, "runtime", "authority-shadow")); err != nil {
 		t.Fatal(err)
 	}
-	if refusal := hold.AsRefusal(func() error { _, err := r.try(freezeFiles()); return err }()); strings.Contains(refusal.Reason, "shadow") {
+	if refusal := hold.AsRefusal(func() error { _, err := r.tryRun(freezeMarkdown()); return err }()); strings.Contains(refusal.Reason, "shadow") {
 		t.Errorf("after LoopX took it away: %v", refusal)
 	}
 }
@@ -333,7 +301,7 @@ func TestCase35Flow(t *testing.T) {
 func TestProject(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	project := func() cutover.Result {
 		t.Helper()
 		preview, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"})
@@ -353,7 +321,7 @@ func TestProject(t *testing.T) {
 	if _, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "early"}); hold.AsRefusal(err).Reason != "no_store_is_authority" {
 		t.Errorf("before the promotion: %v", err)
 	}
-	r.forward()
+	r.migrateToSQLite()
 	said := func(result cutover.Result, what string) {
 		t.Helper()
 		if result.Status != "done" || !strings.HasSuffix(result.Plan.Effects[0], "the sections are "+what) {
@@ -361,21 +329,21 @@ func TestProject(t *testing.T) {
 		}
 	}
 	said(project(), "missing")
-	if shown := string(r.read(r.state())); strings.Count(shown, "todo-section-projection-v0") < 2 || !strings.HasSuffix(shown, "## Next Action\n\n- Nothing yet.\n") {
+	if shown := string(r.readFile(r.statePath())); strings.Count(shown, "todo-section-projection-v0") < 2 || !strings.HasSuffix(shown, "## Next Action\n\n- Nothing yet.\n") {
 		t.Errorf("shown is\n%s", shown)
 	}
 	if again := project(); again.Status != "nothing_to_do" {
 		t.Errorf("a current display: %s", again.Status)
 	}
-	s := r.sqlite(side.AccessWrite)
-	r.mutate(s, "a", 1)
+	s := r.openSQLite(side.AccessWrite)
+	r.commitTodoChanges(s, "a", 1)
 	last, err := s.Load(context.Background())
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	said(project(), "stale")
-	r.edit(r.state(), "[P3] Wait for the staging host", "[P3] Wait no more")
+	r.editFile(r.statePath(), "[P3] Wait for the staging host", "[P3] Wait no more")
 	said(project(), "edited by hand")
-	r.do(backToFiles())
-	r.readsAs(last.Projection)
+	r.run(rollbackToMarkdown())
+	r.assertMarkdownMatches(last.Projection)
 }

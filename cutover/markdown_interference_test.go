@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -26,67 +28,48 @@ const (
 	typedProse  = "- Prose typed by hand."
 )
 
-func (r *filesRig) typeTodo()  { r.edit(r.state(), blockedTodo, typedTodo+"\n"+blockedTodo) }
-func (r *filesRig) typeProse() { r.edit(r.state(), "- Nothing yet.", typedProse) }
+func (r *markdownRig) typeTodo()  { r.editFile(r.statePath(), blockedTodo, typedTodo+"\n"+blockedTodo) }
+func (r *markdownRig) typeProse() { r.editFile(r.statePath(), "- Nothing yet.", typedProse) }
 
-func (r *filesRig) stateFileHas(text string) {
+func (r *markdownRig) stateFileHas(text string) {
 	r.Helper()
-	if !strings.Contains(r.text(r.state()), text) {
+	if !strings.Contains(r.readText(r.statePath()), text) {
 		r.Fatalf("the state file lacks %q", text)
 	}
 }
 
-// filesAreTheAuthority fails unless the files are unfenced and no store was published.
-func (r *filesRig) filesAreTheAuthority() {
-	r.Helper()
-	r.authority(authority.KindLegacy)
-	for _, path := range []string{r.flow.Place.WriterFence(), r.flow.Place.Selector(), r.flow.Place.Database()} {
-		r.lacksFile(path)
-	}
-}
-
-// movedAndChanged is a Goal that was moved to SQLite and took commits there.
-func movedAndChanged(t *testing.T) *filesRig {
-	r := newFilesRig(t)
-	r.forward()
-	store := r.sqlite(side.AccessWrite)
-	r.mutate(store, "later", 2)
-	must(t, store.Close())
-	return r
-}
-
 func TestCutoverIsUndoneWhenTheFilesChangeJustBeforePublication(t *testing.T) {
-	r := newFilesRig(t)
-	r.asSoonAs(r.inPhase(manifest.PhaseVerified), r.typeTodo)
+	r := newMarkdownRig(t)
+	r.asSoonAs(r.isInPhase(manifest.PhaseVerified), r.typeTodo)
 	request := cutoverTo(authority.KindSQLite)
 	request.WritersStopped = true
-	r.refused(request, hold.KindUnproved, "source_moved_while_frozen")
-	r.filesAreTheAuthority()
+	r.requireRefusal(request, hold.KindUnproved, "source_moved_while_frozen")
+	r.requireMarkdownAuthority()
 	r.stateFileHas(typedTodo)
 }
 
 func TestResumedFreezeIsUndoneWhenTheFilesChangedBehindTheWriterFence(t *testing.T) {
-	r := newFilesRig(t)
-	r.dies(freezeFiles())
+	r := newMarkdownRig(t)
+	r.killBehindFence(freezeMarkdown())
 	r.typeTodo()
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "source_moved_while_frozen")
-	r.filesAreTheAuthority()
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "source_moved_while_frozen")
+	r.requireMarkdownAuthority()
 	r.stateFileHas(typedTodo)
 }
 
 func TestResumedFreezeIsUndoneWhenALeaseWasTakenBeforeTheWriterFence(t *testing.T) {
-	r := newFilesRig(t)
-	r.diesAsSoonAs(r.frozenNow, freezeFiles())
-	r.lacksFile(r.flow.Place.WriterFence())
-	lease := r.lease("todo_fce99541009e")
-	r.edit(lease, `"status": "released"`, `"status": "active"`)
-	r.edit(lease, "2026-12-01T15:47:19Z", "2099-12-01T15:47:19Z")
-	taken := r.text(lease)
-	if refusal := r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "lease_active"); len(refusal.Holds) != 1 {
+	r := newMarkdownRig(t)
+	r.killAsSoonAs(r.isFrozen, freezeMarkdown())
+	r.requireNoFile(r.flow.Place.WriterFence())
+	lease := r.leasePath("todo_fce99541009e")
+	r.editFile(lease, `"status": "released"`, `"status": "active"`)
+	r.editFile(lease, "2026-12-01T15:47:19Z", "2099-12-01T15:47:19Z")
+	taken := r.readText(lease)
+	if refusal := r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "lease_active"); len(refusal.Holds) != 1 {
 		t.Errorf("holds %+v", refusal.Holds)
 	}
-	r.filesAreTheAuthority()
-	r.stands(lease, taken)
+	r.requireMarkdownAuthority()
+	r.requireFileText(lease, taken)
 }
 
 func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
@@ -94,17 +77,17 @@ func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hold  string
-		write func(r *filesRig)
+		write func(r *markdownRig)
 	}{
-		"added Todo":   {"state_file_edited", (*filesRig).typeTodo},
-		"changed Todo": {"state_file_edited", func(r *filesRig) { r.edit(r.state(), blockedTodo, "- [ ] [P3] Wait no more") }},
+		"added Todo":   {"state_file_edited", (*markdownRig).typeTodo},
+		"changed Todo": {"state_file_edited", func(r *markdownRig) { r.editFile(r.statePath(), blockedTodo, "- [ ] [P3] Wait no more") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := movedAndChanged(t)
+			r := newMigratedMarkdownRig(t)
 			c.write(r)
-			written := r.text(r.state())
-			r.refusedUnchanged(backToFiles(), hold.KindRefused, c.hold)
-			r.stands(r.state(), written)
+			written := r.readText(r.statePath())
+			r.requireRefusalWithoutChange(rollbackToMarkdown(), hold.KindRefused, c.hold)
+			r.requireFileText(r.statePath(), written)
 		})
 	}
 }
@@ -112,32 +95,32 @@ func TestRollbackToTheFilesIsHeldByWorkThatItWouldOverwrite(t *testing.T) {
 func TestRollbackToTheFilesNeverReplacesAFolderNamedLikeALease(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	must(t, os.Mkdir(r.lease("todo_cb537be46f07"), 0o700))
-	request := backToFiles(manifest.Accepted{Hold: "lease_files_written", Owner: "ops", Reason: "known"})
-	r.refusedUnchanged(request, hold.KindUsage, "hold_not_acceptable")
+	r := newMigratedMarkdownRig(t)
+	require.NoError(t, os.Mkdir(r.leasePath("todo_cb537be46f07"), 0o700))
+	request := rollbackToMarkdown(manifest.Accepted{Hold: "lease_files_written", Owner: "ops", Reason: "known"})
+	r.requireRefusalWithoutChange(request, hold.KindUsage, "hold_not_acceptable")
 }
 
 func TestRollbackToTheFilesIsUndoneWhenATodoIsTypedAfterThePlan(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	commits := r.commitsOf(authority.KindSQLite)
-	r.asSoonAs(r.frozenNow, r.typeTodo)
-	r.refused(backToFiles(), hold.KindUnproved, "state_file_edited")
+	r := newMigratedMarkdownRig(t)
+	commits := r.listCommits(authority.KindSQLite)
+	r.asSoonAs(r.isFrozen, r.typeTodo)
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "state_file_edited")
 	r.stateFileHas(typedTodo)
-	r.writableWith(authority.KindSQLite, commits)
+	r.requireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestRollbackKeepsProseThatIsTypedAfterTheFilesWereRendered(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	r.atFirstOpen(func(ref side.Ref) bool {
-		return ref.Kind == authority.KindLegacy && r.frozenNow()
+	r := newMigratedMarkdownRig(t)
+	r.beforeFirstOpen(func(ref side.Ref) bool {
+		return ref.Kind == authority.KindLegacy && r.isFrozen()
 	}, r.typeProse)
-	r.do(backToFiles())
-	r.filesAreTheAuthority()
+	r.run(rollbackToMarkdown())
+	r.requireMarkdownAuthority()
 	r.stateFileHas(typedProse)
 	r.stateFileHas("Implement the parser, part 1")
 }
@@ -147,18 +130,18 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 	t.Parallel()
 	for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 		t.Run(command, func(t *testing.T) {
-			r := movedAndChanged(t)
-			before := r.text(r.state())
-			r.diesAsSoonAs(func() bool { return r.text(r.state()) != before }, backToFiles())
+			r := newMigratedMarkdownRig(t)
+			before := r.readText(r.statePath())
+			r.killAsSoonAs(func() bool { return r.readText(r.statePath()) != before }, rollbackToMarkdown())
 			r.typeProse()
-			typed := r.text(r.state())
-			r.do(cutover.Request{Command: command})
-			found := r.manifest().Incidents
+			typed := r.readText(r.statePath())
+			r.run(cutover.Request{Command: command})
+			found := r.readManifest().Incidents
 			if len(found) != 1 || found[0].Code != "state_file_edited" {
 				t.Fatalf("incidents %+v", found)
 			}
 			_, where, _ := strings.Cut(found[0].Detail, " is in ")
-			saved, err := legacy.DecodeKept(r.read(filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))))
+			saved, err := legacy.DecodeKept(r.readFile(filepath.Join(r.flow.Place.Root(), filepath.FromSlash(where))))
 			if err != nil || string(saved.Files.State) != typed {
 				t.Errorf("%v; the saved state file is\n%s", err, saved.Files.State)
 			}
@@ -170,34 +153,28 @@ func TestProseTypedAfterARollbackWasKilledIsSavedBeforeItIsReplaced(t *testing.T
 func TestResumedRollbackIsUndoneWhenTheTargetTookACommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	r.dies(backToFiles()) // only a resumed rollback saves the target's end before it writes the archive
-	r.diesAsSoonAs(func() bool {
-		m := r.manifest()
+	r := newMigratedMarkdownRig(t)
+	r.killBehindFence(rollbackToMarkdown()) // only a resumed rollback saves the target's end before it writes the archive
+	r.killAsSoonAs(func() bool {
+		m := r.readManifest()
 		return m.Phase == manifest.PhaseTargetFenced && pathname.Exists(r.flow.Folder.Retained(m.MigrationID, m.Rollback.RolledBackFrom.Cursor))
 	}, cutover.Request{Command: cutover.CommandResume})
-	store := r.sqlite(side.AccessWrite)
-	must(t, store.(side.Fencer).LiftFence(t.Context(), r.manifest().Rollback.FenceID))
-	r.mutate(store, "unfenced", 1)
-	must(t, store.Close())
-	commits := r.commitsOf(authority.KindSQLite)
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "read_back_differs")
-	r.writableWith(authority.KindSQLite, commits)
-}
-
-// projectRequest is the command line that a preview of project prints.
-func (r *filesRig) projectRequest() (cutover.Request, error) {
-	preview, err := beside.Project(r.Context(), r.flow, cutover.Request{OperationID: "show"})
-	return cutover.Request{OperationID: "show", Execute: true, PlanDigest: preview.PlanDigest}, err
+	store := r.openSQLite(side.AccessWrite)
+	require.NoError(t, store.(side.Fencer).LiftFence(t.Context(), r.readManifest().Rollback.FenceID))
+	r.commitTodoChanges(store, "unfenced", 1)
+	require.NoError(t, store.Close())
+	commits := r.listCommits(authority.KindSQLite)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "read_back_differs")
+	r.requireWritableWith(authority.KindSQLite, commits)
 }
 
 func TestProjectOverwritesNoProseThatIsTypedWhileItWaitsForTheLock(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	execute, err := r.projectRequest()
-	must(t, err)
-	r.atFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, r.typeProse)
+	r := newMigratedMarkdownRig(t)
+	execute, err := r.previewProject()
+	require.NoError(t, err)
+	r.beforeFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, r.typeProse)
 	done, err := beside.Project(t.Context(), r.flow, execute)
 	if err != nil || done.Facts["display"] != "current" {
 		t.Fatalf("%v, facts %v", err, done.Facts)
@@ -209,23 +186,23 @@ func TestProjectDropsNoTodoThatWasAddedAfterThePreview(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for _, beforeTheLock := range []bool{false, true} {
-		r := movedAndChanged(t)
-		execute, err := r.projectRequest()
-		must(t, err)
+		r := newMigratedMarkdownRig(t)
+		execute, err := r.previewProject()
+		require.NoError(t, err)
 		typed := ""
 		addTodo := func() {
-			r.edit(r.state(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n")
-			typed = r.text(r.state())
+			r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] Added by hand\n")
+			typed = r.readText(r.statePath())
 		}
 		if beforeTheLock {
-			r.atFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, addTodo)
+			r.beforeFirstOpen(func(ref side.Ref) bool { return ref.Kind == authority.KindSQLite }, addTodo)
 		} else {
 			addTodo()
 		}
 		if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != "plan_changed" {
 			t.Fatalf("got %v, want plan_changed", err)
 		}
-		r.stands(r.state(), typed)
+		r.requireFileText(r.statePath(), typed)
 	}
 }
 
@@ -233,41 +210,41 @@ func TestProjectDropsNoTodoThatWasAddedAfterThePreview(t *testing.T) {
 func TestProjectGoesOnWhileAgentsCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := movedAndChanged(t)
-	execute, err := r.projectRequest()
-	must(t, err)
-	store, commits := r.sqlite(side.AccessWrite), 0
+	r := newMigratedMarkdownRig(t)
+	execute, err := r.previewProject()
+	require.NoError(t, err)
+	store, commits := r.openSQLite(side.AccessWrite), 0
 	defer store.Close()
-	r.flow.Stores = beforeOpen{r.flow.Stores, func(side.Ref) {
+	r.flow.Stores = openHookStores{r.flow.Stores, func(side.Ref) {
 		commits++
-		r.mutate(store, "meanwhile-"+strconv.Itoa(commits), 1)
+		r.commitTodoChanges(store, "meanwhile-"+strconv.Itoa(commits), 1)
 	}}
 	done, err := beside.Project(t.Context(), r.flow, execute)
 	if err != nil || done.Status != "done" || commits < 2 {
 		t.Fatalf("after %d commits: %s, %v", commits, done.Status, err)
 	}
 	head, err := store.Load(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	r.stateFileHas("provider_revision=" + string(head.Revision) + " ")
 }
 
 func TestProjectLeavesAStateFileAloneThatItMustNotWrite(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	for reason, spoil := range map[string]func(r *filesRig){
-		legacy.CodeStateUnreadable: func(r *filesRig) { r.edit(r.state(), "- Nothing yet.", "- Not UTF-8: \xff") },
-		hold.StateOutside:          func(r *filesRig) { r.flow.Registration.Project = filepath.Join(r.dir, "runtime") },
+	for reason, spoil := range map[string]func(r *markdownRig){
+		legacy.CodeStateUnreadable: func(r *markdownRig) { r.editFile(r.statePath(), "- Nothing yet.", "- Not UTF-8: \xff") },
+		hold.StateOutside:          func(r *markdownRig) { r.flow.Registration.Project = filepath.Join(r.dir, "runtime") },
 	} {
 		t.Run(reason, func(t *testing.T) {
-			r := movedAndChanged(t)
-			execute, err := r.projectRequest()
-			must(t, err)
+			r := newMigratedMarkdownRig(t)
+			execute, err := r.previewProject()
+			require.NoError(t, err)
 			spoil(r)
-			before := r.text(r.state())
+			before := r.readText(r.statePath())
 			if _, err := beside.Project(t.Context(), r.flow, execute); hold.AsRefusal(err).Reason != reason {
 				t.Errorf("got %v, want %s", err, reason)
 			}
-			r.stands(r.state(), before)
+			r.requireFileText(r.statePath(), before)
 		})
 	}
 }

@@ -22,18 +22,18 @@ import (
 func TestFilesToFileAndBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	var operations []string
 	for round := range 2 {
-		request := freezeFiles()
+		request := freezeMarkdown()
 		request.To = cutover.Target{Kind: authority.KindFile}
-		r.do(request)
+		r.run(request)
 		for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-			r.do(cutover.Request{Command: command})
+			r.run(cutover.Request{Command: command})
 		}
-		r.isJournal()
-		s := r.open(authority.KindFile, side.AccessWrite)
-		r.mutate(s, fmt.Sprintf("round%d", round), 40)
+		r.requireJournalSelected()
+		s := r.openStore(authority.KindFile, side.AccessWrite)
+		r.commitTodoChanges(s, fmt.Sprintf("round%d", round), 40)
 		last, err := s.Load(context.Background())
 		if err = errors.Join(err, s.Close()); err != nil {
 			t.Fatal(err)
@@ -43,11 +43,11 @@ func TestFilesToFileAndBack_Slow(t *testing.T) {
 		if len(operations) != len(before)+41 || fmt.Sprint(operations[:len(before)]) != fmt.Sprint(before) {
 			t.Fatalf("%d operations after %d", len(operations), len(before))
 		}
-		r.provesWell()
-		r.do(backToFiles())
-		r.authority(authority.KindLegacy)
-		r.readsAs(last.Projection)
-		r.provesWell()
+		r.requireManifestVerifies()
+		r.run(rollbackToMarkdown())
+		r.requireAuthority(authority.KindLegacy)
+		r.assertMarkdownMatches(last.Projection)
+		r.requireManifestVerifies()
 		for _, path := range []string{r.flow.Place.WriterFence(), r.flow.Place.Selector(), r.flow.Place.Journal()} {
 			if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("%s is there: %v", r.flow.Place.Rel(path), err)
@@ -61,34 +61,34 @@ func TestFilesToFileAndBack_Slow(t *testing.T) {
 func TestFilesToFileUndone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	request := freezeFiles()
+	r := newMarkdownRig(t)
+	request := freezeMarkdown()
 	request.Command, request.MaxStall, request.To = cutover.CommandCutover, time.Minute, cutover.Target{Kind: authority.KindFile}
 	good := r.flow.Probes
 	for range 2 {
-		r.flow.Probes = broken
-		if _, err := r.try(request); err == nil {
+		r.flow.Probes = newBrokenProber
+		if _, err := r.tryRun(request); err == nil {
 			t.Fatal("a cutover without a probe went through")
 		}
-		r.authority(authority.KindLegacy)
-		r.edit(r.state(), "[P3] Wait for the", "[P3] Wait for the the")
+		r.requireAuthority(authority.KindLegacy)
+		r.editFile(r.statePath(), "[P3] Wait for the", "[P3] Wait for the the")
 	}
 	r.flow.Probes = good
-	freeze := freezeFiles()
+	freeze := freezeMarkdown()
 	freeze.To = request.To
-	r.do(freeze)
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindLegacy)
+	r.run(freeze)
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindLegacy)
 	for _, path := range []string{r.flow.Place.WriterFence(), r.flow.Place.Selector(), r.flow.Place.Journal()} {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s is there: %v", r.flow.Place.Rel(path), err)
 		}
 	}
-	r.do(request)
-	r.isJournal()
-	head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background())
+	r.run(request)
+	r.requireJournalSelected()
+	head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background())
 	if err != nil || head.Cursor != 1 || !bytes.Contains(head.Projection, []byte("Wait for the the the")) {
 		t.Errorf("cursor %s, %v, head %s", head.Cursor, err, head.Projection)
 	}
@@ -100,54 +100,47 @@ func TestFilesToFileUndone(t *testing.T) {
 func TestFilesAndAWriteOnTheJournalBehindTheFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	request := freezeFiles()
+	r := newMarkdownRig(t)
+	request := freezeMarkdown()
 	request.To = cutover.Target{Kind: authority.KindFile}
-	r.do(request)
+	r.run(request)
 	for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.do(cutover.Request{Command: command})
+		r.run(cutover.Request{Command: command})
 	}
-	r.mutate(r.open(authority.KindFile, side.AccessWrite), "a", 2)
-	before := r.read(r.state())
+	r.commitTodoChanges(r.openStore(authority.KindFile, side.AccessWrite), "a", 2)
+	before := r.readFile(r.statePath())
 	good := r.flow.Stores
 	written := r.withRogue()
-	r.flow.Stores = meddling{good, r.flow.Place.Journal(), func() { put(t, r.flow.Place.Journal(), written) }, new(bool)}
-	_, err := r.try(backToFiles())
+	r.flow.Stores = viewHookStores{good, r.flow.Place.Journal(), func() { writeFile(t, r.flow.Place.Journal(), written) }, new(bool)}
+	_, err := r.tryRun(rollbackToMarkdown())
 	r.flow.Stores = good
 	if got := hold.AsRefusal(err); got.Kind != hold.KindUnproved || got.Reason != "target_moved_while_frozen" {
 		t.Fatalf("a write behind the fence: %v", err)
 	}
-	r.isJournal()
+	r.requireJournalSelected()
 	if got := r.operations(authority.KindFile); len(got) != 4 || got[3] != "rogue-1" {
 		t.Errorf("the journal holds %v", got)
 	}
-	if !bytes.Equal(r.read(r.state()), before) {
+	if !bytes.Equal(r.readFile(r.statePath()), before) {
 		t.Error("the state file is not what it was")
 	}
-	r.do(backToFiles())
-	r.authority(authority.KindLegacy)
+	r.run(rollbackToMarkdown())
+	r.requireAuthority(authority.KindLegacy)
 }
 
 // withRogue returns the current journal with one more commit.
-func (r *filesRig) withRogue() []byte {
+func (r *markdownRig) withRogue() []byte {
 	r.Helper()
-	was := r.read(r.flow.Place.Journal())
-	r.stranger(r.flow.Place.Journal())
-	defer put(r.T, r.flow.Place.Journal(), was)
-	return r.read(r.flow.Place.Journal())
-}
-
-func put(t *testing.T, path string, text []byte) {
-	t.Helper()
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	was := r.readFile(r.flow.Place.Journal())
+	r.commitIgnoringFence(r.flow.Place.Journal())
+	defer writeFile(r.T, r.flow.Place.Journal(), was)
+	return r.readFile(r.flow.Place.Journal())
 }
 
 // operations are the operations of the store of that kind, in cursor order.
-func (r *filesRig) operations(kind authority.Kind) []string {
+func (r *markdownRig) operations(kind authority.Kind) []string {
 	r.Helper()
-	s := r.open(kind, side.AccessUntouched)
+	s := r.openStore(kind, side.AccessUntouched)
 	view, err := s.View(context.Background())
 	if err != nil {
 		r.Fatal(err)

@@ -17,23 +17,23 @@ import (
 
 // in is a freeze that says how agents hand work over from then on.
 func in(mode string) cutover.Request {
-	r := freezeFiles()
+	r := freezeMarkdown()
 	r.HandoffMode = mode
 	return r
 }
 
 // newLegacyModeRig is the Goal with the mode that LoopX gives to every new one.
-func newLegacyModeRig(t *testing.T) *filesRig {
+func newLegacyModeRig(t *testing.T) *markdownRig {
 	t.Helper()
-	r := newFilesRig(t)
-	r.edit(r.state(), "handoff_mode: hard_lease\n", "")
+	r := newMarkdownRig(t)
+	r.editFile(r.statePath(), "handoff_mode: hard_lease\n", "")
 	return r
 }
 
 // rows are the first row of the promoted store and its head.
-func (r *filesRig) rows() (first authority.Transaction, last authority.Head) {
+func (r *markdownRig) rows() (first authority.Transaction, last authority.Head) {
 	r.Helper()
-	s := r.sqlite(side.AccessUntouched)
+	s := r.openSQLite(side.AccessUntouched)
 	page, err := s.Scan(context.Background(), 0, 1)
 	if err != nil || len(page.Transactions) != 1 {
 		r.Fatal(page, err)
@@ -50,8 +50,8 @@ func TestFilesInModeLegacy(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newLegacyModeRig(t)
-	before := r.read(r.state())
-	result, err := r.try(freezeFiles())
+	before := r.readFile(r.statePath())
+	result, err := r.tryRun(freezeMarkdown())
 	if hold.AsRefusal(err).Reason != hold.ModeUnsaid || len(result.Next) == 0 || result.Next[0].Do.HandoffMode != "hard_lease" || result.Next[0].Need != "" {
 		t.Fatalf("without a mode: %v, next %+v", err, result.Next)
 	}
@@ -59,11 +59,11 @@ func TestFilesInModeLegacy(t *testing.T) {
 		t.Errorf("inspect: %+v, next %+v, %v", seen.Holds, seen.Next, err)
 	}
 	for _, mode := range []string{"hard_lease", "soft_claim"} {
-		r.do(in(mode))
+		r.run(in(mode))
 		for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-			r.do(cutover.Request{Command: command})
+			r.run(cutover.Request{Command: command})
 		}
-		if m := r.manifest().Mode; m == nil || *m != (manifest.Mode{From: "legacy", To: mode}) {
+		if m := r.readManifest().Mode; m == nil || *m != (manifest.Mode{From: "legacy", To: mode}) {
 			t.Errorf("on record is %+v", m)
 		}
 		first, last := r.rows()
@@ -74,14 +74,14 @@ func TestFilesInModeLegacy(t *testing.T) {
 		if last.Cursor == 1 && !strings.Contains(string(first.Receipts), `"source_projection_sha256":"`+fixture.SHA256([]byte(said))+`"`) {
 			t.Errorf("the receipt names another source: %s", first.Receipts)
 		}
-		back := backToFiles()
+		back := rollbackToMarkdown()
 		if last.Cursor == 1 {
 			back.Accept = back.Accept[1:]
 		}
-		r.do(back)
-		r.authority(authority.KindLegacy)
-		if !bytes.Equal(r.read(r.state()), before) {
-			t.Errorf("after %s the state file is\n%s", mode, r.read(r.state()))
+		r.run(back)
+		r.requireAuthority(authority.KindLegacy)
+		if !bytes.Equal(r.readFile(r.statePath()), before) {
+			t.Errorf("after %s the state file is\n%s", mode, r.readFile(r.statePath()))
 		}
 	}
 }
@@ -91,11 +91,11 @@ func TestFilesInModeLegacy(t *testing.T) {
 func TestModeSetInTheStore(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
-	s := r.sqlite(side.AccessWrite)
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	s := r.openSQLite(side.AccessWrite)
 	_, now := r.rows()
-	var h head
+	var h decodedHead
 	if err := json.Unmarshal(now.Projection, &h); err != nil {
 		t.Fatal(err)
 	}
@@ -107,9 +107,9 @@ func TestModeSetInTheStore(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	r.refused(backToFiles(), hold.KindRefused, "handoff_mode_differs")
-	r.do(backToFiles(manifest.Accepted{Hold: "handoff_mode_differs", Record: filesGoal + ".handoff_mode", Owner: "ops", Reason: "known"}))
-	if !bytes.Contains(r.read(r.state()), []byte("\nhandoff_mode: hard_lease\n")) {
+	r.requireRefusal(rollbackToMarkdown(), hold.KindRefused, "handoff_mode_differs")
+	r.run(rollbackToMarkdown(manifest.Accepted{Hold: "handoff_mode_differs", Record: markdownGoal + ".handoff_mode", Owner: "ops", Reason: "known"}))
+	if !bytes.Contains(r.readFile(r.statePath()), []byte("\nhandoff_mode: hard_lease\n")) {
 		t.Error("the files have another mode")
 	}
 }
@@ -119,19 +119,19 @@ func TestModeRules(t *testing.T) {
 	r := newLegacyModeRig(t)
 	agents := r.flow.Registration.Agents
 	r.flow.Registration.Agents = []string{"bob"} // whose Todo is done
-	refusal := r.refused(in("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
+	refusal := r.requireRefusal(in("hard_lease"), hold.KindRefused, "claim_owner_not_registered")
 	if len(refusal.Holds) != 1 || !strings.Contains(refusal.Holds[0].Detail, "alice claimed") {
 		t.Errorf("%+v", refusal.Holds)
 	}
 	r.flow.Registration.Agents = agents
-	r.edit(r.lease("todo_fce99541009e"), `"status": "released"`, `"status": "active"`)
-	r.refused(in("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
-	r.do(in("hard_lease"))
-	r.do(cutover.Request{Command: cutover.CommandAbort})
+	r.editFile(r.leasePath("todo_fce99541009e"), `"status": "released"`, `"status": "active"`)
+	r.requireRefusal(in("soft_claim"), hold.KindRefused, "lease_in_soft_claim")
+	r.run(in("hard_lease"))
+	r.run(cutover.Request{Command: cutover.CommandAbort})
 	store := newRig(t, "goal-file-v1")
 	request := freezeToSQLite()
 	request.HandoffMode = "hard_lease"
-	if _, err := store.try(request); hold.AsRefusal(err).Reason != "flag_without_effect" {
+	if _, err := store.tryRun(request); hold.AsRefusal(err).Reason != "flag_without_effect" {
 		t.Errorf("of a store: %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // process may be killed there.
 func (m *model) run(w world, command string, show func(world)) (world, bool) {
 	stop := cutover.StepSettled
-	for _, s := range stops {
+	for _, s := range commandEnds {
 		if s.command == command {
 			stop = s.after
 		}

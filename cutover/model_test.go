@@ -2,7 +2,6 @@ package cutover_test
 
 import (
 	"fmt"
-
 	"slices"
 	"strings"
 	"testing"
@@ -151,7 +150,7 @@ func (m *model) check(w world) {
 	}
 	m.promises(w, p)
 	if m.lines(w, 3) > 3 {
-		m.fault(w, "%s: no three printed lines lead out: %s", p.Row().Name, words(m.ways(p)))
+		m.fault(w, "%s: no three printed lines lead out: %s", p.Row().Name, formatNextSteps(m.ways(p)))
 	}
 }
 
@@ -165,7 +164,7 @@ func (m *model) promises(w world, p cutover.Position) {
 			(begins(way.Do) || begins(cutover.Request{Command: w.book.intent})) && strange {
 			continue // status promises nothing, and what is strange is a hold that a preview names
 		}
-		line := row.Name + ": " + words([]cutover.Way{way})
+		line := row.Name + ": " + formatNextSteps([]cutover.Way{way})
 		after, ok := m.walk(w, way)
 		if !ok {
 			m.fault(w, "%s: is refused", line)
@@ -205,7 +204,7 @@ func (m *model) explore() {
 
 func (m *model) moves(w world) {
 	for _, r := range requests {
-		m.give(w, r, func(after world) { m.reach(w, words([]cutover.Way{{Do: r}}), after) })
+		m.give(w, r, func(after world) { m.reach(w, formatNextSteps([]cutover.Way{{Do: r}}), after) })
 	}
 	for _, end := range []string{"A", "B"} { // a writer of LoopX
 		after := w
@@ -429,33 +428,4 @@ func TestTheModelFindsMistakes(t *testing.T) {
 		}
 		t.Logf("%s: %s", c.name, m.faults[0])
 	}
-}
-
-// words formats next steps: a need in brackets, the command, what it names and accepts, and where
-// it ends.
-func words(ways []position.Way) string {
-	var all []string
-	for _, w := range ways {
-		text := w.Do.Command
-		if w.Need != "" {
-			text = "[" + w.Need + "] " + text
-		}
-		if w.Do.To.Kind != "" {
-			text += " to " + string(w.Do.To.Kind)
-		}
-		if w.Do.Store != "" {
-			text += " of " + string(w.Do.Store[:strings.IndexByte(string(w.Do.Store), ':')])
-		}
-		if w.Do.WithoutRecord {
-			text += " without record"
-		}
-		for _, a := range w.Do.Accept {
-			text += " accept " + a.Hold + ":" + a.Record
-		}
-		if w.Ends != "" {
-			text += " -> " + string(w.Ends)
-		}
-		all = append(all, text)
-	}
-	return strings.Join(all, "; ")
 }

@@ -36,8 +36,8 @@ func TestPreviewForecastsTheTurn(t *testing.T) {
 		"already lost":        {givesNoTurn, givesNoTurn, false, true},
 		"Markdown unreadable": {givesNoTurn, refusesAll, false, true},
 	} {
-		r := newFilesRig(t)
-		commands := r.askingLoopX("2.1.1", readsGoalID+`if [ -d "$4/authority" ]; then `+c.migrated+`; else `+c.markdown+`; fi`)
+		r := newMarkdownRig(t)
+		commands := r.installRecordingLoopX("2.1.1", readsGoalID+`if [ -d "$4/authority" ]; then `+c.migrated+`; else `+c.markdown+`; fi`)
 		if name == "too slow" {
 			r.flow.LoopX.Timeout = time.Second
 		}
@@ -67,8 +67,8 @@ func TestPreviewForecastsTheTurn(t *testing.T) {
 func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 	t.Parallel()
 	for _, inFleet := range []bool{false, true} {
-		r := newFilesRig(t)
-		commands := r.askingLoopX("2.1.1", readsGoalID+givesTurn)
+		r := newMarkdownRig(t)
+		commands := r.installRecordingLoopX("2.1.1", readsGoalID+givesTurn)
 		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
 		if inFleet {
 			r.flow.LoopX = r.flow.LoopX.ForFleet()
@@ -94,16 +94,16 @@ func TestAFleetForecastsTheTurnOnlyInPreviews(t *testing.T) {
 
 func TestListsRememberARefusedTurnUntilItIsRepaired(t *testing.T) {
 	t.Parallel()
-	r := registeredRig(t)
-	r.askingLoopX("2.1.1", readsGoalID+`case "$*" in *--dry-run*) exec `+acceptsAll+`;; esac; [ -e "$0.mended" ] && exec `+givesTurn+"\n"+givesNoTurn)
+	r := newRegisteredRig(t)
+	r.installRecordingLoopX("2.1.1", readsGoalID+`case "$*" in *--dry-run*) exec `+acceptsAll+`;; esac; [ -e "$0.mended" ] && exec `+givesTurn+"\n"+givesNoTurn)
 	statusThenList := func() (cutover.Health, cutover.Health) {
 		r.flow.LoopX.DryRuns = loopx.DryRunEachGoal
-		asked := r.health()
+		asked := r.readHealth()
 		r.flow.LoopX.DryRuns = loopx.DryRunAfterMove
-		return asked, r.health()
+		return asked, r.readHealth()
 	}
 	asked, listed := statusThenList()
-	if asked.Err() == nil || listed.Answer != "no" || listed.Err() != nil || !strings.HasPrefix(listed.Cause, "as of 20") || r.status().Next[0].Do.Command != "status" {
+	if asked.Err() == nil || listed.Answer != "no" || listed.Err() != nil || !strings.HasPrefix(listed.Cause, "as of 20") || r.runStatus().Next[0].Do.Command != "status" {
 		t.Errorf("want a failed status, and a list with the dated finding and exit status 0; got %v, then %q, %v", asked.Err(), listed.Summary, listed.Err())
 	}
 	if err := os.WriteFile(r.flow.LoopX.Program+".mended", nil, 0o600); err != nil {

@@ -7,82 +7,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/follow"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
-
-const tenant = "harbour"
-
-// onServer gives the rig a database server of its own, installed, and the URL by which
-// the operator reaches it.
-func (r *rig) onServer() {
-	r.Helper()
-	r.install(pgtest.New(r.T))
-}
-
-// install makes a database the one that the rig's Goal can go to.
-func (r *rig) install(db *pgtest.Database) {
-	r.Helper()
-	_, err := pgstore.Install(context.Background(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	if err != nil {
-		r.Fatal(err)
-	}
-	r.flow.Server = db.DSN(pgtest.Admin)
-}
-
-func toServer(r *rig, command string) cutover.Request {
-	request := cutover.Request{Command: command, To: cutover.Target{Kind: authority.KindPostgreSQL, Server: r.flow.Server, Tenant: tenant},
-		Accept: []manifest.Accepted{{Hold: "needs_service_runtime", Record: tenant, Owner: "ops", Reason: "the service runtime is there"}}}
-	if command == cutover.CommandCutover {
-		request.Accept = append(request.Accept, unrehearsed()...)
-	}
-	return request
-}
-
-// unrehearsed accepts a promotion into a server without a rehearsal.
-func unrehearsed() []manifest.Accepted {
-	return []manifest.Accepted{{Hold: hold.RehearsalMissing, Record: "postgresql", Owner: "ops", Reason: "it is a test"}}
-}
-
-// verifiedOnServer advances the Goal until its candidate on the server can be promoted.
-func (r *rig) verifiedOnServer() {
-	r.Helper()
-	r.do(toServer(r, cutover.CommandFreeze))
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
-}
-
-// forwardToServer promotes the Goal from wherever it is to the server.
-func (r *rig) forwardToServer() {
-	r.Helper()
-	r.verifiedOnServer()
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-	r.authority(authority.KindPostgreSQL)
-}
 
 func TestFileToPostgreSQLAndBack(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := fixture.Scale(newRig, wholeRig)(t, "goal-file-v1")
-	r.onServer()
+	r := fixture.Scale(newRig, newFullRig)(t, "goal-file-v1")
+	r.addServer()
 	for round := range 2 {
-		r.forwardToServer()
-		r.receipts(authority.KindPostgreSQL, "goal-file-v1")
-		r.commits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 20)
-		if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "20" {
+		r.migrateToServer()
+		r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
+		r.appendCommits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 20)
+		if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "20" {
 			t.Fatalf("exported %s", got)
 		}
-		r.authority(authority.KindFile)
-		r.receipts(authority.KindFile, "goal-file-v1")
-		head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background())
+		r.requireAuthority(authority.KindFile)
+		r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+		head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background())
 		if want := authority.Cursor(r.rows + 20*(round+1)); err != nil || head.Cursor != want {
 			t.Fatalf("head %s, %v, want %s", head.Cursor, err, want)
 		}
@@ -95,15 +45,15 @@ func TestPreCopyToPostgreSQL_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.do(toServer(r, cutover.CommandImport))
-	r.commits(authority.KindFile, "meanwhile", 3)
-	request := toServer(r, cutover.CommandCutover)
-	r.do(request)
-	r.authority(authority.KindPostgreSQL)
-	r.receipts(authority.KindPostgreSQL, "goal-file-v1")
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
+	r.addServer()
+	r.run(requestToServer(r, cutover.CommandImport))
+	r.appendCommits(authority.KindFile, "meanwhile", 3)
+	request := requestToServer(r, cutover.CommandCutover)
+	r.run(request)
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
 }
 
 // A row of a candidate in a server that was edited after the comparison is found before the Goal is
@@ -112,43 +62,43 @@ func TestEditedCandidateIsNotPromoted(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	request := toServer(r, cutover.CommandImport)
+	r.addServer()
+	request := requestToServer(r, cutover.CommandImport)
 	request.Follow = true
-	r.do(request)
-	follower := follow.Follower{Flow: r.flow, Migration: r.manifest().MigrationID, Show: func(follow.Stand) {}, For: time.Nanosecond}
+	r.run(request)
+	follower := follow.Follower{Flow: r.flow, Migration: r.readManifest().MigrationID, Show: func(follow.Stand) {}, For: time.Nanosecond}
 	_, err := follower.Run(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	unasked, cancel := context.WithCancel(t.Context())
 	cancel()
-	m := r.manifest()
+	m := r.readManifest()
 	if m.Following.Candidate = side.Changed(unasked, r.flow.Goal(), m); side.FollowedCandidate(unasked, r.flow.Goal(), m) != nil {
 		t.Error("a copy that cannot be asked counts as unchanged")
 	}
 	const receipts = "loopx_control_plane.authority_receipts"
-	r.inServer("ALTER TABLE "+receipts+" DISABLE TRIGGER USER", "UPDATE "+receipts+" SET receipt = '{}' WHERE cursor = 7",
+	r.execSQL("ALTER TABLE "+receipts+" DISABLE TRIGGER USER", "UPDATE "+receipts+" SET receipt = '{}' WHERE cursor = 7",
 		"ALTER TABLE "+receipts+" ENABLE ALWAYS TRIGGER loopx_migrate_gate", "ALTER TABLE "+receipts+" ENABLE ALWAYS TRIGGER loopx_migrate_gate_all")
-	request = toServer(r, cutover.CommandCutover)
-	r.refused(request, hold.KindConflict, "candidate_diverged")
-	if r.manifest().Fence != nil {
+	request = requestToServer(r, cutover.CommandCutover)
+	r.requireRefusal(request, hold.KindConflict, "candidate_diverged")
+	if r.readManifest().Fence != nil {
 		t.Error("the goal was frozen for it")
 	}
-	r.authority(authority.KindFile)
+	r.requireAuthority(authority.KindFile)
 }
 
 func TestSQLiteToPostgreSQLAndBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forward()
+	r.addServer()
+	r.migrateToSQLite()
 	for round := range 2 {
-		r.forwardToServer()
-		r.commits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
-		r.do(onlyRollback())
-		r.authority(authority.KindSQLite)
-		r.receipts(authority.KindSQLite, "goal-file-v1")
-		r.commits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 5)
+		r.migrateToServer()
+		r.appendCommits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
+		r.run(rollbackRequest())
+		r.requireAuthority(authority.KindSQLite)
+		r.requireFixtureReceipts(authority.KindSQLite, "goal-file-v1")
+		r.appendCommits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 5)
 	}
 }
 
@@ -156,18 +106,18 @@ func TestPostgreSQLToSQLiteAndBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v0")
-	r.onServer()
-	r.forwardToServer()
+	r.addServer()
+	r.migrateToServer()
 	for round := range 2 {
-		r.commits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
-		r.forward()
-		r.receipts(authority.KindSQLite, "goal-file-v0")
-		r.commits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 5)
-		if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "5" {
+		r.appendCommits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
+		r.migrateToSQLite()
+		r.requireFixtureReceipts(authority.KindSQLite, "goal-file-v0")
+		r.appendCommits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 5)
+		if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "5" {
 			t.Fatalf("exported %s", got)
 		}
-		r.authority(authority.KindPostgreSQL)
-		r.receipts(authority.KindPostgreSQL, "goal-file-v0")
+		r.requireAuthority(authority.KindPostgreSQL)
+		r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v0")
 	}
 }
 
@@ -175,30 +125,30 @@ func TestAbortsAndUndosOnTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.verifiedOnServer()
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindFile)
-	r.forwardToServer()
-	r.commits(authority.KindPostgreSQL, "x", 2)
-	r.dies(onlyRollback())
-	if err := r.write(authority.KindPostgreSQL); !errors.Is(err, authority.ErrFailed) {
+	r.addServer()
+	r.runThroughCompareOnServer()
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
+	r.migrateToServer()
+	r.appendCommits(authority.KindPostgreSQL, "x", 2)
+	r.killBehindFence(rollbackRequest())
+	if err := r.tryCommit(authority.KindPostgreSQL); !errors.Is(err, authority.ErrFailed) {
 		t.Fatalf("a commit on the fenced target: %v", err)
 	}
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindPostgreSQL)
-	r.commits(authority.KindPostgreSQL, "y", 2)
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindPostgreSQL)
+	r.appendCommits(authority.KindPostgreSQL, "y", 2)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
 }
 
 func TestServerWithoutTenant(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	request := toServer(r, cutover.CommandFreeze)
+	r.addServer()
+	request := requestToServer(r, cutover.CommandFreeze)
 	request.To.Tenant = ""
-	r.refused(request, hold.KindUsage, "tenant_required")
+	r.requireRefusal(request, hold.KindUsage, "tenant_required")
 }
 
 // A source that was published again stays the authority when the rollback is finished, also
@@ -207,27 +157,27 @@ func TestSourceBackFromAServerStaysTheAuthority_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
+	r.addServer()
+	r.migrateToServer()
 	good := r.flow.Stores
-	r.flow.Stores = unread{good, r.flow.Place.Journal(), side.AccessUntouched}
-	r.refused(onlyRollback(), hold.KindInterrupted, "interrupted")
+	r.flow.Stores = unopenableStores{good, r.flow.Place.Journal(), side.AccessUntouched}
+	r.requireRefusal(rollbackRequest(), hold.KindInterrupted, "interrupted")
 	r.flow.Stores = good
-	r.commits(authority.KindFile, "since", 2)
+	r.appendCommits(authority.KindFile, "since", 2)
 	held, err := fence.Lock(context.Background(), r.flow.Place, fence.LockRequest{Wait: time.Second, Operation: "a writer of LoopX"})
-	must(t, err)
+	require.NoError(t, err)
 	r.flow.LockWait = 1
-	if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); err != nil {
+	if _, err := r.tryRun(cutover.Request{Command: cutover.CommandResume}); err != nil {
 		t.Logf("resume beside a writer: %v", err)
 	}
-	must(t, held.Release())
-	r.authority(authority.KindFile)
+	require.NoError(t, held.Release())
+	r.requireAuthority(authority.KindFile)
 	r.flow.LockWait = 2 * time.Second
-	if r.manifest().Intent != nil {
-		r.do(cutover.Request{Command: cutover.CommandResume})
+	if r.readManifest().Intent != nil {
+		r.run(cutover.Request{Command: cutover.CommandResume})
 	}
-	r.authority(authority.KindFile)
-	if _, err := r.open(authority.KindFile, side.AccessUntouched).Receipt(context.Background(), "since-1"); err != nil {
+	r.requireAuthority(authority.KindFile)
+	if _, err := r.openStore(authority.KindFile, side.AccessUntouched).Receipt(context.Background(), "since-1"); err != nil {
 		t.Errorf("receipt of the last commit: %v", err)
 	}
 }
@@ -235,12 +185,12 @@ func TestSourceBackFromAServerStaysTheAuthority_Slow(t *testing.T) {
 func TestRollbackHoldsWhatPostgreSQLCannotStore(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.onServer()
-	r.forwardToServer()
-	r.forward()
-	r.commits(authority.KindSQLite, `nul\u0000`, 1)
-	request := onlyRollback()
+	r := newTinyRig(t)
+	r.addServer()
+	r.migrateToServer()
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, `nul\u0000`, 1)
+	request := rollbackRequest()
 	request.OperationID = "back"
 	_, err := r.flow.Run(t.Context(), request)
 	if err == nil || len(hold.AsRefusal(err).Holds) == 0 || hold.AsRefusal(err).Holds[0].Record != `nul\u0000-0` {

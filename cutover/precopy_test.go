@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -88,98 +90,33 @@ func TestRollbackReadsOnlyTheTailBehindTheFence_Slow(t *testing.T) {
 		target  authority.Kind
 		source  authority.Kind
 	}{
-		"journal to sqlite":     {(*rig).forward, authority.KindSQLite, authority.KindFile},
-		"journal to postgresql": {func(r *rig) { r.onServer(); r.forwardToServer() }, authority.KindPostgreSQL, authority.KindFile},
-		"sqlite to postgresql":  {func(r *rig) { r.forward(); r.onServer(); r.forwardToServer() }, authority.KindPostgreSQL, authority.KindSQLite},
-		"sqlite to journal":     {func(r *rig) { r.forward(); r.forwardToFile() }, authority.KindFile, authority.KindSQLite},
+		"journal to sqlite":     {(*rig).migrateToSQLite, authority.KindSQLite, authority.KindFile},
+		"journal to postgresql": {func(r *rig) { r.addServer(); r.migrateToServer() }, authority.KindPostgreSQL, authority.KindFile},
+		"sqlite to postgresql":  {func(r *rig) { r.migrateToSQLite(); r.addServer(); r.migrateToServer() }, authority.KindPostgreSQL, authority.KindSQLite},
+		"sqlite to journal":     {func(r *rig) { r.migrateToSQLite(); r.migrateToJournal() }, authority.KindFile, authority.KindSQLite},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, "goal-file-v1")
 			c.forward(r)
-			r.commits(c.target, "before", 3)
+			r.appendCommits(c.target, "before", 3)
 			var seen []string
 			r.flow.Stores = wholeReads{r.flow.Stores, r.flow.Place, c.target, authority.Cursor(r.rows + 3), &seen}
-			late := r.whileAhead(func() { r.commits(c.target, "late", 2) })
-			if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "5" || !late() {
+			late := r.afterPrecopy(func() { r.appendCommits(c.target, "late", 2) })
+			if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "5" || !late() {
 				t.Errorf("exported %s transactions, want 5", got)
 			}
 			if len(seen) != 0 {
 				t.Errorf("read again behind the fence: %s", strings.Join(seen, ", "))
 			}
-			r.authority(c.source)
-			r.receipts(c.source, "goal-file-v1")
+			r.requireAuthority(c.source)
+			r.requireFixtureReceipts(c.source, "goal-file-v1")
 			for _, id := range []string{"before-2", "late-0", "late-1"} {
-				if _, err := r.open(c.source, side.AccessUntouched).Receipt(context.Background(), id); err != nil {
+				if _, err := r.openStore(c.source, side.AccessUntouched).Receipt(context.Background(), id); err != nil {
 					t.Errorf("receipt of %s: %v", id, err)
 				}
 			}
-			r.provesWell()
+			r.requireManifestVerifies()
 		})
-	}
-}
-
-// whileAhead calls do once when a rollback that is live has written its export and is about
-// to compare.
-func (r *rig) whileAhead(do func()) (called func() bool) {
-	done := false
-	folder := filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), "export")
-	r.flow.Watch = func(p side.Progress) {
-		exports, err := os.ReadDir(folder)
-		if done || p.Act != "verify" || err != nil || len(exports) == 0 || fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen {
-			return
-		}
-		done = true
-		do()
-	}
-	return func() bool { return done }
-}
-
-// atExport calls do before a rollback opens its export, with how often it was opened before
-// for the same use; an error is the answer of that opening.
-type atExport struct {
-	side.Stores
-	opened map[exportUse]int
-	do     func(use exportUse, before int) error
-}
-
-type exportUse struct {
-	writing bool
-	fenced  bool // the selector is frozen
-}
-
-func (s atExport) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if filepath.Base(filepath.Dir(ref.Path)) == "export" {
-		place, err := authority.NewPlace(strings.Split(ref.Path, "/authority-transition/")[0], ref.Goal)
-		if err != nil {
-			return nil, err
-		}
-		use := exportUse{ref.Access == side.AccessWrite, fence.ReadSelector(place).State == fence.SelectorFrozen}
-		before := s.opened[use]
-		s.opened[use]++
-		if err := s.do(use, before); err != nil {
-			return nil, err
-		}
-	}
-	return s.Stores.Open(ctx, ref)
-}
-
-// atExport lets something happen at an opening of the export; the function gives the stores back.
-func (r *rig) atExport(use exportUse, nth int, do func(path string) error) (stop func()) {
-	good, done := r.flow.Stores, false
-	path := filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), "export", filepath.Base(r.flow.Place.Journal()))
-	r.flow.Stores = atExport{good, map[exportUse]int{}, func(now exportUse, before int) error {
-		if done || now != use || before != nth {
-			return nil
-		}
-		done = true
-		return do(path)
-	}}
-	return func() {
-		r.Helper()
-		r.flow.Stores = good
-		if !done {
-			r.Fatalf("the export was not opened so: %+v, time %d", use, nth)
-		}
 	}
 }
 
@@ -189,15 +126,15 @@ func TestCommitsAfterTheProofOfALiveTarget(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "before", 1)
-	stop := r.atExport(exportUse{writing: true}, 0, func(string) error { r.commits(authority.KindSQLite, "meanwhile", 2); return nil })
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "3" {
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "before", 1)
+	stop := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { r.appendCommits(authority.KindSQLite, "meanwhile", 2); return nil })
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "3" {
 		t.Errorf("exported %s transactions, want 3", got)
 	}
 	stop()
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // An export that does not hold what the target holds stops the rollback, which turns round by
@@ -212,28 +149,28 @@ func TestExportThatDiffersStopsTheRollback(t *testing.T) {
 		spoil  func(r *rig, path string, older []byte)
 		reason string
 	}{
-		"before its proof":      {exportUse{}, 0, 0, func(r *rig, path string, older []byte) { must(r.T, os.WriteFile(path, older, 0o600)) }, "read_back_differs"},
-		"before the comparison": {exportUse{}, 2, 0, func(r *rig, path string, older []byte) { must(r.T, os.WriteFile(path, older, 0o600)) }, "export_differs"},
-		"behind the fence":      {exportUse{fenced: true}, 0, 1, func(r *rig, path string, _ []byte) { r.stranger(path) }, "export_differs"},
+		"before its proof":      {exportUse{}, 0, 0, func(r *rig, path string, older []byte) { require.NoError(r.T, os.WriteFile(path, older, 0o600)) }, "read_back_differs"},
+		"before the comparison": {exportUse{}, 2, 0, func(r *rig, path string, older []byte) { require.NoError(r.T, os.WriteFile(path, older, 0o600)) }, "export_differs"},
+		"behind the fence":      {exportUse{fenced: true}, 0, 1, func(r *rig, path string, _ []byte) { r.commitIgnoringFence(path) }, "export_differs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, "goal-file-v1")
 			older, err := os.ReadFile(r.flow.Place.Journal())
-			must(t, err)
-			r.forward()
-			r.commits(authority.KindSQLite, "after", 2)
-			written := r.atExport(exportUse{writing: true}, 0, func(string) error { r.commits(authority.KindSQLite, "late", c.late); return nil })
-			stop := r.atExport(c.use, c.nth, func(path string) error { c.spoil(r, path, older); return nil })
-			r.refused(onlyRollback(), hold.KindUnproved, c.reason)
+			require.NoError(t, err)
+			r.migrateToSQLite()
+			r.appendCommits(authority.KindSQLite, "after", 2)
+			written := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { r.appendCommits(authority.KindSQLite, "late", c.late); return nil })
+			stop := r.beforeExportOpen(c.use, c.nth, func(path string) error { c.spoil(r, path, older); return nil })
+			r.requireRefusal(rollbackRequest(), hold.KindUnproved, c.reason)
 			stop()
 			written()
-			r.authority(authority.KindSQLite)
-			r.commits(authority.KindSQLite, "free", 1)
-			if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != strconv.Itoa(3+c.late) {
+			r.requireAuthority(authority.KindSQLite)
+			r.appendCommits(authority.KindSQLite, "free", 1)
+			if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != strconv.Itoa(3+c.late) {
 				t.Errorf("exported %s transactions, want %d", got, 3+c.late)
 			}
-			r.authority(authority.KindFile)
-			if _, err := r.open(authority.KindFile, side.AccessUntouched).Receipt(context.Background(), "free-0"); err != nil {
+			r.requireAuthority(authority.KindFile)
+			if _, err := r.openStore(authority.KindFile, side.AccessUntouched).Receipt(context.Background(), "free-0"); err != nil {
 				t.Errorf("receipt of the last commit: %v", err)
 			}
 		})
@@ -245,23 +182,23 @@ func TestRollbackOfADeadRunThatGetsNoLocks(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "after", 2)
-	r.dies(onlyRollback())
-	if err := r.write(authority.KindSQLite); !errors.Is(err, authority.ErrFailed) {
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "after", 2)
+	r.killBehindFence(rollbackRequest())
+	if err := r.tryCommit(authority.KindSQLite); !errors.Is(err, authority.ErrFailed) {
 		t.Fatalf("a commit on the fenced target: %v", err)
 	}
 	held, err := fence.Lock(context.Background(), r.flow.Place, fence.LockRequest{Wait: time.Second, Operation: "a writer of LoopX"})
-	must(t, err)
+	require.NoError(t, err)
 	r.flow.LockWait = 1
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
-	must(t, held.Release())
-	r.authority(authority.KindSQLite)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnreachable, "lock_timeout")
+	require.NoError(t, held.Release())
+	r.requireAuthority(authority.KindSQLite)
 	r.flow.LockWait = 2 * time.Second
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "2" {
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "2" {
 		t.Errorf("exported %s transactions, want 2", got)
 	}
-	r.authority(authority.KindFile)
+	r.requireAuthority(authority.KindFile)
 }
 
 // A run that died while it wrote the export left a journal that does not verify. It is made again.
@@ -269,19 +206,19 @@ func TestRollbackOfADeadRunWithATornExport(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "after", 2)
-	r.dies(onlyRollback())
-	export := filepath.Join(r.flow.Folder.Staging(r.manifest().MigrationID), "export", filepath.Base(r.flow.Place.Journal()))
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "after", 2)
+	r.killBehindFence(rollbackRequest())
+	export := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "export", filepath.Base(r.flow.Place.Journal()))
 	text, err := os.ReadFile(export)
-	must(t, err)
-	must(t, os.WriteFile(export, text[:len(text)/2], 0o600))
-	if got := r.do(cutover.Request{Command: cutover.CommandResume}).Facts["exported_transactions"]; got != "2" {
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(export, text[:len(text)/2], 0o600))
+	if got := r.run(cutover.Request{Command: cutover.CommandResume}).Facts["exported_transactions"]; got != "2" {
 		t.Errorf("exported %s transactions, want 2", got)
 	}
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
-	r.provesWell()
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+	r.requireManifestVerifies()
 }
 
 // A rollback that cannot get LoopX's locks is given up, and leaves nothing to finish.
@@ -289,26 +226,26 @@ func TestRollbackThatGetsNoLocks(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "after", 2)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "after", 2)
 	held, err := fence.Lock(context.Background(), r.flow.Place, fence.LockRequest{Wait: time.Second, Operation: "a writer of LoopX"})
-	must(t, err)
+	require.NoError(t, err)
 	r.flow.LockWait = 1
-	refusal := r.refused(onlyRollback(), hold.KindUnreachable, "lock_timeout")
-	must(t, held.Release())
-	if m := r.manifest(); m.Intent != nil || m.Rollback != nil {
+	refusal := r.requireRefusal(rollbackRequest(), hold.KindUnreachable, "lock_timeout")
+	require.NoError(t, held.Release())
+	if m := r.readManifest(); m.Intent != nil || m.Rollback != nil {
 		t.Errorf("after %v the record has intent %+v, rollback %+v", refusal, m.Intent, m.Rollback)
 	}
 	if state := fence.ReadSelector(r.flow.Place).State; state != fence.SelectorSelection {
 		t.Errorf("the selector is %v", state)
 	}
-	r.commits(authority.KindSQLite, "free", 1)
+	r.appendCommits(authority.KindSQLite, "free", 1)
 	r.flow.LockWait = 2 * time.Second
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "3" {
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "3" {
 		t.Errorf("exported %s transactions, want 3", got)
 	}
 	var why []string
-	for _, q := range r.manifest().Quarantine {
+	for _, q := range r.readManifest().Quarantine {
 		why = append(why, filepath.Base(q.Where))
 	}
 	if !slices.ContainsFunc(why, func(name string) bool { return strings.HasPrefix(name, "export-") }) {
@@ -322,30 +259,30 @@ func TestUnreadableStoreOutOfUse(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "after", 1)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "after", 1)
 	unreadable := func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o700)) }
-	written := r.atExport(exportUse{writing: true}, 0, func(string) error { r.commits(authority.KindSQLite, "late", 1); return nil })
-	stop := r.atExport(exportUse{fenced: true}, 0, unreadable)
-	r.refused(onlyRollback(), hold.KindUnreachable, string(authority.ReasonReadUnavailable))
+	written := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { r.appendCommits(authority.KindSQLite, "late", 1); return nil })
+	stop := r.beforeExportOpen(exportUse{fenced: true}, 0, unreadable)
+	r.requireRefusal(rollbackRequest(), hold.KindUnreachable, string(authority.ReasonReadUnavailable))
 	stop()
 	written()
-	r.authority(authority.KindSQLite)
-	r.commits(authority.KindSQLite, "free", 1)
+	r.requireAuthority(authority.KindSQLite)
+	r.appendCommits(authority.KindSQLite, "free", 1)
 
-	database := filepath.Join(r.flow.Folder.Quarantine(r.manifest().MigrationID), filepath.Base(r.flow.Place.Database()))
-	retired := filepath.Join(r.flow.Folder.Retired(r.manifest().MigrationID), filepath.Base(r.flow.Place.Journal()))
-	called := r.whenBack(originalState(r), func() { must(t, errors.Join(unreadable(database), unreadable(retired))) })
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "3" || !called() {
+	database := filepath.Join(r.flow.Folder.Quarantine(r.readManifest().MigrationID), filepath.Base(r.flow.Place.Database()))
+	retired := filepath.Join(r.flow.Folder.Retired(r.readManifest().MigrationID), filepath.Base(r.flow.Place.Journal()))
+	called := r.beforeJournalReread(originalSelectorState(r), func() { require.NoError(t, errors.Join(unreadable(database), unreadable(retired))) })
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "3" || !called() {
 		t.Errorf("exported %s transactions, want 3", got)
 	}
-	r.authority(authority.KindFile)
+	r.requireAuthority(authority.KindFile)
 	var found []string
-	for _, i := range r.manifest().Incidents {
+	for _, i := range r.readManifest().Incidents {
 		found = append(found, i.Code+" "+i.Detail)
 	}
 	want := []string{"set_aside_unreadable file: ", "set_aside_unreadable sqlite: ", "set_aside_unreadable file: "} // of the copy that was given up, and of both stores
-	if !slices.EqualFunc(found, want, strings.HasPrefix) || r.manifest().Phase != manifest.PhaseRolledBack || r.manifest().Intent != nil {
+	if !slices.EqualFunc(found, want, strings.HasPrefix) || r.readManifest().Phase != manifest.PhaseRolledBack || r.readManifest().Intent != nil {
 		t.Errorf("incidents %q, want %q, in a finished record", found, want)
 	}
 }
@@ -369,19 +306,19 @@ func TestServerAwayAfterTheWayBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
+	r.addServer()
+	r.migrateToServer()
 	away := false
 	r.flow.Stores = awayWhen{r.flow.Stores, &away}
-	r.whenBack(originalState(r), func() { away = true })
-	r.do(onlyRollback())
-	r.authority(authority.KindFile)
-	if found := r.manifest().Incidents; !away || len(found) != 1 || found[0].Detail != "postgresql: server_unreachable" {
+	r.beforeJournalReread(originalSelectorState(r), func() { away = true })
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindFile)
+	if found := r.readManifest().Incidents; !away || len(found) != 1 || found[0].Detail != "postgresql: server_unreachable" {
 		t.Errorf("incidents %+v", found)
 	}
 	away = false
 	proof, err := r.flow.Goal().ProveRecord(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	for _, s := range proof.Sides {
 		if s.Problem != "" {
 			t.Errorf("%s, which nobody touched: %s", s.Side, s.Problem)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -24,8 +26,8 @@ import (
 // A Todo that was added by hand to a rendered section is named by its line, and the file is saved
 // before it is replaced. If that copy cannot be written, the file stays.
 func TestProjectKeepsWhatItReplaces(t *testing.T) {
-	r := newFilesRig(t)
-	r.forward()
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
 	project := func() (preview, done cutover.Result, err error) {
 		t.Helper()
 		if preview, err = beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"}); err != nil {
@@ -38,8 +40,8 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	const end, added = "<!-- loopx:todo-region-v0 role=agent end -->", "- [ ] Added by hand\n"
-	r.edit(r.state(), end, added+end)
-	edited := r.read(r.state())
+	r.editFile(r.statePath(), end, added+end)
+	edited := r.readFile(r.statePath())
 	line := 1 + strings.Count(string(edited[:strings.Index(string(edited), added)]), "\n")
 
 	preview, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "look"})
@@ -56,23 +58,23 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 	if err := os.Mkdir(kept, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := project(); err == nil || string(r.read(r.state())) != string(edited) {
+	if _, _, err := project(); err == nil || string(r.readFile(r.statePath())) != string(edited) {
 		t.Errorf("without a copy: %v", err)
 	}
-	r.remove(kept)
+	r.removeFiles(kept)
 
 	_, done, err := project()
 	if err != nil || done.Facts["kept"] != where {
 		t.Errorf("%v, facts %v, not kept in %s", err, done.Facts, where)
 	}
-	if strings.Contains(string(r.read(r.state())), added) {
+	if strings.Contains(string(r.readFile(r.statePath())), added) {
 		t.Error("the display has the line still")
 	}
-	copied, err := legacy.DecodeKept(r.read(kept))
+	copied, err := legacy.DecodeKept(r.readFile(kept))
 	if err != nil || string(copied.Files.State) != string(edited) || copied.OperationID != "show" {
 		t.Errorf("%v, kept is\n%s", err, copied.Files.State)
 	}
-	if path.Dir(where) != path.Dir(r.manifest().Kept.Where) {
+	if path.Dir(where) != path.Dir(r.readManifest().Kept.Where) {
 		t.Errorf("%s is not beside what the freeze kept", where)
 	}
 }
@@ -82,8 +84,8 @@ func TestProjectKeepsWhatItReplaces(t *testing.T) {
 func TestDisplayAcrossStores(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
 	project := func() {
 		t.Helper()
 		request := cutover.Request{OperationID: "show"}
@@ -104,13 +106,13 @@ func TestDisplayAcrossStores(t *testing.T) {
 		}
 	}
 	shows(false) // nothing was written since the file was imported
-	r.commits(authority.KindSQLite, "no-todo", 1)
+	r.appendCommits(authority.KindSQLite, "no-todo", 1)
 	shows(false) // and no Todo is changed
 	project()
 	shows(false)
-	r.forwardToFile()
+	r.migrateToJournal()
 	shows(false)
-	r.rewritten("edited", `"status":"open"`, `"note":"later","status":"open"`)
+	r.commitEditedHead("edited", `"status":"open"`, `"note":"later","status":"open"`)
 	shows(true)
 	status, err := r.flow.Status(t.Context())
 	if got := fmt.Sprint(status.Health.Warnings); err != nil || !strings.Contains(got, "project --confirm") || strings.Contains(got, "next write") {
@@ -125,10 +127,10 @@ func TestDisplayAcrossStores(t *testing.T) {
 func TestProjectNamesWhatNoFileCanShow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
-	r.forwardToFile()
-	r.rewritten("noted", `"status":"open"`, `"note":"two\nlines","status":"open"`)
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	r.migrateToJournal()
+	r.commitEditedHead("noted", `"status":"open"`, `"note":"two\nlines","status":"open"`)
 	_, err := beside.Project(context.Background(), r.flow, cutover.Request{OperationID: "show"})
 	refusal := hold.AsRefusal(err)
 	if refusal.Reason != "field_not_expressible" || !regexp.MustCompile(`^no state file can hold the note of todo_\w+: change it with LoopX's todo update, `).MatchString(refusal.Sentence) {
@@ -139,8 +141,8 @@ func TestProjectNamesWhatNoFileCanShow(t *testing.T) {
 // LoopX 0.5 heeds no fence, and adds Todos to the state file of a Goal that has left it. They are named before LoopX's
 // next write drops them.
 func TestDisplayNamesWhatTheGoalLacks(t *testing.T) {
-	r := newFilesRig(t)
-	r.forward()
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
 	unknown := func() []string {
 		t.Helper()
 		seen, err := beside.Display(context.Background(), r.flow)
@@ -152,7 +154,7 @@ func TestDisplayNamesWhatTheGoalLacks(t *testing.T) {
 	if got := unknown(); got != nil {
 		t.Errorf("the file that was imported has %q besides", got)
 	}
-	r.edit(r.state(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] By 0.5\n  <!-- loopx:todo todo_id=todo_by_old status=open -->\n")
+	r.editFile(r.statePath(), "## Agent Todo\n", "## Agent Todo\n\n- [ ] By 0.5\n  <!-- loopx:todo todo_id=todo_by_old status=open -->\n")
 	if got := unknown(); !slices.Equal(got, []string{"todo_by_old"}) {
 		t.Errorf("it names %q", got)
 	}
@@ -160,7 +162,7 @@ func TestDisplayNamesWhatTheGoalLacks(t *testing.T) {
 
 // A project that was renamed has its state file where the registry does not look.
 func TestDisplayOfARenamedProject(t *testing.T) {
-	r := newFilesRig(t)
+	r := newMarkdownRig(t)
 	seen := func() *beside.Displayed {
 		t.Helper()
 		seen, err := beside.Display(context.Background(), r.flow)
@@ -172,15 +174,15 @@ func TestDisplayOfARenamedProject(t *testing.T) {
 	if got := seen(); got != nil {
 		t.Errorf("files that are the authority display %+v", got)
 	}
-	state := r.read(r.state())
-	r.remove(r.state())
+	state := r.readFile(r.statePath())
+	r.removeFiles(r.statePath())
 	if got := seen(); got == nil || !got.Missing {
 		t.Errorf("without the file: %+v", got)
 	}
-	if err := os.WriteFile(r.state(), state, 0o600); err != nil {
+	if err := os.WriteFile(r.statePath(), state, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.forward()
+	r.migrateToSQLite()
 	if err := os.Rename(r.flow.Registration.Project, r.flow.Registration.Project+"-renamed"); err != nil {
 		t.Fatal(err)
 	}
@@ -192,9 +194,9 @@ func TestDisplayOfARenamedProject(t *testing.T) {
 
 // The runtime root was restored from before the migration, and the state file was not: it names the store that is gone.
 func TestDisplayOfAStoreThatIsGone(t *testing.T) {
-	r := newFilesRig(t)
-	shown := r.read(filepath.Join("..", "testdata", "fixtures", "legacy-2.1.1", "small", "display.md"))
-	if err := os.WriteFile(r.state(), shown, 0o600); err != nil {
+	r := newMarkdownRig(t)
+	shown := r.readFile(filepath.Join("..", "testdata", "fixtures", "legacy-2.1.1", "small", "display.md"))
+	if err := os.WriteFile(r.statePath(), shown, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	seen, err := beside.Display(context.Background(), r.flow)
@@ -207,12 +209,12 @@ func TestDisplayOfAStoreThatIsGone(t *testing.T) {
 func TestQuickLookCountsWhatIsNew(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := rigAt(t, "goal-file-v1", 70)
-	r.forward()
-	r.commits(authority.KindSQLite, "since", 5)
+	r := newRigWithRows(t, "goal-file-v1", 70)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "since", 5)
 	status, err := r.flow.Status(t.Context())
-	must(t, err)
-	must(t, side.Remember(t.Context(), r.flow.Goal(), status.Position.Newest()))
+	require.NoError(t, err)
+	require.NoError(t, side.Remember(t.Context(), r.flow.Goal(), status.Position.Newest()))
 	live := manifest.Binding{Kind: authority.KindSQLite, Identity: status.Verdict.Identity}
 	if look := side.Beside(r.flow.Goal(), live); look.Proved != 70+5 {
 		t.Errorf("it passes over %s commits", look.Proved)

@@ -14,15 +14,15 @@ import (
 func TestTwoHostsRaceForOneTenant(t *testing.T) {
 	t.Parallel()
 	hosts := []*rig{newRig(t, "goal-file-v1"), newRig(t, "goal-file-v1")}
-	hosts[0].onServer()
+	hosts[0].addServer()
 	hosts[1].flow.Server = hosts[0].flow.Server
-	hosts[1].commits(authority.KindFile, "of-the-other", 1)
+	hosts[1].appendCommits(authority.KindFile, "of-the-other", 1)
 	errs := make([]error, len(hosts))
 	var racing sync.WaitGroup
 	for i, r := range hosts {
-		request := toServer(r, cutover.CommandCutover)
+		request := requestToServer(r, cutover.CommandCutover)
 		request.MaxStall = time.Minute
-		racing.Go(func() { _, errs[i] = r.try(request) })
+		racing.Go(func() { _, errs[i] = r.tryRun(request) })
 	}
 	racing.Wait()
 	if (errs[0] == nil) == (errs[1] == nil) {
@@ -32,13 +32,13 @@ func TestTwoHostsRaceForOneTenant(t *testing.T) {
 	if errs[0] != nil {
 		winner, loser = loser, winner
 	}
-	winner.leavesAlone(func() {
-		_, err := loser.try(cutover.Request{Command: cutover.CommandAbort})
+	winner.assertServerUnchangedBy(func() {
+		_, err := loser.tryRun(cutover.Request{Command: cutover.CommandAbort})
 		t.Logf("%v; abort: %v", errs, err)
-		loser.authority(authority.KindFile)
-		loser.commits(authority.KindFile, "goes-on", 1)
+		loser.requireAuthority(authority.KindFile)
+		loser.appendCommits(authority.KindFile, "goes-on", 1)
 	})
-	winner.commits(authority.KindPostgreSQL, "live", 1)
-	winner.do(onlyRollback())
-	winner.authority(authority.KindFile)
+	winner.appendCommits(authority.KindPostgreSQL, "live", 1)
+	winner.run(rollbackRequest())
+	winner.requireAuthority(authority.KindFile)
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -14,21 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// whenBack calls do once when a rollback is about to read the source at its own place again,
-// before its selector is published, or behind that.
-func (r *rig) whenBack(state fence.SelectorState, do func()) (called func() bool) {
-	done := false
-	r.flow.Watch = func(p side.Progress) {
-		_, err := os.Stat(r.flow.Place.Journal())
-		if done || p.Act != "verify" || p.Arm != string(authority.KindFile) || err != nil || fence.ReadSelector(r.flow.Place).State != state {
-			return
-		}
-		done = true
-		do()
-	}
-	return func() bool { return done }
-}
-
 // What a rollback brought back is read at its place; with another history there it turns round,
 // and the target has the Goal again.
 func TestSourceThatCameBackIsReadBack(t *testing.T) {
@@ -36,32 +23,32 @@ func TestSourceThatCameBackIsReadBack(t *testing.T) {
 	t.Parallel()
 	for name, spoil := range map[string]func(r *rig, path string){
 		"a shorter history": func(*rig, string) {},
-		"another last row":  func(r *rig, path string) { r.stranger(path) },
-		"no history at all": func(r *rig, path string) { must(r.T, os.WriteFile(path, []byte("{}"), 0o600)) },
+		"another last row":  func(r *rig, path string) { r.commitIgnoringFence(path) },
+		"no history at all": func(r *rig, path string) { require.NoError(r.T, os.WriteFile(path, []byte("{}"), 0o600)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, "goal-file-v1")
 			before, err := os.ReadFile(r.flow.Place.Journal())
-			must(t, err)
-			r.forward()
-			r.commits(authority.KindSQLite, "after", 1)
+			require.NoError(t, err)
+			r.migrateToSQLite()
+			r.appendCommits(authority.KindSQLite, "after", 1)
 			other := filepath.Join(t.TempDir(), filepath.Base(r.flow.Place.Journal()))
-			must(t, os.WriteFile(other, before, 0o600))
+			require.NoError(t, os.WriteFile(other, before, 0o600))
 			spoil(r, other)
-			called := r.whenBack(fence.SelectorFrozen, func() {
+			called := r.beforeJournalReread(fence.SelectorFrozen, func() {
 				text, err := os.ReadFile(other)
-				must(t, err)
-				must(t, os.WriteFile(r.flow.Place.Journal(), text, 0o600))
+				require.NoError(t, err)
+				require.NoError(t, os.WriteFile(r.flow.Place.Journal(), text, 0o600))
 			})
-			_, err = r.try(onlyRollback())
+			_, err = r.tryRun(rollbackRequest())
 			if !called() || err == nil {
 				t.Fatalf("the rollback went through, or never read the source back: %t, %v", called(), err)
 			}
 			if got := hold.AsRefusal(err).Reason; name != "no history at all" && got != "read_back_differs" {
 				t.Errorf("reason %s, %v", got, err)
 			}
-			r.authority(authority.KindSQLite)
-			r.provesWell()
+			r.requireAuthority(authority.KindSQLite)
+			r.requireManifestVerifies()
 		})
 	}
 }
@@ -71,18 +58,18 @@ func TestLoopXGoesOnBeforeTheRollbackReadsBack(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "after", 2)
-	called := r.whenBack(originalState(r), func() {
-		if err := r.write(authority.KindFile); err != nil {
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "after", 2)
+	called := r.beforeJournalReread(originalSelectorState(r), func() {
+		if err := r.tryCommit(authority.KindFile); err != nil {
 			t.Errorf("the published source takes no commit: %v", err)
 		}
 	})
-	r.do(onlyRollback())
+	r.run(rollbackRequest())
 	if !called() {
 		t.Fatal("the published source was not read")
 	}
-	head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background())
+	head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background())
 	if err != nil || head.Cursor != authority.Cursor(r.rows+3) {
 		t.Errorf("head %s, %v", head.Cursor, err)
 	}
@@ -94,32 +81,19 @@ func TestFinishedRollbackListsWhatWasSetAside_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	for name, forward := range map[string]func(r *rig){
-		"from sqlite":     (*rig).forward,
-		"from postgresql": func(r *rig) { r.onServer(); r.forwardToServer() },
+		"from sqlite":     (*rig).migrateToSQLite,
+		"from postgresql": func(r *rig) { r.addServer(); r.migrateToServer() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, "goal-file-v1")
 			forward(r)
-			r.whenBack(originalState(r), func() { panic(dying{}) })
-			r.dead(func() { _, _ = r.try(onlyRollback()) })
-			r.do(cutover.Request{Command: cutover.CommandResume})
-			if listed := r.manifest().Quarantine; len(listed) != 2 {
+			r.beforeJournalReread(originalSelectorState(r), func() { panic(killSignal{}) })
+			r.runUntilKilled(func() { _, _ = r.tryRun(rollbackRequest()) })
+			r.run(cutover.Request{Command: cutover.CommandResume})
+			if listed := r.readManifest().Quarantine; len(listed) != 2 {
 				t.Errorf("the record lists %+v", listed)
 			}
-			r.provesWell()
+			r.requireManifestVerifies()
 		})
-	}
-}
-
-// originalState is that of the selector that a rollback of this Goal restores.
-func originalState(r *rig) fence.SelectorState {
-	fresh := newRig(r.T, "goal-file-v1")
-	return fence.ReadSelector(fresh.flow.Place).State
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

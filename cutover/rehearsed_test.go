@@ -42,7 +42,7 @@ func TestOutdatedRehearsals_Slow(t *testing.T) {
 	r.flow.Program = "loopx-migrate v1.0.0"
 	held := func(request cutover.Request, way string) {
 		t.Helper()
-		_, err := r.try(request)
+		_, err := r.tryRun(request)
 		refusal := hold.AsRefusal(err)
 		if refusal.Reason != hold.RehearsalOutdated || len(refusal.Holds) != 1 || refusal.Holds[0].Record != way || refusal.Holds[0].Acceptable {
 			t.Errorf("%s of %s: %v %+v", request.Command, way, err, refusal.Holds)
@@ -54,20 +54,20 @@ func TestOutdatedRehearsals_Slow(t *testing.T) {
 		held(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute,
 			Demand: hold.Demand{Rehearsed: given}}, way)
 	}
-	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	for way, spoil := range ways {
 		given := rehearsed(r, authority.KindSQLite)
 		spoil(given)
 		held(cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Rehearsed: given}}, way)
 	}
 	required := cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Required: true}}
-	r.refused(required, hold.KindRefused, hold.RehearsalMissing)
+	r.requireRefusal(required, hold.KindRefused, hold.RehearsalMissing)
 	old := rehearsed(r, authority.KindSQLite)
 	old.FinishedAt = time.Now().Add(-25 * time.Hour)
-	r.do(cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Rehearsed: old, Required: true, MaxAge: 26 * time.Hour}})
-	r.authority(authority.KindSQLite)
+	r.run(cutover.Request{Command: cutover.CommandPromote, Demand: hold.Demand{Rehearsed: old, Required: true, MaxAge: 26 * time.Hour}})
+	r.requireAuthority(authority.KindSQLite)
 }
 
 // A source that went on since is the one that was rehearsed. Into a server a rehearsal is
@@ -76,15 +76,15 @@ func TestARehearsedCutover_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.commits(authority.KindFile, "since", 2)
-	request := toServer(r, cutover.CommandCutover)
+	r.addServer()
+	r.appendCommits(authority.KindFile, "since", 2)
+	request := requestToServer(r, cutover.CommandCutover)
 	request.MaxStall, request.Accept = time.Minute, request.Accept[:1]
-	r.refused(request, hold.KindRefused, hold.RehearsalMissing)
+	r.requireRefusal(request, hold.KindRefused, hold.RehearsalMissing)
 	given := rehearsed(r, authority.KindPostgreSQL)
 	request.Demand.Rehearsed = given
-	r.do(request)
-	r.authority(authority.KindPostgreSQL)
+	r.run(request)
+	r.requireAuthority(authority.KindPostgreSQL)
 	snap, err := r.flow.Folder.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestLongHistoriesAskForAQualification_Slow(t *testing.T) {
 		t.Fatal(err)
 	}
 	fixture.FileV0(t, journal, goal, fixture.History(1, hold.LongHistory, 1, 0))
-	r.refused(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}, hold.KindRefused, hold.QualificationMissing)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}, hold.KindRefused, hold.QualificationMissing)
 }
 
 // What is wrong with a qualification can be accepted, and both are on record.
@@ -112,9 +112,9 @@ func TestAcceptedQualification(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	slow := &hold.Qualified{Digest: authority.DigestOf([]byte("ledger")), Kind: authority.KindSQLite, Here: true, Measured: true, Exceeded: true}
 	request := cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}, MaxStall: time.Minute, Demand: hold.Demand{Qualified: slow}}
-	r.refused(request, hold.KindRefused, hold.QualificationUnsuitable)
+	r.requireRefusal(request, hold.KindRefused, hold.QualificationUnsuitable)
 	request.Accept = []manifest.Accepted{{Hold: hold.QualificationUnsuitable, Record: "budget_exceeded", Owner: "ops", Reason: "it is a test"}}
-	r.do(request)
+	r.run(request)
 	snap, err := r.flow.Folder.Load()
 	if err != nil {
 		t.Fatal(err)

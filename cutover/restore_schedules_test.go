@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -37,15 +39,15 @@ func TestRestoreSchedules(t *testing.T) {
 		{"local", "cutover:sqlite write write rollback write cutover:sqlite write", 300},
 	} {
 		t.Run(life.name, func(t *testing.T) {
-			r := tinyRig(t)
+			r := newTinyRig(t)
 			if life.name == "legacy" {
-				r = newFilesRig(t).rig
+				r = newMarkdownRig(t).rig
 			}
 			db := pgtest.New(t)
-			r.install(db)
+			r.installSchema(db)
 			stores := store.Opener{Wait: time.Minute}.Pooled()
 			defer stores.Close()
-			r.underFire, r.flow.Tenant, r.flow.Stores = true, tenant, stores
+			r.hasConcurrentWriter, r.flow.Tenant, r.flow.Stores = true, tenant, stores
 			l := &timeline{rig: r, dir: filepath.Dir(r.flow.Place.Root()), admin: db.Connect(t, pgtest.Admin)}
 			l.record(func() { l.live(life.commands) })
 			t.Logf("%d moments", len(l.moments))
@@ -67,28 +69,28 @@ func (l *timeline) live(commands string) {
 		command, to, _ := strings.Cut(word, ":")
 		if command == "write" {
 			l.acked = append(l.acked, l.offer(l.selected(), fmt.Sprintf("acked-%d.", len(l.acked)))...)
-			must(l.T, l.backUp("write"))
-			l.status()
+			require.NoError(l.T, l.backUp("write"))
+			l.runStatus()
 			l.seen = len(l.acked)
-			must(l.T, l.backUp("status"))
+			require.NoError(l.T, l.backUp("status"))
 			continue
 		}
 		r := cutover.Request{Command: command, To: cutover.Target{Kind: authority.Kind(to)}, WritersStopped: l.selected() == authority.KindLegacy}
 		if r.To.Kind == authority.KindPostgreSQL {
-			r.To = toServer(l.rig, command).To
+			r.To = requestToServer(l.rig, command).To
 		}
 		if command == cutover.CommandCutover {
 			r.MaxStall = time.Minute
 		}
-		_, err := l.accepting(r)
-		must(l.T, err)
+		_, err := l.tryRunAcceptingHolds(r)
+		require.NoError(l.T, err)
 	}
 }
 
 // selected is the kind of store that LoopX on this host uses, empty for none.
 func (l *timeline) selected() authority.Kind {
 	o, err := l.flow.Goal().Observe(l.Context())
-	must(l.T, err)
+	require.NoError(l.T, err)
 	if v := o.Authority(); !v.Blocked {
 		return v.Kind
 	}
@@ -100,8 +102,8 @@ func (l *timeline) offer(kind authority.Kind, id string) []string {
 	if kind == "" || kind == authority.KindLegacy {
 		return nil
 	}
-	store := l.open(kind, side.AccessWrite)
-	defer func() { must(l.T, store.Close()) }()
+	store := l.openStore(kind, side.AccessWrite)
+	defer func() { require.NoError(l.T, store.Close()) }()
 	head, err := store.Load(l.Context())
 	if err == nil {
 		_, err = store.Commit(l.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: id,
@@ -202,7 +204,7 @@ func (l *timeline) recover(rng *rand.Rand, what string) (reported, done bool) {
 			interrupt = false
 			defer failAfter(rng.IntN(8))()
 		}
-		accepted, err := l.accepting(r)
+		accepted, err := l.tryRunAcceptingHolds(r)
 		l.Logf("%s, accepting %v: %v", r.Command, accepted, err)
 		for _, code := range []string{hold.CommitsMissing, hold.OtherCommits, hold.CommitsLost, hold.TargetRewound} {
 			reported = reported || slices.Contains(accepted, code)
@@ -212,13 +214,13 @@ func (l *timeline) recover(rng *rand.Rand, what string) (reported, done bool) {
 		}
 	}
 	if what == "root" || what == "disk" && rng.IntN(2) == 0 {
-		if l.status().Position.Live() {
+		if l.runStatus().Position.Live() {
 			l.oneWriter()
 		}
 		run(cutover.Request{Command: cutover.CommandAdopt, TakeLead: true})
 	}
 	for range 10 {
-		s := l.status()
+		s := l.runStatus()
 		l.Logf("status: %s", s.Position.Row().Name)
 		if s.Position.Live() && (s.Manifest == nil || s.Manifest.Intent == nil) {
 			return reported, true
@@ -255,7 +257,7 @@ func (l *timeline) hasAlone(operations []string) {
 		l.Fatalf("status is healthy, and the %s store refuses a write", kind)
 	}
 	lacks := slices.Clone(operations)
-	store := l.open(kind, side.AccessLive)
+	store := l.openStore(kind, side.AccessLive)
 	_, err := store.Audit(context.Background(), nil, func(row authority.Row) error {
 		lacks = slices.DeleteFunc(lacks, func(id string) bool { return id == row.OperationID })
 		return nil

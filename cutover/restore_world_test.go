@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/internal/faultio"
 )
@@ -47,7 +48,7 @@ type timeline struct {
 
 // record runs life and takes a backup after each effect that changes what a reader would find.
 func (l *timeline) record(life func()) {
-	must(l.T, l.admin.QueryRow(l.Context(), `SELECT array_agg('loopx_control_plane.' || t ORDER BY n) FROM unnest($1::text[])
+	require.NoError(l.T, l.admin.QueryRow(l.Context(), `SELECT array_agg('loopx_control_plane.' || t ORDER BY n) FROM unnest($1::text[])
 		WITH ORDINALITY AS x (t, n) WHERE to_regclass('loopx_control_plane.' || t) IS NOT NULL`, goalTables).Scan(&l.tables))
 	var one sync.Mutex
 	faultio.Interpose(func(e faultio.Effect) error {
@@ -60,7 +61,7 @@ func (l *timeline) record(life func()) {
 		return err
 	})
 	defer faultio.Interpose(nil)
-	must(l.T, l.backUp("start"))
+	require.NoError(l.T, l.backUp("start"))
 	life()
 }
 
@@ -93,9 +94,9 @@ func (l *timeline) backUp(label string) error {
 // layOut replaces the host's files and the server's rows. The server keeps its identity, as after a
 // physical restore.
 func (l *timeline) layOut(files map[string][]byte, rows []string) {
-	must(l.T, os.RemoveAll(l.dir))
+	require.NoError(l.T, os.RemoveAll(l.dir))
 	for path, text := range files {
-		must(l.T, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)))
+		require.NoError(l.T, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)))
 	}
 	batch := &pgx.Batch{}
 	batch.Queue("SELECT set_config('loopx_migrate.turning', 'yes', TRUE), set_config('synchronous_commit', 'off', TRUE)")
@@ -108,7 +109,7 @@ func (l *timeline) layOut(files map[string][]byte, rows []string) {
 		}
 		batch.Queue("INSERT INTO "+table+" SELECT * FROM jsonb_populate_recordset(NULL::"+table+", $1::text::jsonb)", rows[i])
 	}
-	must(l.T, l.admin.SendBatch(l.Context(), batch).Close())
+	require.NoError(l.T, l.admin.SendBatch(l.Context(), batch).Close())
 }
 
 // failAfter lets n more renames and commits happen and fails all later ones, until stop is called.

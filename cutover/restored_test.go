@@ -2,12 +2,13 @@ package cutover_test
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -15,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // restores are backups that are put back later: which one, when, and what of it.
@@ -34,7 +34,7 @@ func TestOlderBackupPutBackOnAServer_Slow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
 	db := pgtest.New(t)
-	r.install(db)
+	r.installSchema(db)
 	r.flow.Server = db.DSN(pgtest.Admin)
 	backups := map[string]string{}
 	for _, stage := range []struct {
@@ -42,18 +42,18 @@ func TestOlderBackupPutBackOnAServer_Slow(t *testing.T) {
 		do        func()
 		committed []string // and acknowledged until then
 	}{
-		{"planned", func() { r.do(toServer(r, cutover.CommandImport)) }, nil},
-		{"frozen", func() { r.do(toServer(r, cutover.CommandFreeze)) }, nil},
-		{"imported", func() { r.do(cutover.Request{Command: cutover.CommandImport}) }, nil},
-		{"verified", func() { r.do(cutover.Request{Command: cutover.CommandCompare}) }, nil},
+		{"planned", func() { r.run(requestToServer(r, cutover.CommandImport)) }, nil},
+		{"frozen", func() { r.run(requestToServer(r, cutover.CommandFreeze)) }, nil},
+		{"imported", func() { r.run(cutover.Request{Command: cutover.CommandImport}) }, nil},
+		{"verified", func() { r.run(cutover.Request{Command: cutover.CommandCompare}) }, nil},
 		{"promoted", func() {
-			r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-			r.commits(authority.KindPostgreSQL, "live", 2)
+			r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+			r.appendCommits(authority.KindPostgreSQL, "live", 2)
 		}, []string{"live-0", "live-1"}},
-		{"fenced", func() { r.dies(onlyRollback()) }, []string{"live-0", "live-1"}},
+		{"fenced", func() { r.killBehindFence(rollbackRequest()) }, []string{"live-0", "live-1"}},
 		{"rolled back", func() {
-			r.do(cutover.Request{Command: cutover.CommandResume})
-			r.commits(authority.KindFile, "home", 1)
+			r.run(cutover.Request{Command: cutover.CommandResume})
+			r.appendCommits(authority.KindFile, "home", 1)
 		}, []string{"live-0", "live-1", "home-0"}},
 	} {
 		stage.do()
@@ -93,7 +93,7 @@ func (r *rig) putBack(t *testing.T, db *pgtest.Database, backup, root string) *r
 		t.Fatal(err)
 	}
 	o := &rig{T: t, ops: 1000}
-	o.moveTo(runtime)
+	o.useRoot(runtime)
 	o.flow.Server = server.DSN(pgtest.Admin)
 	folder, err := filepath.Rel(runtime, o.flow.Folder.Dir())
 	if err != nil {
@@ -109,7 +109,7 @@ func (r *rig) putBack(t *testing.T, db *pgtest.Database, backup, root string) *r
 		}
 	}
 	fixture.SamePlace(t, runtime)
-	o.inServer("UPDATE loopx_control_plane.loopx_migrate_home SET place = loopx_control_plane.loopx_migrate_place()")
+	o.execSQL("UPDATE loopx_control_plane.loopx_migrate_home SET place = loopx_control_plane.loopx_migrate_place()")
 	return o
 }
 
@@ -138,7 +138,7 @@ func (r *rig) leadsOut(committed []string) {
 		walked = append(walked, r.follow(status.Next[free].Do))
 	}
 	r.Logf("%q", walked)
-	r.everyCommit(committed)
+	r.assertOnlyWritableStoreHas(committed)
 }
 
 // livesAlone detaches a clone of the machine whose original went on, and gives the clone its Goal back. The
@@ -153,31 +153,20 @@ func (r *rig) livesAlone() {
 	if alone < 0 {
 		r.Fatalf("a clone is led to %+v", status.Next)
 	}
-	before := r.serverHas()
+	before := r.describeServer()
 	r.follow(status.Next[alone].Do)
 	r.follow(cutover.Request{Command: cutover.CommandAbort})
-	r.commits(authority.KindFile, "alone", 1)
-	if after := r.serverHas(); after != before || !strings.Contains(before, "Open:true") {
+	r.appendCommits(authority.KindFile, "alone", 1)
+	if after := r.describeServer(); after != before || !strings.Contains(before, "Open:true") {
 		r.Errorf("the server had %s, and has %s", before, after)
 	}
-}
-
-// serverHas describes the Goal in the server: who may write, its owner, and its last commit.
-func (r *rig) serverHas() string {
-	r.Helper()
-	glance, err := r.flow.Stores.Glance(r.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: r.flow.Place.GoalID(),
-		Server: r.flow.Server, Tenant: tenant, Access: side.AccessUntouched})
-	if err != nil {
-		r.Fatal(err)
-	}
-	return fmt.Sprintf("%+v", glance)
 }
 
 // follow runs a command, and what its refusals say to run instead.
 func (r *rig) follow(request cutover.Request) (ended string) {
 	r.Helper()
 	for range 3 {
-		answer, err := r.try(request)
+		answer, err := r.tryRun(request)
 		if err == nil {
 			return request.Command
 		}
@@ -193,37 +182,6 @@ func (r *rig) follow(request cutover.Request) (ended string) {
 	return ""
 }
 
-// everyCommit fails unless the authority has them all, and no other store takes a write.
-func (r *rig) everyCommit(committed []string) {
-	r.Helper()
-	o, err := r.flow.Goal().Observe(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
-	leads := o.Authority().Kind
-	store := r.open(leads, side.AccessUntouched)
-	lacks := slices.Clone(committed)
-	_, err = store.Audit(r.Context(), nil, func(row authority.Row) error {
-		lacks = slices.DeleteFunc(lacks, func(id string) bool { return id == row.OperationID })
-		return nil
-	})
-	if err != nil || len(lacks) > 0 {
-		r.Errorf("the %s store takes writes and lacks %v, %v", leads, lacks, err)
-	}
-	r.commits(leads, "after", 1)
-	if leads == authority.KindPostgreSQL {
-		return
-	}
-	server := r.open(authority.KindPostgreSQL, side.AccessWrite)
-	if head, err := server.Load(r.Context()); err == nil {
-		_, err = server.Commit(r.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: "second",
-			Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
-		if err == nil {
-			r.Errorf("the %s store and the server take writes", leads)
-		}
-	}
-}
-
 // A manifest from before the comparison, restored alone after the promotion, is brought up to date
 // from the stores, so that a rollback is possible again.
 func TestRecordFromBeforeTheComparison(t *testing.T) {
@@ -234,31 +192,31 @@ func TestRecordFromBeforeTheComparison(t *testing.T) {
 	var older [][]byte
 	to := cutover.Target{Kind: authority.KindSQLite}
 	for _, command := range []string{cutover.CommandImport, cutover.CommandFreeze, cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.do(cutover.Request{Command: command, To: to})
+		r.run(cutover.Request{Command: command, To: to})
 		to = cutover.Target{}
 		text, err := os.ReadFile(record)
-		must(t, err)
+		require.NoError(t, err)
 		older = append(older, text)
 	}
-	r.commits(authority.KindSQLite, "after", 2)
+	r.appendCommits(authority.KindSQLite, "after", 2)
 	for i, phase := range []manifest.Phase{manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported} {
-		must(t, os.WriteFile(record, older[i], 0o600))
-		if is := r.manifest().Phase; is != phase {
+		require.NoError(t, os.WriteFile(record, older[i], 0o600))
+		if is := r.readManifest().Phase; is != phase {
 			t.Fatalf("the record says %s, want %s", is, phase)
 		}
 		status, err := r.flow.Status(t.Context())
-		must(t, err)
+		require.NoError(t, err)
 		r.follow(status.Next[0].Do)
-		if m := r.manifest(); m.Phase != manifest.PhasePromoted || len(m.Incidents) > 0 {
+		if m := r.readManifest(); m.Phase != manifest.PhasePromoted || len(m.Incidents) > 0 {
 			t.Errorf("from %s the record says %s, %+v", phase, m.Phase, m.Incidents)
 		}
 	}
-	r.provesWell()
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "2" {
+	r.requireManifestVerifies()
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "2" {
 		t.Errorf("exported %s transactions, want 2", got)
 	}
-	r.authority(authority.KindFile)
-	r.receipts(authority.KindFile, "goal-file-v1")
+	r.requireAuthority(authority.KindFile)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
 }
 
 // Without the old store there is nothing that such a record could be brought up to. It ends, and a new migration can begin.
@@ -266,25 +224,25 @@ func TestRecordFromBeforeTheComparisonAlone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
 	record := filepath.Join(r.flow.Folder.Dir(), "manifest.json")
 	older, err := os.ReadFile(record)
-	must(t, err)
+	require.NoError(t, err)
 	for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.do(cutover.Request{Command: command})
+		r.run(cutover.Request{Command: command})
 	}
-	r.commits(authority.KindSQLite, "after", 2)
-	must(t, errors.Join(os.WriteFile(record, older, 0o600), os.Remove(r.retired())))
-	if phase := r.do(cutover.Request{Command: cutover.CommandResume}).Phase; phase != manifest.PhaseAborted {
+	r.appendCommits(authority.KindSQLite, "after", 2)
+	require.NoError(t, errors.Join(os.WriteFile(record, older, 0o600), os.Remove(r.retiredJournalPath())))
+	if phase := r.run(cutover.Request{Command: cutover.CommandResume}).Phase; phase != manifest.PhaseAborted {
 		t.Errorf("resume says %s of a record that it closed", phase)
 	}
 	status, err := r.flow.Status(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	if !status.Position.Live() || status.Next[0].Do.Command != cutover.CommandCutover {
 		t.Errorf("%s leads to %+v", status.Position.Row().Name, status.Next)
 	}
 	r.follow(status.Next[0].Do)
-	r.holdsExactly(authority.KindFile, []string{"after-0", "after-1"})
+	r.requireOperationsAfterFixture(authority.KindFile, []string{"after-0", "after-1"})
 }
 
 // An unknown or different server says nothing of the old store: the manifest stays, and a rollback
@@ -293,24 +251,24 @@ func TestRecordFromBeforeTheComparisonWithoutItsServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
+	r.addServer()
+	r.migrateToServer()
 	server, record := r.flow.Server, filepath.Join(r.flow.Folder.Dir(), "manifest.json")
-	r.do(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
+	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
 	older, err := os.ReadFile(record)
-	must(t, err)
+	require.NoError(t, err)
 	for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.do(cutover.Request{Command: command})
+		r.run(cutover.Request{Command: command})
 	}
 	host, err := r.flow.Folder.LoadHost()
-	must(t, err)
+	require.NoError(t, err)
 	host.Postgres, r.flow.Server = "", ""
-	must(t, errors.Join(os.WriteFile(record, older, 0o600), r.flow.Folder.SaveHost(host)))
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUsage, "server_required")
-	r.install(pgtest.New(t))
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "store_identity_mismatch")
+	require.NoError(t, errors.Join(os.WriteFile(record, older, 0o600), r.flow.Folder.SaveHost(host)))
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUsage, "server_required")
+	r.installSchema(pgtest.New(t))
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "store_identity_mismatch")
 	r.flow.Server = server
-	r.do(cutover.Request{Command: cutover.CommandResume})
-	r.do(onlyRollback())
-	r.authority(authority.KindPostgreSQL)
+	r.run(cutover.Request{Command: cutover.CommandResume})
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindPostgreSQL)
 }

@@ -17,28 +17,28 @@ import (
 func TestAReturnedServerIsClosedWhileOtherHostsCommit(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r, db := newRig(t, "goal-file-v1"), pgtest.New(t)
-	r.install(db)
-	r.forwardToServer()
+	r.installSchema(db)
+	r.migrateToServer()
 	renameDatabase := func(from, to string) {
 		(&pgtest.Database{Cluster: db.Cluster, Name: "postgres"}).Exec(t,
 			"SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = '"+from+"'", "ALTER DATABASE "+from+" RENAME TO "+to)
 	}
 	renameDatabase(db.Name, db.Name+"_lost")
-	holds, err := r.accepting(cutover.Request{Command: cutover.CommandAdopt})
+	holds, err := r.tryRunAcceptingHolds(cutover.Request{Command: cutover.CommandAdopt})
 	renameDatabase(db.Name+"_lost", db.Name)
 	if err != nil || !slices.Equal(holds, []string{"server_lost"}) {
 		t.Fatalf("giving the server up: holds %v, %v", holds, err)
 	}
 
-	execute, _ := r.adoption()
-	otherHost, stop := r.agentAtEveryOpen()
+	execute, _ := r.previewAdoption()
+	otherHost, stop := r.commitBeforeEveryOpen()
 	otherHost.server = side.Ref{Kind: authority.KindPostgreSQL, Goal: r.flow.Place.GoalID(), Server: r.flow.Server, Tenant: tenant, Access: side.AccessWrite}
 	_, err = beside.Adopt(t.Context(), r.flow, execute)
 	stop()
 	if err != nil || len(otherHost.acknowledged) == 0 {
 		t.Fatalf("after %d commits of another host: %v", len(otherHost.acknowledged), err)
 	}
-	if otherHost.commit() == nil {
+	if otherHost.tryCommit() == nil {
 		t.Error("the server still takes commits")
 	}
 	kept := db.Text(t, "SELECT count(*)::text FROM loopx_control_plane.loopx_migrate_quarantine_commits WHERE operation_id LIKE 'agent-%'")

@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // line is the last command that the rig executed, to be pasted somewhere else.
@@ -36,7 +36,7 @@ func (r *rig) line(request cutover.Request) (cutover.Request, cutover.Result) {
 // happens.
 func (r *rig) replays(line cutover.Request, was cutover.Result) {
 	r.Helper()
-	tree := r.tree()
+	tree := r.hashRoot()
 	got, err := r.flow.Run(r.Context(), line)
 	if err != nil || got.Status != "replayed" || got.Phase != was.Phase || got.MigrationID != was.MigrationID ||
 		got.Facts["authority"] != was.Facts["authority"] || got.Facts["cursor"] != was.Facts["cursor"] {
@@ -46,25 +46,9 @@ func (r *rig) replays(line cutover.Request, was cutover.Result) {
 	if _, err := r.flow.Run(r.Context(), line); hold.AsRefusal(err).Reason != "operation_identity_mismatch" {
 		r.Errorf("%s with other content: %v", line.Command, err)
 	}
-	if changed := tree.Diff(r.tree()); len(changed) != 0 {
+	if changed := tree.Diff(r.hashRoot()); len(changed) != 0 {
 		r.Errorf("a line that was executed before changed %v", changed)
 	}
-}
-
-// log is what the server tells of the Goal, oldest first: command and outcome.
-func (r *rig) log() (said []string) {
-	r.Helper()
-	entries, err := pgstore.Log(r.Context(), pgstore.Server{DSN: r.flow.Server}, tenant, goal)
-	if err != nil {
-		r.Fatal(err)
-	}
-	for _, e := range entries {
-		if e.User != pgtest.Admin || e.Host == "" {
-			r.Errorf("%s was done by %q on %q", e.Command, e.User, e.Host)
-		}
-		said = append(said, e.Command+" "+e.Reason)
-	}
-	return said
 }
 
 // A command into a server, and one out of it, are retried from a second host, and after the
@@ -73,15 +57,15 @@ func TestARetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	there := toServer(r, cutover.CommandCutover)
+	r.addServer()
+	there := requestToServer(r, cutover.CommandCutover)
 	there.MaxStall = time.Minute
 	in, wentIn := r.line(there)
 	second := newRig(t, "goal-file-v1")
 	second.flow.Server, second.flow.Tenant = r.flow.Server, tenant
-	r.leavesAlone(func() { second.replays(in, wentIn) })
-	r.commits(authority.KindPostgreSQL, "live", 3)
-	out, wentOut := r.line(onlyRollback())
+	r.assertServerUnchangedBy(func() { second.replays(in, wentIn) })
+	r.appendCommits(authority.KindPostgreSQL, "live", 3)
+	out, wentOut := r.line(rollbackRequest())
 	second.replays(out, wentOut)
 	second.flow.Server = "postgres://127.0.0.1:1/away" // it goes by its own folder
 	if got, err := second.flow.Run(t.Context(), out); err == nil || got.Status == "replayed" {
@@ -92,8 +76,8 @@ func TestARetryFindsItsOutcomeInTheServer_Slow(t *testing.T) {
 	}
 	r.flow.Tenant = tenant
 	r.replays(out, wentOut)
-	r.authority(authority.KindFile)
-	if got := r.log(); len(got) != 2 || got[0] != "cutover done" || got[1] != "rollback done" {
+	r.requireAuthority(authority.KindFile)
+	if got := r.readServerLog(); len(got) != 2 || got[0] != "cutover done" || got[1] != "rollback done" {
 		t.Errorf("the server says: %v", got)
 	}
 }
@@ -105,30 +89,30 @@ func TestAnOutcomeReachesTheServerOnce(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	line, _ := r.line(toServer(r, cutover.CommandFreeze))
+	r.addServer()
+	line, _ := r.line(requestToServer(r, cutover.CommandFreeze))
 	for _, lost := range []string{"UPDATE loopx_control_plane.loopx_migrate_outcomes SET answered_at = NULL, exit_status = NULL, reason_code = NULL", "SELECT 1"} {
-		r.inServer(lost)
-		for _, path := range r.outcomes() {
+		r.execSQL(lost)
+		for _, path := range r.listOutcomeFiles() {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got, err := r.flow.Run(t.Context(), line); err != nil || got.Status != "done" || len(r.outcomes()) != 1 {
+		if got, err := r.flow.Run(t.Context(), line); err != nil || got.Status != "done" || len(r.listOutcomeFiles()) != 1 {
 			t.Fatalf("the same line: %+v, %v", got, err)
 		}
-		if got := r.log(); len(got) != 1 || got[0] != "freeze done" {
+		if got := r.readServerLog(); len(got) != 1 || got[0] != "freeze done" {
 			t.Errorf("the server says: %v", got)
 		}
 	}
 	url := r.flow.Server
 	r.flow.Server = "postgres://127.0.0.1:1/away"
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindFile)
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
 	r.flow.Server = url
-	r.inServer("DELETE FROM loopx_control_plane.loopx_migrate_outcomes") // a failover to a standby that lagged
-	r.do(toServer(r, cutover.CommandFreeze))
-	if got := r.log(); len(got) != 3 || got[0] != "freeze done" || got[1] != "abort done" || got[2] != "freeze done" {
+	r.execSQL("DELETE FROM loopx_control_plane.loopx_migrate_outcomes") // a failover to a standby that lagged
+	r.run(requestToServer(r, cutover.CommandFreeze))
+	if got := r.readServerLog(); len(got) != 3 || got[0] != "freeze done" || got[1] != "abort done" || got[2] != "freeze done" {
 		t.Errorf("afterwards the server says: %v", got)
 	}
 }
@@ -139,14 +123,14 @@ func TestARefusedCommandStandsInTheServer_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	request := toServer(r, cutover.CommandCutover)
+	r.addServer()
+	request := requestToServer(r, cutover.CommandCutover)
 	request.MaxStall = time.Nanosecond
 	for range 2 {
-		r.refused(request, hold.KindRefused, "stall_too_long")
+		r.requireRefusal(request, hold.KindRefused, "stall_too_long")
 	}
-	r.authority(authority.KindFile)
-	if got := r.log(); len(got) != 1 || got[0] != "cutover stall_too_long" {
+	r.requireAuthority(authority.KindFile)
+	if got := r.readServerLog(); len(got) != 1 || got[0] != "cutover stall_too_long" {
 		t.Errorf("the server says: %v", got)
 	}
 }
@@ -156,32 +140,32 @@ func TestARefusedCommandStandsInTheServer_Slow(t *testing.T) {
 func TestWhatWasGivenUpIsNotDoneAgain_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := rigAt(t, "goal-file-v1", 70)
-	r.onServer()
+	r := newRigWithRows(t, "goal-file-v1", 70)
+	r.addServer()
 	older, err := os.ReadFile(r.flow.Place.Journal())
-	must(t, err)
-	r.forwardToServer()
-	r.commits(authority.KindPostgreSQL, "kept", 1)
-	called := r.whenBack(originalState(r), func() {
-		must(t, os.WriteFile(r.flow.Place.Journal(), older, 0o600))
-		r.stranger(r.flow.Place.Journal()) // where the server has kept-0
-		r.commits(authority.KindFile, "lost", 2)
+	require.NoError(t, err)
+	r.migrateToServer()
+	r.appendCommits(authority.KindPostgreSQL, "kept", 1)
+	called := r.beforeJournalReread(originalSelectorState(r), func() {
+		require.NoError(t, os.WriteFile(r.flow.Place.Journal(), older, 0o600))
+		r.commitIgnoringFence(r.flow.Place.Journal()) // where the server has kept-0
+		r.appendCommits(authority.KindFile, "lost", 2)
 	})
-	r.refused(onlyRollback(), hold.KindUnproved, "incident")
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "incident")
 	if !called() {
 		t.Fatal("the published source was not read")
 	}
-	got := r.do(cutover.Request{Command: cutover.CommandAbort, Accept: []manifest.Accepted{{Hold: "commits_lost", Record: "73",
+	got := r.run(cutover.Request{Command: cutover.CommandAbort, Accept: []manifest.Accepted{{Hold: "commits_lost", Record: "73",
 		Owner: "ops", Reason: "the journal is wrong"}}})
-	r.authority(authority.KindPostgreSQL)
+	r.requireAuthority(authority.KindPostgreSQL)
 	if got.Facts["reserved_operations"] != "2" {
 		t.Errorf("facts: %v", got.Facts)
 	}
-	store := r.open(authority.KindPostgreSQL, side.AccessWrite)
+	store := r.openStore(authority.KindPostgreSQL, side.AccessWrite)
 	defer store.Close()
 	for operation, refused := range map[string]bool{"lost-0": true, "lost-1": true, "next": false} {
 		head, err := store.Load(t.Context())
-		must(t, err)
+		require.NoError(t, err)
 		_, err = store.Commit(t.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: operation,
 			Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
 		if (err != nil) != refused {

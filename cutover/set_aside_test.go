@@ -76,11 +76,11 @@ var asideEdits = []struct{ name, edit, undo, problem string }{
 func TestWhatIsSetAsideOnTheServerIsProved_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := rigAt(t, "goal-file-v1", 70)
+	r := newRigWithRows(t, "goal-file-v1", 70)
 	db := r.onServerAsOperator()
-	r.forwardToServer()
-	r.commits(authority.KindPostgreSQL, "pg", 2)
-	r.do(onlyRollback())
+	r.migrateToServer()
+	r.appendCommits(authority.KindPostgreSQL, "pg", 2)
+	r.run(rollbackRequest())
 	if found := r.setAside(); found.Problem != "" || found.RetainedPrefix != 72 {
 		t.Fatalf("untouched: %+v", found)
 	}
@@ -107,13 +107,13 @@ func TestGivenUpCandidatesOnTheServerAreProved_Slow(t *testing.T) {
 	r := newRig(t, "goal-file-v1")
 	db := r.onServerAsOperator()
 	for range 2 {
-		r.do(toServer(r, cutover.CommandImport))
-		r.do(cutover.Request{Command: cutover.CommandAbort})
+		r.run(requestToServer(r, cutover.CommandImport))
+		r.run(cutover.Request{Command: cutover.CommandAbort})
 		if found := r.setAside(); found.Problem != "" || found.RetainedPrefix != authority.Cursor(r.rows) {
 			t.Fatalf("untouched: %+v", found)
 		}
 	}
-	last := r.manifest().Quarantine[0].Where
+	last := r.readManifest().Quarantine[0].Where
 	db.Exec(t, "UPDATE "+table("_commits")+" SET operation_id = 'other' WHERE cursor = 7 AND quarantine_id <> '"+strings.TrimPrefix(last, "postgresql:")+"'")
 	if found := r.setAside(); found.Problem != "" {
 		t.Errorf("an edit of another quarantine counts here: %+v", found)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -18,13 +20,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// remote is a Goal whose operator reaches the server through a proxy. The embedded rig connects directly.
-type remote struct {
-	*rig
-	db     *pgtest.Database
-	writes []string // operations that were acknowledged
-}
-
 // serverMove is a command that takes a Goal into or out of a server.
 type serverMove struct {
 	name    string
@@ -32,27 +27,17 @@ type serverMove struct {
 }
 
 var serverMoves = []serverMove{
-	{"cutover in", func(r *rig) cutover.Request { return toServer(r, cutover.CommandCutover) }},
-	{"rollback out", func(r *rig) cutover.Request { r.forwardToServer(); return onlyRollback() }},
+	{"cutover in", func(r *rig) cutover.Request { return requestToServer(r, cutover.CommandCutover) }},
+	{"rollback out", func(r *rig) cutover.Request { r.migrateToServer(); return rollbackRequest() }},
 	{"cutover out", func(r *rig) cutover.Request {
-		r.forwardToServer()
+		r.migrateToServer()
 		return cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindSQLite}}
 	}},
-	{"rollback in", func(r *rig) cutover.Request { r.forwardToServer(); r.forward(); return onlyRollback() }},
-}
-
-func newRemote(t *testing.T) *remote {
-	t.Helper()
-	r := &remote{rig: newRig(t, "goal-file-v1"), db: pgtest.New(t)}
-	pooled := store.Opener{}.Pooled()
-	t.Cleanup(pooled.Close)
-	r.flow.Stores, r.underFire = pooled, true
-	r.install(r.db)
-	return r
+	{"rollback in", func(r *rig) cutover.Request { r.migrateToServer(); r.migrateToSQLite(); return rollbackRequest() }},
 }
 
 // writable is the store that selector and fence let agents write to, empty during the stall.
-func (r *remote) writable() authority.Kind {
+func (r *remoteRig) writable() authority.Kind {
 	switch v := fence.ReadSelector(r.flow.Place); {
 	case v.State == fence.SelectorFrozen:
 		return ""
@@ -65,14 +50,14 @@ func (r *remote) writable() authority.Kind {
 	}
 }
 
-func (r *remote) agentWrites() {
+func (r *remoteRig) agentWrites() {
 	name := fmt.Sprint("agent", len(r.writes))
-	r.commits(r.writable(), name, 1)
+	r.appendCommits(r.writable(), name, 1)
 	r.writes = append(r.writes, name+"-0")
 }
 
-// run executes a command through a network. An agent commits just before the freeze, and then atFreeze is called.
-func (r *remote) run(network *pgtest.Network, request cutover.Request, atFreeze func()) error {
+// runThroughNetwork executes a command through a network. An agent commits just before the freeze, and then atFreeze is called.
+func (r *remoteRig) runThroughNetwork(network *pgtest.Network, request cutover.Request, atFreeze func()) error {
 	pooled := store.Opener{}.Pooled()
 	defer pooled.Close()
 	flow := *r.flow
@@ -82,30 +67,30 @@ func (r *remote) run(network *pgtest.Network, request cutover.Request, atFreeze 
 		once()
 		return r.flow.Probes(arm)
 	}
-	operator := &rig{T: r.T, flow: &flow, ops: r.ops, underFire: true}
+	operator := &rig{T: r.T, flow: &flow, ops: r.ops, hasConcurrentWriter: true}
 	r.ops++
-	_, err := operator.try(request)
+	_, err := operator.tryRun(request)
 	return err
 }
 
 // requireLive fails unless exactly one store takes writes and has every acknowledged commit.
-func (r *remote) requireLive() {
+func (r *remoteRig) requireLive() {
 	r.Helper()
 	kind := r.writable()
-	r.authority(kind)
+	r.requireAuthority(kind)
 	r.agentWrites()
-	live := r.open(kind, side.AccessLive)
+	live := r.openStore(kind, side.AccessLive)
 	for _, operation := range r.writes {
 		_, err := live.Receipt(r.Context(), operation)
-		must(r.T, err)
+		require.NoError(r.T, err)
 	}
-	must(r.T, live.Close())
-	if kind != authority.KindPostgreSQL && r.write(authority.KindPostgreSQL) == nil {
+	require.NoError(r.T, live.Close())
+	if kind != authority.KindPostgreSQL && r.tryCommit(authority.KindPostgreSQL) == nil {
 		r.Errorf("both %s and the server take writes", kind)
 	}
 }
 
-func (r *remote) countingStall(trips *atomic.Int64) *pgtest.Network {
+func (r *remoteRig) countingStall(trips *atomic.Int64) *pgtest.Network {
 	return &pgtest.Network{OnRequest: func() pgtest.Silence {
 		if r.writable() == "" {
 			trips.Add(1)
@@ -119,12 +104,12 @@ func TestRoundTripsInTheStall_Slow(t *testing.T) {
 	t.Parallel()
 	for _, move := range serverMoves {
 		t.Run(move.name, func(t *testing.T) {
-			r := newRemote(t)
+			r := newRemoteRig(t)
 			request := move.prepare(r.rig)
 			request.MaxStall = time.Minute
 			var trips atomic.Int64
 			network := r.countingStall(&trips)
-			must(t, r.run(network, request, func() {}))
+			require.NoError(t, r.runThroughNetwork(network, request, func() {}))
 			const most = 10
 			t.Logf("%d round trips in the stall", trips.Load())
 			if trips.Load() == 0 || trips.Load() > most || network.Connections.Load() != 1 {
@@ -140,16 +125,16 @@ func TestRoundTripsInTheStall_Slow(t *testing.T) {
 func TestRoundTripsInTheStallFromMarkdown_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := &remote{rig: newFilesRig(t).rig, db: pgtest.New(t)}
-	r.install(r.db)
+	r := &remoteRig{rig: newMarkdownRig(t).rig, db: pgtest.New(t)}
+	r.installSchema(r.db)
 	var trips atomic.Int64
 	network := r.countingStall(&trips)
 	pooled := store.Opener{}.Pooled()
 	defer pooled.Close()
 	r.flow.Stores, r.flow.Server = pooled, r.db.URL(pgtest.Admin, network.Start(t, r.db.Cluster))
-	request := toServer(r.rig, cutover.CommandCutover)
+	request := requestToServer(r.rig, cutover.CommandCutover)
 	request.MaxStall, request.WritersStopped = time.Minute, true
-	r.do(request)
+	r.run(request)
 	t.Logf("%d round trips in the stall", trips.Load())
 	if trips.Load() == 0 || trips.Load() > 10 || network.Connections.Load() != 1 {
 		t.Errorf("%d round trips in the stall on %d connections", trips.Load(), network.Connections.Load())
@@ -170,7 +155,7 @@ func (o outage) String() string {
 
 // try reports whether the stall has that many round trips.
 func (o outage) try(t *testing.T) (reached bool) {
-	r := newRemote(t)
+	r := newRemoteRig(t)
 	request := o.move.prepare(r.rig)
 	var trips atomic.Int64
 	var frozenAt time.Time
@@ -190,7 +175,7 @@ func (o outage) try(t *testing.T) (reached bool) {
 			go func() { blocked <- r.thawed(ended) }()
 			return o.how
 		}}
-		err = r.run(network, request, func() { frozenAt = time.Now() })
+		err = r.runThroughNetwork(network, request, func() { frozenAt = time.Now() })
 		close(ended)
 		if trips.Load() >= o.trip {
 			break
@@ -217,12 +202,12 @@ func (o outage) try(t *testing.T) (reached bool) {
 	if local || r.writable() == "" && over < time.Second {
 		t.Errorf("writers are blocked, although there was time or no server was needed: %v", err)
 	}
-	if o.all || r.manifest().Intent != nil { // the network comes back, and the server learns that the old connections are gone
+	if o.all || r.readManifest().Intent != nil { // the network comes back, and the server learns that the old connections are gone
 		r.db.Exec(t, "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = current_database() AND client_addr IS NOT NULL")
 	}
-	if r.manifest().Intent != nil {
+	if r.readManifest().Intent != nil {
 		// resume may repeat the move with its limit, which a busy machine exceeds. The Goal must be live all the same.
-		if _, err := r.try(cutover.Request{Command: cutover.CommandResume}); err != nil {
+		if _, err := r.tryRun(cutover.Request{Command: cutover.CommandResume}); err != nil {
 			if why := hold.AsRefusal(err).Reason; !strings.HasSuffix(why, "_undone") && !strings.HasPrefix(why, "stall_") {
 				t.Fatal(err)
 			}
@@ -233,7 +218,7 @@ func (o outage) try(t *testing.T) (reached bool) {
 }
 
 // thawed is when agents can write again, or the command has ended.
-func (r *remote) thawed(ended <-chan struct{}) time.Time {
+func (r *remoteRig) thawed(ended <-chan struct{}) time.Time {
 	for r.writable() == "" {
 		select {
 		case <-ended:
@@ -284,43 +269,43 @@ func TestSilentConnectionInTheStall_Slow(t *testing.T) {
 func TestRollbackNamesTheSessionThatBlocksIt_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRemote(t)
-	r.forwardToServer()
+	r := newRemoteRig(t)
+	r.migrateToServer()
 	holder := r.db.Connect(t, pgtest.Admin)
-	err := r.run(&pgtest.Network{}, onlyRollback(), func() {
+	err := r.runThroughNetwork(&pgtest.Network{}, rollbackRequest(), func() {
 		_, err := holder.Exec(t.Context(), "BEGIN; SELECT 1 FROM loopx_control_plane.authority_heads FOR UPDATE")
-		must(t, err)
+		require.NoError(t, err)
 	})
 	if why := hold.AsRefusal(err); why.Reason != "lock_timeout" || !strings.Contains(why.Sentence, fmt.Sprintf("session %d (", holder.PgConn().PID())) {
 		t.Errorf("session %d holds the head, and the rollback says %v", holder.PgConn().PID(), err)
 	}
-	must(t, holder.Close(t.Context()))
+	require.NoError(t, holder.Close(t.Context()))
 	r.requireLive()
 }
 
 func TestDatabaseDefaultsDoNotMatter_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newRemote(t)
+	r := newRemoteRig(t)
 	for _, setting := range []string{"datestyle = 'SQL, DMY'", "intervalstyle = sql_standard", "timezone = 'Asia/Kathmandu'", "bytea_output = escape",
 		"client_encoding = LATIN1", "standard_conforming_strings = off", "search_path = ''", "array_nulls = off", "extra_float_digits = -3",
 		"default_transaction_isolation = serializable", "statement_timeout = '5min'"} {
 		r.db.Exec(t, "ALTER DATABASE "+r.db.Name+" SET "+setting)
 	}
-	request := toServer(r.rig, cutover.CommandCutover)
+	request := requestToServer(r.rig, cutover.CommandCutover)
 	request.MaxStall = time.Minute
-	r.do(request)
-	r.receipts(authority.KindPostgreSQL, "goal-file-v1")
-	r.commits(authority.KindPostgreSQL, "größe", 1)
+	r.run(request)
+	r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
+	r.appendCommits(authority.KindPostgreSQL, "größe", 1)
 	if n := r.db.Text(t, `SELECT count(*)::text FROM loopx_control_plane.authority_commits WHERE operation_id = 'gr' || chr(246) || chr(223) || 'e-0'`); n != "1" {
 		t.Error("text was stored in another encoding")
 	}
 
 	r.db.Exec(t, "ALTER DATABASE "+r.db.Name+" SET default_transaction_read_only = on")
 	frozen := false
-	if err := r.run(&pgtest.Network{}, onlyRollback(), func() { frozen = true }); frozen || !strings.Contains(fmt.Sprint(err), "default_transaction_read_only") {
+	if err := r.runThroughNetwork(&pgtest.Network{}, rollbackRequest(), func() { frozen = true }); frozen || !strings.Contains(fmt.Sprint(err), "default_transaction_read_only") {
 		t.Errorf("a read-only database: frozen %t, %v", frozen, err)
 	}
-	r.do(onlyRollback()) // on the connection from before
-	r.authority(authority.KindFile)
+	r.run(rollbackRequest()) // on the connection from before
+	r.requireAuthority(authority.KindFile)
 }

@@ -23,21 +23,17 @@ const (
 	addsRule       = "CREATE RULE tell AS ON INSERT TO loopx_control_plane.authority_events DO ALSO NOTIFY audit"
 )
 
-func requestToSQLite(command string) cutover.Request {
-	return cutover.Request{Command: command, To: cutover.Target{Kind: authority.KindSQLite}}
-}
-
 func newRigWithComparedCopy(t *testing.T) *rig {
 	r := newRig(t, "goal-file-v1")
-	r.do(requestToSQLite(cutover.CommandFreeze))
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
+	r.run(requestToSQLite(cutover.CommandFreeze))
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
 	return r
 }
 
 func (r *rig) alterSQLiteCopy(statements string) {
 	r.Helper()
-	ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Now(side.AccessUntouched)
+	ref, err := r.flow.Goal().Store(r.readManifest(), side.Target).Now(side.AccessUntouched)
 	require.NoError(r, err)
 	db, err := sql.Open("sqlite", ref.Path)
 	require.NoError(r, err)
@@ -70,8 +66,8 @@ func TestAlteredSQLiteCopyIsNotPromoted(t *testing.T) {
 			for _, command := range []string{cutover.CommandCompare, cutover.CommandPromote} {
 				assert.Equal(t, "candidate_diverged", r.previewReason(cutover.Request{Command: command}), command)
 			}
-			r.do(cutover.Request{Command: cutover.CommandAbort})
-			r.forward()
+			r.run(cutover.Request{Command: cutover.CommandAbort})
+			r.migrateToSQLite()
 		})
 	}
 }
@@ -79,7 +75,7 @@ func TestAlteredSQLiteCopyIsNotPromoted(t *testing.T) {
 func TestAlteredSQLiteCopyIsRefusedBeforeTheFreeze(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.do(requestToSQLite(cutover.CommandImport))
+	r.run(requestToSQLite(cutover.CommandImport))
 	r.alterSQLiteCopy(addsColumn)
 	for _, command := range []string{cutover.CommandFreeze, cutover.CommandCutover} {
 		assert.Equal(t, "candidate_diverged", r.previewReason(requestToSQLite(command)), command)
@@ -91,8 +87,8 @@ func TestSQLiteCopyWithHarmlessObjectsIsPromoted(t *testing.T) {
 	r := newRigWithComparedCopy(t)
 	r.alterSQLiteCopy(`CREATE TABLE notes (id); CREATE UNIQUE INDEX once ON notes (id);
 		CREATE INDEX by_state ON commits (state_digest); CREATE VIEW report AS SELECT cursor FROM commits`)
-	r.do(cutover.Request{Command: cutover.CommandPromote})
-	r.commits(authority.KindSQLite, "later", 1)
+	r.run(cutover.Request{Command: cutover.CommandPromote})
+	r.appendCommits(authority.KindSQLite, "later", 1)
 }
 
 func TestServerThatWasAlteredAfterTheImportIsNotPromoted(t *testing.T) {
@@ -104,50 +100,50 @@ func TestServerThatWasAlteredAfterTheImportIsNotPromoted(t *testing.T) {
 		"disabled triggers": {"ALTER TABLE loopx_control_plane.authority_events DISABLE TRIGGER USER", "loopx_migrate_not_installed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRemote(t)
-			r.verifiedOnServer()
+			r := newRemoteRig(t)
+			r.runThroughCompareOnServer()
 			r.db.Exec(t, test.change)
-			assert.Equal(t, test.reason, r.previewReason(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()}))
-			r.do(cutover.Request{Command: cutover.CommandAbort})
-			r.authority(authority.KindFile)
+			assert.Equal(t, test.reason, r.previewReason(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()}))
+			r.run(cutover.Request{Command: cutover.CommandAbort})
+			r.requireAuthority(authority.KindFile)
 		})
 	}
 }
 
 func TestUnloggedTableHoldsThePreview(t *testing.T) {
 	t.Parallel()
-	r := newRemote(t)
+	r := newRemoteRig(t)
 	r.db.Exec(t, unlogsReceipts)
 	for _, command := range []string{cutover.CommandFreeze, cutover.CommandCutover} {
-		assert.Equal(t, "schema_differs", r.previewReason(toServer(r.rig, command)), command)
+		assert.Equal(t, "schema_differs", r.previewReason(requestToServer(r.rig, command)), command)
 	}
 }
 
 func TestForeignObjectsThatTheFreezeAcceptedArePromoted(t *testing.T) {
 	t.Parallel()
-	r := newRemote(t)
+	r := newRemoteRig(t)
 	r.db.Exec(t, addsRule, addsConstraint)
-	freeze := toServer(r.rig, cutover.CommandFreeze)
+	freeze := requestToServer(r.rig, cutover.CommandFreeze)
 	freeze.Accept = append(freeze.Accept, manifest.Accepted{Hold: "foreign_object", Owner: "ops", Reason: "harmless"})
-	r.do(freeze)
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
-	r.do(cutover.Request{Command: cutover.CommandPromote, Accept: unrehearsed()})
-	r.authority(authority.KindPostgreSQL)
+	r.run(freeze)
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.run(cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()})
+	r.requireAuthority(authority.KindPostgreSQL)
 }
 
 func TestAlteredServerCanBeLeftAndRolledBackTo(t *testing.T) {
 	t.Parallel()
-	r := newRemote(t)
-	r.forwardToServer()
+	r := newRemoteRig(t)
+	r.migrateToServer()
 	r.db.Exec(t, unlogsReceipts, addsConstraint)
-	r.forward()
-	r.do(onlyRollback())
-	r.authority(authority.KindPostgreSQL)
+	r.migrateToSQLite()
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindPostgreSQL)
 }
 
 // alterOnceBegun runs a statement when the next command has recorded its plan and then reads the clock.
-func (r *remote) alterOnceBegun(statement string) {
+func (r *remoteRig) alterOnceBegun(statement string) {
 	alter := sync.OnceFunc(func() { r.db.Exec(r.T, statement) })
 	r.flow.Clock = func() time.Time {
 		if snapshot, err := r.flow.Folder.Load(); err == nil && snapshot.Manifest != nil && snapshot.Manifest.Intent != nil {
@@ -159,20 +155,20 @@ func (r *remote) alterOnceBegun(statement string) {
 
 func TestCutoverNoticesATableAlteredDuringItsCopy(t *testing.T) {
 	t.Parallel()
-	r := newRemote(t)
+	r := newRemoteRig(t)
 	r.alterOnceBegun(unlogsReceipts)
-	r.refused(toServer(r.rig, cutover.CommandCutover), hold.KindRefused, "schema_differs")
-	r.authority(authority.KindFile)
+	r.requireRefusal(requestToServer(r.rig, cutover.CommandCutover), hold.KindRefused, "schema_differs")
+	r.requireAuthority(authority.KindFile)
 }
 
 func TestResumedPromotionNoticesAnAlteredCopy(t *testing.T) {
 	t.Parallel()
 	r := newRigWithComparedCopy(t)
-	r.diesAsSoonAs(func() bool { return r.manifest().Intent != nil }, cutover.Request{Command: cutover.CommandPromote})
+	r.killAsSoonAs(func() bool { return r.readManifest().Intent != nil }, cutover.Request{Command: cutover.CommandPromote})
 	r.alterSQLiteCopy(addsColumn)
-	r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "candidate_diverged")
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindFile)
+	r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindUnproved, "candidate_diverged")
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindFile)
 }
 
 func TestPromoteAdvisesAbortForAnEditedCopy(t *testing.T) {
@@ -180,7 +176,7 @@ func TestPromoteAdvisesAbortForAnEditedCopy(t *testing.T) {
 	r := newRigWithComparedCopy(t)
 	r.alterSQLiteCopy("UPDATE commits SET receipts = '[]' WHERE cursor = 5")
 
-	result, err := r.try(cutover.Request{Command: cutover.CommandPromote})
+	result, err := r.tryRun(cutover.Request{Command: cutover.CommandPromote})
 
 	require.ErrorContains(t, err, "store_not_as_bound")
 	assert.Contains(t, hold.AsRefusal(err).Remedy, "abort")

@@ -16,49 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-func freezeToFile() cutover.Request {
-	return cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}}
-}
-
-// forwardToFile promotes the Goal from a database to a journal.
-func (r *rig) forwardToFile() {
-	r.Helper()
-	r.do(freezeToFile())
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandCompare})
-	r.do(cutover.Request{Command: cutover.CommandPromote})
-	r.isJournal()
-}
-
-// isJournal fails unless an explicit selector names the journal, which is in format v1.
-func (r *rig) isJournal() {
-	r.Helper()
-	r.authority(authority.KindFile)
-	selected := fence.ReadSelector(r.flow.Place).Selection
-	identity, err := os.ReadFile(r.flow.Place.StoreIdentity())
-	if err != nil || selected == nil || selected.Provider != authority.KindFile || string(selected.StoreIdentity) != string(identity) {
-		r.Fatalf("the selector says %+v and the folder %s, %v", selected, identity, err)
-	}
-	lineage, err := r.open(authority.KindFile, side.AccessUntouched).Audit(context.Background(), nil, nil)
-	if err != nil || lineage.Format != authority.FormatFileV1 {
-		r.Fatalf("the journal is %s, %v", lineage.Format, err)
-	}
-}
-
-// provesWell fails unless the whole record proves.
-func (r *rig) provesWell() {
-	r.Helper()
-	proof, err := r.flow.Goal().ProveRecord(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	for _, side := range proof.Sides {
-		if side.Problem != "" {
-			r.Fatalf("%s %s %s: %s", side.Side, side.Kind, side.Where, side.Problem)
-		}
-	}
-}
-
 // Forward to a journal and back, with commits on either side; the journal has the
 // revisions that it would have had, had every commit been made in it.
 func TestSQLiteToFileAndBack_Slow(t *testing.T) {
@@ -67,27 +24,27 @@ func TestSQLiteToFileAndBack_Slow(t *testing.T) {
 	for _, name := range []string{"goal-file-v0", "goal-file-v1"} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, name)
-			r.forward()
+			r.migrateToSQLite()
 			for round := range fixture.Scale(2, 3) {
-				r.commits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 10)
-				r.forwardToFile()
-				r.receipts(authority.KindFile, name)
-				r.provesWell()
-				r.commits(authority.KindFile, fmt.Sprintf("file%d", round), 10)
-				if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "10" {
+				r.appendCommits(authority.KindSQLite, fmt.Sprintf("lite%d", round), 10)
+				r.migrateToJournal()
+				r.requireFixtureReceipts(authority.KindFile, name)
+				r.requireManifestVerifies()
+				r.appendCommits(authority.KindFile, fmt.Sprintf("file%d", round), 10)
+				if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "10" {
 					t.Fatalf("exported %s", got)
 				}
-				r.authority(authority.KindSQLite)
-				r.receipts(authority.KindSQLite, name)
-				r.provesWell()
+				r.requireAuthority(authority.KindSQLite)
+				r.requireFixtureReceipts(authority.KindSQLite, name)
+				r.requireManifestVerifies()
 			}
-			r.forwardToFile()
-			r.revisions(name)
-			head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background())
+			r.migrateToJournal()
+			r.requireFixtureRevisions(name)
+			head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background())
 			if err != nil || head.Cursor != authority.Cursor(r.rows+20*fixture.Scale(2, 3)) {
 				t.Fatalf("head %s, %v", head.Cursor, err)
 			}
-			r.forward()
+			r.migrateToSQLite()
 		})
 	}
 }
@@ -96,19 +53,19 @@ func TestPostgreSQLToFileAndBack_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.onServer()
-	r.forwardToServer()
+	r.addServer()
+	r.migrateToServer()
 	for round := range 3 {
-		r.commits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
-		r.forwardToFile()
-		r.receipts(authority.KindFile, "goal-file-v1")
-		r.commits(authority.KindFile, fmt.Sprintf("file%d", round), 5)
-		if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "5" {
+		r.appendCommits(authority.KindPostgreSQL, fmt.Sprintf("pg%d", round), 5)
+		r.migrateToJournal()
+		r.requireFixtureReceipts(authority.KindFile, "goal-file-v1")
+		r.appendCommits(authority.KindFile, fmt.Sprintf("file%d", round), 5)
+		if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "5" {
 			t.Fatalf("exported %s", got)
 		}
-		r.authority(authority.KindPostgreSQL)
-		r.receipts(authority.KindPostgreSQL, "goal-file-v1")
-		r.provesWell()
+		r.requireAuthority(authority.KindPostgreSQL)
+		r.requireFixtureReceipts(authority.KindPostgreSQL, "goal-file-v1")
+		r.requireManifestVerifies()
 	}
 }
 
@@ -118,19 +75,19 @@ func TestCutoverToFileBringsAnIdentity_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
+	r.migrateToSQLite()
 	if err := os.Remove(r.flow.Place.StoreIdentity()); err != nil {
 		t.Fatal(err)
 	}
-	result := r.do(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}})
-	r.isJournal()
-	if want := string(r.manifest().Target.Identity); result.Facts["store_identity"] != want {
+	result := r.run(cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: authority.KindFile}})
+	r.requireJournalSelected()
+	if want := string(r.readManifest().Target.Identity); result.Facts["store_identity"] != want {
 		t.Errorf("%v, want %s", result.Facts, want)
 	}
-	r.commits(authority.KindFile, "file", 3)
-	r.do(onlyRollback())
-	r.authority(authority.KindSQLite)
-	r.forwardToFile() // under the identity that stays
+	r.appendCommits(authority.KindFile, "file", 3)
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindSQLite)
+	r.migrateToJournal() // under the identity that stays
 }
 
 // LoopX's own migration leaves the beginning of the same history at the journal's location. That
@@ -140,27 +97,27 @@ func TestJournalThatStandsThere_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	before := r.text(r.flow.Place.Journal())
-	r.forward()
-	r.commits(authority.KindSQLite, "lite", 4)
+	before := r.readText(r.flow.Place.Journal())
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "lite", 4)
 	home := r.flow.Place.Journal()
 	if err := os.WriteFile(home, []byte(before), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.do(freezeToFile())
-	r.do(cutover.Request{Command: cutover.CommandAbort}) // nothing was built, so the journal there is not this migration's
-	r.stands(home, before)
-	r.forwardToFile()
-	r.commits(authority.KindFile, "file", 2)
-	r.dies(onlyRollback())
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.isJournal()
-	r.do(onlyRollback())
-	r.authority(authority.KindSQLite)
-	r.stands(home, before)
-	r.provesWell()
-	r.stranger(home)
-	r.refused(freezeToFile(), hold.KindRefused, "target_in_the_way")
+	r.run(freezeToFile())
+	r.run(cutover.Request{Command: cutover.CommandAbort}) // nothing was built, so the journal there is not this migration's
+	r.requireFileText(home, before)
+	r.migrateToJournal()
+	r.appendCommits(authority.KindFile, "file", 2)
+	r.killBehindFence(rollbackRequest())
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireJournalSelected()
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindSQLite)
+	r.requireFileText(home, before)
+	r.requireManifestVerifies()
+	r.commitIgnoringFence(home)
+	r.requireRefusal(freezeToFile(), hold.KindRefused, "target_in_the_way")
 }
 
 // So it is with a database: LoopX went back to the journal, and left it there.
@@ -168,30 +125,30 @@ func TestDatabaseThatStandsThere_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.commits(authority.KindSQLite, "lite", 2)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "lite", 2)
 	home := r.flow.Place.Database()
 	r.movesBack()
-	before := r.text(home)
-	r.commits(authority.KindFile, "file", 3)
+	before := r.readText(home)
+	r.appendCommits(authority.KindFile, "file", 3)
 	toSQLite := cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}}
-	r.do(toSQLite)
-	r.do(cutover.Request{Command: cutover.CommandImport})
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.stands(home, before)
-	r.forward()
-	r.commits(authority.KindSQLite, "more", 2)
-	r.dies(onlyRollback())
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	r.authority(authority.KindSQLite)
-	if got := r.do(onlyRollback()).Facts["exported_transactions"]; got != "2" {
+	r.run(toSQLite)
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireFileText(home, before)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "more", 2)
+	r.killBehindFence(rollbackRequest())
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	r.requireAuthority(authority.KindSQLite)
+	if got := r.run(rollbackRequest()).Facts["exported_transactions"]; got != "2" {
 		t.Errorf("exported %s", got)
 	}
-	r.authority(authority.KindFile)
-	r.stands(home, before)
-	r.provesWell()
-	r.commits(authority.KindSQLite, "stray", 1)
-	r.refused(toSQLite, hold.KindRefused, "target_in_the_way")
+	r.requireAuthority(authority.KindFile)
+	r.requireFileText(home, before)
+	r.requireManifestVerifies()
+	r.appendCommits(authority.KindSQLite, "stray", 1)
+	r.requireRefusal(toSQLite, hold.KindRefused, "target_in_the_way")
 }
 
 // movesBack does what LoopX's own migration does from a database to a journal.
@@ -199,7 +156,7 @@ func (r *rig) movesBack() {
 	r.Helper()
 	g := r.flow.Goal()
 	journal := g.Ref(authority.KindFile, side.AccessWrite)
-	identity := authority.Identity(r.text(journal.IdentityFile))
+	identity := authority.Identity(r.readText(journal.IdentityFile))
 	journal.Identity = identity
 	_, err := g.CopyInto(context.Background(), side.Rows{From: g.Ref(authority.KindSQLite, side.AccessUntouched)}, journal)
 	if err == nil {
@@ -208,23 +165,7 @@ func (r *rig) movesBack() {
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.isJournal()
-}
-
-func (r *rig) text(path string) string {
-	r.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return string(text)
-}
-
-func (r *rig) stands(path, text string) {
-	r.Helper()
-	if got := r.text(path); got != text {
-		r.Fatalf("%s is not what stood there: %d bytes, want %d", filepath.Base(path), len(got), len(text))
-	}
+	r.requireJournalSelected()
 }
 
 // A writer that kept the journal open and ignores the selector writes after the last commit was
@@ -234,27 +175,27 @@ func TestWriteOnTheTargetJournalBehindTheFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
-	r.forwardToFile()
+	r.migrateToSQLite()
+	r.migrateToJournal()
 	good, written := r.flow.Stores, false
 	r.flow.Stores = afterReading{good, r.flow.Place, func() {
 		if !written {
 			written = true
-			r.stranger(r.flow.Place.Journal())
+			r.commitIgnoringFence(r.flow.Place.Journal())
 		}
 	}}
-	_, err := r.try(onlyRollback())
+	_, err := r.tryRun(rollbackRequest())
 	r.flow.Stores = good
 	if got := hold.AsRefusal(err); got.Kind != hold.KindUnproved || got.Reason != "target_moved_while_frozen" {
 		t.Fatalf("a write behind the fence: %v", err)
 	}
-	r.isJournal()
-	if head, err := r.open(authority.KindFile, side.AccessUntouched).Load(context.Background()); err != nil || head.Cursor != authority.Cursor(r.rows+1) {
+	r.requireJournalSelected()
+	if head, err := r.openStore(authority.KindFile, side.AccessUntouched).Load(context.Background()); err != nil || head.Cursor != authority.Cursor(r.rows+1) {
 		t.Errorf("head %s, %v", head.Cursor, err)
 	}
-	r.do(onlyRollback())
-	r.authority(authority.KindSQLite)
-	if _, err := r.open(authority.KindSQLite, side.AccessUntouched).Receipt(context.Background(), "rogue-1"); err != nil {
+	r.run(rollbackRequest())
+	r.requireAuthority(authority.KindSQLite)
+	if _, err := r.openStore(authority.KindSQLite, side.AccessUntouched).Receipt(context.Background(), "rogue-1"); err != nil {
 		t.Errorf("the commit is not there: %v", err)
 	}
 }
@@ -284,66 +225,25 @@ func (h afterClose) Close() error {
 	return h.History.Close()
 }
 
-// meddling lets a stranger write on the journal as soon as the comparison has looked at it
-// for the last time.
-type meddling struct {
-	side.Stores
-	journal string
-	write   func()
-	done    *bool
-}
-
-func (m meddling) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := m.Stores.Open(ctx, ref)
-	if err != nil || ref.Path != m.journal {
-		return store, err
-	}
-	return watched{store, m}, nil
-}
-
-type watched struct {
-	side.History
-	m meddling
-}
-
-func (w watched) View(ctx context.Context) (authority.View, error) {
-	view, err := w.History.View(ctx)
-	return lastLook{view, w.m}, err
-}
-
-type lastLook struct {
-	authority.View
-	m meddling
-}
-
-func (l lastLook) Close() error {
-	err := l.View.Close()
-	if !*l.m.done {
-		*l.m.done = true
-		l.m.write()
-	}
-	return err
-}
-
 // A journal that would be too long to read back is reported before anything is fenced, in a
 // migration and in a rollback, in format v1 too.
 func TestJournalThatWouldBeTooLong_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := wholeRig(t, "goal-file-v1")
-	r.forward()
+	r := newFullRig(t, "goal-file-v1")
+	r.migrateToSQLite()
 	real := r.flow.Stores
 	r.flow.Stores = nearlyFull{real}
-	r.refused(freezeToFile(), hold.KindRefused, "journal_too_large")
-	r.commits(authority.KindSQLite, "few", 1)
-	if _, err := r.flow.Run(context.Background(), onlyRollback()); err != nil {
+	r.requireRefusal(freezeToFile(), hold.KindRefused, "journal_too_large")
+	r.appendCommits(authority.KindSQLite, "few", 1)
+	if _, err := r.flow.Run(context.Background(), rollbackRequest()); err != nil {
 		t.Errorf("one small commit does not fill the journal: %v", err)
 	}
-	r.commits(authority.KindSQLite, "more", 80)
-	r.refused(onlyRollback(), hold.KindRefused, "journal_too_large")
-	r.authority(authority.KindSQLite)
+	r.appendCommits(authority.KindSQLite, "more", 80)
+	r.requireRefusal(rollbackRequest(), hold.KindRefused, "journal_too_large")
+	r.requireAuthority(authority.KindSQLite)
 	r.flow.Stores = real
-	r.do(onlyRollback())
+	r.run(rollbackRequest())
 }
 
 // The estimate of how many more commits a rollback allows matches how the journal really grows
@@ -362,13 +262,13 @@ func TestRoomOfTheWayBack_Slow(t *testing.T) {
 			return info.Size()
 		}
 		before := size()
-		r.forward()
-		r.commits(authority.KindSQLite, "since", 128)
-		room, err := side.BackRoom(context.Background(), r.flow.Goal(), r.manifest())
+		r.migrateToSQLite()
+		r.appendCommits(authority.KindSQLite, "since", 128)
+		room, err := side.BackRoom(context.Background(), r.flow.Goal(), r.readManifest())
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.do(onlyRollback())
+		r.run(rollbackRequest())
 		const limit = 512 << 20
 		each := (size() - before) / 128
 		if want := (limit - size()) / each; room.Commits < want*9/10 || room.Commits > want*11/10 {
@@ -382,25 +282,25 @@ func TestRoomOfTheWayBack_Slow(t *testing.T) {
 func TestJournalComesBackUpgraded_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := rigAt(t, "goal-file-v0", 70)
+	r := newRigWithRows(t, "goal-file-v0", 70)
 	before, err := os.Stat(r.flow.Place.Journal())
 	if err != nil {
 		t.Fatal(err)
 	}
-	upgraded := onlyRollback()
+	upgraded := rollbackRequest()
 	upgraded.UpgradeJournal = true
-	r.forward()
-	r.refused(cutover.Request{Command: cutover.CommandRollback, UpgradeJournal: true, MaxStall: time.Nanosecond}, hold.KindRefused, "stall_exceeded")
-	r.commits(authority.KindSQLite, "later", 5)
-	r.do(upgraded)
-	r.receipts(authority.KindFile, "goal-file-v0")
-	r.provesWell()
+	r.migrateToSQLite()
+	r.requireRefusal(cutover.Request{Command: cutover.CommandRollback, UpgradeJournal: true, MaxStall: time.Nanosecond}, hold.KindRefused, "stall_exceeded")
+	r.appendCommits(authority.KindSQLite, "later", 5)
+	r.run(upgraded)
+	r.requireFixtureReceipts(authority.KindFile, "goal-file-v0")
+	r.requireManifestVerifies()
 	short, err := os.Stat(r.flow.Place.Journal())
 	if err != nil || short.Size() > before.Size()/4 {
 		t.Errorf("%d bytes in format v0, upgraded %d, %v", before.Size(), short.Size(), err)
 	}
-	r.forward()
-	r.refused(upgraded, hold.KindUsage, "flag_without_effect")
+	r.migrateToSQLite()
+	r.requireRefusal(upgraded, hold.KindUsage, "flag_without_effect")
 }
 
 // nearlyFull measures every journal as if 64 KiB were left in it.
@@ -417,7 +317,7 @@ func TestImportIntoAJournalElsewhere(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := newRig(t, "goal-file-v1")
-	r.forward()
+	r.migrateToSQLite()
 	dir := t.TempDir()
 	to := cutover.Target{Kind: authority.KindFile, Path: filepath.Join(dir, filepath.Base(r.flow.Place.Journal()))}
 	const identity = "file:0123456789abcdef0123456789abcdef"
@@ -425,16 +325,16 @@ func TestImportIntoAJournalElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for round := range 2 {
-		r.do(cutover.Request{Command: cutover.CommandImport, To: to})
-		r.do(cutover.Request{Command: cutover.CommandCompare})
-		if got := r.manifest().Target; got.Identity != identity || got.Cursor == 0 || !got.Elsewhere {
+		r.run(cutover.Request{Command: cutover.CommandImport, To: to})
+		r.run(cutover.Request{Command: cutover.CommandCompare})
+		if got := r.readManifest().Target; got.Identity != identity || got.Cursor == 0 || !got.Elsewhere {
 			t.Fatalf("the target is %+v", got)
 		}
-		r.commits(authority.KindSQLite, fmt.Sprintf("more%d", round), 1)
-		r.do(cutover.Request{Command: cutover.CommandAbort})
+		r.appendCommits(authority.KindSQLite, fmt.Sprintf("more%d", round), 1)
+		r.run(cutover.Request{Command: cutover.CommandAbort})
 		if err := os.Remove(to.Path); err != nil {
 			t.Fatal(err)
 		}
 	}
-	r.refused(cutover.Request{Command: cutover.CommandFreeze, To: to}, hold.KindRefused, "target_not_promotable")
+	r.requireRefusal(cutover.Request{Command: cutover.CommandFreeze, To: to}, hold.KindRefused, "target_not_promotable")
 }

@@ -42,30 +42,30 @@ func (r *rig) failTwice(first func(side.Ref) bool) {
 func TestResumeFinishesAnUndoThatBeganInTheTail(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
-	restore := r.atExport(exportUse{writing: true}, 0, func(string) error { r.commits(authority.KindSQLite, "tail", 1); return nil })
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+	restore := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { r.appendCommits(authority.KindSQLite, "tail", 1); return nil })
 	r.failTwice(func(ref side.Ref) bool { return ref.Kind == authority.KindFile && ref.Access == side.AccessWrite })
-	if _, err := r.try(onlyRollback()); err == nil {
+	if _, err := r.tryRun(rollbackRequest()); err == nil {
 		t.Fatal("the rollback succeeded")
 	}
 	restore()
-	_ = r.refused(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
-	r.commits(authority.KindSQLite, "free", 1)
+	_ = r.requireRefusal(cutover.Request{Command: cutover.CommandResume}, hold.KindRefused, "rollback_undone")
+	r.appendCommits(authority.KindSQLite, "free", 1)
 }
 
 func TestASecondUndoOfOneRollbackThaws(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
 	good := r.flow.Stores
 	for _, command := range []string{cutover.CommandRollback, cutover.CommandResume} {
 		r.failTwice(func(ref side.Ref) bool { return ref.Access == side.AccessWrite })
-		if _, err := r.try(cutover.Request{Command: command}); err == nil {
+		if _, err := r.tryRun(cutover.Request{Command: command}); err == nil {
 			t.Fatal(command, "succeeded")
 		}
 		r.flow.Stores = good
-		r.authority(authority.KindSQLite)
+		r.requireAuthority(authority.KindSQLite)
 	}
 }

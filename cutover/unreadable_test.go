@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -54,23 +56,23 @@ func TestAStoreThatCannotBeReadNeverDiffers(t *testing.T) {
 		request cutover.Request
 	}{
 		"cutover":  {func(*rig) {}, cutoverTo(authority.KindSQLite)},
-		"rollback": {(*rig).forward, onlyRollback()},
+		"rollback": {(*rig).migrateToSQLite, rollbackRequest()},
 		"promote": {func(r *rig) {
-			r.do(freezeToSQLite())
-			r.do(cutover.Request{Command: cutover.CommandImport})
-			r.do(cutover.Request{Command: cutover.CommandCompare})
+			r.run(freezeToSQLite())
+			r.run(cutover.Request{Command: cutover.CommandImport})
+			r.run(cutover.Request{Command: cutover.CommandCompare})
 		}, cutover.Request{Command: cutover.CommandPromote}},
 	} {
 		for _, kind := range []authority.Kind{authority.KindFile, authority.KindSQLite} {
 			t.Run(fmt.Sprint(name, "/", kind), func(t *testing.T) {
 				t.Parallel()
-				prepared := tinyRig(t)
+				prepared := newTinyRig(t)
 				c.prepare(prepared)
 				for from := int64(1); ; from++ {
-					r := prepared.copied()
+					r := prepared.copyRoot()
 					stores := &failingStores{Stores: r.flow.Stores, kind: kind, from: from}
-					r.flow.Stores, r.underFire = stores, true
-					_, err := r.try(c.request)
+					r.flow.Stores, r.hasConcurrentWriter = stores, true
+					_, err := r.tryRun(c.request)
 					if refusal := hold.AsRefusal(err); err != nil && !slices.Contains(named, refusal.Reason) {
 						t.Errorf("from call %d on: %v", from, err)
 					}
@@ -85,11 +87,11 @@ func TestAStoreThatCannotBeReadNeverDiffers(t *testing.T) {
 
 func TestAnUnreadableRetiredStoreIsOnlyAWarning(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
 	r.flow.Stores = &failingStores{Stores: r.flow.Stores, kind: authority.KindFile}
 	status, err := r.flow.Status(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	warned := slices.ContainsFunc(status.Health.Warnings, func(w cutover.Warning) bool { return w.Reason == "retired_store_lost" })
 	if len(status.Tripped) != 0 || status.Health.Err() != nil || !warned {
 		t.Errorf("writes %v, error %v, warnings %v", status.Tripped, status.Health.Err(), status.Health.Warnings)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
@@ -19,39 +21,39 @@ import (
 func TestRollbackLeavesAChangedSelectorAlone(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
+	r := newTinyRig(t)
+	r.migrateToSQLite()
 	other := fence.Selection{Provider: authority.KindSQLite, GoalID: goal, StoreIdentity: "sqlite:0123456789abcdef0123456789abcdef"}
-	r.whileAhead(func() { must(t, fence.Select(r.flow.Place, other)) })
-	r.refused(onlyRollback(), hold.KindUnproved, "selector_changed")
+	r.afterPrecopy(func() { require.NoError(t, fence.Select(r.flow.Place, other)) })
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "selector_changed")
 	if now := fence.ReadSelector(r.flow.Place).Selection; now == nil || now.StoreIdentity != other.StoreIdentity {
 		t.Errorf("the selector is %+v", now)
 	}
-	r.refused(onlyRollback(), hold.KindUnproved, "target_not_authority")
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "target_not_authority")
 }
 
 func TestUnreadableSurroundingsRefuseAPlan(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
+	r := newTinyRig(t)
 	loop := filepath.Join(r.flow.Place.ShadowOutbox(), "todos")
-	must(t, os.MkdirAll(filepath.Dir(loop), 0o700))
-	must(t, os.Symlink("todos", loop))
-	r.underFire = true // the tree cannot be hashed
-	r.refused(freezeToSQLite(), hold.KindUnproved, "surroundings_unreadable")
-	r.selectorIs(fence.SelectorAbsent)
+	require.NoError(t, os.MkdirAll(filepath.Dir(loop), 0o700))
+	require.NoError(t, os.Symlink("todos", loop))
+	r.hasConcurrentWriter = true // the tree cannot be hashed
+	r.requireRefusal(freezeToSQLite(), hold.KindUnproved, "surroundings_unreadable")
+	r.requireSelectorState(fence.SelectorAbsent)
 }
 
 func TestJournalThatReappearsIsNotOverwritten(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
+	r := newTinyRig(t)
 	const written = "what a program without locks wrote"
 	r.flow.Watch = func(side.Progress) {
 		if there, _ := side.Exists(r.flow.Place.Journal()); !there {
-			put(t, r.flow.Place.Journal(), []byte(written))
+			writeFile(t, r.flow.Place.Journal(), []byte(written))
 		}
 	}
-	r.refused(cutoverTo(authority.KindSQLite), hold.KindUnproved, "both_places_taken")
-	r.selectorIs(fence.SelectorFrozen)
+	r.requireRefusal(cutoverTo(authority.KindSQLite), hold.KindUnproved, "both_places_taken")
+	r.requireSelectorState(fence.SelectorFrozen)
 	if text, err := os.ReadFile(r.flow.Place.Journal()); err != nil || string(text) != written {
 		t.Errorf("the file is %q, %v", text, err)
 	}
@@ -60,77 +62,77 @@ func TestJournalThatReappearsIsNotOverwritten(t *testing.T) {
 func TestRollbackFromATargetThatShrinks(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
-	r.commits(authority.KindSQLite, "kept", 1)
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+	r.appendCommits(authority.KindSQLite, "kept", 1)
 	restore := r.backUpFile(r.flow.Place.Database())
-	r.commits(authority.KindSQLite, "gone", 1)
-	stop := r.atExport(exportUse{writing: true}, 0, func(string) error { restore(); return nil })
-	r.refused(onlyRollback(), hold.KindUnproved, "export_short")
+	r.appendCommits(authority.KindSQLite, "gone", 1)
+	stop := r.beforeExportOpen(exportUse{writing: true}, 0, func(string) error { restore(); return nil })
+	r.requireRefusal(rollbackRequest(), hold.KindUnproved, "export_short")
 	stop()
-	r.selectorIs(fence.SelectorSelection)
+	r.requireSelectorState(fence.SelectorSelection)
 }
 
 // Without the writer fence LoopX goes to the legacy files, whatever the selector says.
 func TestAbortReadsTheAuthorityBack(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
-	r.do(freezeToSQLite())
-	must(t, os.Remove(r.flow.Place.WriterFence()))
-	r.refused(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "authority_not_restored")
+	r := newTinyRig(t)
+	r.run(freezeToSQLite())
+	require.NoError(t, os.Remove(r.flow.Place.WriterFence()))
+	r.requireRefusal(cutover.Request{Command: cutover.CommandAbort}, hold.KindUnproved, "authority_not_restored")
 }
 
 func TestRollbackRefusesAnArchiveOfAnotherHistory(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
-	path := r.flow.Folder.Retained(r.manifest().MigrationID, 2)
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	store := r.sqlite(side.AccessWrite)
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	path := r.flow.Folder.Retained(r.readManifest().MigrationID, 2)
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	store := r.openSQLite(side.AccessWrite)
 	_, err := export.WriteArchive(t.Context(), path, store)
-	must(t, err)
-	r.mutate(store, "later", 1)
-	must(t, store.Close())
-	r.refused(backToFiles(), hold.KindUnproved, "archive_differs")
-	r.authority(authority.KindSQLite)
+	require.NoError(t, err)
+	r.commitTodoChanges(store, "later", 1)
+	require.NoError(t, store.Close())
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "archive_differs")
+	r.requireAuthority(authority.KindSQLite)
 }
 
 func TestRollbackRefusesDamagedKeptFiles(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := newFilesRig(t)
-	r.forward()
-	damagetest.Edit(t, filepath.Join(r.flow.Place.Root(), r.manifest().Kept.Where), func(text []byte) []byte {
+	r := newMarkdownRig(t)
+	r.migrateToSQLite()
+	damagetest.Edit(t, filepath.Join(r.flow.Place.Root(), r.readManifest().Kept.Where), func(text []byte) []byte {
 		text[len(text)/2] ^= 1
 		return text
 	})
-	r.refused(backToFiles(), hold.KindUnproved, "kept_files_damaged")
-	r.selectorIs(fence.SelectorSelection)
+	r.requireRefusal(rollbackToMarkdown(), hold.KindUnproved, "kept_files_damaged")
+	r.requireSelectorState(fence.SelectorSelection)
 }
 
 func (r *rig) unhealthy(reason string) {
 	r.Helper()
-	if got := hold.AsRefusal(r.status().Health.Err()); got.Kind != hold.KindUnproved || got.Reason != reason {
+	if got := hold.AsRefusal(r.runStatus().Health.Err()); got.Kind != hold.KindUnproved || got.Reason != reason {
 		r.Errorf("status: %v, want %s", got, reason)
 	}
 }
 
 func TestStatusOfAGoalBehindAnAbandonedLock(t *testing.T) {
 	t.Parallel()
-	r := tinyRig(t)
-	put(t, r.flow.Place.Journal()+".ts-effect.lock", fmt.Appendf(nil, `{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid()))
+	r := newTinyRig(t)
+	writeFile(t, r.flow.Place.Journal()+".ts-effect.lock", fmt.Appendf(nil, `{"pid":%d,"token":"loopx-migrate:%[1]d:x"}`, os.Getpid()))
 	r.unhealthy("lock_stuck")
 }
 
 func TestStatusOfAGoalBehindAForeignFence(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	r.forward()
-	head, store := r.head(authority.KindSQLite), r.open(authority.KindSQLite, side.AccessWrite)
-	must(t, store.(side.Fencer).EngageFence(t.Context(), "dba", authority.Applied{Cursor: head.Cursor, Revision: head.Revision}))
-	must(t, store.Close())
+	r := newTinyRig(t)
+	r.migrateToSQLite()
+	head, store := r.readHead(authority.KindSQLite), r.openStore(authority.KindSQLite, side.AccessWrite)
+	require.NoError(t, store.(side.Fencer).EngageFence(t.Context(), "dba", authority.Applied{Cursor: head.Cursor, Revision: head.Revision}))
+	require.NoError(t, store.Close())
 	r.unhealthy("authority_closed")
 }
 
@@ -140,26 +142,26 @@ func TestALeftoverFenceIsLifted(t *testing.T) {
 	for _, kind := range []authority.Kind{authority.KindSQLite, authority.KindPostgreSQL} {
 		for _, command := range []string{cutover.CommandResume, cutover.CommandAbort} {
 			t.Run(string(kind)+"/"+command, func(t *testing.T) {
-				r := tinyRig(t)
+				r := newTinyRig(t)
 				if kind == authority.KindSQLite {
-					r.forward()
+					r.migrateToSQLite()
 				} else {
-					r.onServer()
-					r.forwardToServer()
+					r.addServer()
+					r.migrateToServer()
 				}
-				head := r.head(kind)
-				ref, err := r.flow.Goal().Store(r.manifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
-				must(t, err)
-				must(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
+				head := r.readHead(kind)
+				ref, err := r.flow.Goal().Store(r.readManifest(), side.Target).Ref(side.OwnPlace, side.AccessWrite)
+				require.NoError(t, err)
+				require.NoError(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
 					return s.(side.Fencer).EngageFence(t.Context(), "loopx-migrate:lost", authority.Applied{Cursor: head.Cursor, Revision: head.Revision})
 				}))
 				if kind == authority.KindSQLite { // in PostgreSQL, a lost manifest needs adopt first
-					must(t, os.RemoveAll(r.flow.Folder.Dir()))
+					require.NoError(t, os.RemoveAll(r.flow.Folder.Dir()))
 				}
-				r.do(cutover.Request{Command: command})
-				r.commits(kind, "after", 1)
+				r.run(cutover.Request{Command: command})
+				r.appendCommits(kind, "after", 1)
 				if kind == authority.KindPostgreSQL {
-					r.do(cutover.Request{Command: cutover.CommandRollback})
+					r.run(cutover.Request{Command: cutover.CommandRollback})
 				}
 			})
 		}

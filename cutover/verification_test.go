@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
@@ -22,21 +24,21 @@ import (
 func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 	for want, replace := range map[string]func(r *rig, older func()){
 		"before the recorded cursor 5":        func(_ *rig, older func()) { older() },
-		"are not the ones that were recorded": func(r *rig, _ func()) { r.spoil(damagetest.Rewrite, r.home(authority.KindFile), 2) },
+		"are not the ones that were recorded": func(r *rig, _ func()) { r.damageRow(damagetest.Rewrite, r.storeRef(authority.KindFile), 2) },
 		"another identity": func(r *rig, _ func()) {
-			must(r.T, os.Remove(r.flow.Place.Journal()))
-			put(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
-			journal := r.open(authority.KindFile, side.AccessCreate)
+			require.NoError(r.T, os.Remove(r.flow.Place.Journal()))
+			writeFile(r.T, r.flow.Place.StoreIdentity(), []byte(anotherFileIdentity))
+			journal := r.openStore(authority.KindFile, side.AccessCreate)
 			defer journal.Close()
 			_, err := journal.Commit(r.Context(), authority.CommitRequest{OperationID: "first", Events: []byte("[]"), Projection: []byte("{}"), Receipts: []byte("[]")})
-			must(r.T, err)
+			require.NoError(r.T, err)
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			r := tinyRig(t)
-			older := r.backup(r.flow.Place.Journal())
-			r.commits(authority.KindFile, "later", 1)
-			r.do(freezeToSQLite())
+			r := newTinyRig(t)
+			older := r.backUpFile(r.flow.Place.Journal())
+			r.appendCommits(authority.KindFile, "later", 1)
+			r.run(freezeToSQLite())
 			replace(r, older)
 			proof, err := r.flow.Goal().ProveRecord(t.Context())
 			if err != nil || len(proof.Sides) != 1 || !strings.Contains(proof.Sides[0].Problem, want) {
@@ -48,15 +50,15 @@ func TestManifestProofNamesASoundStoreThatIsNotTheRecordedOne(t *testing.T) {
 
 // A journal that this process has audited is recognised and not audited again.
 func TestRecognisedJournalMustStillBeTheBoundOne(t *testing.T) {
-	r := tinyRig(t)
+	r := newTinyRig(t)
 	r.flow.Stores = store.Remembering()
-	g, ref := r.flow.Goal(), r.home(authority.KindFile)
+	g, ref := r.flow.Goal(), r.storeRef(authority.KindFile)
 	proof, err := g.Prove(t.Context(), ref, nil, authority.Bookmark{})
-	must(t, err)
+	require.NoError(t, err)
 	bound, ignore := proof.Bound(manifest.Binding{Kind: authority.KindFile}), func(authority.Cursor, authority.Revision) error { return nil }
 	_, err = g.Carries(t.Context(), ref, bound, bound.Cursor, bound.LogicalDigest)
-	must(t, err)
-	must(t, g.Revisions(t.Context(), ref, bound, ignore))
+	require.NoError(t, err)
+	require.NoError(t, g.Revisions(t.Context(), ref, bound, ignore))
 
 	if _, err := g.Carries(t.Context(), ref, bound, bound.Cursor+1, bound.LogicalDigest); err == nil {
 		t.Error("a journal passed for a longer one")
@@ -82,23 +84,23 @@ func TestMalformedAnchorIsRefused(t *testing.T) {
 func TestAbortLeavesRowsInPostgreSQLThatAnotherMigrationHasFenced(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
-	r := tinyRig(t)
-	commits := r.commitsOf(authority.KindFile)
-	r.onServer()
-	r.verifiedOnServer()
-	m := r.manifest()
+	r := newTinyRig(t)
+	commits := r.listCommits(authority.KindFile)
+	r.addServer()
+	r.runThroughCompareOnServer()
+	m := r.readManifest()
 	ref, err := r.flow.Goal().Store(m, side.Target).Ref(side.OwnPlace, side.AccessWrite)
-	must(t, err)
-	must(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
+	require.NoError(t, err)
+	require.NoError(t, r.flow.Goal().With(t.Context(), ref, func(s side.History) error {
 		fencer, head := s.(side.Fencer), authority.Applied{Cursor: m.Target.Cursor, Revision: m.Target.Revision}
 		return errors.Join(fencer.LiftFence(t.Context(), ref.CandidateID), fencer.EngageFence(t.Context(), "loopx-migrate:another", head))
 	}))
-	r.do(cutover.Request{Command: cutover.CommandAbort})
-	if found := r.manifest().Incidents; len(found) != 1 || found[0].Detail != "postgresql: fence_held" {
+	r.run(cutover.Request{Command: cutover.CommandAbort})
+	if found := r.readManifest().Incidents; len(found) != 1 || found[0].Detail != "postgresql: fence_held" {
 		t.Errorf("incidents %+v", found)
 	}
-	if left := r.commitsOf(authority.KindPostgreSQL); len(left) != len(commits) {
+	if left := r.listCommits(authority.KindPostgreSQL); len(left) != len(commits) {
 		t.Errorf("PostgreSQL holds %d of the %d commits", len(left), len(commits))
 	}
-	r.writableWith(authority.KindFile, commits)
+	r.requireWritableWith(authority.KindFile, commits)
 }

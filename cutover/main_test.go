@@ -1,0 +1,30 @@
+package cutover_test
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/loopx-project/loopx-migrate/internal/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+)
+
+// TestMain lets the test binary be the writer of TestAWriterInEveryPhase_Slow as well.
+func TestMain(m *testing.M) {
+	if root := os.Getenv("LM_WRITER_ROOT"); root != "" {
+		if err := writeUntilClosed(root); err != nil {
+			fmt.Println("died", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if kind := os.Getenv("LM_FILES_WRITER"); kind != "" {
+		if err := writeMarkdownUntilClosed(kind, os.Getenv("LM_FILES_ROOT"), os.Getenv("LM_FILES_STATE")); err != nil {
+			fmt.Println("died", err)
+			os.Exit(1)
+		}
+		return
+	}
+	fixture.RaiseStallLimit()
+	os.Exit(pgtest.Main(m))
+}
