@@ -177,3 +177,8 @@ func (r *markdownRig) requireMarkdownAuthority() {
 		r.requireNoFile(path)
 	}
 }
+
+func (r *markdownRig) in(t *testing.T) *markdownRig {
+	r.rig.in(t)
+	return r
+}

@@ -98,3 +98,11 @@ func (r *rig) copyRoot() *rig {
 	c.flow.Server = r.flow.Server
 	return c
 }
+
+// in makes the rig and its hooks report to a sequential subtest, until that subtest ends.
+func (r *rig) in(t *testing.T) *rig {
+	parent := r.T
+	r.T = t
+	t.Cleanup(func() { r.T = parent })
+	return r
+}
