@@ -6,14 +6,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/side"
 	"github.com/loopx-project/loopx-migrate/writer"
 )
 
-// agent commits as LoopX does, and remembers what was acknowledged.
+// agent commits as LoopX does, and records which operations were acknowledged.
 type agent struct {
 	writer.Writer
-	server       side.Ref // if the Goal is there
+	server       side.Ref // set if the Goal is on a server
 	tries        int
 	acknowledged []string
 }
@@ -22,7 +24,7 @@ func (r *rig) newAgent() *agent {
 	return &agent{Writer: writer.Writer{Place: r.flow.Place, Stores: r.flow.Stores, LockWait: time.Millisecond}}
 }
 
-// tryCommit may be refused, as behind a fence.
+// tryCommit attempts one commit, which a fence or a lock may refuse.
 func (a *agent) tryCommit() (err error) {
 	a.tries++
 	id := fmt.Sprint("agent-", a.tries)
@@ -37,16 +39,19 @@ func (a *agent) tryCommit() (err error) {
 	return err
 }
 
-// commitBeforeEveryOpen commits before each opening of a store, so that no two readings see the same end
-// however fast the machine is.
+// commitBeforeEveryOpen makes an agent commit whenever a store is opened, so that no two reads see the
+// same last commit, however fast the machine is.
 func (r *rig) commitBeforeEveryOpen() (_ *agent, stop func()) {
-	a, stores := r.newAgent(), r.flow.Stores
-	var opening sync.Mutex // a comparison opens its arms concurrently
+	const maxTries = 300
+	a := r.newAgent()
+	stores := r.flow.Stores
+
+	var mu sync.Mutex // a comparison opens its stores concurrently
 	r.flow.Stores = openHookStores{stores, func(side.Ref) {
-		opening.Lock()
-		defer opening.Unlock()
-		if _ = a.tryCommit(); a.tries > 300 {
-			r.Fatal("the command keeps reading the growing store")
+		mu.Lock()
+		defer mu.Unlock()
+		if assert.Less(r.T, a.tries, maxTries, "the command keeps rereading the growing store") {
+			_ = a.tryCommit() // refused while the Goal is frozen
 		}
 	}}
 	return a, func() { r.flow.Stores = stores }

@@ -1,14 +1,11 @@
 package cutover_test
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
+	"sync"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -19,219 +16,199 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// requireAuthority fails unless that kind of store is the authority.
+// requireAuthority checks that the store of that kind is the authority, and that nothing blocks it.
 func (r *rig) requireAuthority(kind authority.Kind) {
 	r.Helper()
-	status, err := r.flow.Status(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	if status.Verdict.Kind != kind || status.Verdict.Blocked || len(status.Tripped) != 0 {
-		r.Fatalf("authority %+v, tripped %v, want %s", status.Verdict, status.Tripped, kind)
-	}
+	status, err := r.flow.Status(r.Context())
+	require.NoError(r.T, err)
+
+	require.False(r.T, status.Verdict.Blocked, "the Goal is blocked: %s", status.Verdict.Reason)
+	require.Equal(r.T, kind, status.Verdict.Kind, "the wrong store is the authority")
+	require.Empty(r.T, status.Tripped, "a retired store was written to")
 }
 
-// requireJournalSelected fails unless an explicit selector names the journal, which is in format v1.
+// requireJournalSelected checks that an explicit selector names the journal, and that its format is v1.
 func (r *rig) requireJournalSelected() {
 	r.Helper()
 	r.requireAuthority(authority.KindFile)
+
+	identity := r.readText(r.flow.Place.StoreIdentity())
 	selected := fence.ReadSelector(r.flow.Place).Selection
-	identity, err := os.ReadFile(r.flow.Place.StoreIdentity())
-	if err != nil || selected == nil || selected.Provider != authority.KindFile || string(selected.StoreIdentity) != string(identity) {
-		r.Fatalf("the selector says %+v and the folder %s, %v", selected, identity, err)
-	}
-	lineage, err := r.openStore(authority.KindFile, side.AccessUntouched).Audit(context.Background(), nil, nil)
-	if err != nil || lineage.Format != authority.FormatFileV1 {
-		r.Fatalf("the journal is %s, %v", lineage.Format, err)
-	}
+	require.NotNil(r.T, selected, "no store is selected")
+	require.Equal(r.T, authority.KindFile, selected.Provider, "the wrong kind of store is selected")
+	require.Equal(r.T, identity, string(selected.StoreIdentity), "another journal is selected")
+
+	journal := r.openStore(authority.KindFile, side.AccessUntouched)
+	defer journal.Close()
+	lineage, err := journal.Audit(r.Context(), nil, nil)
+	require.NoError(r.T, err, "the journal does not verify")
+	require.Equal(r.T, authority.FormatFileV1, lineage.Format, "wrong journal format")
 }
 
 func (r *rig) requireSelectorState(want fence.SelectorState) {
 	r.Helper()
-	if got := fence.ReadSelector(r.flow.Place).State; got != want {
-		r.Fatalf("the selector is %s, want %s", got, want)
-	}
+	require.Equal(r.T, want, fence.ReadSelector(r.flow.Place).State, "wrong selector state")
 }
 
-// requireRefusal fails unless a command is refused with that kind and reason.
+// requireRefusal runs a command, and checks that it is refused with that kind and reason.
 func (r *rig) requireRefusal(request cutover.Request, kind hold.Kind, reason string) *hold.Refusal {
 	r.Helper()
 	_, err := r.tryRun(request)
-	if err == nil {
-		r.Fatalf("%s went through, want %s", request.Command, reason)
-	}
+
+	require.Error(r.T, err, "%s was not refused with %s", request.Command, reason)
 	refusal := hold.AsRefusal(err)
-	if refusal.Kind != kind || refusal.Reason != reason {
-		r.Fatalf("%s: kind %d reason %s (%v), want %d %s", request.Command, refusal.Kind, refusal.Reason, err, kind, reason)
-	}
+	require.Equal(r.T, reason, refusal.Reason, "%s was refused for the wrong reason: %v", request.Command, err)
+	require.Equal(r.T, kind, refusal.Kind, "%s has the wrong exit status: %v", request.Command, err)
 	return refusal
 }
 
-// requireRefusalWithoutChange fails unless the command is refused and leaves the runtime root as it was.
+// requireRefusalWithoutChange also checks that the refused command leaves the runtime root as it was.
 func (r *rig) requireRefusalWithoutChange(request cutover.Request, kind hold.Kind, reason string) *hold.Refusal {
 	r.Helper()
 	before := r.hashRoot()
 	refusal := r.requireRefusal(request, kind, reason)
-	if changed := before.Diff(r.hashRoot()); len(changed) != 0 {
-		r.Fatalf("the refused %s changed %v", request.Command, changed)
-	}
+	require.Empty(r.T, before.Diff(r.hashRoot()), "the refused %s changed files", request.Command)
 	return refusal
 }
 
-// requireOutcome executes a request and fails unless it ends with that reason, or with that status for a success.
+// requireOutcome sends a request as it is, and checks the status of a success or the reason of a refusal.
 func (r *rig) requireOutcome(request cutover.Request, kind hold.Kind, want string) {
 	r.Helper()
 	result, err := r.flow.Run(r.Context(), request)
-	gotKind, got := hold.KindDone, result.Status
+
+	got := result.Status
+	gotKind := hold.KindDone
 	if err != nil {
-		gotKind, got = hold.AsRefusal(err).Kind, hold.AsRefusal(err).Reason
+		refusal := hold.AsRefusal(err)
+		got = refusal.Reason
+		gotKind = refusal.Kind
 	}
-	if gotKind != kind || got != want {
-		r.Fatalf("%s: %d %s (%v), want %d %s", request.Command, gotKind, got, err, kind, want)
-	}
+	require.Equal(r.T, want, got, "%s has the wrong outcome (error: %v)", request.Command, err)
+	require.Equal(r.T, kind, gotKind, "%s has the wrong exit status (error: %v)", request.Command, err)
 }
 
-// requireFixtureReceipts are what LoopX's fixture says, asked of the store by operation id.
+// fixtureAnswers caches a fixture.GoalAnswers for each fixture name.
+var fixtureAnswers sync.Map
+
+// readFixtureAnswers returns what LoopX itself reported about a fixture. Callers must not change it.
+func (r *rig) readFixtureAnswers(name string) fixture.GoalAnswers {
+	r.Helper()
+	if cached, ok := fixtureAnswers.Load(name); ok {
+		return cached.(fixture.GoalAnswers)
+	}
+	answers := fixture.ExpectedGoal(r.T, name)
+	require.Len(r.T, answers.Receipts, fullFixtureRows, "the fixture is incomplete")
+	fixtureAnswers.Store(name, answers)
+	return answers
+}
+
+// requireFixtureReceipts checks that a store returns the same receipt as LoopX for each of a fixture's operations.
 func (r *rig) requireFixtureReceipts(kind authority.Kind, fixtureName string) {
 	r.Helper()
-	s := r.openStore(kind, side.AccessUntouched)
-	view, err := s.View(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer func() { _ = errors.Join(view.Close(), s.Close()) }()
-	var expected struct {
-		Receipts []struct {
-			OperationID string `json:"operation_id"`
-			Cursor      string `json:"cursor"`
-			SHA256      string `json:"receipts_sha256"`
-		} `json:"receipts"`
-	}
-	if err := json.Unmarshal(fixture.Read(r.T, fixtureName, "expected.json"), &expected); err != nil || len(expected.Receipts) != 231 {
-		r.Fatalf("%d receipts, %v", len(expected.Receipts), err)
-	}
-	for _, want := range expected.Receipts[:r.rows] {
-		got, err := view.Receipt(context.Background(), want.OperationID)
-		if err != nil || got.Cursor.String() != want.Cursor || authority.DigestOf(got.Receipts).String() != want.SHA256 {
-			r.Fatalf("receipt of %s: cursor %s digest %s, %v; LoopX has %+v", want.OperationID, got.Cursor, authority.DigestOf(got.Receipts), err, want)
-		}
+	store := r.openStore(kind, side.AccessUntouched)
+	defer store.Close()
+	view, err := store.View(r.Context())
+	require.NoError(r.T, err)
+	defer view.Close()
+
+	for _, want := range r.readFixtureAnswers(fixtureName).Receipts[:r.rows] {
+		id := want.OperationID
+		got, err := view.Receipt(r.Context(), id)
+		require.NoError(r.T, err, "no receipt for %s", id)
+		require.Equal(r.T, want.Cursor, got.Cursor.String(), "wrong cursor for %s", id)
+		require.Equal(r.T, want.ReceiptsSHA256, authority.DigestOf(got.Receipts).String(), "wrong receipt for %s", id)
 	}
 }
 
-// requireFixtureRevisions fails unless its first rows have the revisions that LoopX gave them.
+// requireFixtureRevisions checks that the journal's first commits have the revisions that LoopX gave them.
 func (r *rig) requireFixtureRevisions(name string) {
 	r.Helper()
-	page, err := r.openStore(authority.KindFile, side.AccessUntouched).Scan(context.Background(), 0, r.rows)
-	if err != nil {
-		r.Fatal(err)
-	}
-	var expected struct {
-		Receipts []struct {
-			Revision string `json:"provider_revision"`
-		} `json:"receipts"`
-	}
-	if err := json.Unmarshal(fixture.Read(r.T, name, "expected.json"), &expected); err != nil {
-		r.Fatal(err)
-	}
-	for i, tx := range page.Transactions {
-		if string(tx.Revision) != expected.Receipts[i].Revision {
-			r.Fatalf("row %d has revision %s, LoopX gave it %s", i+1, tx.Revision, expected.Receipts[i].Revision)
-		}
+	journal := r.openStore(authority.KindFile, side.AccessUntouched)
+	defer journal.Close()
+	page, err := journal.Scan(r.Context(), 0, r.rows)
+	require.NoError(r.T, err)
+
+	want := r.readFixtureAnswers(name).Receipts
+	for i, commit := range page.Transactions {
+		require.Equal(r.T, want[i].ProviderRevision, string(commit.Revision), "wrong revision of commit %d", i+1)
 	}
 }
 
+// requireReceipt checks that a store is the authority and has a receipt for the operation.
 func (r *rig) requireReceipt(kind authority.Kind, operation string) {
 	r.Helper()
 	r.requireAuthority(kind)
+
 	store := r.openStore(kind, side.AccessUntouched)
 	_, err := store.Receipt(r.Context(), operation)
-	require.NoError(r.T, errors.Join(err, store.Close()))
+	require.NoError(r.T, store.Close())
+	require.NoError(r.T, err, "no receipt for %s", operation)
 }
 
-// requireOperationsAfterFixture fails unless the store holds what LoopX's fixture holds and, after it,
-// exactly these operations in this order.
+// requireOperationsAfterFixture checks that exactly these operations, in order, follow the fixture's commits.
 func (r *rig) requireOperationsAfterFixture(kind authority.Kind, applied []string) {
 	r.Helper()
-	s := r.openStore(kind, side.AccessUntouched)
-	view, err := s.View(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer func() { _ = errors.Join(view.Close(), s.Close()) }()
-	all, err := view.Operations(context.Background())
-	if err != nil || len(all) < r.rows || !slices.Equal(all[r.rows:], applied) {
-		r.Fatalf("%d operations, %v; the writer was told of %d", len(all), err, len(applied))
-	}
-	if first := fixture.ExpectedGoal(r.T, "goal-file-v1").Receipts[r.rows-1].OperationID; first != all[r.rows-1] {
-		r.Fatalf("row %d is %q, LoopX has %q", r.rows, all[r.rows-1], first)
-	}
+	store := r.openStore(kind, side.AccessUntouched)
+	defer store.Close()
+	view, err := store.View(r.Context())
+	require.NoError(r.T, err)
+	defer view.Close()
+	operations, err := view.Operations(r.Context())
+	require.NoError(r.T, err)
+
+	require.GreaterOrEqual(r.T, len(operations), r.rows, "commits of the fixture are missing")
+	lastOfFixture := r.readFixtureAnswers("goal-file-v1").Receipts[r.rows-1].OperationID
+	want := append([]string{lastOfFixture}, applied...)
+	require.Equal(r.T, want, operations[r.rows-1:], "the stored operations are not the acknowledged ones")
 }
 
-// requireWritableWith fails unless the store is the authority, holds exactly these commits and takes another.
+// requireWritableWith checks that a store is the authority, holds exactly these commits and accepts another.
 func (r *rig) requireWritableWith(kind authority.Kind, commits []string) {
 	r.Helper()
 	r.requireAuthority(kind)
-	if got := r.listCommits(kind); !slices.Equal(got, commits) {
-		r.Fatalf("the %s store holds %d commits that are not the expected %d", kind, len(got), len(commits))
-	}
-	require.NoError(r.T, r.tryCommit(kind))
+	require.Equal(r.T, commits, r.listCommits(kind), "the %s store has the wrong commits", kind)
+	require.NoError(r.T, r.tryCommit(kind), "the %s store refuses a write", kind)
 }
 
-// assertOnlyWritableStoreHas fails unless the authority has them all, and no other store takes a write.
+// assertOnlyWritableStoreHas checks that the authority has these operations and accepts a write. If the
+// authority is a local store, the server must refuse one.
 func (r *rig) assertOnlyWritableStoreHas(committed []string) {
 	r.Helper()
-	o, err := r.flow.Goal().Observe(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
-	leads := o.Authority().Kind
-	store := r.openStore(leads, side.AccessUntouched)
-	lacks := slices.Clone(committed)
-	_, err = store.Audit(r.Context(), nil, func(row authority.Row) error {
-		lacks = slices.DeleteFunc(lacks, func(id string) bool { return id == row.OperationID })
-		return nil
-	})
-	if err != nil || len(lacks) > 0 {
-		r.Errorf("the %s store takes writes and lacks %v, %v", leads, lacks, err)
-	}
-	r.appendCommits(leads, "after", 1)
-	if leads == authority.KindPostgreSQL {
-		return
-	}
-	server := r.openStore(authority.KindPostgreSQL, side.AccessWrite)
-	if head, err := server.Load(r.Context()); err == nil {
-		_, err = server.Commit(r.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: "second",
-			Events: []byte("[]"), Projection: head.Projection, Receipts: []byte("[]")})
-		if err == nil {
-			r.Errorf("the %s store and the server take writes", leads)
-		}
+	observed, err := r.flow.Goal().Observe(r.Context())
+	require.NoError(r.T, err)
+	kind := observed.Authority().Kind
+
+	stored := r.auditOperations(kind, side.AccessUntouched)
+	assert.Subset(r.T, stored, committed, "the %s store lacks acknowledged commits", kind)
+	r.appendCommits(kind, "after", 1)
+
+	if kind != authority.KindPostgreSQL {
+		server := r.openStore(authority.KindPostgreSQL, side.AccessWrite)
+		defer server.Close()
+		assert.Error(r.T, r.tryCommitSameHead(server, "second"), "the %s store and the server both accept writes", kind)
 	}
 }
 
-// requireManifestVerifies fails unless the whole record proves.
+// requireManifestVerifies checks every store against what the manifest records of it.
 func (r *rig) requireManifestVerifies() {
 	r.Helper()
-	proof, err := r.flow.Goal().ProveRecord(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	for _, side := range proof.Sides {
-		if side.Problem != "" {
-			r.Fatalf("%s %s %s: %s", side.Side, side.Kind, side.Where, side.Problem)
-		}
+	proof, err := r.flow.Goal().ProveRecord(r.Context())
+	require.NoError(r.T, err)
+
+	for _, store := range proof.Sides {
+		require.Empty(r.T, store.Problem, "the %s (%s, %s) does not verify", store.Side, store.Kind, store.Where)
 	}
 }
 
 func (r *rig) requireFileText(path, text string) {
 	r.Helper()
-	if got := r.readText(path); got != text {
-		r.Fatalf("%s is not what stood there: %d bytes, want %d", filepath.Base(path), len(got), len(text))
-	}
+	got := r.readText(path)
+	// A journal is one long line, so a diff would be unreadable.
+	require.True(r.T, got == text, "%s has the wrong content: %d bytes, want %d", path, len(got), len(text))
 }
 
 func (r *rig) requireNoFile(path string) {
 	r.Helper()
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		r.Fatalf("%s exists (%v)", filepath.Base(path), err)
-	}
+	_, err := os.Lstat(path)
+	require.ErrorIs(r.T, err, fs.ErrNotExist, "%s exists", path)
 }

@@ -4,63 +4,82 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// run previews and executes a command and returns what it answered.
+// run previews a command and executes it, as an operator does.
 func (r *rig) run(request cutover.Request) cutover.Result {
 	r.Helper()
 	result, err := r.tryRun(request)
 	if err != nil {
 		report, _ := json.MarshalIndent(result.Report, "", " ")
-		r.Fatalf("%s: %v\n%s", request.Command, err, report)
+		r.Fatalf("%s failed: %v\n%s", request.Command, err, report)
 	}
 	return result
 }
 
+// tryRun previews a command under a new operation id, checks that the preview changed no file, and
+// executes the request that the preview prints.
 func (r *rig) tryRun(request cutover.Request) (cutover.Result, error) {
 	r.Helper()
 	r.ops++
 	request.OperationID = fmt.Sprintf("op-%d", r.ops)
-	run := r.flow.Run
-	switch request.Command {
-	case cutover.CommandResume:
-		run = r.flow.Resume
-	case cutover.CommandGrant, cutover.CommandRevoke:
-		run = r.bindCommand(beside.ChangeGrants)
-	case cutover.CommandUpgradeHead, cutover.CommandRebind:
-		run = r.bindCommand(beside.ChangeHead)
-	case cutover.CommandAdopt:
-		run = r.bindCommand(beside.Adopt)
-	}
+
 	before := r.hashRoot()
-	preview, err := run(context.Background(), request)
-	if changed := before.Diff(r.hashRoot()); len(changed) != 0 {
-		r.Fatalf("the preview of %s changed %v", request.Command, changed)
-	}
+	preview, err := r.tryDispatch(request)
+	assert.Empty(r.T, before.Diff(r.hashRoot()), "the preview of %s changed files", request.Command)
 	if err != nil {
 		return preview, err
 	}
-	return run(context.Background(), preview.Next[0].Do)
+	return r.tryDispatch(preview.Next[0].Do)
 }
 
-// bindCommand runs a command that uses no migration steps on this Goal.
-func (r *rig) bindCommand(command func(context.Context, *cutover.Flow, cutover.Request) (cutover.Result, error)) func(context.Context, cutover.Request) (cutover.Result, error) {
+// tryExecute executes a command with the given operation id and plan digest, without a preview.
+func (r *rig) tryExecute(request cutover.Request, operation, plan string) (cutover.Result, error) {
+	request.OperationID = operation
+	request.PlanDigest = plan
+	request.Execute = true
+	return r.tryDispatch(request)
+}
+
+// tryDispatch passes a request to the function that implements its command.
+func (r *rig) tryDispatch(request cutover.Request) (cutover.Result, error) {
+	switch request.Command {
+	case cutover.CommandResume:
+		return r.flow.Resume(r.Context(), request)
+	case cutover.CommandGrant, cutover.CommandRevoke:
+		return beside.ChangeGrants(r.Context(), r.flow, request)
+	case cutover.CommandUpgradeHead, cutover.CommandRebind:
+		return beside.ChangeHead(r.Context(), r.flow, request)
+	case cutover.CommandAdopt:
+		return beside.Adopt(r.Context(), r.flow, request)
+	default:
+		return r.flow.Run(r.Context(), request)
+	}
+}
+
+// bindCommand binds a command of package beside to the rig's Flow.
+func (r *rig) bindCommand(
+	command func(context.Context, *cutover.Flow, cutover.Request) (cutover.Result, error),
+) func(context.Context, cutover.Request) (cutover.Result, error) {
 	return func(ctx context.Context, request cutover.Request) (cutover.Result, error) {
 		return command(ctx, r.flow, request)
 	}
 }
 
-// tryRunAcceptingHolds runs a command with the holds of its preview accepted, and returns their codes.
+// tryRunAcceptingHolds runs a command. If it is refused, it accepts the plan's holds, runs it again, and
+// returns their codes.
 func (r *rig) tryRunAcceptingHolds(request cutover.Request) (codes []string, err error) {
 	r.Helper()
 	request.Accept = nil
@@ -68,89 +87,58 @@ func (r *rig) tryRunAcceptingHolds(request cutover.Request) (codes []string, err
 	if err == nil || preview.Plan == nil {
 		return nil, err
 	}
-	for _, h := range preview.Plan.Holds {
-		if h.Accepted {
-			continue
-		}
-		codes = append(codes, h.Code)
-		request.Accept = append(request.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "restored"})
-	}
+
+	holds := slices.DeleteFunc(preview.Plan.Holds, func(h hold.Hold) bool { return h.Accepted })
+	codes = addAcceptances(&request, holds, "restored")
 	_, err = r.tryRun(request)
 	return codes, err
 }
 
-// previewRequest returns the request that a preview prints.
+// previewRequest returns the request that a command's preview prints.
 func (r *rig) previewRequest(request cutover.Request, operation string) cutover.Request {
 	r.Helper()
 	request.OperationID = operation
-	preview, err := r.flow.Run(r.Context(), request)
-	require.NoError(r.T, err)
+	preview, err := r.tryDispatch(request)
+	require.NoError(r.T, err, "the preview of %s failed", request.Command)
 	return preview.Next[0].Do
 }
 
-// previewDigest is the digest of a command's plan, also of one that would be refused.
+// previewDigest returns the digest of a command's plan, even if the command would be refused.
 func (r *rig) previewDigest(request cutover.Request, operation string) string {
 	r.Helper()
 	request.OperationID = operation
-	run := r.flow.Run
-	switch request.Command {
-	case cutover.CommandGrant, cutover.CommandRevoke:
-		run = r.bindCommand(beside.ChangeGrants)
-	case cutover.CommandUpgradeHead, cutover.CommandRebind:
-		run = r.bindCommand(beside.ChangeHead)
-	}
-	result, err := run(context.Background(), request)
-	if result.PlanDigest == "" {
-		r.Fatalf("no preview of %s: %v", request.Command, err)
-	}
-	return result.PlanDigest
+	preview, err := r.tryDispatch(request)
+	require.NotEmpty(r.T, preview.PlanDigest, "the preview of %s has no plan: %v", request.Command, err)
+	return preview.PlanDigest
 }
 
-// tryExecute runs a command as if it were pasted, whatever its preview said.
-func (r *rig) tryExecute(request cutover.Request, operation, plan string) (cutover.Result, error) {
-	r.Helper()
-	request.OperationID, request.Execute, request.PlanDigest = operation, true, plan
-	run := r.flow.Run
-	switch request.Command {
-	case cutover.CommandResume:
-		run = r.flow.Resume
-	case cutover.CommandGrant, cutover.CommandRevoke:
-		run = r.bindCommand(beside.ChangeGrants)
-	case cutover.CommandUpgradeHead, cutover.CommandRebind:
-		run = r.bindCommand(beside.ChangeHead)
-	}
-	return run(context.Background(), request)
-}
-
-// previewAdoption previews adopt with its holds accepted. Unlike try, it lets others write meanwhile.
+// previewAdoption returns the request that executes adopt with its holds accepted, and their codes
+// separated by spaces. Unlike tryRun, it allows agents to write during the preview.
 func (r *rig) previewAdoption() (execute cutover.Request, holds string) {
 	r.Helper()
 	r.ops++
 	request := cutover.Request{Command: cutover.CommandAdopt, OperationID: fmt.Sprint("adoption-", r.ops)}
-	preview, err := beside.Adopt(r.Context(), r.flow, request)
-	if preview.Plan == nil {
-		r.Fatal(err)
-	}
-	for _, h := range preview.Plan.Holds {
-		holds += h.Code + " "
-		request.Accept = append(request.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "damage"})
-	}
-	preview, err = beside.Adopt(r.Context(), r.flow, request)
-	require.NoError(r.T, err)
-	return preview.Next[0].Do, strings.TrimSpace(holds)
+	preview, err := r.tryDispatch(request)
+	require.NotNil(r.T, preview.Plan, "the preview of adopt has no plan: %v", err)
+
+	codes := addAcceptances(&request, preview.Plan.Holds, "damage")
+	return r.previewRequest(request, request.OperationID), strings.Join(codes, " ")
 }
 
-// tryExportArchive previews and executes the export of the journal.
+// tryExportArchive previews and executes an export of the journal.
 func (r *rig) tryExportArchive(path string) (cutover.Result, error) {
-	from := r.storeRef(authority.KindFile)
-	preview, err := r.flow.ExportArchive(r.Context(), cutover.Request{Command: "export", OperationID: "export"}, from, path)
+	journal := r.storeRef(authority.KindFile)
+	request := cutover.Request{Command: "export", OperationID: "export"}
+	preview, err := r.flow.ExportArchive(r.Context(), request, journal, path)
 	if err != nil {
 		return preview, err
 	}
-	return r.flow.ExportArchive(r.Context(), preview.Next[0].Do, from, path)
+	return r.flow.ExportArchive(r.Context(), preview.Next[0].Do, journal, path)
 }
 
+// runThroughCompare leaves the Goal frozen, with a candidate that is ready for promotion.
 func (r *rig) runThroughCompare(to authority.Kind) {
+	r.Helper()
 	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: to}})
 	r.run(cutover.Request{Command: cutover.CommandImport})
 	r.run(cutover.Request{Command: cutover.CommandCompare})
@@ -158,79 +146,77 @@ func (r *rig) runThroughCompare(to authority.Kind) {
 
 func (r *rig) migrateToSQLite() {
 	r.Helper()
-	r.run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindSQLite}})
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.runThroughCompare(authority.KindSQLite)
 	r.run(cutover.Request{Command: cutover.CommandPromote})
 	r.requireAuthority(authority.KindSQLite)
 }
 
-// migrateToJournal promotes the Goal from a database to a journal.
 func (r *rig) migrateToJournal() {
 	r.Helper()
-	r.run(freezeToFile())
-	r.run(cutover.Request{Command: cutover.CommandImport})
-	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.runThroughCompare(authority.KindFile)
 	r.run(cutover.Request{Command: cutover.CommandPromote})
 	r.requireJournalSelected()
 }
 
-// runStatus does what the command does: it looks, and remembers the head.
+// runStatus reads the status and records the newest commit as seen, as the status command does.
 func (r *rig) runStatus() cutover.Status {
 	r.Helper()
-	s, err := r.flow.Status(r.Context())
+	status, err := r.flow.Status(r.Context())
 	require.NoError(r.T, err)
-	if newest := s.Position.Newest(); newest.Cursor != 0 {
+	if newest := status.Position.Newest(); newest.Cursor != 0 {
 		_ = side.Remember(r.Context(), r.flow.Goal(), newest) // there may be no migration folder
 	}
-	return s
+	return status
 }
 
 func (r *rig) readHealth() cutover.Health {
 	r.Helper()
-	s, err := r.flow.Status(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
-	return s.Health
+	status, err := r.flow.Status(r.Context())
+	require.NoError(r.T, err)
+	return status.Health
 }
 
-// formatNextSteps formats next steps: a need in brackets, the command, what it names and accepts, and where
-// it ends.
-func formatNextSteps(ways []position.Way) string {
-	var all []string
-	for _, w := range ways {
-		text := w.Do.Command
-		if w.Need != "" {
-			text = "[" + w.Need + "] " + text
+// formatNextSteps joins next steps with semicolons. Each has this form, without the parts that are empty:
+//
+//	[PREREQUISITE] COMMAND to KIND of KIND without record accept HOLD:RECORD -> AUTHORITY
+func formatNextSteps(steps []position.Way) string {
+	var texts []string
+	for _, step := range steps {
+		text := step.Do.Command
+		if step.Need != "" {
+			text = "[" + step.Need + "] " + text
 		}
-		if w.Do.To.Kind != "" {
-			text += " to " + string(w.Do.To.Kind)
+		if step.Do.To.Kind != "" {
+			text += " to " + string(step.Do.To.Kind)
 		}
-		if w.Do.Store != "" {
-			text += " of " + string(w.Do.Store[:strings.IndexByte(string(w.Do.Store), ':')])
+		if step.Do.Store != "" {
+			kind, _, _ := strings.Cut(string(step.Do.Store), ":")
+			text += " of " + kind
 		}
-		if w.Do.WithoutRecord {
+		if step.Do.WithoutRecord {
 			text += " without record"
 		}
-		for _, a := range w.Do.Accept {
-			text += " accept " + a.Hold + ":" + a.Record
+		for _, accepted := range step.Do.Accept {
+			text += " accept " + accepted.Hold + ":" + accepted.Record
 		}
-		if w.Ends != "" {
-			text += " -> " + string(w.Ends)
+		if step.Ends != "" {
+			text += " -> " + string(step.Ends)
 		}
-		all = append(all, text)
+		texts = append(texts, text)
 	}
-	return strings.Join(all, "; ")
+	return strings.Join(texts, "; ")
 }
 
-// commandEnd is a step at which a command ends, with the Goal left as it is there.
+// commandEnd names the last step that a command runs.
 type commandEnd struct{ command, after string }
 
-// commandEnds are the commands that run migration steps. The first four follow one another; the last two
+// commandEnds lists the commands that run migration steps. The first four follow one another; the last two
 // run all steps.
 var commandEnds = []commandEnd{
-	{cutover.CommandFreeze, cutover.StepBound}, {cutover.CommandImport, cutover.StepLoaded},
-	{cutover.CommandCompare, cutover.StepProved}, {cutover.CommandPromote, cutover.StepSettled},
-	{cutover.CommandCutover, cutover.StepSettled}, {cutover.CommandRollback, cutover.StepSettled},
+	{command: cutover.CommandFreeze, after: cutover.StepBound},
+	{command: cutover.CommandImport, after: cutover.StepLoaded},
+	{command: cutover.CommandCompare, after: cutover.StepProved},
+	{command: cutover.CommandPromote, after: cutover.StepSettled},
+	{command: cutover.CommandCutover, after: cutover.StepSettled},
+	{command: cutover.CommandRollback, after: cutover.StepSettled},
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
+// hashRoot hashes every file of the runtime root, unless another writer may be changing them.
 func (r *rig) hashRoot() fixture.Tree {
 	r.Helper()
 	if r.hasConcurrentWriter {
@@ -20,60 +21,46 @@ func (r *rig) hashRoot() fixture.Tree {
 	return fixture.TreeHash(r.T, r.flow.Place.Root())
 }
 
+// readManifest returns the current manifest, or nil if there is none.
 func (r *rig) readManifest() *manifest.Manifest {
 	r.Helper()
-	snap, err := r.flow.Folder.Load()
-	if err != nil {
-		r.Fatal(err)
-	}
-	return snap.Manifest
+	snapshot, err := r.flow.Folder.Load()
+	require.NoError(r.T, err)
+	return snapshot.Manifest
 }
 
-// readManifestDigest returns the digest of the current manifest.
 func (r *rig) readManifestDigest() string {
 	r.Helper()
-	snap, err := r.flow.Folder.Load()
-	if err != nil {
-		r.Fatal(err)
-	}
-	return snap.Digest.String()
+	snapshot, err := r.flow.Folder.Load()
+	require.NoError(r.T, err)
+	return snapshot.Digest.String()
 }
 
-// listOutcomeFiles lists the files of stored outcomes.
 func (r *rig) listOutcomeFiles() []string {
 	r.Helper()
 	paths, err := filepath.Glob(filepath.Join(r.flow.Folder.Dir(), "outcomes", "*.json"))
-	if err != nil {
-		r.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	return paths
 }
 
 func (r *rig) readText(path string) string {
 	r.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		r.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	return string(text)
 }
 
 func writeFile(t *testing.T, path string, text []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, text, 0o600))
 }
 
-// backUpFile returns what restores a file.
-func (r *rig) backUpFile(path string) func() {
-	text, err := os.ReadFile(path)
-	require.NoError(r.T, err)
-	return func() { require.NoError(r.T, os.WriteFile(path, text, 0o600)) }
+func (r *rig) backUpFile(path string) (restore func()) {
+	r.Helper()
+	text := r.readText(path)
+	return func() { writeFile(r.T, path, []byte(text)) }
 }
 
-// originalSelectorState is that of the selector that a rollback of this Goal restores.
-func originalSelectorState(r *rig) fence.SelectorState {
-	fresh := newRig(r.T, "goal-file-v1")
-	return fence.ReadSelector(fresh.flow.Place).State
-}
+// originalSelectorState returns the state that a rollback to a rig's first journal restores. LoopX
+// creates a journal without a selector.
+func originalSelectorState(*rig) fence.SelectorState { return fence.SelectorAbsent }

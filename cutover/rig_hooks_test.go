@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	_ "modernc.org/sqlite"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
@@ -17,7 +18,146 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// useHookStores calls a function before each store is opened or asked for its end.
+// Hooks let a test act at a chosen point of a running command, without depending on timing. They wrap
+// the Flow's stores, clock or progress callback.
+
+// asSoonAs calls do once, when a command reads the clock or a store and ready is true. The test fails if
+// that never happens.
+func (r *rig) asSoonAs(ready func() bool, do func()) {
+	var called atomic.Bool
+	check := func() {
+		if !called.Load() && ready() && called.CompareAndSwap(false, true) {
+			do()
+		}
+	}
+
+	clock := r.flow.Clock
+	r.flow.Clock = func() time.Time {
+		check()
+		return clock()
+	}
+	r.flow.Stores = useHookStores{r.flow.Stores, check}
+	r.Cleanup(func() { assert.True(r.T, called.Load(), "the hook's condition never became true") })
+}
+
+// hasBegun returns the condition that the manifest has an intent for the command.
+func (r *rig) hasBegun(command string) func() bool {
+	return func() bool {
+		m := r.readManifest()
+		return m != nil && m.Intent != nil && m.Intent.Command == command
+	}
+}
+
+// isInPhase returns the condition that the manifest is in the phase.
+func (r *rig) isInPhase(phase manifest.Phase) func() bool {
+	return func() bool {
+		m := r.readManifest()
+		return m != nil && m.Phase == phase
+	}
+}
+
+func (r *rig) isFrozen() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }
+
+// beforeFirstOpen calls do before a matching store is first opened. The test fails if none is.
+func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
+	var mu sync.Mutex // a comparison opens its stores concurrently
+	called := false
+	r.flow.Stores = openHookStores{r.flow.Stores, func(ref side.Ref) {
+		mu.Lock()
+		isFirst := !called && matches(ref)
+		called = called || isFirst
+		mu.Unlock() // do may open a store
+		if isFirst {
+			do()
+		}
+	}}
+	r.Cleanup(func() { assert.True(r.T, called, "no matching store was opened") })
+}
+
+// afterPublication calls do once, when a store of that kind has become the authority and is about to be
+// verified.
+func (r *rig) afterPublication(kind authority.Kind, do func()) {
+	wasFrozen := false
+	r.beforeFirstOpen(func(ref side.Ref) bool {
+		if r.isFrozen() {
+			wasFrozen = true
+			return false
+		}
+		return wasFrozen && ref.Kind == kind && ref.Access != side.AccessWrite
+	}, do)
+}
+
+// afterPrecopy calls do once, when a rollback has written its export and has not yet frozen the Goal.
+func (r *rig) afterPrecopy(do func()) (called func() bool) {
+	folder := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "export")
+	return r.duringFirstVerification(func(side.Progress) bool {
+		exports, err := os.ReadDir(folder)
+		return err == nil && len(exports) > 0 && !r.isFrozen()
+	}, do)
+}
+
+// beforeJournalReread calls do once, when a rollback verifies the journal that it has moved back into
+// place. The selector's state chooses between the verifications before and after publication.
+func (r *rig) beforeJournalReread(state fence.SelectorState, do func()) (called func() bool) {
+	return r.duringFirstVerification(func(progress side.Progress) bool {
+		if _, err := os.Stat(r.flow.Place.Journal()); err != nil {
+			return false
+		}
+		return progress.Arm == string(authority.KindFile) && fence.ReadSelector(r.flow.Place).State == state
+	}, do)
+}
+
+// duringFirstVerification calls do once, when a matching verification reports progress.
+func (r *rig) duringFirstVerification(matches func(side.Progress) bool, do func()) (called func() bool) {
+	var done atomic.Bool
+	r.flow.Watch = func(progress side.Progress) {
+		if progress.Act == "verify" && matches(progress) && done.CompareAndSwap(false, true) {
+			do()
+		}
+	}
+	return done.Load
+}
+
+// exportUse says how and when a rollback opens its export.
+type exportUse struct {
+	writing bool
+	fenced  bool // the selector is frozen
+}
+
+// beforeExportOpen calls do before a rollback opens its export for that use the nth time, counted from 0.
+// An error from do fails that Open. stop removes the hook, and fails the test if do was not called.
+func (r *rig) beforeExportOpen(use exportUse, nth int, do func(path string) error) (stop func()) {
+	staging := r.flow.Folder.Staging(r.readManifest().MigrationID)
+	path := filepath.Join(staging, "export", filepath.Base(r.flow.Place.Journal()))
+	stores := r.flow.Stores
+	called := false
+
+	r.flow.Stores = exportHookStores{stores, map[exportUse]int{}, func(current exportUse, before int) error {
+		if current != use || before != nth {
+			return nil
+		}
+		called = true
+		return do(path)
+	}}
+	return func() {
+		r.Helper()
+		r.flow.Stores = stores
+		require.True(r.T, called, "the export was opened fewer than %d times for %+v", nth+1, use)
+	}
+}
+
+// openHookStores calls do before each store is opened.
+type openHookStores struct {
+	side.Stores
+	do func(side.Ref)
+}
+
+func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	s.do(ref)
+	return s.Stores.Open(ctx, ref)
+}
+
+// useHookStores calls do before each store is opened or asked for its last commit.
 type useHookStores struct {
 	side.Stores
 	do func()
@@ -33,113 +173,8 @@ func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glan
 	return s.Stores.Glance(ctx, ref)
 }
 
-// asSoonAs calls do once, when the command reads the clock or a store and ready is true. The test
-// fails if that never happens.
-func (r *rig) asSoonAs(ready func() bool, do func()) {
-	var called atomic.Bool
-	check := func() {
-		if !called.Load() && ready() && called.CompareAndSwap(false, true) {
-			do()
-		}
-	}
-	clock := r.flow.Clock
-	r.flow.Clock = func() time.Time { check(); return clock() }
-	r.flow.Stores = useHookStores{r.flow.Stores, check}
-	r.Cleanup(func() {
-		if !called.Load() {
-			r.Error("the command never reached the moment of the interference")
-		}
-	})
-}
-
-// hasBegun reports whether the manifest records command as begun.
-func (r *rig) hasBegun(command string) func() bool {
-	return func() bool {
-		m := r.readManifest()
-		return m != nil && m.Intent != nil && m.Intent.Command == command
-	}
-}
-
-func (r *rig) isFrozen() bool { return fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen }
-
-func (r *rig) isInPhase(phase manifest.Phase) func() bool {
-	return func() bool { return r.readManifest() != nil && r.readManifest().Phase == phase }
-}
-
-// openHookStores calls a function before each store is opened.
-type openHookStores struct {
-	side.Stores
-	do func(side.Ref)
-}
-
-func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	s.do(ref)
-	return s.Stores.Open(ctx, ref)
-}
-
-// beforeFirstOpen calls do before the first opening that matches, and fails the test if there is none.
-func (r *rig) beforeFirstOpen(matches func(side.Ref) bool, do func()) {
-	var opening sync.Mutex // a comparison opens its arms concurrently
-	stores, called := r.flow.Stores, false
-	r.flow.Stores = openHookStores{stores, func(ref side.Ref) {
-		opening.Lock()
-		isFirst := !called && matches(ref)
-		called = called || isFirst
-		opening.Unlock() // do may open a store
-		if isFirst {
-			do()
-		}
-	}}
-	r.Cleanup(func() {
-		if !called {
-			r.Error("the store was never opened in that way")
-		}
-	})
-}
-
-// afterPublication calls do when a store of that kind is the authority and is about to be read again.
-func (r *rig) afterPublication(kind authority.Kind, do func()) {
-	frozen := false
-	r.beforeFirstOpen(func(ref side.Ref) bool {
-		now := fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen
-		frozen = frozen || now
-		return frozen && !now && ref.Kind == kind && ref.Access != side.AccessWrite
-	}, do)
-}
-
-// afterPrecopy calls do once when a rollback that is live has written its export and is about
-// to compare.
-func (r *rig) afterPrecopy(do func()) (called func() bool) {
-	done := false
-	folder := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "export")
-	r.flow.Watch = func(p side.Progress) {
-		exports, err := os.ReadDir(folder)
-		if done || p.Act != "verify" || err != nil || len(exports) == 0 || fence.ReadSelector(r.flow.Place).State == fence.SelectorFrozen {
-			return
-		}
-		done = true
-		do()
-	}
-	return func() bool { return done }
-}
-
-// beforeJournalReread calls do once when a rollback is about to read the source at its own place again,
-// before its selector is published, or behind that.
-func (r *rig) beforeJournalReread(state fence.SelectorState, do func()) (called func() bool) {
-	done := false
-	r.flow.Watch = func(p side.Progress) {
-		_, err := os.Stat(r.flow.Place.Journal())
-		if done || p.Act != "verify" || p.Arm != string(authority.KindFile) || err != nil || fence.ReadSelector(r.flow.Place).State != state {
-			return
-		}
-		done = true
-		do()
-	}
-	return func() bool { return done }
-}
-
-// exportHookStores calls do before a rollback opens its export, with how often it was opened before
-// for the same use; an error is the answer of that opening.
+// exportHookStores calls do before a rollback opens its export, with the number of earlier opens for the
+// same use.
 type exportHookStores struct {
 	side.Stores
 	opened map[exportUse]int
@@ -147,50 +182,31 @@ type exportHookStores struct {
 }
 
 func (s exportHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	if filepath.Base(filepath.Dir(ref.Path)) == "export" {
-		place, err := authority.NewPlace(strings.Split(ref.Path, "/authority-transition/")[0], ref.Goal)
-		if err != nil {
-			return nil, err
-		}
-		use := exportUse{ref.Access == side.AccessWrite, fence.ReadSelector(place).State == fence.SelectorFrozen}
-		before := s.opened[use]
-		s.opened[use]++
-		if err := s.do(use, before); err != nil {
-			return nil, err
-		}
+	if filepath.Base(filepath.Dir(ref.Path)) != "export" {
+		return s.Stores.Open(ctx, ref)
+	}
+	root, _, _ := strings.Cut(ref.Path, "/authority-transition/")
+	place, err := authority.NewPlace(root, ref.Goal)
+	if err != nil {
+		return nil, err
+	}
+
+	use := exportUse{
+		writing: ref.Access == side.AccessWrite,
+		fenced:  fence.ReadSelector(place).State == fence.SelectorFrozen,
+	}
+	before := s.opened[use]
+	s.opened[use]++
+	if err := s.do(use, before); err != nil {
+		return nil, err
 	}
 	return s.Stores.Open(ctx, ref)
 }
 
-type exportUse struct {
-	writing bool
-	fenced  bool // the selector is frozen
-}
-
-// beforeExportOpen lets something happen at an opening of the export; the function gives the stores back.
-func (r *rig) beforeExportOpen(use exportUse, nth int, do func(path string) error) (stop func()) {
-	good, done := r.flow.Stores, false
-	path := filepath.Join(r.flow.Folder.Staging(r.readManifest().MigrationID), "export", filepath.Base(r.flow.Place.Journal()))
-	r.flow.Stores = exportHookStores{good, map[exportUse]int{}, func(now exportUse, before int) error {
-		if done || now != use || before != nth {
-			return nil
-		}
-		done = true
-		return do(path)
-	}}
-	return func() {
-		r.Helper()
-		r.flow.Stores = good
-		if !done {
-			r.Fatalf("the export was not opened so: %+v, time %d", use, nth)
-		}
-	}
-}
-
-// unopenableStores is a store that cannot be read again right after it was published.
+// unopenableStores fails to open one store with one kind of access, as if the command were interrupted there.
 type unopenableStores struct {
 	side.Stores
-	home string
+	home string // the store's path
 	how  side.Access
 }
 
@@ -201,8 +217,8 @@ func (s unopenableStores) Open(ctx context.Context, ref side.Ref) (side.History,
 	return s.Stores.Open(ctx, ref)
 }
 
-// viewHookStores lets a stranger write on the journal as soon as the comparison has looked at it
-// for the last time.
+// viewHookStores calls write once, after a view of the journal is closed. A comparison has then finished
+// reading it.
 type viewHookStores struct {
 	side.Stores
 	journal string
@@ -210,34 +226,34 @@ type viewHookStores struct {
 	done    *bool
 }
 
-func (m viewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	store, err := m.Stores.Open(ctx, ref)
-	if err != nil || ref.Path != m.journal {
+func (s viewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+	store, err := s.Stores.Open(ctx, ref)
+	if err != nil || ref.Path != s.journal {
 		return store, err
 	}
-	return viewHookStore{store, m}, nil
+	return viewHookStore{store, s}, nil
 }
 
 type viewHookStore struct {
 	side.History
-	m viewHookStores
+	hook viewHookStores
 }
 
-func (w viewHookStore) View(ctx context.Context) (authority.View, error) {
-	view, err := w.History.View(ctx)
-	return closeHookView{view, w.m}, err
+func (s viewHookStore) View(ctx context.Context) (authority.View, error) {
+	view, err := s.History.View(ctx)
+	return closeHookView{view, s.hook}, err
 }
 
 type closeHookView struct {
 	authority.View
-	m viewHookStores
+	hook viewHookStores
 }
 
-func (l closeHookView) Close() error {
-	err := l.View.Close()
-	if !*l.m.done {
-		*l.m.done = true
-		l.m.write()
+func (v closeHookView) Close() error {
+	err := v.View.Close()
+	if !*v.hook.done {
+		*v.hook.done = true
+		v.hook.write()
 	}
 	return err
 }

@@ -4,69 +4,69 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// killSignal is a writer whose try is the last thing that a process does.
+// killSignal is the panic that simulates a kill: the command stops without undoing its steps. As a
+// fence.Prober, it kills the command at its test write.
 type killSignal struct{}
 
 func (killSignal) Probe(context.Context) (manifest.Probe, error) { panic(killSignal{}) }
 
-// killBehindFence runs a command that ends behind its fence as a killed process does: nothing is taken
-// back, and its kernel lock goes with its file.
+// killBehindFence runs a command, and kills it once it has fenced the old store.
 func (r *rig) killBehindFence(request cutover.Request) {
 	r.Helper()
-	r.killAtProbe(func() {
-		_, err := r.tryRun(request)
-		r.Logf("%s ended with %v", request.Command, err)
-	})
+	r.killAtProbe(func() { r.run(request) })
 }
 
-// killAtProbe is a command that ends where its writer is to try.
+// killAtProbe calls command, and kills it at the test write that follows the fence.
 func (r *rig) killAtProbe(command func()) {
 	r.Helper()
-	good := r.flow.Probes
+	probes := r.flow.Probes
 	r.flow.Probes = func(authority.Kind) fence.Prober { return killSignal{} }
 	r.runUntilKilled(command)
-	r.flow.Probes = good
+	r.flow.Probes = probes
 }
 
-// runUntilKilled runs a command in which something panics with dying.
-func (r *rig) runUntilKilled(command func()) {
-	r.Helper()
-	func() {
-		defer func() {
-			if _, died := recover().(killSignal); !died {
-				r.Fatal("the command did not come to where it was to die")
-			}
-		}()
-		command()
-	}()
-	for range 3 { // the file of the lock is closed when nothing refers to it
-		runtime.GC()
-		time.Sleep(time.Millisecond)
-	}
-}
-
-// killAsSoonAs runs a command until ready is true, and ends it there as a kill would.
+// killAsSoonAs runs a command, and kills it when ready is true.
 func (r *rig) killAsSoonAs(ready func() bool, request cutover.Request) {
 	r.Helper()
 	r.asSoonAs(ready, func() { panic(killSignal{}) })
-	r.runUntilKilled(func() {
-		_, err := r.tryRun(request)
-		r.Logf("%s ended with %v", request.Command, err)
-	})
-	// The marker locks name this process, which keeps running, so no other process would take them
-	// over.
-	for _, target := range append(fence.LockTargets(r.flow.Place, r.flow.Registration.StateFile), r.flow.Registration.Path) {
+	r.runUntilKilled(func() { r.run(request) })
+
+	// The marker locks name this process, which is still alive, so the next command would not take them over.
+	for _, target := range r.listLoopXLockTargets() {
 		require.NoError(r.T, os.RemoveAll(target+".ts-effect.lock"))
 	}
+}
+
+// runUntilKilled calls command, which must panic with killSignal, and waits until its kernel locks are free.
+func (r *rig) runUntilKilled(command func()) {
+	r.Helper()
+	require.PanicsWithValue(r.T, killSignal{}, command, "the command did not reach the point of the kill")
+
+	// The kernel would close the lock files of a killed process. Here the garbage collector does.
+	targets := append(r.listLoopXLockTargets(), r.flow.Folder.OperatorLock())
+	isLocked := func(target string) bool { return lockfile.Running(target).PID != 0 }
+	require.Eventually(r.T, func() bool {
+		runtime.GC()
+		return !slices.ContainsFunc(targets, isLocked)
+	}, time.Minute, time.Millisecond, "the killed command still holds a lock")
+}
+
+func (r *rig) listLoopXLockTargets() []string {
+	targets := fence.LockTargets(r.flow.Place, r.flow.Registration.StateFile)
+	if registry := r.flow.Registration.Path; registry != "" {
+		targets = append(targets, registry)
+	}
+	return targets
 }

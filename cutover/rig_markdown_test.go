@@ -1,20 +1,21 @@
 package cutover_test
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/beside"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
@@ -23,47 +24,56 @@ import (
 
 const markdownGoal = "demo-small"
 
-// markdownRig is a Goal that LoopX 0.5.1 made in Markdown and lease files, brought to a
-// state that can be promoted: hard_lease, its lease released, the traces of 0.5.1 gone.
+// markdownRig is a Goal that LoopX 0.5.1 wrote as Markdown and lease files.
 type markdownRig struct {
 	*rig
-	dir string
+	dir string // holds the runtime root and the project
 }
 
+// newMarkdownRig returns a Goal that is ready to migrate: its mode is hard_lease, its lease is released,
+// and the lock files of LoopX 0.5.1 are gone.
 func newMarkdownRig(t *testing.T) *markdownRig {
 	t.Helper()
-	dir := fixture.Copy(t, filepath.Join("legacy", "small"))
-	r := &markdownRig{rig: &rig{T: t}, dir: dir}
+	r := &markdownRig{rig: &rig{T: t}, dir: fixture.Copy(t, filepath.Join("legacy", "small"))}
+
+	const released = `"status": "released",` + "\n" + `  "released_at": "2026-11-30T16:00:00Z"`
 	r.editFile(r.statePath(), "adapter_id: demo-small\n", "adapter_id: demo-small\nhandoff_mode: hard_lease\n")
-	r.editFile(r.leasePath("todo_fce99541009e"), `"status": "active"`, `"status": "released",`+"\n"+`  "released_at": "2026-11-30T16:00:00Z"`)
+	r.editFile(r.leasePath("todo_fce99541009e"), `"status": "active"`, released)
 	r.removeFiles(r.statePath()+".lock", r.leasePath(".task-leases.lock"))
-	r.rig.useRoot(filepath.Join(dir, "runtime"))
+
+	r.useRoot(filepath.Join(r.dir, "runtime"))
 	r.useGoal(markdownGoal)
 	return r
 }
 
-// newMigratedMarkdownRig is a Goal that was moved to SQLite and took commits there.
+// newMigratedMarkdownRig returns a Goal that was migrated to SQLite and took two commits there.
 func newMigratedMarkdownRig(t *testing.T) *markdownRig {
+	t.Helper()
 	r := newMarkdownRig(t)
 	r.migrateToSQLite()
+
 	store := r.openSQLite(side.AccessWrite)
 	r.commitTodoChanges(store, "later", 2)
 	require.NoError(t, store.Close())
 	return r
 }
 
-// useGoal makes the flow one over a Goal of the registry in the folder.
+func (r *markdownRig) in(t *testing.T) *markdownRig {
+	r.rig.in(t)
+	return r
+}
+
+// useGoal points the Flow at a Goal of the project's registry.
 func (r *markdownRig) useGoal(id string) {
 	r.Helper()
 	place, err := authority.NewPlace(filepath.Join(r.dir, "runtime"), id)
-	if err != nil {
-		r.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	registration, err := fence.ReadRegistry(filepath.Join(r.dir, "project", ".loopx", "registry.json"), id)
-	if err != nil {
-		r.Fatal(err)
-	}
-	r.flow.Place, r.flow.Folder, r.flow.Registration = place, manifest.Open(place), registration
+	require.NoError(r.T, err)
+
+	r.flow.Place = place
+	r.flow.Folder = manifest.Open(place)
+	r.flow.Registration = registration
 	r.flow.Probes = func(arm authority.Kind) fence.Prober { return selectorProber{place, arm} }
 }
 
@@ -71,114 +81,93 @@ func (r *markdownRig) statePath() string {
 	return filepath.Join(r.dir, "project", ".codex", "goals", markdownGoal, "ACTIVE_GOAL_STATE.md")
 }
 
-func (r *markdownRig) leasePath(id string) string {
-	name := id + ".json"
-	if strings.HasPrefix(id, ".") {
-		name = id
+// leasePath returns the path of a Todo's lease, or of a hidden file in the lease folder.
+func (r *markdownRig) leasePath(name string) string {
+	if !strings.HasPrefix(name, ".") {
+		name += ".json"
 	}
 	return filepath.Join(r.dir, "runtime", "goals", markdownGoal, "task-leases", name)
 }
 
 func (r *markdownRig) readFile(path string) []byte {
 	r.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return text
+	return []byte(r.readText(path))
 }
 
-// editFile changes a file as an editor does, which asks no lock and no fence.
+// editFile replaces the only occurrence of a text. Like an editor, it ignores locks and fences.
 func (r *markdownRig) editFile(path, from, to string) {
 	r.Helper()
-	text := r.readFile(path)
-	if bytes.Count(text, []byte(from)) != 1 {
-		r.Fatalf("%s has not one %q", filepath.Base(path), from)
-	}
-	if err := os.WriteFile(path, bytes.Replace(text, []byte(from), []byte(to), 1), 0o600); err != nil {
-		r.Fatal(err)
-	}
+	text := r.readText(path)
+	require.Equal(r.T, 1, strings.Count(text, from), "%q must occur once in %s", from, path)
+	writeFile(r.T, path, []byte(strings.Replace(text, from, to, 1)))
 }
 
+// removeFiles removes those of the files that exist.
 func (r *markdownRig) removeFiles(paths ...string) {
 	r.Helper()
 	for _, path := range paths {
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			r.Fatal(err)
+		if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
+			require.NoError(r.T, err)
 		}
 	}
 }
 
-// openSQLite opens the promoted database.
 func (r *markdownRig) openSQLite(access side.Access) side.History {
 	r.Helper()
-	s, err := r.flow.Stores.Open(context.Background(), side.Ref{Kind: authority.KindSQLite, Goal: r.flow.Place.GoalID(), Path: r.flow.Place.Database(), Access: access})
-	if err != nil {
-		r.Fatal(err)
-	}
-	return s
+	return r.openStore(authority.KindSQLite, access)
 }
 
 func (r *markdownRig) migrateToSQLite() {
 	r.Helper()
 	r.run(freezeMarkdown())
 	r.run(cutover.Request{Command: cutover.CommandImport})
-	compared := r.run(cutover.Request{Command: cutover.CommandCompare})
-	if compared.Report == nil || len(compared.Report.Check(parity.CheckConsumers).Notes) != 0 {
-		r.Errorf("compare: %+v", compared.Report)
-	}
+
+	report := r.run(cutover.Request{Command: cutover.CommandCompare}).Report
+	require.NotNil(r.T, report, "compare returned no report")
+	assert.Empty(r.T, report.Check(parity.CheckConsumers).Notes, "compare has notes about consumers")
+
 	r.run(cutover.Request{Command: cutover.CommandPromote})
 	r.requireAuthority(authority.KindSQLite)
 }
 
-// freezeAcceptingHolds freezes with every hold accepted that may be, and says which there were.
-func (r *markdownRig) freezeAcceptingHolds() (codes []string) {
+// freezeAcceptingHolds freezes the Goal with every acceptable hold accepted, and returns each as "CODE RECORD".
+func (r *markdownRig) freezeAcceptingHolds() (accepted []string) {
 	r.Helper()
 	request := freezeMarkdown()
 	request.OperationID = "look"
-	preview, err := r.flow.Run(context.Background(), request)
-	if preview.Plan == nil {
-		r.Fatal(err)
-	}
-	for _, h := range preview.Plan.Holds {
-		if h.Acceptable {
-			codes = append(codes, h.Code+" "+h.Record)
-			request.Accept = append(request.Accept, manifest.Accepted{Hold: h.Code, Record: h.Record, Owner: "ops", Reason: "seen"})
-		}
-	}
-	request.OperationID = ""
+	preview, err := r.tryDispatch(request)
+	require.NotNil(r.T, preview.Plan, "the preview of freeze has no plan: %v", err)
+
+	holds := slices.DeleteFunc(preview.Plan.Holds, func(h hold.Hold) bool { return !h.Acceptable })
+	addAcceptances(&request, holds, "seen")
 	r.run(request)
-	return codes
+
+	for _, h := range holds {
+		accepted = append(accepted, h.Code+" "+h.Record)
+	}
+	return accepted
 }
 
+// finishMigration takes a frozen Goal to SQLite, and returns its head there.
 func (r *markdownRig) finishMigration() string {
 	r.Helper()
-	for _, command := range []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote} {
-		r.run(cutover.Request{Command: command})
-	}
-	head, err := r.openSQLite(side.AccessUntouched).Load(context.Background())
-	if err != nil {
-		r.Fatal(err)
-	}
-	return string(head.Projection)
+	r.run(cutover.Request{Command: cutover.CommandImport})
+	r.run(cutover.Request{Command: cutover.CommandCompare})
+	r.run(cutover.Request{Command: cutover.CommandPromote})
+	return string(r.readHead(authority.KindSQLite).Projection)
 }
 
-// previewProject is the command line that a preview of project prints.
+// previewProject previews the project command, and returns the request that executes its plan.
 func (r *markdownRig) previewProject() (cutover.Request, error) {
 	preview, err := beside.Project(r.Context(), r.flow, cutover.Request{OperationID: "show"})
 	return cutover.Request{OperationID: "show", Execute: true, PlanDigest: preview.PlanDigest}, err
 }
 
-// requireMarkdownAuthority fails unless the files are unfenced and no store was published.
+// requireMarkdownAuthority checks that the Markdown files are unfenced and that no store was published.
 func (r *markdownRig) requireMarkdownAuthority() {
 	r.Helper()
 	r.requireAuthority(authority.KindLegacy)
-	for _, path := range []string{r.flow.Place.WriterFence(), r.flow.Place.Selector(), r.flow.Place.Database()} {
-		r.requireNoFile(path)
-	}
-}
-
-func (r *markdownRig) in(t *testing.T) *markdownRig {
-	r.rig.in(t)
-	return r
+	r.requireNoFile(r.flow.Place.WriterFence())
+	r.requireNoFile(r.flow.Place.Selector())
+	r.requireNoFile(r.flow.Place.Database())
 }

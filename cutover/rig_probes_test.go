@@ -10,29 +10,37 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// selectorProber is a writer that looks before it writes, in this process. The command
-// line's tests use a process of its own.
+// After fencing a store, a command has a prober attempt a test write, which must be refused. These probers
+// run in the test's process. The tests of cmd/loopx-migrate use a separate one.
+
+// selectorProber reports a refusal if the selector blocks writers. It is the rig's default.
 type selectorProber struct {
 	place authority.Place
 	arm   authority.Kind
 }
 
 func (p selectorProber) Probe(ctx context.Context) (manifest.Probe, error) {
-	o, err := fence.Observe(ctx, p.place, func(context.Context, fence.Selection) (authority.Identity, error) {
-		return "", errors.New("the model looks no further than the selector")
+	observed, err := fence.Observe(ctx, p.place, func(context.Context, fence.Selection) (authority.Identity, error) {
+		return "", errors.New("this prober reads only the selector")
 	})
-	v := o.Authority()
-	return manifest.Probe{By: "model", Arm: string(p.arm), Refused: v.Blocked, Answer: v.Reason, At: time.Now().UTC()}, err
+	verdict := observed.Authority()
+	return manifest.Probe{
+		By:      "model",
+		Arm:     string(p.arm),
+		Refused: verdict.Blocked,
+		Answer:  verdict.Reason,
+		At:      time.Now().UTC(),
+	}, err
 }
 
-// failingProber is a prober that cannot be run, so that a step dies behind its fence.
+// failingProber makes a command fail after it has fenced the old store.
 type failingProber struct{ err error }
 
 func (p failingProber) Probe(context.Context) (manifest.Probe, error) { return manifest.Probe{}, p.err }
 
 func newBrokenProber(authority.Kind) fence.Prober { return failingProber{errors.New("no process")} }
 
-// hangingProber is a writer that hangs: the stall grows until it is given up.
+// hangingProber blocks until the command gives up, as it does at the stall limit.
 type hangingProber struct{}
 
 func (hangingProber) Probe(ctx context.Context) (manifest.Probe, error) {
@@ -40,14 +48,15 @@ func (hangingProber) Probe(ctx context.Context) (manifest.Probe, error) {
 	return manifest.Probe{}, ctx.Err()
 }
 
-// duringStall makes the test write a simulated one that calls do behind the fence. An error of do undoes the move.
+// duringStall calls do at each test write, while the Goal is frozen. An error from do fails the command.
 func (r *rig) duringStall(do func() error) {
+	refuseWrite := func(context.Context, []string) ([]byte, error) {
+		if err := do(); err != nil {
+			return nil, err
+		}
+		return []byte(`{"reason_code": "migration_frozen"}`), errors.New("exit status 3")
+	}
 	r.flow.Probes = func(arm authority.Kind) fence.Prober {
-		return fence.CommandProbe{By: "model", Arm: string(arm), Clock: time.Now, Run: func(context.Context, []string) ([]byte, error) {
-			if err := do(); err != nil {
-				return nil, err
-			}
-			return []byte(`{"reason_code": "migration_frozen"}`), errors.New("exit status 3")
-		}}
+		return fence.CommandProbe{By: "model", Arm: string(arm), Clock: time.Now, Run: refuseWrite}
 	}
 }

@@ -1,11 +1,12 @@
 package cutover_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -17,39 +18,35 @@ import (
 
 const tenant = "harbour"
 
-// addServer gives the rig a database server of its own, installed, and the URL by which
-// the operator reaches it.
+// addServer gives the rig a PostgreSQL database of its own, with the schema installed.
 func (r *rig) addServer() {
 	r.Helper()
 	r.installSchema(pgtest.New(r.T))
 }
 
-// installSchema makes a database the one that the rig's Goal can go to.
+// installSchema installs the schema in a database, and makes it the rig's server.
 func (r *rig) installSchema(db *pgtest.Database) {
 	r.Helper()
-	_, err := pgstore.Install(context.Background(), pgstore.Server{DSN: db.DSN(pgtest.Admin)}, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
-	if err != nil {
-		r.Fatal(err)
-	}
-	r.flow.Server = db.DSN(pgtest.Admin)
+	server := pgstore.Server{DSN: db.DSN(pgtest.Admin)}
+	_, err := pgstore.Install(r.Context(), server, pgstore.InstallOptions{Identity: pgstore.NewIdentity()})
+	require.NoError(r.T, err)
+	r.flow.Server = server.DSN
 }
 
-// execSQL runs statements as the owner of everything there.
+// execSQL runs statements on the rig's server, in one session.
 func (r *rig) execSQL(statements ...string) {
 	r.Helper()
-	conn, err := pgx.Connect(context.Background(), r.flow.Server)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer conn.Close(context.Background())
-	for _, text := range statements {
-		if _, err := conn.Exec(context.Background(), text); err != nil {
-			r.Fatalf("%s: %v", text, err)
-		}
+	conn, err := pgx.Connect(r.Context(), r.flow.Server)
+	require.NoError(r.T, err)
+	defer conn.Close(r.Context())
+
+	for _, statement := range statements {
+		_, err := conn.Exec(r.Context(), statement)
+		require.NoError(r.T, err, statement)
 	}
 }
 
-// runThroughCompareOnServer advances the Goal until its candidate on the server can be promoted.
+// runThroughCompareOnServer leaves the Goal frozen, with a candidate on the server that is ready for promotion.
 func (r *rig) runThroughCompareOnServer() {
 	r.Helper()
 	r.run(requestToServer(r, cutover.CommandFreeze))
@@ -57,7 +54,6 @@ func (r *rig) runThroughCompareOnServer() {
 	r.run(cutover.Request{Command: cutover.CommandCompare})
 }
 
-// migrateToServer promotes the Goal from wherever it is to the server.
 func (r *rig) migrateToServer() {
 	r.Helper()
 	r.runThroughCompareOnServer()
@@ -67,68 +63,70 @@ func (r *rig) migrateToServer() {
 
 func (r *rig) cutoverToServer() {
 	r.Helper()
-	request := requestToServer(r, cutover.CommandCutover)
-	r.run(request)
+	r.run(requestToServer(r, cutover.CommandCutover))
 }
 
+// damageServerRow overwrites a commit's receipts without firing the table's triggers, as a disk fault would.
 func (r *rig) damageServerRow(cursor int) {
-	const each = `DO $$ DECLARE name text; BEGIN FOR name IN SELECT tgname FROM pg_trigger WHERE NOT tgisinternal
-		AND tgrelid = 'loopx_control_plane.authority_receipts'::regclass LOOP
-		EXECUTE 'ALTER TABLE loopx_control_plane.authority_receipts %s TRIGGER ' || quote_ident(name); END LOOP; END $$`
-	r.execSQL(fmt.Sprintf(each, "DISABLE"),
-		fmt.Sprintf(`UPDATE loopx_control_plane.authority_receipts SET receipt = '{"rot":true}' WHERE cursor = %d`, cursor),
-		fmt.Sprintf(each, "ENABLE ALWAYS"))
+	r.Helper()
+	const alterTriggers = `DO $$ DECLARE name text; BEGIN
+		FOR name IN SELECT tgname FROM pg_trigger
+			WHERE NOT tgisinternal AND tgrelid = 'loopx_control_plane.authority_receipts'::regclass
+		LOOP
+			EXECUTE 'ALTER TABLE loopx_control_plane.authority_receipts %s TRIGGER ' || quote_ident(name);
+		END LOOP;
+	END $$`
+	const overwrite = `UPDATE loopx_control_plane.authority_receipts SET receipt = '{"rot":true}' WHERE cursor = %d`
+	r.execSQL(
+		fmt.Sprintf(alterTriggers, "DISABLE"),
+		fmt.Sprintf(overwrite, cursor),
+		fmt.Sprintf(alterTriggers, "ENABLE ALWAYS"),
+	)
 }
 
-// describeServer describes the Goal in the server: who may write, its owner, and its last commit.
+// describeServer describes the Goal on the server: its fence, its owner and its last commit.
 func (r *rig) describeServer() string {
 	r.Helper()
-	glance, err := r.flow.Stores.Glance(r.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: r.flow.Place.GoalID(),
-		Server: r.flow.Server, Tenant: tenant, Access: side.AccessUntouched})
-	if err != nil {
-		r.Fatal(err)
-	}
+	glance, err := r.flow.Stores.Glance(r.Context(), r.defaultRef(authority.KindPostgreSQL, side.AccessUntouched))
+	require.NoError(r.T, err)
 	return fmt.Sprintf("%+v", glance)
 }
 
-// readServerLog is what the server tells of the Goal, oldest first: command and outcome.
-func (r *rig) readServerLog() (said []string) {
+// readServerLog returns the Goal's log as "COMMAND REASON", oldest first. Each entry must name its user and host.
+func (r *rig) readServerLog() (lines []string) {
 	r.Helper()
 	entries, err := pgstore.Log(r.Context(), pgstore.Server{DSN: r.flow.Server}, tenant, goal)
-	if err != nil {
-		r.Fatal(err)
+	require.NoError(r.T, err)
+
+	for _, entry := range entries {
+		assert.Equal(r.T, pgtest.Admin, entry.User, "%s was logged with the wrong user", entry.Command)
+		assert.NotEmpty(r.T, entry.Host, "%s was logged without a host", entry.Command)
+		lines = append(lines, entry.Command+" "+entry.Reason)
 	}
-	for _, e := range entries {
-		if e.User != pgtest.Admin || e.Host == "" {
-			r.Errorf("%s was done by %q on %q", e.Command, e.User, e.Host)
-		}
-		said = append(said, e.Command+" "+e.Reason)
-	}
-	return said
+	return lines
 }
 
-// auditServer is everything the server holds of the Goal, and whose it is.
+// auditServer verifies the Goal on the server, and returns its identity, last cursor and history digest.
 func (r *rig) auditServer() (authority.Identity, authority.Cursor, authority.Digest) {
 	r.Helper()
-	s := r.openStore(authority.KindPostgreSQL, side.AccessUntouched)
-	lineage, err := s.Audit(context.Background(), nil, nil)
-	if err != nil {
-		r.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		r.Fatal(err)
-	}
+	server := r.openStore(authority.KindPostgreSQL, side.AccessUntouched)
+	lineage, err := server.Audit(r.Context(), nil, nil)
+	require.NoError(r.T, server.Close())
+	require.NoError(r.T, err, "the Goal on the server does not verify")
 	return lineage.Identity, lineage.End.Cursor, lineage.Logical
 }
 
-// assertServerUnchangedBy runs something in a copy: it must not touch what the server has of the original.
-func (r *rig) assertServerUnchangedBy(inCopy func()) {
+// assertServerUnchangedBy checks that action leaves the Goal's history on the server as it was.
+func (r *rig) assertServerUnchangedBy(action func()) {
 	r.Helper()
-	identity, end, logical := r.auditServer()
-	inCopy()
-	if i, e, l := r.auditServer(); i != identity || e != end || l != logical {
-		r.Errorf("the Goal was changed: it ends at %s, before at %s", e, end)
-	}
+	wantIdentity, wantCursor, wantDigest := r.auditServer()
+
+	action()
+
+	identity, cursor, digest := r.auditServer()
+	assert.Equal(r.T, wantIdentity, identity, "the server's identity changed")
+	assert.Equal(r.T, wantCursor, cursor, "the server's last commit changed")
+	assert.Equal(r.T, wantDigest, digest, "the server's history changed")
 }
 
 // remoteRig is a Goal whose operator reaches the server through a proxy. The embedded rig connects directly.
@@ -141,9 +139,10 @@ type remoteRig struct {
 func newRemoteRig(t *testing.T) *remoteRig {
 	t.Helper()
 	r := &remoteRig{rig: newRig(t, "goal-file-v1"), db: pgtest.New(t)}
-	pooled := store.Opener{}.Pooled()
-	t.Cleanup(pooled.Close)
-	r.flow.Stores, r.hasConcurrentWriter = pooled, true
+	stores := store.Opener{}.Pooled()
+	t.Cleanup(stores.Close)
+	r.flow.Stores = stores
+	r.hasConcurrentWriter = true
 	r.installSchema(r.db)
 	return r
 }

@@ -16,22 +16,48 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
+// A test starts from a rig: a Goal in a temporary runtime root, with real stores and a cutover.Flow.
+// This file builds rigs, and each rig_*_test.go adds the helpers of one topic. Read rig_commands_test.go
+// and rig_assertions_test.go next; the hooks, probes and kills interfere with a running command.
+//
+// A helper's name says what it does:
+//
+//	run, readHead, appendCommits   acts, and stops the test on an error
+//	try...                         acts, and returns the error
+//	require..., assert...          checks; as in testify, require stops the test and assert does not
+//	before..., after..., asSoonAs  installs a hook that a later command triggers
+
 const goal = "harbour-crane"
 
-// rig is a Goal made by LoopX and a flow over it.
+// fullFixtureRows is the number of commits in each of LoopX's fixtures of that Goal.
+const fullFixtureRows = 231
+
+// rig is a Goal and the Flow that runs commands on it.
 type rig struct {
 	*testing.T
 	flow *cutover.Flow
-	ops  int
-	rows int // LoopX committed so many
-	// hasConcurrentWriter: another process writes, so that a preview cannot be seen to change nothing.
-	hasConcurrentWriter bool
-	changed             bool // a test changed the head in the middle of something
+	ops  int // operation ids used so far
+	rows int // commits that the Goal had at the start
 
-	disconnect func() // closes the idle connections, without which a database can be copied
+	// hasConcurrentWriter turns off the checks that a preview or a refusal changes no file.
+	hasConcurrentWriter bool
+	changed             bool // set by a hook that must change the head only once
+
+	disconnect func() // closes idle connections, since PostgreSQL cannot copy a database that is in use
 }
 
-// newRig makes a short Goal: most tests ask what happens, and not how long a history is.
+// newTinyRig returns a generated journal of four commits. It is the cheapest rig.
+func newTinyRig(t *testing.T) *rig {
+	t.Helper()
+	r := &rig{T: t, rows: 4}
+	r.useRoot(filepath.Join(t.TempDir(), "runtime"))
+	fixture.FileV0(t, r.flow.Place.FileDir(), goal, fixture.History(7, r.rows, 2, 20))
+	require.NoError(t, os.MkdirAll(filepath.Dir(r.flow.Place.WriterFence()), 0o700))
+	require.NoError(t, fence.ColdImport{OperationID: "op-loopx"}.Engage(r.flow.Place))
+	return r
+}
+
+// newRig returns the first commits of a fixture that LoopX wrote.
 func newRig(t *testing.T, name string) *rig {
 	t.Helper()
 	return newRigWithRows(t, name, fixture.ShortRows)
@@ -44,59 +70,53 @@ func newRigWithRows(t *testing.T, name string, rows int) *rig {
 	return r
 }
 
-// newFullRig makes a Goal with all that LoopX committed.
+// newFullRig returns a fixture with its whole history.
 func newFullRig(t *testing.T, name string) *rig {
 	t.Helper()
-	r := &rig{T: t, rows: 231}
+	r := &rig{T: t, rows: fullFixtureRows}
 	r.useRoot(filepath.Join(fixture.Copy(t, name), "runtime"))
 	return r
 }
 
-// newTinyRig is a journal of four commits.
-func newTinyRig(t *testing.T) *rig {
-	t.Helper()
-	r := &rig{T: t, rows: 4}
-	r.useRoot(filepath.Join(t.TempDir(), "runtime"))
-	fixture.FileV0(t, r.flow.Place.FileDir(), goal, fixture.History(7, r.rows, 2, 20))
-	require.NoError(t, os.MkdirAll(filepath.Dir(r.flow.Place.WriterFence()), 0o700))
-	require.NoError(t, fence.ColdImport{OperationID: "op-loopx"}.Engage(r.flow.Place))
-	return r
-}
-
-// newRegisteredRig is a journal with the registry through which LoopX finds it.
+// newRegisteredRig returns a journal together with the registry through which LoopX finds it.
 func newRegisteredRig(t *testing.T) *rig {
+	t.Helper()
 	r := newFullRig(t, "promoted-1.2.4")
 	r.flow.Registration.Path = filepath.Join(r.flow.Place.Root(), "..", "project", ".loopx", "registry.json")
 	return r
 }
 
-// useRoot makes a flow over the Goal at a runtime root.
+// useRoot gives the rig a new Flow for the Goal in a runtime root.
 func (r *rig) useRoot(root string) {
 	r.Helper()
 	place, err := authority.NewPlace(root, goal)
-	if err != nil {
-		r.Fatal(err)
-	}
-	principal := manifest.Principal()
-	stores := store.Opener{Wait: 2 * time.Second}.Pooled() // as in a command
+	require.NoError(r.T, err)
+
+	stores := store.Opener{Wait: 2 * time.Second}.Pooled() // the program pools its connections too
 	r.disconnect = stores.Close
 	r.Cleanup(stores.Close)
-	r.flow = &cutover.Flow{Place: place, Folder: manifest.Open(place), Stores: stores,
-		Clock: time.Now, Principal: principal, LockWait: 2 * time.Second,
-		Probes: func(arm authority.Kind) fence.Prober { return selectorProber{place, arm} }}
+
+	r.flow = &cutover.Flow{
+		Place:     place,
+		Folder:    manifest.Open(place),
+		Stores:    stores,
+		Clock:     time.Now,
+		Principal: manifest.Principal(),
+		LockWait:  2 * time.Second,
+		Probes:    func(arm authority.Kind) fence.Prober { return selectorProber{place, arm} },
+	}
 }
 
-// copyRoot is a second operator's copy of the runtime root, which names the same server.
+// copyRoot returns a rig for a second operator's copy of the runtime root. Both use the same server.
 func (r *rig) copyRoot() *rig {
 	r.Helper()
 	root := filepath.Join(r.TempDir(), "runtime")
-	if err := os.CopyFS(root, os.DirFS(r.flow.Place.Root())); err != nil {
-		r.Fatal(err)
-	}
-	c := &rig{T: r.T, ops: 100}
-	c.useRoot(root)
-	c.flow.Server = r.flow.Server
-	return c
+	require.NoError(r.T, os.CopyFS(root, os.DirFS(r.flow.Place.Root())))
+
+	second := &rig{T: r.T, ops: 100} // its operation ids must differ from the original's
+	second.useRoot(root)
+	second.flow.Server = r.flow.Server
+	return second
 }
 
 // in makes the rig and its hooks report to a sequential subtest, until that subtest ends.

@@ -1,12 +1,13 @@
 package cutover_test
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/fixture"
@@ -14,119 +15,114 @@ import (
 	"github.com/loopx-project/loopx-migrate/side"
 )
 
-// decodedHead is a head as encoding/json reads it.
+// decodedHead is a head as encoding/json decodes it.
 type decodedHead map[string]any
 
+// records indexes the head's "todos" or "leases" by Todo id. Changing a record changes the head.
 func (h decodedHead) records(list string) map[string]map[string]any {
-	found := map[string]map[string]any{}
+	byID := map[string]map[string]any{}
 	for _, item := range h[list].([]any) {
 		record := item.(map[string]any)
-		found[record["todo_id"].(string)] = record
+		byID[record["todo_id"].(string)] = record
 	}
-	return found
+	return byID
 }
 
+// applyChange makes the ith change of a cycle of eight, which covers what agents do to Todos and leases.
 func (h decodedHead) applyChange(name string, i int) {
+	const leasedID = "todo_fce99541009e"
 	todos := h.records("todos")
-	todo := todos["todo_fce99541009e"]
+	leased := todos[leasedID]
+	other := todos["todo_cb537be46f07"]
+
 	switch i % 8 {
 	case 0:
-		todo["claimed_by"] = fmt.Sprintf("agent-%d", i)
+		leased["claimed_by"] = fmt.Sprintf("agent-%d", i)
 	case 1:
-		todo["text"] = fmt.Sprintf("[P0] Implement the parser, part %d – ✓ <!-- x -->", i)
-		todo["title"] = fmt.Sprintf("Implement the parser, part %d – ✓ <!-- x -->", i)
+		title := fmt.Sprintf("Implement the parser, part %d – ✓ <!-- x -->", i)
+		leased["title"] = title
+		leased["text"] = "[P0] " + title
 	case 2:
-		todo = todos["todo_cb537be46f07"]
-		todo["status"], todo["done"], todo["evidence"] = "done", true, "50% | a=b, <c> --> Ü"
+		maps.Copy(other, map[string]any{"status": "done", "done": true, "evidence": "50% | a=b, <c> --> Ü"})
 	case 3:
-		todo = todos["todo_cb537be46f07"]
-		todo["status"], todo["done"], todo["archive_state"] = "done", true, "archive"
+		maps.Copy(other, map[string]any{"status": "done", "done": true, "archive_state": "archive"})
 	case 4:
-		todo = todos["todo_cb537be46f07"]
-		todo["status"], todo["done"], todo["archive_state"] = "blocked", false, "active"
+		maps.Copy(other, map[string]any{"status": "blocked", "done": false, "archive_state": "active"})
 	case 5:
 		id := fmt.Sprintf("todo_%s_%03d", name, i)
-		todos[id] = map[string]any{"schema_version": "todo_item_v0", "todo_id": id, "role": []string{"user", "agent"}[i%2], "status": "open", "done": false,
-			"text": "Made in the store", "archive_state": "active", "source_section": "Agent Todo", "task_class": "advancement_task"}
-	case 6:
-		todo["note"] = fmt.Sprintf("note %d", i)
-	case 7:
-		lease := h.records("leases")["todo_fce99541009e"]
-		lease["version"], lease["lease_epoch"] = lease["version"].(float64)+2, lease["lease_epoch"].(float64)+1
-		lease["owner"], lease["idempotency_key"] = "bob", fmt.Sprintf("run-%d", i)
-	}
-	var list []any
-	for _, id := range slices.Sorted(keys(todos)) {
-		list = append(list, todos[id])
-	}
-	h["todos"] = list
-	model := h["todo_read_model"].(map[string]any)
-	model["todo_count"], model["records_sha256"] = len(list), fixture.SHA256(fixture.Canonical(list))
-}
-
-func keys(m map[string]map[string]any) func(yield func(string) bool) {
-	return func(yield func(string) bool) {
-		for key := range m {
-			if !yield(key) {
-				return
-			}
+		todos[id] = map[string]any{
+			"schema_version": "todo_item_v0",
+			"todo_id":        id,
+			"role":           "agent",
+			"status":         "open",
+			"done":           false,
+			"text":           "Made in the store",
+			"archive_state":  "active",
+			"source_section": "Agent Todo",
+			"task_class":     "advancement_task",
 		}
+	case 6:
+		leased["note"] = fmt.Sprintf("note %d", i)
+	case 7:
+		lease := h.records("leases")[leasedID]
+		lease["version"] = lease["version"].(float64) + 2
+		lease["lease_epoch"] = lease["lease_epoch"].(float64) + 1
+		lease["owner"] = "bob"
+		lease["idempotency_key"] = fmt.Sprintf("run-%d", i)
 	}
+
+	var sorted []any
+	for _, id := range slices.Sorted(maps.Keys(todos)) {
+		sorted = append(sorted, todos[id])
+	}
+	h["todos"] = sorted
+	readModel := h["todo_read_model"].(map[string]any)
+	readModel["todo_count"] = len(sorted)
+	readModel["records_sha256"] = fixture.SHA256(fixture.Canonical(sorted))
 }
 
-// commitTodoChanges commits n changes, one after the other, onto whatever store a commit function is
-// of: claims, status, texts, new Todos, archiving, leases that go up in version and epoch.
-func (r *markdownRig) commitTodoChanges(s side.History, name string, n int) {
+// commitTodoChanges commits the first n changes of applyChange, with the operation ids name-0, name-1 and so on.
+func (r *markdownRig) commitTodoChanges(store side.History, name string, n int) {
 	r.Helper()
 	for i := range n {
-		now, err := s.Load(context.Background())
-		if err != nil {
-			r.Fatal(err)
-		}
-		var h decodedHead
-		if err := json.Unmarshal(now.Projection, &h); err != nil {
-			r.Fatal(err)
-		}
-		h.applyChange(name, i)
+		current, err := store.Load(r.Context())
+		require.NoError(r.T, err)
+		var head decodedHead
+		require.NoError(r.T, json.Unmarshal(current.Projection, &head))
+
+		head.applyChange(name, i)
 		id := fmt.Sprintf("%s-%d", name, i)
-		_, err = s.Commit(context.Background(), authority.CommitRequest{Expected: now.Revision, OperationID: id, Projection: fixture.Canonical(map[string]any(h)),
-			Events: []byte(`[{"schema_version":"case_event_v0","operation_id":"` + id + `"}]`), Receipts: []byte(`[{"operation_id":"` + id + `"}]`)})
-		if err != nil {
-			r.Fatal(err)
-		}
+		_, err = store.Commit(r.Context(), authority.CommitRequest{
+			Expected:    current.Revision,
+			OperationID: id,
+			Events:      fmt.Appendf(nil, `[{"schema_version":"case_event_v0","operation_id":"%s"}]`, id),
+			Projection:  fixture.Canonical(map[string]any(head)),
+			Receipts:    fmt.Appendf(nil, `[{"operation_id":"%s"}]`, id),
+		})
+		require.NoError(r.T, err)
 	}
 }
 
-// assertMarkdownMatches fails unless the files on disk say exactly what a head says, Todo by Todo in
-// every field that Markdown has, and lease by lease in all.
-func (r *markdownRig) assertMarkdownMatches(want authority.Canonical) {
+// assertMarkdownMatches checks that the Markdown and lease files hold exactly the Todos and leases of a
+// head. Only a Todo's position in the file may differ.
+func (r *markdownRig) assertMarkdownMatches(head authority.Canonical) {
 	r.Helper()
 	files, err := legacy.Load(r.flow.Place, r.statePath(), nil)
-	if err != nil {
-		r.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	projection, err := legacy.Inspect(files, r.flow.Clock()).Projection()
-	if err != nil {
-		r.Fatal(err)
-	}
-	var got, wanted decodedHead
-	if err := errors.Join(json.Unmarshal(projection, &got), json.Unmarshal(want, &wanted)); err != nil {
-		r.Fatal(err)
-	}
-	if g, w := fixture.Canonical(got["leases"]), fixture.Canonical(wanted["leases"]); !bytes.Equal(g, w) {
-		r.Errorf("leases %s, want %s", g, w)
-	}
-	gotTodos, wantTodos := got.records("todos"), wanted.records("todos")
-	if len(gotTodos) != len(wantTodos) {
-		r.Errorf("%d Todos, want %d", len(gotTodos), len(wantTodos))
-	}
-	for id, todo := range wantTodos {
-		for _, placed := range []string{"index", "source_section"} {
-			delete(todo, placed)
-			delete(gotTodos[id], placed)
+	require.NoError(r.T, err)
+
+	decodeWithoutPositions := func(text []byte) (decoded decodedHead) {
+		require.NoError(r.T, json.Unmarshal(text, &decoded))
+		for _, todo := range decoded.records("todos") {
+			delete(todo, "index")
+			delete(todo, "source_section")
 		}
-		if g, w := fixture.Canonical(gotTodos[id]), fixture.Canonical(todo); !bytes.Equal(g, w) {
-			r.Errorf("Todo %s is\n%s, want\n%s", id, g, w)
-		}
+		return decoded
 	}
+	want := decodeWithoutPositions(head)
+	got := decodeWithoutPositions(projection)
+
+	assert.Equal(r.T, want["leases"], got["leases"], "the lease files differ from the head")
+	assert.Equal(r.T, want.records("todos"), got.records("todos"), "the Todos in Markdown differ from the head")
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/lockfile"
@@ -20,25 +22,23 @@ import (
 	"github.com/loopx-project/loopx-migrate/store"
 )
 
-// writeUntilClosed commits through LoopX's protocol, one small transaction after the
-// other, until its standard input is closed, and prints each answer: the maintenance
-// lock first; under it fence and selector; then the store they name, and no other.
+// TestMain can run the test binary as a writer that competes with a migration. The writer prints
+// "applied ID" or "refused ID" for each attempt, until its standard input is closed.
+
+// writeUntilClosed commits to whichever local store is the authority, without a pause.
 func writeUntilClosed(root string) error {
 	place, err := authority.NewPlace(root, goal)
 	if err != nil {
 		return err
 	}
-	closed := make(chan struct{})
-	go func() {
-		_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-		close(closed)
-	}()
+	closed := notifyWhenStdinCloses()
 	for n := 0; ; n++ {
 		select {
 		case <-closed:
 			return nil
 		default:
 		}
+
 		id := fmt.Sprintf("writer-%d", n)
 		switch err := writeOnce(place, id); {
 		case err == nil:
@@ -51,60 +51,83 @@ func writeUntilClosed(root string) error {
 	}
 }
 
-func writeOnce(place authority.Place, id string) (err error) {
-	ctx := context.Background()
-	lock, err := lockfile.AcquireMarker(ctx, place.MaintenanceLock(), 30*time.Second)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, lock.Release()) }()
-	opener := store.Opener{Wait: 5 * time.Second}
-	refs := map[authority.Kind]side.Ref{
-		authority.KindFile:   {Kind: authority.KindFile, Goal: goal, Path: place.Journal(), IdentityFile: place.StoreIdentity(), Access: side.AccessWrite},
-		authority.KindSQLite: {Kind: authority.KindSQLite, Goal: goal, Path: place.Database(), Access: side.AccessWrite},
-	}
-	observed, err := fence.Observe(ctx, place, func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
-		s, err := opener.Open(ctx, refs[selected.Provider])
-		if err != nil {
-			return "", err
-		}
-		identity, err := s.Identity(ctx)
-		return identity, errors.Join(err, s.Close())
-	})
-	if err != nil {
-		return err
-	}
-	v := observed.Authority()
-	if v.Blocked {
-		return errors.New(v.Reason)
-	}
-	s, err := opener.Open(ctx, refs[v.Kind])
-	if err != nil {
-		return err
-	}
-	head, err := s.Load(ctx)
-	if err != nil {
-		return errors.Join(err, s.Close())
-	}
-	_, err = s.Commit(ctx, authority.CommitRequest{Expected: head.Revision, OperationID: id, Events: []byte("[]"),
-		Projection: head.Projection, Receipts: []byte(`[{"operation_id":"` + id + `"}]`)})
-	return errors.Join(err, s.Close())
-}
-
-// writeMarkdownUntilClosed writes legacy files as LoopX's writers do, one change after the
-// other until its input is closed: Todos under the kernel lock of the state file, which is
-// the Python family, leases under the two marker locks, which is the TypeScript one. Under
-// the lock it looks for the writer fence, and prints what became of each change.
-func writeMarkdownUntilClosed(kind, root, state string) error {
-	place, err := authority.NewPlace(root, markdownGoal)
-	if err != nil {
-		return err
-	}
+func notifyWhenStdinCloses() <-chan struct{} {
 	closed := make(chan struct{})
 	go func() {
 		_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 		close(closed)
 	}()
+	return closed
+}
+
+// writeOnce follows LoopX's protocol: take the maintenance lock, read the fence and the selector, and
+// commit to the store that they name.
+func writeOnce(place authority.Place, id string) (err error) {
+	ctx := context.Background()
+	open := func(kind authority.Kind) (side.History, error) {
+		ref := side.Ref{Kind: kind, Goal: goal, Access: side.AccessWrite}
+		switch kind {
+		case authority.KindFile:
+			ref.Path = place.Journal()
+			ref.IdentityFile = place.StoreIdentity()
+		case authority.KindSQLite:
+			ref.Path = place.Database()
+		default:
+			return nil, fmt.Errorf("this writer cannot open a %s store", kind)
+		}
+		return store.Opener{Wait: 5 * time.Second}.Open(ctx, ref)
+	}
+	readIdentity := func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
+		history, err := open(selected.Provider)
+		if err != nil {
+			return "", err
+		}
+		identity, err := history.Identity(ctx)
+		return identity, errors.Join(err, history.Close())
+	}
+
+	lock, err := lockfile.AcquireMarker(ctx, place.MaintenanceLock(), 30*time.Second)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+
+	observed, err := fence.Observe(ctx, place, readIdentity)
+	if err != nil {
+		return err
+	}
+	verdict := observed.Authority()
+	if verdict.Blocked {
+		return errors.New(verdict.Reason)
+	}
+
+	history, err := open(verdict.Kind)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, history.Close()) }()
+	head, err := history.Load(ctx)
+	if err != nil {
+		return err
+	}
+	request := plainCommitRequest(head, id)
+	request.Receipts = fmt.Appendf(nil, `[{"operation_id":"%s"}]`, id)
+	_, err = history.Commit(ctx, request)
+	return err
+}
+
+// writeMarkdownUntilClosed keeps renewing a lease if kind is "leases", and otherwise keeps adding Todos.
+func writeMarkdownUntilClosed(kind, root, state string) error {
+	place, err := authority.NewPlace(root, markdownGoal)
+	if err != nil {
+		return err
+	}
+	write := addTodo
+	if kind == "leases" {
+		write = renewLease
+	}
+
+	closed := notifyWhenStdinCloses()
 	pace := time.NewTicker(10 * time.Millisecond)
 	for n := 1; ; n++ {
 		// Each Todo makes a read longer, and so more likely to meet a write. At a constant pace, a slow
@@ -117,15 +140,15 @@ func writeMarkdownUntilClosed(kind, root, state string) error {
 			return nil
 		case <-pace.C:
 		}
-		write := addTodo
-		if kind == "leases" {
-			write = renewLease
-		}
-		done, err := write(place, state, n)
-		if err != nil {
+
+		switch applied, err := write(place, state, n); {
+		case err != nil:
 			return err
+		case applied:
+			fmt.Println("applied", n)
+		default:
+			fmt.Println("refused", n)
 		}
-		fmt.Println(map[bool]string{true: "applied", false: "refused"}[done], n)
 	}
 }
 
@@ -134,7 +157,8 @@ func hasWriterFence(place authority.Place) bool {
 	return err == nil
 }
 
-func addTodo(place authority.Place, state string, n int) (done bool, err error) {
+// addTodo writes as LoopX's Python code does: it checks the writer fence under the state file's kernel lock.
+func addTodo(place authority.Place, state string, n int) (applied bool, err error) {
 	lock, err := os.OpenFile(state+".lock", os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return false, err
@@ -146,28 +170,34 @@ func addTodo(place authority.Place, state string, n int) (done bool, err error) 
 	if hasWriterFence(place) {
 		return false, nil
 	}
+
 	text, err := os.ReadFile(state)
 	if err != nil {
 		return false, err
 	}
-	todo := fmt.Sprintf("- [ ] Raced %d\n  <!-- loopx:todo todo_id=todo_raced_%d status=open task_class=advancement_task -->\n\n## Next Action", n, n)
-	return true, replaceFile(state, []byte(strings.Replace(string(text), "\n## Next Action", todo, 1)), n)
+	const nextSection = "\n## Next Action"
+	todo := fmt.Sprintf("- [ ] Raced %d\n", n) +
+		fmt.Sprintf("  <!-- loopx:todo todo_id=todo_raced_%d status=open task_class=advancement_task -->\n", n)
+	edited := strings.Replace(string(text), nextSection, todo+nextSection, 1)
+	return true, replaceFile(state, []byte(edited), n)
 }
 
-func renewLease(place authority.Place, _ string, n int) (done bool, err error) {
+// renewLease writes as LoopX's TypeScript code does: it checks the writer fence under two marker locks.
+func renewLease(place authority.Place, _ string, n int) (applied bool, err error) {
 	for _, target := range []string{place.LeaseWriterLock(), place.LeaseLock()} {
 		if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 			return false, err
 		}
-		lock, err := lockfile.AcquireMarker(context.Background(), target, 30*time.Second)
-		if err != nil {
-			return false, err
+		lock, lockErr := lockfile.AcquireMarker(context.Background(), target, 30*time.Second)
+		if lockErr != nil {
+			return false, lockErr
 		}
 		defer func() { err = errors.Join(err, lock.Release()) }()
 	}
 	if hasWriterFence(place) {
 		return false, nil
 	}
+
 	path := filepath.Join(place.LeaseDir(), "todo_fce99541009e.json")
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -178,40 +208,39 @@ func renewLease(place authority.Place, _ string, n int) (done bool, err error) {
 		return false, err
 	}
 	lease["version"] = n + 1
-	if text, err = json.MarshalIndent(lease, "", "  "); err != nil {
+	text, err = json.MarshalIndent(lease, "", "  ")
+	if err != nil {
 		return false, err
 	}
 	return true, replaceFile(path, append(text, '\n'), n)
 }
 
+// replaceFile replaces a file atomically, through a temporary file numbered n.
 func replaceFile(path string, text []byte, n int) error {
 	temporary := filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%d.tmp", filepath.Base(path), n))
-	return errors.Join(os.WriteFile(temporary, text, 0o600), os.Rename(temporary, path))
+	if err := os.WriteFile(temporary, text, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(temporary, path)
 }
 
-// waitForWriterAnswer returns once the writer has got another answer of that kind.
+// waitForWriterAnswer waits until the writer's output at path has one more "applied" or "refused".
 func (r *rig) waitForWriterAnswer(path, answer string) {
 	r.Helper()
-	count := func() int {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			r.Fatal(err)
-		}
-		return strings.Count(string(text), answer)
-	}
-	before := count()
-	for deadline := time.Now().Add(time.Minute); count() == before; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			r.Fatalf("no commit was %s within a minute", answer)
-		}
+	before := strings.Count(r.readText(path), answer)
+	deadline := time.Now().Add(time.Minute)
+	for strings.Count(r.readText(path), answer) == before {
+		require.True(r.T, time.Now().Before(deadline), "no commit was %s within a minute", answer)
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 
+// readWriterAnswers returns the ids in the writer's output at path.
 func readWriterAnswers(t *testing.T, path string) (applied, refused []string) {
+	t.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+
 	for line := range strings.Lines(string(text)) {
 		answer, id, _ := strings.Cut(strings.TrimSpace(line), " ")
 		switch answer {
@@ -220,7 +249,7 @@ func readWriterAnswers(t *testing.T, path string) (applied, refused []string) {
 		case "refused":
 			refused = append(refused, id)
 		default:
-			t.Fatalf("the writer said %q", line)
+			t.Fatalf("unexpected output from the writer: %q", line)
 		}
 	}
 	return applied, refused
